@@ -50,8 +50,9 @@ impl Raft {
     pub fn transfer_leadership(&mut self, now: Instant, to: Option<NodeId>) -> Result<(), Refused> {
         let (node, leader) = self.expect_leader(now)?;
         let mut next = leader.plan_handover(node, to).ok_or(Refused::NoSuccessor)?;
-        if let Some(last) = leader.handover.filter(|handover| handover.is_last) {
-            (next.is_last, next.deadline) = (true, last.deadline); // Whoever repeats `step_down` does not put it off.
+        // Another request does not put off the end of a leader that gives up, or was removed.
+        if let Some(end) = leader.leaves_at(node) {
+            (next.is_last, next.deadline) = (true, end);
         }
         leader.handover = Some(next);
         Ok(())
@@ -181,6 +182,10 @@ impl Leader {
 
     /// Ends a transfer that took too long, or whose reason is gone.
     pub(super) fn expire_handover(&mut self, node: &Node) {
+        // A message may come between the deadline and its tick. That tick must still find the deadline.
+        if self.handover.is_none() || self.leaves_at(node).is_some() {
+            return;
+        }
         let is_stalled = self.is_stalled(node);
         let is_asked = |handover: &Handover| {
             handover.asked.is_some_and(|asked| node.now < asked.plus(node.config.retransmit_after))

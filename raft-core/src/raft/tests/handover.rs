@@ -5,8 +5,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::cluster::{Cluster, member};
+use super::solo::{Solo, acknowledgement, heartbeat_answer};
 use crate::config::Config;
 use crate::error::{Limit, Refused};
+use crate::membership::Target;
 use crate::types::{NodeId, Span};
 
 const SECOND: Span = Span::from_millis(1_000);
@@ -99,6 +101,41 @@ fn a_leader_that_gives_up_leaves_in_time_though_nobody_can_follow() {
         cluster.run(Span::from_millis(100));
     }
     assert!(!cluster.raft(leader).is_leader());
+}
+
+/// Lets half an election timeout pass. Both followers answer before the tick, and neither campaigns.
+fn answer_and_wait(node: &mut Solo) {
+    node.now = node.now.plus(Span(Config::default().election_timeout.0 / 2));
+    node.hear(2, heartbeat_answer(2, 1));
+    node.hear(3, heartbeat_answer(2, 1));
+    node.wait(Span(0));
+}
+
+#[test]
+fn a_message_between_the_deadline_and_its_tick_does_not_keep_a_leader_that_gives_up() {
+    let mut node = Solo::leader(3, 2, &[1]);
+    node.hear(2, acknowledgement(2, 1, 2));
+    node.raft.step_down(node.now).expect("node 2 was heard");
+    answer_and_wait(&mut node);
+    assert!(node.raft.is_leader());
+    answer_and_wait(&mut node);
+    assert!(!node.raft.is_leader());
+}
+
+/// It takes no proposals, so an operator that asks again and again would stop the cluster. Seed 2000055 found this.
+#[test]
+fn a_request_to_hand_over_does_not_keep_a_leader_that_was_removed() {
+    let mut node = Solo::leader(3, 2, &[1]);
+    let commit = |node: &mut Solo, index| [2, 3].map(|peer| node.hear(peer, acknowledgement(2, 1, index)));
+    commit(&mut node, 2);
+    node.raft.change_membership(node.now, Target::of_voters([2, 3].map(member))).expect("both were heard");
+    node.drain();
+    commit(&mut node, 3);
+    commit(&mut node, 4);
+    answer_and_wait(&mut node);
+    node.raft.transfer_leadership(node.now, Some(NodeId(2))).expect("it still leads");
+    answer_and_wait(&mut node);
+    assert!(!node.raft.is_leader());
 }
 
 /// A leader whose disk stands still from now on, with an entry that the others have on theirs.
