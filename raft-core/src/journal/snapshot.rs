@@ -125,3 +125,25 @@ pub(crate) fn can_hold(snapshot: &SnapshotMeta) -> bool {
 fn file_bytes(length: u64) -> u64 {
     (1 + length.div_ceil(BODY as u64)) * BLOCK as u64
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::membership::Configuration;
+    use crate::types::{Incarnation, LogId, Member, NodeId};
+
+    /// A follower asks [`can_hold`] at the first piece, and relies on the answer when it writes the head.
+    #[test]
+    fn a_head_is_written_for_exactly_the_snapshots_that_a_file_can_hold() {
+        let member = Member { id: NodeId(1), incarnation: Incarnation(1) };
+        let fits = |address_bytes: &usize| {
+            let mut configuration = Configuration::of_voters([member]);
+            configuration.addresses.insert(member, "x".repeat(*address_bytes));
+            let snapshot = SnapshotMeta { last: LogId::default(), configuration, length: 0, digest: 0 };
+            let head = Home { identity_digest: 1, serial: 1 }.head(&snapshot);
+            assert_eq!(head.is_some(), can_hold(&snapshot), "an address of {address_bytes} bytes");
+            head.is_some()
+        };
+        assert!((1..100).contains(&(BODY - 100..BODY).filter(fits).count()), "the limit is in this range");
+    }
+}

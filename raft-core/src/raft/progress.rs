@@ -426,6 +426,17 @@ fn note_loss(budget: &mut Budget, pace: &mut Pace, sent: &Sent, under_way: usize
 mod tests {
     use super::*;
 
+    #[test]
+    fn an_idle_window_frees_its_memory() {
+        let mut peer = Progress::new(Index(1), Instant(0));
+        peer.acknowledge(Index(0), Instant(0));
+        let want = peer.wants(&Config::default(), Index(1)).expect("there is room");
+        peer.sent(want, Index(1), 100, Instant(1));
+        peer.acknowledge(Index(1), Instant(2));
+        peer.shrink_to_fit();
+        assert!(matches!(&peer.mode, Mode::Pipeline(window) if window.appends.capacity() == 0));
+    }
+
     /// A link that drops everything, and a peer that names the gap again and again: fewer are under way each time, down to
     /// the oldest alone, and that one is always sent again.
     #[test]

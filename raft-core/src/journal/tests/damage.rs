@@ -12,9 +12,9 @@ use super::disk::{Disk, Node, SECTOR, config, entry, identity, lived_in, member,
 use crate::entry::{Entry, Payload};
 use crate::error::RestoreError;
 use crate::journal::hard_state::SLOTS;
-use crate::journal::{DiskOp, Files, OnDamage, Recovery, initialise, read};
+use crate::journal::{DiskOp, Files, OnDamage, Recovery, found_anew, initialise, read};
 use crate::membership::Configuration;
-use crate::types::{ClusterId, Index};
+use crate::types::{ClusterId, FeatureLevel, Index};
 use crate::write::{HardState, Identity, Write};
 
 #[derive(Debug, Default)]
@@ -442,4 +442,33 @@ fn a_batch_that_does_not_follow_is_damage_and_an_unknown_record_stops_the_node()
             format!("{unknown:?} {error:?}")
         );
     }
+}
+
+/// Nobody is left to repair it: if it went on abstaining, the new cluster would never have a leader.
+#[test]
+fn a_damaged_member_that_founds_its_cluster_anew_abstains_no_more() {
+    let mut node = lived_in();
+    node.submit(Write { hard_state: Some(HardState { abstaining: true, ..voted(2) }), ..Write::default() });
+    node.settle();
+    let (journal, restored, _) = node.disk.restart();
+    assert!(restored.hard_state.abstaining);
+    node.disk.perform_all(&found_anew(journal, &restored, 7).expect("it is a member").ops);
+    assert_eq!(node.disk.restart().1.hard_state, HardState { vote: None, ..voted(3) });
+}
+
+#[test]
+fn a_cluster_that_is_founded_anew_keeps_its_feature_level_and_the_address_of_its_member() {
+    let mut node = lived_in();
+    let me = identity().member;
+    let mut before = Configuration::of_voters([me, member(8), member(9)]);
+    before.addresses = [(me, "here".to_string()), (member(9), "lost".to_string())].into();
+    before.feature_level = FeatureLevel::default();
+    let last = Entry { payload: Payload::Configuration(Box::new(before)), ..entry(2, 8, 0) };
+    node.submit(Write { append: [last].into(), ..Write::default() });
+    node.settle();
+    let (journal, restored, _) = node.disk.restart();
+    node.disk.perform_all(&found_anew(journal, &restored, 7).expect("it is a member").ops);
+    let after = node.disk.restart().1.configuration().clone();
+    assert_eq!(after.addresses, [(me, "here".to_string())].into());
+    assert_eq!(after.feature_level, FeatureLevel::default());
 }

@@ -117,11 +117,19 @@ fn after_a_failure_nothing_is_written_and_nothing_is_promised() {
     node.append(1, 1);
     let _batch = node.journal.poll_batch().expect("queued");
     node.append(1, 2);
+    assert!(!node.journal.is_poisoned());
     node.journal.handle_failure();
     assert!(node.journal.is_poisoned());
     node.append(1, 3);
     assert!(node.journal.poll_batch().is_none());
     assert_eq!(node.journal.handle_batch_done(), None);
+}
+
+#[test]
+fn a_segment_has_whole_sectors_and_at_least_four() {
+    let is_valid = |segment_bytes| JournalConfig { segment_bytes, ..config() }.validate().is_ok();
+    assert_eq!([2_048, 1 << 40].map(is_valid), [true; 2]);
+    assert_eq!([0, 1_536, 2_049, (1 << 40) + 512].map(is_valid), [false; 4]);
 }
 
 #[test]

@@ -7,10 +7,11 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::cluster::{Cluster, identity, member, steady};
+use super::solo::{Solo, append, id};
 use crate::config::Config;
-use crate::message::{Envelope, Message, SnapshotChunk};
+use crate::message::{Envelope, Heartbeat, Message, SnapshotChunk};
 use crate::snapshot::SnapshotMeta;
-use crate::types::{Boot, Instant, Round, Span};
+use crate::types::{Boot, Index, Instant, Round, Span, Term};
 use crate::write::Identity;
 
 const HOUR: Span = Span::from_millis(3_600_000);
@@ -104,4 +105,15 @@ fn a_late_piece_of_a_snapshot_wakes_nobody() {
     cluster.raft(2).handle_message(now, envelope).expect("an honest leader sent it");
     cluster.settle();
     assert!([1, 2, 3].into_iter().all(|id| cluster.raft(id).is_quiet()));
+}
+
+#[test]
+fn an_append_of_an_old_round_wakes_a_follower_only_with_a_new_entry() {
+    let mut node = Solo::with_config(3, 1, &[], Config { quiescence: true, ..steady() });
+    node.hear(2, append(1, id(0, 0), &[1, 1], 2));
+    node.hear(2, Message::Quiesce(Heartbeat { term: Term(1), round: Round(2), commit: Index(2) }));
+    for (terms, is_quiet) in [(&[1][..], true), (&[1, 1], true), (&[1, 1, 1], false)] {
+        node.hear(2, append(1, id(0, 0), terms, 2));
+        assert_eq!(node.raft.is_quiet(), is_quiet, "{terms:?}");
+    }
 }

@@ -275,3 +275,17 @@ fn a_snapshot_without_room_is_refused_and_may_come_later() {
     node.receive_all();
     assert_eq!(node.raft.status().snapshot, id(2, 50));
 }
+
+/// A leader makes its pieces smaller after a loss, so pieces may overlap.
+#[test]
+fn pieces_that_came_early_need_not_come_again() {
+    let mut node = Solo::with_config(3, 1, &[1], config());
+    let content = b"0123456789abcdefghij";
+    let snapshot = snapshot_of(id(2, 50), content);
+    for (bytes, held) in [(0..4, 4), (5..7, 4), (8..14, 4), (14..18, 4), (4..10, 18)] {
+        node.hear(2, chunk(2, &snapshot, bytes.start as u64, &content[bytes]));
+        assert_eq!(received(&node.sent()), Some(held));
+    }
+    node.hear(2, chunk(2, &snapshot, 18, &content[18..]));
+    assert_eq!(node.acknowledged_to(2), Some(50));
+}

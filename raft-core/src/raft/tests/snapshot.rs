@@ -392,3 +392,17 @@ fn a_late_answer_of_an_earlier_attempt_does_not_leave_a_gap() {
     cluster.run(Span::from_millis(3_000));
     assert_eq!(cluster.nodes[&3].applied, cluster.nodes[&1].applied);
 }
+
+/// The log still knows the term of the last entry that it discarded, but the disk need not have that entry.
+#[test]
+fn an_entry_that_was_discarded_while_it_was_read_is_no_damage() {
+    let mut cluster = one_that_reads_entries();
+    let (now, node) = (cluster.now, cluster.nodes.get_mut(&1).expect("it exists"));
+    let request = node.loads.pop_front().expect("entry 1 is to be read");
+    let trailing_entries = node.raft.status().last.index.0 - 1;
+    node.raft.reconfigure(now, Config { trailing_entries, ..config() }).expect("the settings are valid");
+    assert!(node.snapshot(now));
+    assert_eq!(node.raft.status().log_start, Index(2));
+    node.raft.handle_loaded(now, request, Loaded::Gone);
+    assert_eq!(node.raft.stopped(), None);
+}
