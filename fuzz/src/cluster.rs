@@ -48,7 +48,8 @@ pub fn run(input: &[u8]) {
 #[must_use]
 pub fn simulate(input: &[u8], trace: bool) -> RunReport {
     let decisions = Choices::bytes(input.get(HEAD_BYTES..).unwrap_or_default().to_vec());
-    let options = RunOptions { trace, events: None, setup: Some(setup(input)), decisions: Some(decisions) };
+    let options =
+        RunOptions { trace, setup: Some(setup(input)), decisions: Some(decisions), ..RunOptions::default() };
     run_seed(0, &options)
 }
 

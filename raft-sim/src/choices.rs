@@ -16,14 +16,18 @@ pub const PPM: u64 = 1_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stream(u32);
 
-/// The place of a decision: the hash of its stream's name, and its number in the stream.
-pub type Place = (u64, u64);
+/// The decisions that do not have their default answer: by the name of their stream, as in `net 0 1`, and by their number in it.
+///
+/// An answer is what the run acts on: 1 for yes, the microseconds of a delay, the number of a candidate.
+pub type Decisions = BTreeMap<String, BTreeMap<u64, u64>>;
+
+/// After so many decisions of one [`Draw`], default answers vary. A user's loop that draws until two numbers differ must end.
+const PLAIN_DRAWS_MAX: u64 = 256;
 
 /// The source of all decisions.
 ///
-/// In every kind of decision 0 is the default answer: no fault, a short delay, the first candidate. A decision that is not in a
-/// recording has the default answer, and so has a decision after the end of a fuzzer's bytes. A shrinker may therefore delete any
-/// decision.
+/// Every decision has a default answer: no fault, a usual delay, the first candidate. A decision that is not in a recording has the
+/// default answer, and so has a decision after the end of a fuzzer's bytes. A shrinker may therefore delete any decision.
 #[derive(Clone, Debug)]
 pub struct Choices {
     source: Source,
@@ -31,21 +35,31 @@ pub struct Choices {
     /// The life whose streams are opened now. Each life of a run opens its own streams.
     life: u32,
     /// The recorded decisions, if recording is on. Default answers are not recorded.
-    record: Option<BTreeMap<Place, u64>>,
+    record: Option<Decisions>,
 }
 
 #[derive(Clone, Debug)]
 enum Source {
     Seeded(u64),
-    Recorded(BTreeMap<Place, u64>),
+    Recorded(Decisions),
     Bytes { bytes: Vec<u8>, position: usize },
 }
 
 #[derive(Clone, Debug)]
 struct Lane {
+    /// The hash of its name.
     name: u64,
+    /// Its name in a recording; empty if none is read or made.
+    label: String,
     ordinal: u64,
     rng: ChaCha8Rng,
+}
+
+/// What a recording can say about a decision.
+#[derive(Clone, Copy)]
+struct Answers {
+    default: u64,
+    highest: u64,
 }
 
 impl Choices {
@@ -57,7 +71,7 @@ impl Choices {
 
     /// Decisions from a recording. A decision that is not in the recording has the default answer.
     #[must_use]
-    pub fn recorded(decisions: BTreeMap<Place, u64>) -> Choices {
+    pub fn recorded(decisions: Decisions) -> Choices {
         Choices::of(Source::Recorded(decisions))
     }
 
@@ -76,14 +90,14 @@ impl Choices {
         Choices { source, streams: Vec::new(), life: 0, record: None }
     }
 
-    /// Starts to record decisions.
+    /// Records the decisions of the streams that are opened from now on.
     pub fn start_recording(&mut self) {
         self.record = Some(BTreeMap::new());
     }
 
     /// The recorded decisions, if recording is on.
     #[must_use]
-    pub fn recording(&self) -> Option<&BTreeMap<Place, u64>> {
+    pub fn recording(&self) -> Option<&Decisions> {
         self.record.as_ref()
     }
 
@@ -105,10 +119,9 @@ impl Choices {
         }
     }
 
-    /// From now on, all decisions are those of another seed. Decisions that are not from a seed stay as they are.
+    /// From now on, all decisions are those of another seed.
     pub(crate) fn decide_anew(&mut self, seed: u64) {
-        let Source::Seeded(present) = &mut self.source else { return };
-        *present = seed;
+        self.source = Source::Seeded(seed);
         self.streams.iter_mut().for_each(|lane| lane.rng = generator(seed, lane.name));
     }
 
@@ -121,6 +134,11 @@ impl Choices {
         if self.life > 0 {
             bytes.extend_from_slice(&self.life.to_le_bytes());
         }
+        let label = match self.life {
+            _ if self.record.is_none() && !matches!(self.source, Source::Recorded(_)) => String::new(),
+            0 => format!("{name} {a} {b}"),
+            life => format!("{name} {a} {b} life {life}"),
+        };
         let name = xxh3_64(&bytes);
         let seed = match &self.source {
             Source::Seeded(seed) => *seed,
@@ -128,25 +146,42 @@ impl Choices {
         };
         let rng = generator(seed, name);
         let stream = u32::try_from(self.streams.len()).expect("a run has a few hundred streams");
-        self.streams.push(Lane { name, ordinal: 0, rng });
+        self.streams.push(Lane { name, label, ordinal: 0, rng });
         Stream(stream)
     }
 
     /// A decision among `count` answers: 0 up to below `count`, which must not be 0.
     pub fn below(&mut self, stream: Stream, count: u64) -> u64 {
+        self.below_or(stream, count, 0)
+    }
+
+    fn below_or(&mut self, stream: Stream, count: u64, default: u64) -> u64 {
         assert!(count > 0, "a decision has at least one answer");
+        self.decide(stream, Answers { default, highest: count - 1 }, count, |draw| draw)
+    }
+
+    /// Draws one of `count` numbers, and makes an answer of it. A recording has the answer, and not the number.
+    fn decide(
+        &mut self,
+        stream: Stream,
+        answers: Answers,
+        count: u64,
+        answer: impl FnOnce(u64) -> u64,
+    ) -> u64 {
         let lane = &mut self.streams[stream.0 as usize];
-        let place = (lane.name, lane.ordinal);
-        lane.ordinal += 1;
         let answer = match &mut self.source {
             // Multiply and shift: no loop, so each decision takes one number. The bias is below count / 2^64.
-            Source::Seeded(_) => ((u128::from(lane.rng.next_u64()) * u128::from(count)) >> 64) as u64,
-            Source::Recorded(decisions) => decisions.get(&place).copied().unwrap_or(0).min(count - 1),
-            Source::Bytes { bytes, position } => from_bytes(bytes, position, count),
+            Source::Seeded(_) => answer(((u128::from(lane.rng.next_u64()) * u128::from(count)) >> 64) as u64),
+            Source::Recorded(decisions) => {
+                let listed = decisions.get(&lane.label).and_then(|listed| listed.get(&lane.ordinal));
+                listed.map_or(answers.default, |listed| answers.highest.min(*listed))
+            }
+            Source::Bytes { bytes, position } => answer(from_bytes(bytes, position, count)),
         };
-        if let Some(record) = self.record.as_mut().filter(|_| answer != 0) {
-            record.insert(place, answer);
+        if let Some(record) = self.record.as_mut().filter(|_| answer != answers.default) {
+            record.entry(lane.label.clone()).or_default().insert(lane.ordinal, answer);
         }
+        lane.ordinal += 1;
         answer
     }
 
@@ -155,9 +190,26 @@ impl Choices {
         low + self.below(stream, high.saturating_sub(low).saturating_add(1))
     }
 
-    /// Yes, with a probability in parts per million. The default answer is no.
+    /// Yes, with a probability in parts per million. The default answer is no, unless yes is certain.
     pub fn chance(&mut self, stream: Stream, ppm: u32) -> bool {
-        ppm > 0 && self.below(stream, PPM) >= PPM.saturating_sub(u64::from(ppm))
+        ppm > 0 && self.rare(stream, &[ppm]).is_some()
+    }
+
+    /// One of some cases that exclude each other, each with its probability in parts per million. The default answer is none of them, if
+    /// they leave room for that. A recording counts them from 1, and can't have one whose probability is 0.
+    pub(crate) fn rare(&mut self, stream: Stream, ppms: &[u32]) -> Option<usize> {
+        // The cases take the highest numbers, because 0 gives the default answer.
+        let answer = |draw: u64| {
+            let mut reach = draw;
+            let case = ppms.iter().position(|ppm| {
+                reach += u64::from(*ppm);
+                reach >= PPM
+            });
+            case.map_or(0, |case| case as u64 + 1)
+        };
+        let answer =
+            self.decide(stream, Answers { default: answer(0), highest: ppms.len() as u64 }, PPM, answer);
+        (answer as usize).checked_sub(1).filter(|case| ppms[*case] > 0)
     }
 
     /// One of `low..=high`, each power of two as likely as any other. `low` must not be 0.
@@ -170,20 +222,23 @@ impl Choices {
         self.between(stream, from.min(to), to)
     }
 
-    /// Roughly exponential with this mean: a uniform number times a power of two that grows with probability 1/2.
+    /// Roughly exponential with this mean: a uniform number times a power of two that grows with probability 1/2. In a recording, the
+    /// default answer is the mean.
     pub fn exponential(&mut self, stream: Stream, mean: u64) -> u64 {
+        let answers = Answers { default: mean, highest: mean.saturating_mul(32) };
         if let Source::Bytes { .. } = self.source {
             // From an eighth of the mean to four times the mean. Zero is excluded: with default answers only, a node that crashes
             // as it starts would restart at once, for ever.
-            return mean.saturating_mul(8 + self.below(stream, 256)) / 64;
+            return self.decide(stream, answers, 256, |draw| mean.saturating_mul(8 + draw) / 64);
         }
         // The span doubles with probability 1/2, six times at most. On average the span is four times its first length, and the
         // result is half of the span.
-        let draw = self.below(stream, 1 << 32);
-        let doublings = (draw & 63).trailing_ones();
-        let part = draw >> 6;
-        let span = (u128::from(mean) << doublings.min(6)) / 2;
-        ((span * u128::from(part)) >> 26) as u64
+        self.decide(stream, answers, 1 << 32, |draw| {
+            let doublings = (draw & 63).trailing_ones();
+            let part = draw >> 6;
+            let span = (u128::from(mean) << doublings.min(6)) / 2;
+            ((span * u128::from(part)) >> 26) as u64
+        })
     }
 
     /// One of the items.
@@ -209,22 +264,27 @@ fn generator(seed: u64, name: u64) -> ChaCha8Rng {
 pub struct Draw<'a> {
     choices: &'a mut Choices,
     stream: Stream,
+    /// Decisions so far.
+    drawn: u64,
 }
 
 impl<'a> Draw<'a> {
     /// Decisions from this stream.
     pub(crate) fn new(choices: &'a mut Choices, stream: Stream) -> Draw<'a> {
-        Draw { choices, stream }
+        Draw { choices, stream, drawn: 0 }
     }
 
     /// One of 0 up to below `count`, which must not be 0.
     pub fn below(&mut self, count: u64) -> u64 {
-        self.choices.below(self.stream, count)
+        self.drawn += 1;
+        let varies = self.drawn > PLAIN_DRAWS_MAX && count > 0;
+        let default = if varies { xxh3_64(&self.drawn.to_le_bytes()) % count } else { 0 };
+        self.choices.below_or(self.stream, count, default)
     }
 
     /// One of `low..=high`.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
-        self.choices.between(self.stream, low, high)
+        low + self.below(high.saturating_sub(low).saturating_add(1))
     }
 
     /// See [`Choices::log_uniform`]. A `high` below `low` counts as `low`.
@@ -244,7 +304,7 @@ impl<'a> Draw<'a> {
 
     /// Decisions from another stream, for a while.
     pub(crate) fn of(&mut self, stream: Stream) -> Draw<'_> {
-        Draw { choices: self.choices, stream }
+        Draw::new(self.choices, stream)
     }
 }
 
@@ -298,6 +358,24 @@ mod tests {
         assert_eq!(drawn, (0..50).map(|_| again.below(stream, 9)).collect::<Vec<_>>());
         assert_eq!(again.below(stream, 9), 0);
         assert!(!again.chance(stream, 999_999), "the default answer is no");
+    }
+
+    #[test]
+    fn a_recording_has_answers_that_a_person_can_write() {
+        let listed = [(0, 1), (1, 2), (2, 2), (3, 250), (5, u64::MAX)];
+        let mut choices = Choices::recorded([("net 0 1".to_owned(), listed.into())].into());
+        let stream = choices.stream("net", 0, 1);
+        assert!(choices.chance(stream, 1));
+        assert_eq!([[5, 5], [5, 0]].map(|ppms| choices.rare(stream, &ppms)), [Some(1), None]);
+        assert_eq!([100; 3].map(|mean| choices.exponential(stream, mean)), [250, 100, 3_200]);
+    }
+
+    #[test]
+    fn a_loop_that_waits_for_another_number_ends_with_default_answers() {
+        let mut choices = Choices::recorded(Decisions::new());
+        let stream = choices.stream("client", 0, 0);
+        let mut draw = Draw::new(&mut choices, stream);
+        assert!((0..2 * PLAIN_DRAWS_MAX).any(|_| draw.below(4) != draw.between(0, 3)));
     }
 
     #[test]

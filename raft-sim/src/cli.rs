@@ -9,6 +9,7 @@ mod failures;
 mod floors;
 mod junit;
 mod merge;
+mod mutants;
 mod output;
 mod replay;
 mod results;
@@ -19,6 +20,7 @@ mod shrink;
 mod spread;
 mod summary;
 mod why;
+mod workspace;
 
 use std::io::Write as _;
 use std::ops::Range;
@@ -35,8 +37,8 @@ pub(crate) const EXIT_USAGE: u8 = 2;
 
 /// Attacks a Raft cluster in a deterministic world. Without a command: `run --seeds 0..1000`.
 ///
-/// Exit codes: 0 ok, 1 two runs differ, 2 wrong usage or input, 3 invariant, 4 linearizability, 5 liveness, 6 a recorded node did something
-/// else, 7 panic, 8 a gate that stayed closed or a planted bug that was not caught, 9 undecided.
+/// Exit codes: 0 ok, 1 two runs differ, 2 wrong usage or input, 3 invariant, 4 linearizability, 5 liveness, 6 a run or a recorded node did
+/// something else the second time, 7 panic, 8 a gate that stayed closed or a planted bug or mutant that was not caught, 9 undecided.
 #[derive(Parser, Debug)]
 #[command(name = "raft-sim", version, about)]
 struct Arguments {
@@ -66,6 +68,8 @@ enum Command {
     Check(check::CheckArguments),
     /// Plants known bugs one by one and measures how soon each is caught.
     Bugs(bugs::BugsArguments),
+    /// Changes the core with cargo-mutants, one operator or function at a time, and measures how many changes are noticed.
+    Mutants(mutants::MutantsArguments),
 }
 
 /// Parses the command line and runs the command.
@@ -83,6 +87,7 @@ pub(crate) fn main() -> ExitCode {
         Command::Setup(arguments) => setup::main(&arguments),
         Command::Check(arguments) => check::main(&arguments),
         Command::Bugs(arguments) => bugs::main(&arguments),
+        Command::Mutants(arguments) => mutants::main(&arguments),
     };
     ExitCode::from(result.unwrap_or_else(|error| {
         complain(&format!("raft-sim: {error}"));

@@ -33,6 +33,7 @@ effects! {
     SnapshotAgain "pieces of a snapshot delivered to a node with a newer one",
     OtherClusters "messages of another cluster or epoch refused",
     DroppedLoss "datagrams lost",
+    DroppedHandover "requests of a removed leader to its successor lost",
     DroppedNoise "datagrams lost while the healed core was to settle",
     DroppedIsolate "datagrams dropped: isolate one",
     DroppedHalves "datagrams dropped: halves",

@@ -4,7 +4,7 @@ mod kept;
 
 use std::collections::VecDeque;
 
-use crate::choices::{Choices, PPM, Stream};
+use crate::choices::{Choices, Stream};
 use crate::counts::{Counts, Effect};
 use crate::schedule::{Shape, kinds};
 use crate::swarm::{NetworkSetup, Noise};
@@ -189,7 +189,7 @@ impl Network {
         link.sent += 1;
         let order = link.sent;
         // Each datagram takes two decisions. Only rare cases take more.
-        let fate = Fate::of(setup, choices.below(stream, PPM));
+        let fate = Fate::draw(setup, choices, stream);
         let latency = (setup.latency + choices.below(stream, setup.jitter + 1)) * link.factor;
         let Some(left) = link.leave(setup, counts, now, out.bytes.len() as u64) else {
             return counts.lost(Effect::DroppedQueue);
@@ -421,6 +421,7 @@ impl Link {
 }
 
 /// The fate of a datagram on its link. One draw decides it.
+#[derive(Clone, Copy)]
 enum Fate {
     Plain,
     Lost,
@@ -433,9 +434,7 @@ enum Fate {
 }
 
 impl Fate {
-    fn of(setup: &NetworkSetup, draw: u64) -> Fate {
-        // The faults take the highest draws, because draw 0 is the default answer.
-        let mut left = PPM - 1 - draw;
+    fn draw(setup: &NetworkSetup, choices: &mut Choices, stream: Stream) -> Fate {
         let fates = [
             (setup.loss_ppm, Fate::Lost),
             (setup.duplicate_ppm, Fate::Doubled),
@@ -445,14 +444,7 @@ impl Fate {
             (setup.corrupt_ppm, Fate::Corrupted),
             (setup.misdirect_ppm, Fate::Astray),
         ];
-        for (ppm, fate) in fates {
-            let ppm = u64::from(ppm);
-            if left < ppm {
-                return fate;
-            }
-            left -= ppm;
-        }
-        Fate::Plain
+        choices.rare(stream, &fates.map(|(ppm, _)| ppm)).map_or(Fate::Plain, |case| fates[case].1)
     }
 }
 

@@ -16,6 +16,7 @@ use crate::world::answers::Taken;
 use crate::world::handover::Handover;
 use crate::world::headway::Headway;
 use crate::world::office::{Batches, Office};
+use crate::world::promises::Recall;
 use crate::world::rounds::Rounds;
 use crate::world::set_back::SetBack;
 
@@ -96,6 +97,8 @@ pub(crate) struct Running<S: Machine> {
     pub(crate) is_set_back: bool,
     /// Its last tick left it with something to do at once.
     pub(crate) is_tick_overdue: bool,
+    /// Whether it must still wait for the others after its start.
+    pub(crate) recall: Recall,
     /// Open requests: the client, and the number of the answer that the client waits for.
     pub(crate) tickets: BTreeMap<Ticket, (u32, u32)>,
     /// The open requests that must be answered in time.

@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::choices::Choices;
+use crate::choices::{Choices, Decisions};
 use crate::counts::{Counts, Effect};
 use crate::failure::{Failure, FailureKind};
 use crate::kv::Kv;
@@ -31,6 +31,17 @@ pub struct RunOptions {
     pub setup: Option<Setup>,
     /// The source of decisions, instead of the seed: a recording, or a fuzzer's bytes.
     pub decisions: Option<Choices>,
+    /// Whether to list the decisions of the run in its report.
+    pub lists_decisions: bool,
+    /// A run is cut off once it has more events than this. It has no failure then, and has proved nothing.
+    pub events_max: Option<u64>,
+}
+
+impl RunOptions {
+    /// The run is recorded.
+    pub(crate) fn traced() -> RunOptions {
+        RunOptions { trace: true, ..RunOptions::default() }
+    }
 }
 
 /// The setup of a run, its results and its end.
@@ -69,6 +80,8 @@ pub struct RunReport {
     /// If the run was recorded: the operations of the clients, in the format that `raft-sim check` reads. None if the clients keep no
     /// history.
     pub history: Option<String>,
+    /// The decisions, if they were to be listed. As [`Setup::decisions`], they give the same run.
+    pub decisions: Option<Decisions>,
 }
 
 /// A failure, and when it was found.
@@ -108,13 +121,15 @@ pub(crate) fn run_with<S: Machine, W: Workload<S>>(
     prototype: S,
     workload: impl FnOnce(&swarm::LoadSetup) -> W,
 ) -> RunReport {
-    let decisions = |seed| options.decisions.clone().unwrap_or_else(|| Choices::seeded(seed));
-    let mut choices = decisions(seed);
+    let mut choices = options.decisions.clone().unwrap_or_else(|| Choices::seeded(seed));
     let drawn = swarm::draw(seed, &mut choices);
     let mut setup = drawn.clone();
     if let Some(other) = &options.setup {
         setup = other.clone();
-        choices = decisions(setup.seed);
+        choices = options.decisions.clone().unwrap_or_else(|| setup.choices());
+    }
+    if options.lists_decisions {
+        choices.start_recording();
     }
     if let Some(events) = options.events {
         setup.events = events;
@@ -135,14 +150,18 @@ pub(crate) fn run_with<S: Machine, W: Workload<S>>(
         marks: Marks::default(),
         trace: Trace::new(options.trace),
         history: None,
+        decisions: None,
         is_edited,
         is_explored: false,
         setup,
     };
     for life in 0..report.setup.lives.max(1) {
+        let Some(events_left) = options.events_max.unwrap_or(u64::MAX).checked_sub(report.events) else {
+            break;
+        };
         choices.begin_life(life);
         let setup = report.setup.of_life(life);
-        choices = run_life(setup, choices, prototype.clone(), workload.clone(), &mut report);
+        choices = run_life(setup, choices, prototype.clone(), workload.clone(), events_left, &mut report);
         if let Some(failure) = &mut report.failure {
             failure.life = life;
             if report.setup.lives > 1 {
@@ -151,6 +170,7 @@ pub(crate) fn run_with<S: Machine, W: Workload<S>>(
             break;
         }
     }
+    report.decisions = choices.recording().cloned();
     report
 }
 
@@ -160,12 +180,13 @@ fn run_life<S: Machine, W: Workload<S>>(
     choices: Choices,
     prototype: S,
     workload: W,
+    events_max: u64,
     report: &mut RunReport,
 ) -> Choices {
     let mut world = World::new(setup, choices, prototype, workload, report.trace.anew());
     world.fingerprint = Fingerprint(report.fingerprint);
     // A panic may leave the world inconsistent. After a panic, only the world's records are read.
-    let ended = catch_unwind(AssertUnwindSafe(|| run_world(&mut world)));
+    let ended = catch_unwind(AssertUnwindSafe(|| run_world(&mut world, events_max)));
     let failure = match ended {
         Ok(Ok(())) => None,
         Ok(Err(failure)) => Some(failure),
@@ -196,9 +217,9 @@ fn run_life<S: Machine, W: Workload<S>>(
 }
 
 /// Runs the chaos, the healing, and the closing operations.
-fn run_world<S: Machine, W: Workload<S>>(world: &mut World<S, W>) -> Result<(), Failure> {
+fn run_world<S: Machine, W: Workload<S>>(world: &mut World<S, W>, events_max: u64) -> Result<(), Failure> {
     let mut steps = 0;
-    while advance(world, &mut steps)? {}
+    while world.events <= events_max && advance(world, &mut steps)? {}
     Ok(())
 }
 
@@ -271,6 +292,7 @@ impl RunReport {
             marks: Marks::default(),
             trace,
             history: None,
+            decisions: None,
             is_edited: false,
             is_explored: true,
             setup,
@@ -297,6 +319,7 @@ impl RunReport {
         let failure = self.failure.as_ref()?;
         let again = match self.is_edited {
             _ if self.is_explored => "cargo sim replay FILE, with these steps".to_owned(),
+            false if failure.oracle == "repeatable-run" => format!("cargo sim diff {0} {0}", self.seed),
             false => format!("cargo sim replay {0} --html seed-{0}.html", self.seed),
             true => format!("cargo sim replay FILE, with this edited setup of seed {}", self.seed),
         };

@@ -1,44 +1,48 @@
-//! Makes a failing run small: fewer faults, nodes, clients and events, until nothing can be left away without losing the failure.
+//! Makes a failing run small: fewer faults, nodes, clients, events and decisions, while the *same* oracle still fires.
 //!
-//! A smaller setup counts if the *same* oracle fires on it. Each stream of decisions has a number of its own, so most decisions stay as they
-//! were when a fault is left away. Where the failure needs other decisions then, some other seeds are tried too.
+//! ```text
+//! setups.rs      a simpler setup; where the failure needs other decisions then, with other seeds too
+//! decisions.rs   the decisions become a list, and all that the failure does not need get their default answer
+//! search.rs      runs candidates on all cores, and says which run is smaller
+//! size.rs        what is left, in numbers and words
+//! ```
+//!
+//! The two stages take turns, each time with more seeds for a candidate. So there is a good result early, and a better one later. The result
+//! does not depend on the number of cores, unless the time ends the search.
 
-use std::collections::BTreeSet;
-use std::fmt::Write as _;
-use std::ops::Range;
+mod decisions;
+mod search;
+mod setups;
+mod size;
 
 use crate::failure::FailureKind;
-use crate::run::{FailureReport, RunOptions, RunReport, run_seed};
-use crate::schedule::{Fault, FaultKind, Target};
-use crate::swarm::{NetworkSetup, Noise, Setup};
-use crate::trace::{counted, plain};
+use crate::run::{RunOptions, RunReport, run_seed};
+use crate::swarm::Setup;
+use crate::trace::plain;
 
-/// So many other sources of decisions are tried for a smaller setup, at least and at most.
-const SEEDS: (u64, u64) = (7, 48);
-/// So many of them run at the same time.
-const THREADS: usize = 8;
-/// More than the least are tried while all of them together have fewer events.
-const EVENTS_TRIED: u64 = 20_000;
-/// More settings than that tell a person nothing: the time was up before each was tried.
+use search::Search;
+pub use size::Size;
+
+/// For each turn: how many other seeds a candidate gets.
+const SEEDS: [u64; 4] = [1, 7, 31, 127];
+/// The first run that is so short gets a list of decisions at once.
+const EVENTS_SHORT: u64 = 500;
+/// A longer list of decisions tells a person less than a seed does.
+const DECISIONS_MAX: usize = 48;
+/// More settings than that tell a person nothing.
 const SETTINGS_SHOWN: usize = 12;
-/// The least events of a run: shorter ones hardly elect a leader.
-const EVENTS_MIN: u64 = 80;
 
-/// A setup that fails, and how.
+/// What is left of a failing run.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// The setup.
-    pub setup: Setup,
-    /// Its run.
+    /// The size that it had.
+    pub before: Size,
+    /// The smallest run that fails in the same way, with its setup and its trace.
     pub report: RunReport,
 }
 
 /// The failure that must stay: its kind, the oracle that found it, and for a panic its message without numbers.
 pub(crate) type Wanted = (FailureKind, String, String);
-
-fn wanted_of(failure: &FailureReport) -> Wanted {
-    wanted(failure.kind, &failure.oracle, &failure.what)
-}
 
 /// What must stay of a failure.
 pub(crate) fn wanted(kind: FailureKind, oracle: &str, what: &str) -> Wanted {
@@ -49,303 +53,88 @@ pub(crate) fn wanted(kind: FailureKind, oracle: &str, what: &str) -> Wanted {
     (kind, oracle.to_owned(), message)
 }
 
-/// Makes a setup smaller until nothing can be left away, or `is_over` says that it is enough. Tells `on_progress` each smaller one. Returns the
-/// smallest, or None if the setup does not fail.
+/// Runs a setup with some options.
+pub(crate) type Run<'a> = &'a (dyn Fn(&Setup, RunOptions) -> RunReport + Sync);
+
+/// Makes a setup smaller until nothing can be left away, or `is_over` says that it is enough. Tells `on_progress` each smaller run, without its
+/// trace. Returns the smallest, or None if the setup does not fail.
 #[must_use]
 pub fn shrink(
-    setup: Setup,
+    setup: &Setup,
     is_over: &dyn Fn() -> bool,
-    on_progress: &mut dyn FnMut(&Shrunk),
+    on_progress: &mut dyn FnMut(&RunReport),
 ) -> Option<Shrunk> {
-    let run = |setup: &Setup| {
-        run_seed(setup.seed, &RunOptions { setup: Some(setup.clone()), ..RunOptions::default() })
-    };
+    let run =
+        |setup: &Setup, options| run_seed(setup.seed, &RunOptions { setup: Some(setup.clone()), ..options });
     shrink_with(&run, setup, is_over, on_progress)
 }
 
 /// The same for runs with any state machine.
 pub(crate) fn shrink_with(
     run: Run<'_>,
-    setup: Setup,
+    setup: &Setup,
     is_over: &dyn Fn() -> bool,
-    on_progress: &mut dyn FnMut(&Shrunk),
+    on_progress: &mut dyn FnMut(&RunReport),
 ) -> Option<Shrunk> {
-    let report = run(&setup);
-    let wanted = wanted_of(report.failure.as_ref()?);
-    let mut shrinker = Shrinker { run, best: Shrunk { setup, report }, wanted, is_over, on_progress };
-    loop {
-        let mut is_smaller = shrinker.leave_faults_away();
-        is_smaller |= shrinker.simplify();
-        is_smaller |= shrinker.standard_settings();
-        is_smaller |= shrinker.weaken_faults();
-        if !is_smaller || is_over() {
-            return Some(shrinker.best);
+    let traced = |setup: &Setup| run(setup, RunOptions::traced());
+    let first = traced(setup);
+    let mut smallest = first.clone();
+    let mut keep = |report: &RunReport| {
+        let is_readable = decisions::count(&report.setup).is_none_or(|count| count <= DECISIONS_MAX);
+        if is_readable && search::cost(report) < search::cost(&smallest) {
+            smallest = report.clone();
+            on_progress(report);
         }
-    }
-}
-
-/// Runs a setup.
-pub(crate) type Run<'a> = &'a (dyn Fn(&Setup) -> RunReport + Sync);
-
-struct Shrinker<'a> {
-    run: Run<'a>,
-    best: Shrunk,
-    wanted: Wanted,
-    is_over: &'a dyn Fn() -> bool,
-    on_progress: &'a mut dyn FnMut(&Shrunk),
-}
-
-impl Shrinker<'_> {
-    /// Keeps a smaller setup if the failure is still there.
-    #[allow(clippy::disallowed_methods, reason = "each run is one thread, and these are several runs")]
-    fn try_it(&mut self, setup: Setup) -> bool {
-        if setup == self.best.setup || setup.validate().is_err() || (self.is_over)() {
-            return false;
-        }
-        let is_it = |report: &RunReport| {
-            report.failure.as_ref().is_some_and(|failure| wanted_of(failure) == self.wanted)
-        };
-        let run = self.run;
-        let seeds = (EVENTS_TRIED / setup.events.max(1)).clamp(SEEDS.0, SEEDS.1);
-        let same = Some(run(&setup)).filter(is_it);
-        let numbers: Vec<u64> = (1..=seeds).collect();
-        let report = same.or_else(|| {
-            numbers.chunks(THREADS).find_map(|numbers| {
-                std::thread::scope(|scope| {
-                    let runs = numbers.iter().map(|number| {
-                        let setup = Setup { seed: setup.seed.wrapping_add(*number), ..setup.clone() };
-                        scope.spawn(move || run(&setup))
-                    });
-                    // All are started before the first is waited for. The first of them counts, whichever ended first.
-                    let runs: Vec<_> = runs.collect();
-                    let mut reports = runs.into_iter().filter_map(|run| run.join().ok());
-                    reports.find(is_it)
-                })
-            })
-        });
-        let Some(report) = report else { return false };
-        self.best = Shrunk { setup: report.setup.clone(), report };
-        (self.on_progress)(&self.best);
-        true
-    }
-
-    fn failing_event(&self) -> u64 {
-        self.best.report.failure.as_ref().map_or(0, |failure| failure.event)
-    }
-
-    fn try_shorter(&mut self) -> bool {
-        let events = self.failing_event() * 3 / 4;
-        self.try_change(|setup| setup.events = setup.events.min(events))
-    }
-
-    fn try_change(&mut self, change: impl FnOnce(&mut Setup)) -> bool {
-        let mut setup = self.best.setup.clone();
-        change(&mut setup);
-        self.try_it(setup)
-    }
-
-    /// Leaves away everything that is no fault of the schedule: what happens by chance, nodes, clients, time.
-    fn simplify(&mut self) -> bool {
-        let mut is_smaller = false;
-        while self.best.setup.events > EVENTS_MIN && self.try_change(|setup| setup.events /= 2) {
-            is_smaller = true;
-        }
-        // Other decisions may lead to the failure sooner.
-        while self.failing_event() > EVENTS_MIN && self.try_shorter() {
-            is_smaller = true;
-        }
-        let plain: [fn(&mut Setup); 14] = [
-            |setup| {
-                let NetworkSetup { latency, .. } = setup.network;
-                setup.network = NetworkSetup { latency, asymmetry: 1, ..NetworkSetup::default() };
-            },
-            |setup| setup.network.noise = Noise::default(),
-            |setup| (setup.network.jitter, setup.network.asymmetry) = (0, 1),
-            |setup| (setup.crash.action_ppm, setup.crash.disk_ppm) = (0, 0),
-            |setup| (setup.crash.recovery_ppm, setup.crash.transfer_ppm, setup.crash.power_ppm) = (0, 0, 0),
-            |setup| setup.clock_ppm.fill(0),
-            |setup| setup.priorities.clear(),
-            |setup| (setup.outage, setup.laggard, setup.leftovers) = (0, false, false),
-            |setup| (setup.bad_link, setup.loses_leader, setup.loses_quorum) = (false, false, false),
-            |setup| setup.old_version = false,
-            |setup| (setup.settings.quiescence, setup.settings.lease_drift_ppm) = (false, None),
-            |setup| (setup.load.burst_ppm, setup.load.padding) = (0, 0),
-            |setup| setup.load.keys = 1,
-            |setup| setup.load.clients = 1,
-        ];
-        for change in plain {
-            is_smaller |= self.try_change(change);
-        }
-        while self.best.setup.load.clients > 1 && self.try_change(|setup| setup.load.clients /= 2) {
-            is_smaller = true;
-        }
-        while self.best.setup.spares > 0
-            && self.try_change(|setup| remove_node(setup, |setup| &mut setup.spares))
-        {
-            is_smaller = true;
-        }
-        while self.best.setup.voters > 1
-            && self.try_change(|setup| remove_node(setup, |setup| &mut setup.voters))
-        {
-            is_smaller = true;
-        }
-        is_smaller
-    }
-
-    /// Leaves faults away: first all but a kind, then all but a half, then many together, then each one alone.
-    fn leave_faults_away(&mut self) -> bool {
-        let (life, end) =
-            self.best.report.failure.as_ref().map_or((0, 0), |failure| (failure.life, failure.time));
-        let mut is_smaller = if self.best.setup.lives > 1 {
-            self.try_it(self.best.setup.of_life(life))
-        } else {
-            self.try_change(|setup| setup.faults.retain(|fault| fault.at <= end))
-        };
-        let kinds: BTreeSet<String> = self.best.setup.faults.iter().map(|fault| fault.what.words()).collect();
-        for is_only in [true, false] {
-            for kind in &kinds {
-                let is_left = |fault: &Fault| (fault.what.words() == *kind) == is_only;
-                is_smaller |= self.try_change(|setup| setup.faults.retain(is_left));
+    };
+    let mut search = Search::new(run, first.clone(), is_over, &mut keep)?;
+    let mut branched = None;
+    for seeds in SEEDS {
+        search.seeds = seeds;
+        loop {
+            let is_smaller = setups::simplify(&mut search);
+            let is_due = !is_smaller || (branched.is_none() && search.best.events <= EVENTS_SHORT);
+            if is_due && branched.as_ref() != Some(search.setup()) {
+                // Other seeds help a setup that still leaves much to chance: the search goes on from there.
+                branched = Some(search.setup().clone());
+                search.branch(decisions::simplify);
+            }
+            if !is_smaller {
+                break;
             }
         }
-        let half = |setup: &Setup| setup.faults.len() / 2;
-        while self.try_change(|setup| drop(setup.faults.drain(half(setup)..)))
-            || self.try_change(|setup| drop(setup.faults.drain(..half(setup))))
-        {
-            is_smaller = true;
-        }
-        is_smaller |=
-            self.leave_away(|setup| setup.faults.len(), |setup, range| drop(setup.faults.drain(range)));
-        is_smaller
     }
-
-    /// Gives each setting its standard value, unless it matters. Where progress failed, all stay: disks and links are drawn fast enough for
-    /// them, and with others the cluster might never work.
-    fn standard_settings(&mut self) -> bool {
-        if self.wanted.0 == FailureKind::Liveness {
-            return false;
-        }
-        self.leave_away(
-            |setup| setup.settings.changed().len(),
-            |setup, range| setup.settings = setup.settings.with_standard(&setup.settings.changed()[range]),
-        )
-    }
-
-    /// Leaves parts away: first all together, then fewer and fewer, then each one alone.
-    fn leave_away(&mut self, parts: fn(&Setup) -> usize, remove: fn(&mut Setup, Range<usize>)) -> bool {
-        let mut is_smaller = false;
-        let mut count = parts(&self.best.setup);
-        while count > 0 {
-            let mut from = 0;
-            while from < parts(&self.best.setup) {
-                let to = (from + count).min(parts(&self.best.setup));
-                if self.try_change(|setup| remove(setup, from..to)) {
-                    is_smaller = true;
-                } else {
-                    from = to;
-                }
-            }
-            count /= 2;
-        }
-        is_smaller
-    }
-
-    /// Makes the faults that are left shorter, and lets them strike fewer nodes.
-    fn weaken_faults(&mut self) -> bool {
-        let mut is_smaller = false;
-        // Sooner, so that less happens before.
-        while self.try_change(|setup| setup.faults.iter_mut().for_each(|fault| fault.at /= 2)) {
-            is_smaller = true;
-        }
-        for place in 0..self.best.setup.faults.len() {
-            is_smaller |= self.try_change(|setup| setup.faults[place].duration /= 2);
-            for node in 0..self.best.setup.nodes() {
-                is_smaller |= self.try_change(|setup| spare(&mut setup.faults[place], node));
-            }
-        }
-        is_smaller
-    }
-}
-
-/// Removes the last node of a kind. Faults that strike nobody else stay, and do nothing.
-fn remove_node(setup: &mut Setup, kind: fn(&mut Setup) -> &mut u8) {
-    *kind(setup) -= 1;
-    setup.clock_ppm.pop();
-    let nodes = (1u16 << setup.nodes()) - 1;
-    setup.priorities.truncate(setup.nodes().into());
-    for fault in &mut setup.faults {
-        if let Some(Target::Nodes(mask)) = fault.what.target_mut() {
-            *mask &= nodes;
-        }
-        if let FaultKind::Partition { cut, .. } = &mut fault.what {
-            cut.truncate(setup.clock_ppm.len());
-            cut.iter_mut().for_each(|receivers| *receivers &= nodes);
-        }
-    }
-    setup.faults.retain(|fault| !matches!(fault.what.target(), Some(Target::Nodes(0))));
-}
-
-/// A fault that strikes several nodes does not strike this one.
-fn spare(fault: &mut Fault, node: u8) {
-    if let Some(Target::Nodes(mask)) = fault.what.target_mut()
-        && mask.count_ones() > 1
-    {
-        *mask &= !(1 << node);
-    }
+    // Code that is not deterministic may end otherwise this time.
+    let last =
+        Some(traced(&smallest.setup)).filter(|report| search::wanted_of(report) == search::wanted_of(&first));
+    Some(Shrunk { before: Size::of(&first), report: last.unwrap_or(first) })
 }
 
 impl Shrunk {
-    /// What was shrunk and what is left of it, in four lines.
+    /// What was shrunk and what is left of it, in five lines.
     #[must_use]
-    pub fn paragraph(&self, before: &Setup) -> String {
-        let settings = match &*self.setup.settings.changed() {
+    pub fn paragraph(&self) -> String {
+        let setup = &self.report.setup;
+        let settings = match &*setup.settings.changed() {
             [] => "none".to_owned(),
             changed if changed.len() > SETTINGS_SHOWN => format!("{} of them", changed.len()),
             changed => changed.join(", "),
         };
+        let decisions = match decisions::count(setup) {
+            None => format!("those of seed {}", setup.seed),
+            Some(0) => "none".to_owned(),
+            Some(count) => count.to_string(),
+        };
         format!(
-            "before: {}, {}, {} in the schedule\nnow:    {}\nsettings that are not the standard: {settings}\n{}",
-            counted(before.nodes().into(), "node"),
-            counted(before.load.clients.into(), "client"),
-            counted(before.faults.len() as u64, "fault"),
-            self.summary(),
-            self.failure_line()
+            "before: {}\nnow:    {}\nsettings that are not the standard: {settings}\ndecisions that are not the default: {decisions}\n{}",
+            self.before,
+            Size::of(&self.report),
+            failure_line(&self.report)
         )
     }
+}
 
-    /// The failure in one line.
-    pub(crate) fn failure_line(&self) -> String {
-        let line = |failure: &FailureReport| {
-            format!("[{}] {}: {}", failure.kind.name(), failure.oracle, plain(&failure.what))
-        };
-        self.report.failure.as_ref().map(line).unwrap_or_default()
-    }
-
-    /// What is left, in one line: `3 nodes, 1 client, 240 events; faults: 2 x power loss, 1 x pause`.
-    #[must_use]
-    pub fn summary(&self) -> String {
-        let Shrunk { setup, report } = self;
-        let event = report.failure.as_ref().map_or(report.events, |failure| failure.event);
-        let mut text = [
-            counted(setup.nodes().into(), "node"),
-            counted(setup.load.clients.into(), "client"),
-            counted(event, "event"),
-        ]
-        .join(", ");
-        let mut kinds: Vec<(String, u64)> = Vec::new();
-        for fault in &setup.faults {
-            let name = fault.what.words();
-            match kinds.iter_mut().find(|(known, _)| *known == name) {
-                Some((_, count)) => *count += 1,
-                None => kinds.push((name, 1)),
-            }
-        }
-        text += if kinds.is_empty() { "; no faults in the schedule" } else { "; faults: " };
-        for (place, (name, count)) in kinds.iter().enumerate() {
-            let comma = if place > 0 { ", " } else { "" };
-            // Writing to a string never fails.
-            let _ = write!(text, "{comma}{count} x {name}");
-        }
-        text
-    }
+/// The failure of a run in one line.
+pub(crate) fn failure_line(report: &RunReport) -> String {
+    let Some(failure) = &report.failure else { return String::new() };
+    format!("[{}] {}: {}", failure.kind.name(), failure.oracle, plain(&failure.what))
 }

@@ -11,6 +11,7 @@ mod membership;
 mod scale;
 mod settings;
 mod setup;
+mod text;
 mod versions;
 
 use crate::choices::{Choices, Draw};
@@ -85,6 +86,7 @@ pub(crate) fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Setu
         settings,
         priorities: Vec::new(),
         faults: Vec::new(),
+        decisions: None,
     };
     draw_transfers(&mut setup, choices);
     draw_noise(&mut setup, choices);

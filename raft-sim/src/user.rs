@@ -35,6 +35,7 @@ use crate::failure::FailureKind;
 use crate::machine::Machine;
 use crate::run::{FailureReport, RunOptions, RunReport, run_with};
 use crate::swarm::{Mode, Setup, Wishes, draw_as};
+use crate::why::{self, Moment, Why};
 use crate::workload::{AnswerOf, AskOf};
 
 pub use clients::{Clients, Drawn, Mixed, Operation};
@@ -285,7 +286,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// Runs one seed and records it, for a closer look: see [`Story`](crate::story::Story) and [`page`](crate::page).
     #[must_use]
     pub fn run_one(&self, seed: u64) -> RunReport {
-        quietly(|| self.run_setup(&self.setup(seed, self.scale()), true))
+        quietly(|| self.run_setup(&self.setup(seed, self.scale()), RunOptions::traced()))
     }
 
     /// The world of a seed.
@@ -299,10 +300,30 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         quietly(|| catch_unwind(AssertUnwindSafe(rehearse))).unwrap_or(1)
     }
 
-    fn run_setup(&self, setup: &Setup, trace: bool) -> RunReport {
-        let kit = Kit::new(self.prototype.clone(), self.clients.clone(), self.rules.clone(), setup.scale);
-        let options = RunOptions { trace, setup: Some(setup.clone()), ..RunOptions::default() };
-        run_with(setup.seed, &options, Watched::new(self.prototype.clone()), |_| kit)
+    fn run_setup(&self, setup: &Setup, options: RunOptions) -> RunReport {
+        let options = RunOptions { setup: Some(setup.clone()), ..options };
+        run_with(setup.seed, &options, Watched::new(self.prototype.clone()), |_| self.kit(setup))
+    }
+
+    fn kit(&self, setup: &Setup) -> Kit<S, C> {
+        Kit::new(self.prototype.clone(), self.clients.clone(), self.rules.clone(), setup.scale)
+    }
+
+    /// When a run was lost. Code that is not deterministic has no such event. One thread does all: the user's commands need not be `Send`.
+    fn why(&self, report: &RunReport, is_over: &dyn Fn() -> bool) -> Option<Why> {
+        const FUTURES: u64 = 32;
+        let failure =
+            report.failure.as_ref().filter(|failure| failure.kind != FailureKind::Nondeterminism)?;
+        let first = Moment::first(
+            &report.setup,
+            failure.life,
+            Watched::new(self.prototype.clone()),
+            self.kit(&report.setup),
+        );
+        quietly(|| {
+            why::search(first, failure, FUTURES, |moment| moment.failing(failure, 0..FUTURES, is_over))
+        })
+        .ok()
     }
 }
 
@@ -317,7 +338,7 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
         let number = match (purpose, settings::replay()) {
             (Purpose::Skip, _) => return Summary::default(),
             (Purpose::Answer, Some((_, setup))) => {
-                let recorded = quietly(|| self.run_setup(&setup, true));
+                let recorded = quietly(|| self.run_setup(&setup, RunOptions::traced()));
                 process::answer(process::identity(&self.prototype, &recorded))
             }
             (Purpose::Check(_), Some((file, setup))) => return self.replay(&file, &setup),
@@ -327,10 +348,10 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
         let (seeds, scale) = (settings::seeds(&self.seeds), self.scale());
         let (summary, failed) = self.run_seeds(seeds.clone(), scale);
         let shared = Mutex::new(self.clone());
-        let run = |setup: &Setup, trace| {
+        let run = |setup: &Setup, options| {
             // The lock is not held while the run may panic.
             let check = shared.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            quietly(|| check.run_setup(setup, trace))
+            quietly(|| check.run_setup(setup, options))
         };
         if let Some(report) = failed {
             let is_undetermined = |failure: &FailureReport| failure.kind == FailureKind::Nondeterminism;
@@ -338,7 +359,7 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
                 true => leaks::depends(&self.prototype, &run, &report.setup, number).advice(),
                 false => None,
             };
-            panic!("{}", failed::describe(&report, &run, advice));
+            panic!("{}", failed::describe(&report, &run, &|small, is_over| self.why(small, is_over), advice));
         }
         // A short run will do. It comes last, when much has run before.
         let wishes = Wishes { events: Some(REPEATED_EVENTS), ..self.wishes.clone() };
@@ -353,8 +374,8 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
 
     /// Repeats one run, and writes its page. Its panics are printed, with a backtrace if that is wanted.
     fn replay(&self, file: &std::path::Path, setup: &Setup) -> Summary {
-        let report = self.run_setup(setup, true);
-        let page = failed::write_page(file, &report);
+        let report = self.run_setup(setup, RunOptions::traced());
+        let page = failed::write_page(file, &report, None);
         let page = page.map_or_else(|error| error, |page| format!("page:   {}", page.display()));
         let mut summary = Summary::default();
         summary.add(&report);
@@ -381,7 +402,8 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
                         if seed >= seeds.end {
                             return;
                         }
-                        let report = quietly(|| check.run_setup(&check.setup(seed, scale), false));
+                        let report =
+                            quietly(|| check.run_setup(&check.setup(seed, scale), RunOptions::default()));
                         let mut results = results.lock().unwrap_or_else(PoisonError::into_inner);
                         let (summary, failed) = &mut *results;
                         summary.add(&report);

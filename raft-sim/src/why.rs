@@ -1,18 +1,22 @@
 //! Finds the event at which a failing run was lost.
 //!
 //! The run goes on from many of its events, each time with other decisions. Before the mistake, few of these futures fail; after it, nearly
-//! all do. The event at which the share jumps is the one to look at. The faults of the schedule strike in every future, so a share can be high
-//! from the beginning: then the schedule alone leads to the failure.
+//! all do. The event at which the share jumps is the one to look at.
+//!
+//! A small run leaves little to chance, so other decisions alone would repeat it, and it would seem lost long before anything is wrong.
+//! Therefore a future also drops some of the faults that are still to come, and pauses some nodes. A lack of progress is the exception: a
+//! pause would cause it.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::choices::Choices;
 use crate::failure::{Failure, FailureKind};
 use crate::kv::Kv;
+use crate::machine::Machine;
 use crate::run::{FailureReport, RunOptions, advance, panic_message, run_seed};
-use crate::shrink::{Wanted, wanted};
+use crate::shrink::wanted;
 use crate::swarm::Setup;
 use crate::trace::Trace;
+use crate::workload::Workload;
 use crate::workload::kv::KvWorkload;
 use crate::world::World;
 
@@ -23,8 +27,6 @@ const LONGER: u64 = 4;
 
 /// The share must rise by so many percent. Less may be chance.
 const RISE_MIN: u64 = 25;
-
-type KvWorld = World<Kv, KvWorkload>;
 
 /// How many futures of an event fail as the run did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +46,8 @@ pub struct Why {
     pub futures: u64,
     /// By event, in their order. The last one is the failure itself.
     pub shares: Vec<Share>,
+    /// False if the time was over first. Then a part of the run has no shares, and no jump is named.
+    pub is_complete: bool,
 }
 
 /// Why there is no [`Why`].
@@ -60,7 +64,7 @@ pub enum NoAnswer {
 pub struct Jump {
     /// The last event before it.
     pub from: u64,
-    /// The first event after it: the next one, unless the time was up.
+    /// The first event after it.
     pub to: u64,
     /// How many percent of the futures fail before it.
     pub percent_before: u64,
@@ -69,7 +73,7 @@ pub struct Jump {
 }
 
 impl Why {
-    /// When the run was lost. None if no event decided it, since about as many futures fail before each event as after it.
+    /// When the run was lost. None if the time was over, or if no event decided it: about as many futures fail before each event as after it.
     #[must_use]
     pub fn jump(&self) -> Option<Jump> {
         let place = jump_of(&self.shares);
@@ -79,7 +83,7 @@ impl Why {
         let (before, after) = self.shares.split_at(place + 1);
         let (from, to) = (self.shares[place].event, self.shares[place + 1].event);
         let jump = Jump { from, to, percent_before: percent(before), percent_after: percent(after) };
-        (jump.percent_after >= jump.percent_before + RISE_MIN).then_some(jump)
+        (self.is_complete && jump.percent_after >= jump.percent_before + RISE_MIN).then_some(jump)
     }
 }
 
@@ -99,12 +103,22 @@ fn jump_of(shares: &[Share]) -> usize {
 
 /// The run at an event.
 #[derive(Clone)]
-struct Moment {
-    world: KvWorld,
+pub(crate) struct Moment<S: Machine, W> {
+    world: World<S, W>,
     steps: u64,
 }
 
-impl Moment {
+impl<S: Machine, W: Workload<S>> Moment<S, W> {
+    /// A life of a run before its first event.
+    pub(crate) fn first(setup: &Setup, life: u32, prototype: S, workload: W) -> Self {
+        let mut choices = setup.choices();
+        choices.begin_life(life);
+        Moment {
+            world: World::new(setup.of_life(life), choices, prototype, workload, Trace::default()),
+            steps: 0,
+        }
+    }
+
     /// Goes on to an event. Returns the failure, if there is one before.
     fn go_on(&mut self, event: u64) -> Option<Failure> {
         while self.world.events < event {
@@ -122,30 +136,28 @@ impl Moment {
         None
     }
 
-    /// How many of its futures fail in this way before they reach an event. None if the time is over before all are tried.
-    #[allow(clippy::disallowed_methods, reason = "each run is one thread, and these are several runs")]
-    fn failing(
+    /// How many of these futures fail as the run did. None if the time is over before all are tried.
+    pub(crate) fn failing(
         &self,
-        wanted_failure: &Wanted,
-        end: u64,
-        (futures, jobs): (u64, u64),
-        is_over: &(dyn Fn() -> bool + Sync),
+        failure: &FailureReport,
+        mut futures: impl Iterator<Item = u64>,
+        is_over: &dyn Fn() -> bool,
     ) -> Option<u64> {
+        // What clients saw is judged at the end of a run, whenever that is.
+        let is_at_end = failure.kind == FailureKind::Linearizability;
+        let end = if is_at_end { u64::MAX } else { failure.event + failure.event / LONGER };
+        let same = wanted(failure.kind, &failure.oracle, &failure.what);
         let fails = |future: u64| {
             let mut moment = self.clone();
             // Any other numbers do; the same ones for each event, so that neighbours can be compared.
             moment.world.decide_anew(future + 1);
-            let failure = moment.go_on(end);
-            failure.is_some_and(|it| wanted(it.kind, &it.oracle, &it.what) == *wanted_failure)
+            if failure.kind != FailureKind::Liveness {
+                moment.world.disturb();
+            }
+            let found = moment.go_on(end).map(|found| moment.world.explain(found));
+            found.is_some_and(|it| wanted(it.kind, &it.oracle, &it.what) == same)
         };
-        let count = |job: u64| {
-            let mut futures = (job..futures).step_by(jobs as usize);
-            futures.try_fold(0, |count, future| (!is_over()).then(|| count + u64::from(fails(future))))
-        };
-        std::thread::scope(|scope| {
-            let counts: Vec<_> = (0..jobs).map(|job| scope.spawn(move || count(job))).collect();
-            counts.into_iter().map(|count| count.join().unwrap_or(Some(0))).sum()
-        })
+        futures.try_fold(0, |count, future| (!is_over()).then(|| count + u64::from(fails(future))))
     }
 }
 
@@ -153,6 +165,7 @@ impl Moment {
 ///
 /// # Errors
 /// There is nothing to find, or there was too little time.
+#[allow(clippy::disallowed_methods, reason = "each run is one thread, and these are several runs")]
 pub fn why(
     setup: &Setup,
     futures: u64,
@@ -161,22 +174,30 @@ pub fn why(
 ) -> Result<Why, NoAnswer> {
     let options = RunOptions { setup: Some(setup.clone()), ..RunOptions::default() };
     let failure = run_seed(setup.seed, &options).failure.ok_or(NoAnswer::Passes)?;
-    let wanted_failure = wanted(failure.kind, &failure.oracle, &failure.what);
-    let end = failure.event + failure.event / LONGER;
-    let mut choices = Choices::seeded(setup.seed);
-    choices.begin_life(failure.life);
-    let workload = KvWorkload::new(&setup.load);
-    let world = World::new(setup.of_life(failure.life), choices, Kv::default(), workload, Trace::default());
+    let first = Moment::first(setup, failure.life, Kv::default(), KvWorkload::new(&setup.load));
+    let jobs = jobs.max(1);
+    search(first, &failure, futures, |moment| {
+        let count = |job: u64| moment.failing(&failure, (job..futures).step_by(jobs as usize), is_over);
+        std::thread::scope(|scope| {
+            let counts: Vec<_> = (0..jobs).map(|job| scope.spawn(move || count(job))).collect();
+            counts.into_iter().map(|count| count.join().unwrap_or(Some(0))).sum()
+        })
+    })
+}
 
-    let mut moments = vec![Moment { world, steps: 0 }];
-    let share = |moment: &Moment| {
-        let failed = moment.failing(&wanted_failure, end, (futures, jobs.max(1)), is_over)?;
-        Some(Share { event: moment.world.events, failed })
-    };
+/// Looks ever closer at the place of the jump. `failing` counts the futures of a moment that fail, until the time is over.
+pub(crate) fn search<S: Machine, W: Workload<S>>(
+    first: Moment<S, W>,
+    failure: &FailureReport,
+    futures: u64,
+    failing: impl Fn(&Moment<S, W>) -> Option<u64>,
+) -> Result<Why, NoAnswer> {
+    let mut moments = vec![first];
+    let share = |moment: &Moment<S, W>| Some(Share { event: moment.world.events, failed: failing(moment)? });
     let first = share(&moments[0]).ok_or(NoAnswer::NoTime)?;
     let mut shares = vec![first, Share { event: failure.event, failed: futures }];
     let mut place = 0;
-    while shares[place + 1].event > shares[place].event + 1 && !is_over() {
+    while shares[place + 1].event > shares[place].event + 1 {
         let (from, to) = (shares[place].event, shares[place + 1].event);
         let part = (to - from).div_ceil(PARTS);
         let mut moment = moments[place].clone();
@@ -186,7 +207,9 @@ pub fn why(
             if has_failed || moment.world.events >= to {
                 break;
             }
-            let Some(share) = share(&moment) else { break };
+            let Some(share) = share(&moment) else {
+                return Ok(Why { failure: failure.clone(), futures, shares, is_complete: false });
+            };
             place += 1;
             shares.insert(place, share);
             moments.insert(place, moment.clone());
@@ -197,12 +220,32 @@ pub fn why(
         }
         place = next;
     }
-    Ok(Why { failure, futures, shares })
+    Ok(Why { failure: failure.clone(), futures, shares, is_complete: true })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The control: whatever a future leaves away or pauses, a correct core stays safe.
+    #[test]
+    fn no_future_of_a_healthy_run_is_unsafe() {
+        for seed in 0..8 {
+            let setup = crate::swarm::draw(seed, &mut crate::choices::Choices::seeded(seed));
+            let mut moment = Moment::first(&setup, 0, Kv::default(), KvWorkload::new(&setup.load));
+            for event in (0..2_000).step_by(250) {
+                assert!(moment.go_on(event).is_none());
+                let mut future = moment.clone();
+                future.world.decide_anew(event);
+                future.world.disturb();
+                let failure = future.go_on(event + 1_000);
+                assert!(
+                    failure.as_ref().is_none_or(|it| it.kind == FailureKind::Liveness),
+                    "seed {seed}: {failure:?}"
+                );
+            }
+        }
+    }
 
     #[test]
     fn a_jump_is_where_the_shares_rise_for_good() {

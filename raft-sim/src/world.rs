@@ -18,6 +18,7 @@ mod elections;
 mod events;
 mod faults;
 mod foreign;
+mod futures;
 pub(crate) mod handover;
 pub(crate) mod headway;
 mod healing;
@@ -31,6 +32,7 @@ mod memory;
 pub(crate) mod office;
 mod operator;
 mod priority;
+pub(crate) mod promises;
 mod quiescence;
 mod receiving;
 mod records;
@@ -269,11 +271,6 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         };
         world.plan_beginnings();
         world
-    }
-
-    /// From now on, everything that is left to chance is decided by another seed.
-    pub(crate) fn decide_anew(&mut self, seed: u64) {
-        self.choices.decide_anew(seed);
     }
 
     /// The parts that outlive the world: the source of decisions, and the trace.

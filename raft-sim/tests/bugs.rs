@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 57] = [
+const ORACLES: [&str; 65] = [
     // The ghost oracles, in raft-sim/src/oracle.
     "abstaining",
     "ack-durable",
@@ -37,12 +37,14 @@ const ORACLES: [&str; 57] = [
     "vote-once",
     "vote-up-to-date",
     // The world's own.
+    "batch-synced",
     "busy-loop",
     "change-ended",
     "disk-operation",
     "disk-reserve",
     // A replica with another state than the others goes on.
     "divergence",
+    "early-tick",
     // A member of an epoch that is over goes on.
     "epoch",
     // A member gets what its version does not know.
@@ -60,6 +62,7 @@ const ORACLES: [&str; 57] = [
     "needless-election",
     // A node that is no member campaigns.
     "outsider",
+    "outstayed",
     // A leader that a majority hears lost its leadership because of one bad link.
     "partial-partition",
     // A voter with a higher priority follows.
@@ -67,8 +70,13 @@ const ORACLES: [&str; 57] = [
     // An idle cluster does not fall quiet.
     "quiet",
     "read-round",
+    "recall-first",
     "recovery-refused",
+    "removed-leader",
+    "repeatable-run",
+    "silent-waking",
     "slow-answer",
+    "snapshot-allocated",
     "standstill",
     "stopped",
     "throughput",

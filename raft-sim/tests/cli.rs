@@ -360,7 +360,7 @@ fn check_says_that_a_file_is_missing() {
 #[test]
 fn wrong_words_are_refused_with_what_to_do() {
     let good = history("kv/c01-ok.txt");
-    let wrong: [(&[&str], &[&str]); 21] = [
+    let wrong: [(&[&str], &[&str]); 24] = [
         (&["run", "--seeds", "5..5"], &["holds no seed", "above the start"]),
         (&["run", "--seeds", "x"], &["a range like 0..1000"]),
         (&["run", "--seeds", "0..y"], &["`y` is not a number", "0..1000"]),
@@ -380,6 +380,12 @@ fn wrong_words_are_refused_with_what_to_do() {
         (&["setup", "seven"], &["seven", "<SEED>"]),
         (&["check", &good], &["--model", "Usage"]),
         (&["check", &good, "--model", "queue"], &["queue", "kv", "kv-nopart", "etcd"]),
+        (
+            &["shrink", "7", "--out", "/dev/null", "--shortest", &good],
+            &["can't be read as steps", "explore --out"],
+        ),
+        (&["bugs", "G04", "--explore"], &["none of these bugs names a world"]),
+        (&["mutants", "--shard", "25/25"], &["shards count from 0"]),
         (&["atack"], &["atack", "--help"]),
         (&["bugs", "NOPE"], &["no bug is called NOPE", "B01"]),
     ];
@@ -441,4 +447,16 @@ fn bugs_lists_the_catalogue_and_plants_nothing() {
     }
     let one = raft_sim(&["bugs", "--list", "B01"]);
     assert_eq!((one.code, one.out.lines().count()), (Some(0), 1));
+}
+
+#[test]
+fn a_decision_that_the_run_does_not_take_is_named() {
+    let mut setup: Value = serde_json::from_str(&raft_sim(&["setup", "0"]).out).expect("a setup is JSON");
+    setup["events"] = 200.into();
+    setup["decisions"] = serde_json::json!({ "crash 0": { "3": 1 }, "disk 0 0": { "0": 5 } });
+    let file = scratch("decisions.json", &setup.to_string());
+    let ended = raft_sim(&["replay", words(&file)]);
+    assert_eq!((ended.code, ended.err.lines().count()), (Some(0), 1), "{}", ended.err);
+    assert!(ended.err.contains("decision 3 of \"crash 0\""), "{}", ended.err);
+    fs::remove_file(&file).expect("the file can be removed");
 }

@@ -90,3 +90,13 @@ fn one_job_and_many_find_the_same() {
     assert!(one == many, "the number of jobs changes the results");
     std::fs::remove_dir_all(folder).expect("the folder for tests can be removed");
 }
+
+#[test]
+fn two_runs_that_differ_are_a_failure_with_a_command_that_shows_it() {
+    let mut first = run_seed(1, &RunOptions { events_max: Some(100), ..RunOptions::default() });
+    first.compare(&first.clone());
+    assert_eq!(first.failure_line(), None);
+    first.compare(&run_seed(1, &RunOptions { events_max: Some(200), ..RunOptions::default() }));
+    let line = first.failure_line().expect("they differ");
+    assert!(line.contains("[nondeterminism]") && line.ends_with("cargo sim diff 1 1"), "{line}");
+}

@@ -117,8 +117,9 @@ fn restarts(what: &FaultKind) -> bool {
 #[test]
 fn marks_of_crashes_need_crashes() {
     assert_needed(Ingredient::Crashes, &|setup| {
-        setup.crash = CrashSetup::default();
-        (setup.leftovers, setup.loses_leader, setup.loses_quorum) = (false, false, false);
+        // Where members change, a leader may be restarted at the healing: see `late_news.rs`.
+        keep_members(setup);
+        (setup.crash, setup.leftovers) = (CrashSetup::default(), false);
         setup.faults.retain(|fault| !restarts(&fault.what));
     });
 }

@@ -21,6 +21,8 @@ fn the_documents_name_files_that_exist() {
         ("docs/formats.md", include_str!("../../docs/formats.md")),
         ("docs/replication.md", include_str!("../../docs/replication.md")),
         ("docs/decisions.md", include_str!("../../docs/decisions.md")),
+        ("docs/shrinking.md", include_str!("../../docs/shrinking.md")),
+        ("docs/bug-finding.md", include_str!("../../docs/bug-finding.md")),
         ("docs/fleet.md", include_str!("../../docs/fleet.md")),
         ("raft-net/README.md", include_str!("../../raft-net/README.md")),
         ("fuzz/README.md", include_str!("../../fuzz/README.md")),

@@ -1,5 +1,7 @@
 //! The event at which a failing run was lost is found.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use raft_sim::choices::Choices;
 use raft_sim::run::{RunOptions, run_seed};
 use raft_sim::schedule::{Deception, FaultKind};
@@ -35,6 +37,10 @@ fn more_futures_fail_after_the_event_than_before() {
         Ok(found.shares),
         "on any number of threads"
     );
+    let asked = AtomicU64::new(0);
+    let cut_off =
+        why(&setup, 4, 1, &|| asked.fetch_add(1, Ordering::Relaxed) >= 8).expect("two events were tried");
+    assert_eq!((cut_off.is_complete, cut_off.jump()), (false, None), "what was not measured is no jump");
     assert_eq!(why(&setup, 4, 1, &|| true).err(), Some(NoAnswer::NoTime));
 }
 
@@ -42,4 +48,14 @@ fn more_futures_fail_after_the_event_than_before() {
 fn a_run_that_does_not_fail_was_not_lost() {
     let healthy = swarm::draw(7, &mut Choices::seeded(7));
     assert_eq!(why(&healthy, 8, 1, &|| false).err(), Some(NoAnswer::Passes));
+}
+
+/// The control: the links lose everything, so no future has a leader.
+#[test]
+fn a_run_that_was_lost_from_its_beginning_has_no_jump() {
+    let mut setup = swarm::draw(1, &mut Choices::seeded(1));
+    (setup.events, setup.faults, setup.load.clients) = (100, Vec::new(), 1);
+    (setup.network.loss_ppm, setup.network.noise.loss_ppm) = (1_000_000, 1_000_000);
+    let found = why(&setup, 4, 2, &|| false).expect("it fails");
+    assert_eq!(found.jump(), None, "{found:?}");
 }

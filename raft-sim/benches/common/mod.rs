@@ -80,6 +80,7 @@ pub(crate) fn setup(voters: u8, horizon: u64) -> Setup {
         },
         clock_ppm: vec![0; usize::from(voters)],
         faults: Vec::new(),
+        decisions: None,
         ..drawn
     }
 }

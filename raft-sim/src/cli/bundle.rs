@@ -41,7 +41,16 @@ pub(super) fn write(folder: &Path, what: &str, report: &RunReport) -> Result<(),
         files.push(("history.jsonl", "the clients' operations, for cargo sim check", history));
         if let Some(small) = small(report) {
             let sentence = "what is left of it: a smaller run that fails in the same way";
-            files.push(("shrunk.json", sentence, json(&small.setup)?));
+            files.push(("shrunk.json", sentence, small.report.setup.to_text()));
+        }
+    }
+    // An earlier bundle in this folder may have files that this one has not.
+    for name in ["steps.json", "setup.json", "history.jsonl", "shrunk.json"] {
+        if folder.join(name).exists() && files.iter().all(|(own, ..)| *own != name) {
+            return Err(format!(
+                "{} has a {name} that is not of this run; name another folder",
+                folder.display()
+            ));
         }
     }
     let list: String = files.iter().map(|(name, sentence, _)| format!("{name:<14} {sentence}\n")).collect();
@@ -61,7 +70,7 @@ fn small(report: &RunReport) -> Option<Shrunk> {
     let bar = ProgressBar::new_spinner().with_message("makes the run small, for a minute at most");
     bar.enable_steady_tick(Duration::from_millis(200));
     let began = WallClock::now();
-    let small = shrink(report.setup.clone(), &|| began.elapsed() >= SHRINK, &mut |_| {});
+    let small = shrink(&report.setup, &|| began.elapsed() >= SHRINK, &mut |_| {});
     bar.finish_and_clear();
     small
 }

@@ -1,31 +1,40 @@
 //! Files that are written as a whole, at the end of a command.
 
 use std::fs::{self, File, OpenOptions};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 /// A file to write later. Until then, an older file with this name stays as it is.
 pub(crate) struct Output {
     path: PathBuf,
+    /// A device or a pipe. It stays open: the reader of a pipe would take its closing for the end.
+    stream: Option<File>,
 }
 
 impl Output {
     /// Checks that the file can be written. So a wrong path is reported before a long run, and not after it.
     pub(crate) fn at(path: &Path) -> Result<Output, String> {
         // A link stays a link.
-        let output = Output { path: path.canonicalize().unwrap_or_else(|_| path.to_owned()) };
-        let is_possible = if output.is_special() {
-            OpenOptions::new().write(true).open(&output.path).map(drop)
+        let mut output =
+            Output { path: path.canonicalize().unwrap_or_else(|_| path.to_owned()), stream: None };
+        let stream = if is_stream(path) {
+            OpenOptions::new().append(true).open(path).map(Some)
         } else {
-            File::create(output.beside()).and_then(|_| fs::remove_file(output.beside()))
+            File::create(output.beside()).and_then(|_| fs::remove_file(output.beside())).map(|()| None)
         };
-        is_possible.map_err(|error| output.refused(&error))?;
+        output.stream = stream.map_err(|error| output.refused(&error))?;
         Ok(output)
+    }
+
+    /// Whether a second write would follow the first one, and not replace it.
+    pub(crate) fn is_stream(&self) -> bool {
+        self.stream.is_some()
     }
 
     /// Writes the whole file. If that fails, an older file is still there.
     pub(crate) fn write(&self, text: &str) -> Result<(), String> {
-        let written = if self.is_special() {
-            fs::write(&self.path, text)
+        let written = if let Some(mut stream) = self.stream.as_ref() {
+            stream.write_all(text.as_bytes())
         } else {
             let written = fs::write(self.beside(), text);
             let renamed = written.and_then(|()| fs::rename(self.beside(), &self.path));
@@ -34,14 +43,9 @@ impl Output {
         written.map_err(|error| self.refused(&error))
     }
 
-    /// Whether there is a device or a pipe with this name, or a folder.
-    fn is_special(&self) -> bool {
-        fs::metadata(&self.path).is_ok_and(|found| !found.is_file())
-    }
-
     fn beside(&self) -> PathBuf {
         let mut name = self.path.clone().into_os_string();
-        name.push(".new");
+        name.push(format!(".{}.new", std::process::id()));
         name.into()
     }
 
@@ -53,13 +57,19 @@ impl Output {
     }
 }
 
+/// Whether this is no plain file. The standard output counts as none, even if the shell has sent it to one.
+fn is_stream(path: &Path) -> bool {
+    ["/dev/stdout", "/dev/stderr", "/dev/fd"].iter().any(|open| path.starts_with(open))
+        || fs::metadata(path).is_ok_and(|found| !found.is_file())
+}
+
 /// Refuses names that would make one file overwrite another: the input, and all outputs.
 pub(crate) fn check_distinct<'a>(files: impl IntoIterator<Item = Option<&'a Path>>) -> Result<(), String> {
     let mut seen: Vec<PathBuf> = Vec::new();
-    for file in files.into_iter().flatten() {
-        let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
-        let is_device = file.exists() && !file.is_file();
-        if !is_device && seen.contains(&file) {
+    for file in files.into_iter().flatten().filter(|file| !is_stream(file)) {
+        let file =
+            file.canonicalize().or_else(|_| std::path::absolute(file)).unwrap_or_else(|_| file.to_owned());
+        if seen.contains(&file) {
             return Err(format!("{} is named twice: each file needs a name of its own", file.display()));
         }
         seen.push(file);

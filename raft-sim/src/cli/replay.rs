@@ -14,7 +14,7 @@ use raft_sim::story::Story;
 use raft_sim::trace::{Kind, Record, header};
 
 use super::output::{Output, check_distinct, quoted};
-use super::{EXIT_OK, EXIT_USAGE, bundle, out, setup};
+use super::{EXIT_OK, EXIT_USAGE, bundle, complain, out, setup};
 
 /// The program whose recordings this workspace can replay.
 const KV: &str = "raft-kv";
@@ -142,11 +142,28 @@ pub(crate) fn run(what: &str) -> Result<RunReport, String> {
         Err(_) => {
             let setup = setup::read(Path::new(what))?;
             let seed = setup.seed;
+            options.lists_decisions = setup.decisions.is_some();
             options.setup = Some(setup);
             seed
         }
     };
-    Ok(run_seed(seed, &options))
+    let report = run_seed(seed, &options);
+    tell_unused(what, &report);
+    Ok(report)
+}
+
+/// Names the listed decisions that the run did not take. That is no error: a run goes another way once the core is fixed.
+fn tell_unused(file: &str, report: &RunReport) {
+    for (stream, listed) in report.setup.decisions.iter().flatten() {
+        let taken = |number| report.decisions.as_ref()?.get(stream)?.get(number);
+        if let Some((number, answer)) = listed.iter().find(|(number, answer)| taken(*number) != Some(*answer))
+        {
+            complain(&format!(
+                "{file}: the run did not take {answer} as decision {number} of \"{stream}\": no such decision came, \
+                 or that answer is impossible or the default; see docs/shrinking.md"
+            ));
+        }
+    }
 }
 
 fn print_commands(what: &str, report: &RunReport) {

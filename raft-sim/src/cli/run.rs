@@ -24,7 +24,7 @@ use super::output::check_distinct;
 use super::results::Writer;
 use super::shard::Shard;
 use super::summary::Totals;
-use super::{complain, create, parse_duration, parse_seeds};
+use super::{EXIT_OK, complain, create, parse_duration, parse_seeds};
 
 /// Somebody pressed Ctrl-C. The runs under way end, and the report is printed.
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
@@ -71,7 +71,7 @@ pub(crate) fn main(arguments: &RunArguments) -> Result<u8, String> {
     // The second time, the program ends at once.
     let handler = ctrlc::set_handler(|| {
         if IS_INTERRUPTED.swap(true, Ordering::Relaxed) {
-            std::process::exit(EXIT_INTERRUPTED);
+            std::process::exit(EXIT_INTERRUPTED.into());
         }
     });
     handler.map_err(|error| format!("can't listen for Ctrl-C: {error}"))?;
@@ -121,11 +121,12 @@ pub(crate) fn main(arguments: &RunArguments) -> Result<u8, String> {
         file.end(&totals)?;
     }
     let how = if is_interrupted { ", until Ctrl-C" } else { "" };
-    Ok(totals.conclude(&format!("{jobs} at a time{how}"), shard == Shard::WHOLE))
+    let exit = totals.conclude(&format!("{jobs} at a time{how}"), shard == Shard::WHOLE);
+    Ok(if is_interrupted && exit == EXIT_OK { EXIT_INTERRUPTED } else { exit })
 }
 
 /// The exit code of a program that Ctrl-C ended.
-const EXIT_INTERRUPTED: i32 = 130;
+const EXIT_INTERRUPTED: u8 = 130;
 /// Each seed that is a multiple of this runs twice, to find code that does not do the same each time.
 const REPEATED_EVERY: u64 = 64;
 

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant as WallClock};
 use clap::Args;
 use indicatif::ProgressBar;
 use raft_sim::choices::Choices;
+use raft_sim::failure::FailureKind;
 use raft_sim::page;
 use raft_sim::run::RunReport;
 use raft_sim::swarm::draw;
@@ -84,10 +85,11 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
         out!(
             "\n{LOST}{to}. Before it {percent_before} % of the futures fail, and {percent_after} % after it."
         );
-        if to > from + 1 {
-            out!("The time was up: it may also be another event after {from}. `--for` gives it more.");
-        }
         print_event(&report, from, to);
+    } else if !found.is_complete {
+        out!(
+            "\nThe time was up before the event was found: give it more with `--for`, or make the run small with `shrink`."
+        );
     } else {
         out!(
             "\nNo event decided this run: about as many futures fail from its beginning on. Its setup leads to the failure."
@@ -97,7 +99,7 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
         Some(file) => file.write(&page::of_why(&report, &found))?,
         None => out!("\n  see it: cargo sim why {} --html why.html", quoted(&arguments.what)),
     }
-    Ok(EXIT_OK)
+    Ok(if found.is_complete { EXIT_OK } else { FailureKind::Undecided.exit_code() })
 }
 
 fn print_shares(found: &Why) {

@@ -12,9 +12,9 @@ use crate::choices::Draw;
 /// The largest segment that is drawn.
 const SEGMENT_BYTES_MAX: u64 = 256 << 10;
 
-/// The settings of a node, as plain numbers. Times are in microseconds.
+/// The settings of a node, as plain numbers. Times are in microseconds. One that a file leaves out has its standard value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(default, deny_unknown_fields)]
 #[allow(missing_docs)] // The names are those of the settings of raft-core.
 pub struct Settings {
     pub election_timeout: u64,
@@ -93,7 +93,7 @@ impl Default for Settings {
             forwarding: replica.forwarding,
             forward_retry: replica.forward_retry.0,
             digest_every: replica.digest_every,
-            segment_bytes: SEGMENT_BYTES_MAX,
+            segment_bytes: 32 << 10,
             batch_bytes_max: journal.batch_bytes_max,
             retransmit_min: raft.retransmit_min.0,
             cache_bytes_max: raft.cache_bytes_max,

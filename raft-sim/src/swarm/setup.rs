@@ -6,7 +6,7 @@ use raft_core::ConfigError;
 
 use super::scale::SCALE_MAX;
 use super::settings::{Settings, is_false};
-use crate::choices::PPM;
+use crate::choices::{Choices, Decisions, PPM};
 use crate::disk::SECTOR;
 use crate::schedule::{Fault, FaultKind};
 
@@ -75,6 +75,10 @@ pub struct Setup {
     pub priorities: Vec<u8>,
     /// The faults, in order of time.
     pub faults: Vec<Fault>,
+    /// If present, the run takes these decisions and the default answer for all others. The seed then decides only the nodes' election
+    /// timeouts. `docs/shrinking.md` lists the streams.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decisions: Option<Decisions>,
 }
 
 /// A setup without spares looks as it did before there were any, so old setups and their hashes stay valid.
@@ -101,6 +105,11 @@ pub(super) const CONFIGURATION_BYTES: u64 = 256;
 pub(super) const RATE_MAX: u64 = 1 << 40;
 
 impl Setup {
+    /// The source of its decisions.
+    pub(crate) fn choices(&self) -> Choices {
+        self.decisions.clone().map_or_else(|| Choices::seeded(self.seed), Choices::recorded)
+    }
+
     /// The number of nodes: founders and spares.
     #[must_use]
     pub fn nodes(&self) -> u8 {
@@ -266,6 +275,10 @@ impl Setup {
         let is_whole = |bytes: u64| bytes.is_multiple_of(SECTOR as u64) && (4_096..=1 << 30).contains(&bytes);
         let weights = load.weights;
         let is_rate = |rate: u64| rate == 0 || (1_000..=RATE_MAX).contains(&rate);
+        // For snapshots, the highest number means never.
+        let is_limit = |(name, value): (&String, &serde_json::Value)| {
+            name.starts_with("snapshot_after_") || value.as_u64().is_none_or(|number| number <= RATE_MAX)
+        };
         let rules = [
             ((1..=SCALE_MAX).contains(scale), "scale", "must be from 1 to 1,024"),
             ((1..=15).contains(voters), "voters", "must be from 1 to 15"),
@@ -302,14 +315,7 @@ impl Setup {
                 "settings.segment_bytes",
                 "must be whole sectors, 4,096 to 2^30",
             ),
-            (
-                settings
-                    .to_map()
-                    .values()
-                    .all(|value| value.as_u64().is_none_or(|number| number <= RATE_MAX)),
-                "settings",
-                "must be at most 2^40 each",
-            ),
+            (settings.to_map().iter().all(is_limit), "settings", "must be at most 2^40 each"),
             (faults.len() <= 100_000, "faults", "must be at most 100,000"),
             (faults.iter().all(Fault::is_possible), "faults", "must have spans of at most 2^36 microseconds"),
         ];
@@ -392,13 +398,14 @@ pub enum Mode {
 
 /// The links. Times are in microseconds, probabilities in parts per million of datagrams.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(default, deny_unknown_fields)]
 pub struct NetworkSetup {
     /// The shortest time from one node to another.
     pub latency: u64,
     /// A random time up to this is added.
     pub jitter: u64,
     /// Each link multiplies latency and jitter by a factor, from 1 up to this.
+    #[serde(default = "one")]
     pub asymmetry: u64,
     /// Datagrams that are lost.
     pub loss_ppm: u32,
@@ -475,7 +482,7 @@ pub(super) fn mild_ppm_max(datagram_bytes_max: u64, padding: u64) -> u64 {
 
 /// The disks. Times are in microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(default, deny_unknown_fields)]
 pub struct DiskSetup {
     /// The longest time of an operation that is not a sync.
     pub write_latency: u64,
@@ -491,7 +498,7 @@ pub struct DiskSetup {
 
 /// Crashes that are drawn during the run. Probabilities are in parts per million, times in microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(default, deny_unknown_fields)]
 pub struct CrashSetup {
     /// Before an action is performed.
     pub action_ppm: u32,

@@ -10,30 +10,33 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant as WallClock};
 
 use super::settings::REPLAY;
-use crate::run::RunReport;
-use crate::shrink::{Shrunk, shrink_with};
+use crate::page;
+use crate::run::{RunOptions, RunReport};
+use crate::shrink::{Run, failure_line, shrink_with};
 use crate::swarm::Setup;
+use crate::why::Why;
 
 /// A failing run is made smaller for so long.
 const SHRINKING: Duration = Duration::from_secs(15);
+/// Then the event at which it was lost is looked for, for so long.
+const LOOKING: Duration = Duration::from_secs(5);
 
-/// Runs a setup, and records it or not.
-pub(super) type Run<'a> = &'a (dyn Fn(&Setup, bool) -> RunReport + Sync);
+/// Finds out when a run was lost, until the time is over.
+type AskWhy<'a> = &'a dyn Fn(&RunReport, &dyn Fn() -> bool) -> Option<Why>;
 
 /// The text of a failure, with more advice if there is some. Writes the setup and the page of the smallest run that fails in the same way.
-pub(super) fn describe(report: &RunReport, run: Run<'_>, advice: Option<&str>) -> String {
+pub(super) fn describe(report: &RunReport, run: Run<'_>, why: AskWhy<'_>, advice: Option<&str>) -> String {
     let test = test_name();
     let began = WallClock::now();
     let is_over = || began.elapsed() >= SHRINKING;
-    let shrunk = shrink_with(&|setup| run(setup, false), report.setup.clone(), &is_over, &mut |_| {});
+    let shrunk = shrink_with(run, &report.setup, &is_over, &mut |_| {});
     let fails_again = shrunk.is_some();
-    let shrunk = shrunk.unwrap_or_else(|| Shrunk { setup: report.setup.clone(), report: report.clone() });
-    let mut text = format!(
-        "{} fails with seed {}\n{}",
-        test.as_deref().unwrap_or("the check"),
-        report.seed,
-        shrunk.paragraph(&report.setup)
-    );
+    let (paragraph, recorded) = match shrunk {
+        Some(shrunk) => (shrunk.paragraph(), shrunk.report),
+        None => (failure_line(report), run(&report.setup, RunOptions::traced())),
+    };
+    let mut text =
+        format!("{} fails with seed {}\n{paragraph}", test.as_deref().unwrap_or("the check"), report.seed,);
     let mut add = |name: &str, what: &str| {
         // Writing to a string never fails.
         let _ = write!(text, "\n{name} {what}");
@@ -46,8 +49,20 @@ pub(super) fn describe(report: &RunReport, run: Run<'_>, advice: Option<&str>) -
             "unknown. The same run does not fail again, so something in your code is not deterministic",
         );
     }
+    let began = WallClock::now();
+    let why = why(&recorded, &|| began.elapsed() >= LOOKING);
+    if let Some(jump) = why.as_ref().and_then(Why::jump) {
+        let (before, after) = (jump.percent_before, jump.percent_after);
+        add(
+            "lost:  ",
+            &format!(
+                "at event {}; before it {before} % of the futures fail, and {after} % after it",
+                jump.to
+            ),
+        );
+    }
     let file = file_of(&report.seed.to_string());
-    match write_setup(&file, &shrunk.setup).and_then(|()| write_page(&file, &run(&shrunk.setup, true))) {
+    match write_setup(&file, &recorded.setup).and_then(|()| write_page(&file, &recorded, why.as_ref())) {
         Ok(page) => {
             add("page:  ", &page.display().to_string());
             add("again: ", &command(&file, test.as_deref()));
@@ -67,19 +82,18 @@ pub(super) fn file_of(name: &str) -> PathBuf {
 }
 
 /// Writes the page of a recorded run beside the file of its setup.
-pub(super) fn write_page(file: &Path, recorded: &RunReport) -> Result<PathBuf, String> {
+pub(super) fn write_page(file: &Path, recorded: &RunReport, why: Option<&Why>) -> Result<PathBuf, String> {
     let page = file.with_extension("html");
-    fs::write(&page, crate::page::of_run(recorded))
+    fs::write(&page, why.map_or_else(|| page::of_run(recorded), |why| page::of_why(recorded, why)))
         .map_err(|error| format!("the page can't be written to {}: {error}", page.display()))?;
     Ok(page)
 }
 
 /// Writes a setup, to be repeated.
 pub(super) fn write_setup(file: &Path, setup: &Setup) -> Result<(), String> {
-    let text = serde_json::to_string_pretty(setup).map_err(|error| error.to_string())?;
     file.parent()
         .map_or(Ok(()), fs::create_dir_all)
-        .and_then(|()| fs::write(file, text))
+        .and_then(|()| fs::write(file, setup.to_text()))
         .map_err(|error| format!("the setup of the run can't be written to {}: {error}", file.display()))
 }
 

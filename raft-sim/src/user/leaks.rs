@@ -2,9 +2,11 @@
 
 use std::fmt::Debug;
 
-use super::failed::{Run, file_of, write_setup};
+use super::failed::{file_of, write_setup};
 use super::process::{identity, identity_in_new_process};
 use crate::failure::{Failure, FailureKind};
+use crate::run::RunOptions;
+use crate::shrink::Run;
 use crate::swarm::Setup;
 
 /// What else a run depends on.
@@ -24,7 +26,7 @@ pub(super) fn depends(prototype: &impl Debug, run: Run<'_>, setup: &Setup, check
     if write_setup(&file, setup).is_err() {
         return Depends::Nothing;
     }
-    let here = identity(prototype, &run(setup, true));
+    let here = identity(prototype, &run(setup, RunOptions::traced()));
     // Another state machine at the beginning: it is not the same check.
     let elsewhere = || identity_in_new_process(&file, check).filter(|there| there.0 == here.0);
     let depends = match elsewhere() {

@@ -5,6 +5,7 @@ use raft_core::message::Message;
 use raft_core::replica::ReplicaAction;
 
 use super::lifecycle::Crash;
+use super::promises::check_batch;
 use super::{Event, World};
 use crate::counts::Effect;
 use crate::failure::{Failure, FailureKind};
@@ -29,6 +30,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         if self.end_recall(node)? {
             return Ok(());
         }
+        let (mut reported, mut has_told) = (None, false);
         for number in 0.. {
             if number == ACTIONS_AT_ONCE_MAX {
                 let what = format!("n{} has one action after another, without end", node + 1);
@@ -66,15 +68,19 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                         self.operator.note_successor(&envelope);
                         self.check_reason(node, is_above)?;
                     }
+                    let now = self.nodes[node].clock.at(self.now);
                     if let Some(running) = self.nodes[node].running_mut() {
+                        running.recall.check_sent(node, now, &envelope.message)?;
                         running.rounds.spoke(&envelope.message);
                         if let Message::PreVote(question) = &envelope.message {
                             running.asked = Some(question.round);
                         }
                     }
+                    has_told |= matches!(envelope.message, Message::Wake(_));
                     self.send(node, &envelope);
                 }
                 ReplicaAction::Disk(batch) => {
+                    check_batch(node, &batch.ops)?;
                     let (now, running) = (self.now, self.nodes[node].running_mut());
                     running.into_iter().for_each(|running| running.batches.begin(now));
                     self.nodes[node].job = Some(Job { ops: batch.ops, next: 0 });
@@ -86,6 +92,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 ReplicaAction::Load(job) => self.start_reading(node, Reading::Load(job)),
                 ReplicaAction::Reply(ticket, outcome) => self.reply(node, ticket, outcome)?,
                 ReplicaAction::ChangeEnded(id, outcome) => self.change_ended(node, id, outcome)?,
+                // Crashes by chance would end such a loop again and again, before it has too many actions.
+                ReplicaAction::RoleChanged(change) if reported.replace(change) == Some(change) => {
+                    let what = format!("n{} reports a change of its role, and nothing has changed", node + 1);
+                    return Err(Failure::new(FailureKind::Liveness, "busy-loop", what));
+                }
                 ReplicaAction::RoleChanged(change) => self.role_changed(node, &change)?,
             }
         }
@@ -95,6 +106,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.check_handover(node)?;
         self.note_configurations(node);
         self.note_repair(node);
+        if !has_told {
+            self.check_silent_waking(node)?;
+        }
         self.note_quiet(node);
         self.arm_tick(node);
         if cfg!(debug_assertions) {
@@ -227,6 +241,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let (at, generation) = (self.now + 1, self.nodes[node].generation);
         let Some(running) = self.nodes[node].running_mut() else { return };
         running.is_set_back = true;
+        running.recall.end();
         running.office.iter_mut().for_each(Office::note_hidden_time);
         (running.heard_leader, running.handover) = (None, None);
         running.batches.excuse();

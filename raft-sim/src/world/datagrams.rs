@@ -40,6 +40,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         // A message to an earlier incarnation reaches the present one, at the same address.
         let Some(to) = self.members.iter().position(|member| member.id == envelope.to.id) else { return };
         let message = self.record_sent(node, to, &envelope.message);
+        if self.loses_handover(node, &envelope.message) {
+            self.struck = self.struck.max(self.now);
+            self.counts.add(Effect::DroppedHandover);
+            return self.record_lost(node, message, Effect::DroppedLoss);
+        }
         let mut lost = None;
         let World { nodes, network, choices, counts, queue, planned, now, .. } = self;
         let kind = message_kind(&envelope.message);
@@ -180,6 +185,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let is_compared = matches!(&envelope.message, Message::StateDigest(digest) if compares(digest));
         let heartbeat = running.rounds.heartbeat(&envelope).filter(|_| !is_foreign);
         let told = if let Message::StateDigest(digest) = envelope.message { Some(digest) } else { None };
+        if matches!(envelope.message, Message::RecallAnswer(_)) {
+            running.recall.end();
+        }
         let from_boot = envelope.from_boot;
         let result = running.replica.handle_message(now, envelope);
         running.rounds.asked = heartbeat.filter(|_| result.is_ok());
@@ -205,8 +213,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.oracles.took(self.members[to], sender, acknowledged);
         }
         let is_present = self.members[from] == sender;
-        if let (Ok(()), Some(office)) = (&result, running.office.as_mut().filter(|_| is_present)) {
-            office.note_answer(from, self.now, &answer);
+        if let (Ok(()), Some(office)) = (&result, running.office.as_mut()) {
+            if is_present {
+                office.note_answer(from, self.now, &answer);
+            } else {
+                office.note_late_answer(self.now, &answer);
+            }
         }
         // A digest that leaves no majority possible is reported, and counts all the same.
         if let (Ok(()) | Err(Violation::StatesDiffer { .. }), Some(digest)) = (&result, told) {

@@ -2,7 +2,7 @@
 //! when that node has the whole log (thesis §3.10). Otherwise the successor campaigns in vain, and the cluster has no leader for a
 //! while.
 
-use raft_core::message::Envelope;
+use raft_core::message::{Envelope, Message};
 use raft_core::{Index, Instant, Term};
 
 use super::World;
@@ -51,6 +51,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(());
         }
         Err(broken(format!("n{} hands over, and its log grew from {} to {last}", node + 1, handover.last)))
+    }
+
+    /// Links that lose datagrams lose all requests of a removed leader to its successor, in every other term. The others still answer such a
+    /// leader, so only its own timer makes it step down. By chance alone, one of its many requests would arrive.
+    pub(super) fn loses_handover(&self, leader: usize, message: &Message) -> bool {
+        matches!(message, Message::TimeoutNow(request) if request.term.0.is_multiple_of(2))
+            && self.setup.network.loss_ppm > 0
+            && !self.is_closing()
+            && self.is_removed(leader)
     }
 
     /// Checks that a successor has the whole log when its leader asks it to campaign.

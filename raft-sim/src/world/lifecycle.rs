@@ -9,6 +9,7 @@ use raft_core::replica::Replica;
 use raft_core::wire::{Decoder, Encoder};
 
 use super::office::Batches;
+use super::promises::Recall;
 use super::rounds::Rounds;
 use super::{Event, World};
 use crate::counts::Effect;
@@ -222,6 +223,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             tick_at: None,
             is_set_back: false,
             is_tick_overdue: false,
+            recall: Recall::new(now, &self.setup.settings),
             heard_leader: None,
             tickets: BTreeMap::new(),
             taken: Vec::new(),

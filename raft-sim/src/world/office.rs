@@ -116,6 +116,13 @@ impl Office {
         }
     }
 
+    /// A late answer of an earlier incarnation came. The leader may still count that member.
+    pub(super) fn note_late_answer(&mut self, now: u64, envelope: &Answer) {
+        if envelope.term == self.term && envelope.is_answer {
+            self.configured.1 = now;
+        }
+    }
+
     /// A node is a new member from now on, which has not answered yet.
     pub(super) fn note_replaced(&mut self, node: usize, now: u64) {
         self.heard[node] = None;
@@ -212,15 +219,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             office.configured = (index, now);
         }
         let heard = office.had_quorum.max(office.configured.1);
-        let reason = if is_long(heard) {
-            format!("no quorum answered for {} us", now - heard)
+        let (rule, reason) = if is_long(heard) {
+            ("outstayed", format!("no quorum answered for {} us", now - heard))
         } else if let Some(since) = office.removed.filter(|since| is_long(*since)) {
-            format!("it was removed {} us ago", now - since)
+            ("removed-leader", format!("it was removed {} us ago", now - since))
         } else {
             return Ok(());
         };
         let what = format!("n{} still leads in {}, though {reason}", node + 1, office.term);
-        Err(Failure::new(FailureKind::Liveness, "outstayed", what))
+        Err(Failure::new(FailureKind::Liveness, rule, what))
     }
 
     /// A node's role changed. A leader that stepped down must have a reason.

@@ -51,6 +51,21 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.trace(Some(node), if is_quiet { "quiet" } else { "woken" }, String::new);
     }
 
+    /// A node has told nobody to wake. So it must not be a follower that a client has just woken: its timer would run, its leader would
+    /// stay quiet, and it would campaign for nothing.
+    pub(super) fn check_silent_waking(&self, node: usize) -> Result<(), Failure> {
+        let Some(running) = self.nodes[node].running().filter(|running| running.is_quiet && !running.leads)
+        else {
+            return Ok(());
+        };
+        let is_woken = matches!(self.present, Event::Request { .. }) && !running.replica.raft().is_quiet();
+        if !is_woken || running.replica.stopped().is_some() {
+            return Ok(());
+        }
+        let what = format!("a client woke n{}, and it does not tell its leader", node + 1);
+        Err(Failure::new(FailureKind::Liveness, "silent-waking", what))
+    }
+
     /// The hosts of the healed core know that something was wrong, and wake their nodes: a quiet cluster would not notice that its leader
     /// is gone before the next request.
     pub(super) fn wake(&mut self, node: usize) {

@@ -5,6 +5,7 @@ use raft_core::journal::{Directory, DiskOp};
 use raft_core::replica::{LoadJob, RestoreJob, SnapshotJob};
 
 use super::lifecycle::Crash;
+use super::promises::check_allocated;
 use super::waste::Reads;
 use super::waste::wasted;
 use super::{Event, World};
@@ -36,6 +37,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 return Err(Failure::new(FailureKind::Invariant, "snapshot", what));
             }
         };
+        check_allocated(node, &ops)?;
         let Some(running) = self.nodes[node].running_mut() else { return Ok(()) };
         let replica = &running.replica;
         let digests = (replica.state().true_digest(), replica.sessions().digest());

@@ -2,6 +2,8 @@
 //! than its own timers say, and only because nobody woke it. And ticks leave nothing to do at once: otherwise the node would ask
 //! for one tick after the other, and its host would only turn in circles.
 
+use raft_core::replica::ReplicaAction;
+
 use super::World;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
@@ -20,9 +22,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         running.replica.tick(now);
         let Some(action) = running.replica.poll_action() else { return Ok(()) };
         let asked = due.map_or("no tick".to_owned(), |due| format!("a tick in {} us", due.since(now).0));
-        let what = format!("n{} asked for {asked}, and a tick now has an effect: {action:?}", node + 1);
+        let what = format!("n{} asked for {asked}, and a tick now makes it {}", node + 1, words(&action));
         Err(Failure::new(FailureKind::Liveness, "early-tick", what))
     }
+
     /// A node was ticked, and its host has performed all actions. One of them may have asked for something, as a command that is
     /// forwarded again does. So one more tick may be due at once, but not a third.
     pub(super) fn check_overdue_tick(&mut self, node: usize) -> Result<(), Failure> {
@@ -34,5 +37,18 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let what =
             format!("n{} was ticked twice, and still asks for a tick {} us ago", node + 1, now.since(due).0);
         Err(Failure::new(FailureKind::Liveness, "busy-loop", what))
+    }
+}
+
+fn words<R, A, I>(action: &ReplicaAction<R, A, I>) -> String {
+    match action {
+        ReplicaAction::Send(envelope) => format!("send {} to {}", envelope.message.name(), envelope.to),
+        ReplicaAction::Disk(_) | ReplicaAction::Receive(_) | ReplicaAction::TakeSnapshot(_) => {
+            "write to its disk".to_owned()
+        }
+        ReplicaAction::RestoreSnapshot(_) | ReplicaAction::Load(_) => "read from its disk".to_owned(),
+        ReplicaAction::Reply(..) => "answer a client".to_owned(),
+        ReplicaAction::ChangeEnded(..) => "end a change of the members".to_owned(),
+        ReplicaAction::RoleChanged(_) => "change its role".to_owned(),
     }
 }

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::cli::workspace::{Change, Workspace};
+
 /// One planted bug: a patch with a header of `key: value` lines.
 pub(super) struct Bug {
     pub(super) name: String,
@@ -13,7 +15,22 @@ pub(super) struct Bug {
     pub(super) world: Option<String>,
     /// Why the design excludes this bug. Such a bug has no patch.
     pub(super) impossible: Option<String>,
-    pub(super) patch: String,
+    patch: String,
+}
+
+impl Bug {
+    /// The files that it changes, with their new texts.
+    pub(super) fn change(&self, workspace: &Workspace) -> Result<Change, String> {
+        let patched = |diff: &str| {
+            let file = diff
+                .lines()
+                .find_map(|line| line.strip_prefix("+++ b/"))
+                .ok_or("a diff without +++ b/...")?;
+            Ok((file.to_owned(), workspace.patched(file, diff)?))
+        };
+        let change: Result<Change, String> = self.patch.split("diff --git ").skip(1).map(patched).collect();
+        change.map_err(|error| format!("{}: {error}", self.name))
+    }
 }
 
 pub(super) fn read_catalogue(folder: &Path, names: &[String]) -> Result<Vec<Bug>, String> {

@@ -1,0 +1,77 @@
+//! Runs a program that may never end, and may take all memory.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+/// The address space of the program, in KiB for each core. A hunt needs a tenth of it.
+const MEMORY_KIB_MAX: usize = 2 << 20;
+
+/// How a program ended.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum End<T> {
+    /// One of its lines had what was looked for.
+    Found(T),
+    /// It printed nothing for too long.
+    Hung,
+    /// It ended by itself.
+    Exited(ExitStatus),
+}
+
+/// Runs a command until `find` finds something in a line of its output, or no line comes for `silence_max`.
+pub(super) fn watch<T>(
+    command: &Command,
+    silence_max: Duration,
+    mut find: impl FnMut(&str) -> Option<T>,
+) -> Result<End<T>, String> {
+    let failed = |error| format!("can't run {} with `sh`: {error}", command.get_program().display());
+    let mut child = limited(command).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().map_err(failed)?;
+    let output = child.stdout.take().expect("the output is piped");
+    let (sender, lines) = mpsc::sync_channel(1);
+    #[allow(clippy::disallowed_methods, reason = "a pipe can't be read with a time limit")]
+    std::thread::spawn(move || {
+        BufReader::new(output).split(b'\n').map_while(Result::ok).try_for_each(|line| sender.send(line))
+    });
+    let end = loop {
+        match lines.recv_timeout(silence_max).map(|line| find(&String::from_utf8_lossy(&line))) {
+            Ok(None) => {}
+            Ok(Some(found)) => break End::Found(found),
+            Err(RecvTimeoutError::Timeout) => break End::Hung,
+            Err(RecvTimeoutError::Disconnected) => return child.wait().map(End::Exited).map_err(failed),
+        }
+    };
+    child.kill().and_then(|()| child.wait()).map_err(failed)?;
+    Ok(end)
+}
+
+/// The same command with a limit on its memory.
+fn limited(command: &Command) -> Command {
+    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    let mut shell = Command::new("sh");
+    shell.arg("-c").arg(format!("ulimit -c 0; ulimit -v {}; exec \"$0\" \"$@\"", MEMORY_KIB_MAX * cores));
+    shell.arg(command.get_program()).args(command.get_args());
+    shell.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    if let Some(folder) = command.get_current_dir() {
+        shell.current_dir(folder);
+    }
+    shell
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    fn end(script: &str, silence_max: Duration) -> End<u8> {
+        watch(Command::new("sh").args(["-c", script]).env("N", "7"), silence_max, |line| line.parse().ok())
+            .expect("there is a shell")
+    }
+
+    #[test]
+    fn a_program_ends_by_a_line_by_silence_or_by_itself() {
+        let long = Duration::from_secs(600);
+        assert_eq!(end("echo no; echo $N; exec sleep 600", long), End::Found(7));
+        assert_eq!(end("exec sleep 600", Duration::from_millis(10)), End::Hung);
+        assert!(matches!(end("echo no; exit 3", long), End::Exited(status) if status.code() == Some(3)));
+    }
+}

@@ -1,0 +1,69 @@
+//! Promises of the core whose breach does harm only together with a rare fault. So they are checked where they are made.
+
+use raft_core::journal::DiskOp;
+use raft_core::message::Message;
+use raft_core::{Instant, Span};
+
+use crate::disk_ops::{describe, is_sync};
+use crate::failure::{Failure, FailureKind};
+use crate::swarm::Settings;
+
+/// A batch ends with a sync: its host reports it as durable.
+pub(super) fn check_batch(node: usize, ops: &[DiskOp]) -> Result<(), Failure> {
+    let Some(last) = ops.last().filter(|last| !is_sync(last)) else { return Ok(()) };
+    let what = format!("a batch of n{} ends without a sync: {}", node + 1, describe(last));
+    Err(Failure::new(FailureKind::Invariant, "batch-synced", what))
+}
+
+/// The file of a node's own snapshot is created with its whole length: a full disk shows at once, and not in the middle.
+pub(super) fn check_allocated(node: usize, ops: &[DiskOp]) -> Result<(), Failure> {
+    let (mut created, mut written) = (0, 0);
+    for op in ops {
+        match op {
+            DiskOp::Create { bytes, .. } => created = *bytes,
+            DiskOp::Write { offset, bytes, .. } => written = written.max(offset + bytes.len() as u64),
+            DiskOp::Sync { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => {}
+        }
+    }
+    if created == written {
+        return Ok(());
+    }
+    let what = format!("n{} creates a file of {created} bytes for a snapshot of {written}", node + 1);
+    Err(Failure::new(FailureKind::Invariant, "snapshot-allocated", what))
+}
+
+/// A node that has started asks the others what they have heard of it. Until the first answer or its timeout, it must promise nothing: its
+/// disk may be an older copy.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Recall {
+    /// By the node's clock.
+    until: Instant,
+    has_asked: bool,
+}
+
+impl Recall {
+    /// A node starts.
+    pub(super) fn new(now: Instant, settings: &Settings) -> Recall {
+        Recall {
+            until: now.plus(Span(settings.recall_timeout.min(settings.election_timeout))),
+            has_asked: false,
+        }
+    }
+
+    /// An answer came, or the node's clock no longer shows how long it has waited.
+    pub(super) fn end(&mut self) {
+        self.until = Instant(0);
+    }
+
+    /// The node sends a message.
+    pub(super) fn check_sent(&mut self, node: usize, now: Instant, message: &Message) -> Result<(), Failure> {
+        self.has_asked |= matches!(message, Message::Recall(_));
+        let is_promise = matches!(message, Message::AppendAcknowledgement(_) | Message::VoteAnswer(_));
+        if !is_promise || !self.has_asked || now >= self.until {
+            return Ok(());
+        }
+        let what =
+            format!("n{} sends {} before anybody has told what is known of it", node + 1, message.name());
+        Err(Failure::new(FailureKind::Invariant, "recall-first", what))
+    }
+}
