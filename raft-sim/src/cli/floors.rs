@@ -182,7 +182,7 @@ pub(crate) fn of_effect(effect: Effect) -> (Needs, u64) {
         }
         Effect::OtherClusters => (|setup| has_peers(setup) && setup.network.foreign_ppm > 0, 910),
         Effect::DroppedLoss => (|setup| has_peers(setup) && setup.network.loss_ppm > 0, 963),
-        Effect::DroppedHandover => (|setup| changes(setup) && setup.network.loss_ppm > 0, 300),
+        Effect::DroppedHandover => (|setup| changes(setup) && setup.network.loss_ppm > 0, 363),
         Effect::DroppedNoise => (|setup| has_peers(setup) && setup.network.noise.loss_ppm > 0, 988),
         Effect::DroppedIsolate => (
             |setup| {
