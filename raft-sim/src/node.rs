@@ -101,6 +101,8 @@ pub(crate) struct Running<S: Machine> {
     pub(crate) recall: Recall,
     /// Open requests: the client, and the number of the answer that the client waits for.
     pub(crate) tickets: BTreeMap<Ticket, (u32, u32)>,
+    /// When the open requests of clients must end, by the node's clock.
+    pub(crate) deadlines: BTreeMap<Ticket, Instant>,
     /// The open requests that must be answered in time.
     pub(crate) taken: Vec<Taken>,
     pub(crate) leads: bool,
@@ -113,6 +115,10 @@ pub(crate) struct Running<S: Machine> {
     pub(crate) rounds: Rounds,
     /// The progress of its disk with its batches.
     pub(crate) batches: Batches,
+    /// The reading of its clock when the batch under way began.
+    pub(crate) batch_began: Option<Instant>,
+    /// The term in which it agreed to step down, and when it must have done so by its clock.
+    pub(crate) steps_down: Option<(Term, Instant)>,
     /// The visible part of its leadership, while it leads.
     pub(crate) office: Option<Office>,
     /// When its present campaign began, if it campaigns.

@@ -46,11 +46,13 @@ pub fn of_run(report: &RunReport) -> String {
 pub fn of_why(report: &RunReport, why: &Why) -> String {
     let story = Story::of(report).map(|mut story| {
         let before = |lost: u64| report.trace.records.partition_point(|record| record.event < lost);
-        let place = why.jump().map(|jump| before(jump.to));
-        if let Some(place) = place.filter(|place| *place < report.trace.records.len()) {
-            story.facts.push(Fact { place, label: "the run was lost here" });
-            story.facts.sort_by_key(|fact| fact.place);
+        let events =
+            [(why.earlier_rise(), "the failure became likely here"), (why.jump(), "the run was lost here")];
+        for (jump, label) in events {
+            let place = jump.map(|jump| before(jump.to)).filter(|place| *place < report.trace.records.len());
+            story.facts.extend(place.map(|place| Fact { place, label }));
         }
+        story.facts.sort_by_key(|fact| fact.place);
         story.for_page()
     });
     page(&format!("Seed {}", report.seed), &header(report), &report.trace, story.as_ref(), Some(why))

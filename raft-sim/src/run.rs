@@ -102,6 +102,11 @@ pub struct FailureReport {
 }
 
 impl FailureReport {
+    /// Whether it shows only when the history is judged, however early it happened.
+    pub(crate) fn is_of_history(&self) -> bool {
+        self.kind == FailureKind::Linearizability || ["history", "violation"].contains(&&*self.oracle)
+    }
+
     /// A failure of the first life.
     fn of(Failure { kind, oracle, what }: Failure, event: u64, time: u64) -> FailureReport {
         FailureReport { kind, oracle, what, event, time, life: 0 }
@@ -251,6 +256,9 @@ pub(crate) fn advance<S: Machine, W: Workload<S>>(
                 world.want_late_news()?;
             }
             return Ok(true);
+        }
+        if world.skips_healing() {
+            return world.check_history().map(|()| false);
         }
         world.begin_outage();
     }

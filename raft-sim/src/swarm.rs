@@ -72,6 +72,7 @@ pub(crate) fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Setu
         loses_quorum: false,
         old_version: false,
         excuses_stale_reads: false,
+        skips_healing: false,
         network: draw_network(&mut d, mode, timeout),
         disk: DiskSetup {
             write_latency: d.between(1, 50),

@@ -111,9 +111,9 @@ pub trait Workload<S: Machine>: Clone {
         None
     }
 
-    /// Checks the history after the run.
+    /// Checks the history after the run. `is_whole` is false if the run had no healing, and so no closing operations.
     ///
     /// # Errors
     /// The history is wrong, or proves nothing.
-    fn verdict(&self) -> Result<Witnessed, Failure>;
+    fn verdict(&self, is_whole: bool) -> Result<Witnessed, Failure>;
 }

@@ -36,6 +36,7 @@ pub(crate) mod promises;
 mod quiescence;
 mod receiving;
 mod records;
+mod refusals;
 mod reserve;
 mod roll;
 mod rot;
@@ -43,6 +44,7 @@ pub(crate) mod rounds;
 pub(crate) mod set_back;
 mod slab;
 mod snapshots;
+mod stalls;
 mod state_damage;
 mod succession;
 mod throughput;
@@ -104,6 +106,8 @@ pub(crate) struct World<S: Machine, W> {
     steps_at_now: u64,
     /// Events handled.
     pub(crate) events: u64,
+    /// The chaos has so many events more than the setup says.
+    overtime: u64,
     queue: BinaryHeap<Reverse<Planned>>,
     /// The event that is being handled, or was handled last.
     present: Event,
@@ -218,6 +222,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             now: 0,
             steps_at_now: 0,
             events: 0,
+            overtime: 0,
             queue: BinaryHeap::new(),
             present: Event::Compact { fault: 0 },
             planned: 0,
@@ -299,7 +304,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// Whether it is time to end the chaos.
     pub(crate) fn is_chaos_over(&self) -> bool {
-        self.events >= self.setup.events || self.now >= self.setup.horizon
+        self.events >= self.setup.events + self.overtime || self.now >= self.setup.horizon
     }
 
     /// Handles the next event. Returns false if there is none.
@@ -442,6 +447,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         if due {
             self.check_overdue_tick(node)?;
             self.check_outstayed(node)?;
+            self.check_stalled_leader(node)?;
+            self.check_stepped_down(node)?;
         }
         if is_sealed { self.check_sealed(node) } else { Ok(()) }
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 65] = [
+const ORACLES: [&str; 70] = [
     // The ghost oracles, in raft-sim/src/oracle.
     "abstaining",
     "ack-durable",
@@ -40,6 +40,7 @@ const ORACLES: [&str; 65] = [
     "batch-synced",
     "busy-loop",
     "change-ended",
+    "deadline",
     "disk-operation",
     "disk-reserve",
     // A replica with another state than the others goes on.
@@ -59,6 +60,7 @@ const ORACLES: [&str; 65] = [
     "linearizability",
     "liveness",
     "memory",
+    "message-size",
     "needless-election",
     // A node that is no member campaigns.
     "outsider",
@@ -72,12 +74,15 @@ const ORACLES: [&str; 65] = [
     "read-round",
     "recall-first",
     "recovery-refused",
+    "refusal",
     "removed-leader",
     "repeatable-run",
     "silent-waking",
     "slow-answer",
     "snapshot-allocated",
+    "stalled-disk",
     "standstill",
+    "step-down",
     "stopped",
     "throughput",
     // The leader of the healed core can't hand over.

@@ -98,3 +98,13 @@ fn a_crash_by_chance_can_be_written_by_hand_and_is_counted() {
     };
     assert_eq!(crashes(r#"{"crash 0 0": {"30": 1}}"#), crashes("{}") + 1);
 }
+
+/// Operations are still open when such a run ends.
+#[test]
+fn a_healthy_run_may_end_at_any_event() {
+    for seed in 0..48 {
+        let report = run(&Setup { skips_healing: true, lives: 1, events: 50 * seed + 1, ..short(seed) });
+        assert_eq!(report.failure_line(), None, "seed {seed}");
+        assert!(report.events <= report.setup.events, "seed {seed} went on to event {}", report.events);
+    }
+}

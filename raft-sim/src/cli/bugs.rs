@@ -1,21 +1,21 @@
 //! `bugs`: plants known bugs one by one into a copy of the source, and measures how soon the swarm of `run` catches each one. A
 //! simulator that never found a bug proves nothing.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use raft_sim::failure::FailureKind;
 
-use super::output::Output;
 use super::workspace::{Build, Planted, Rejected, Workspace, source_root};
 use super::{EXIT_OK, out, parse_duration};
 use catalogue::{Bug, read_catalogue};
 use simulator::Catch;
+use table::{Row, Table};
 
 mod catalogue;
 mod simulator;
+mod table;
 
 /// The first seeds of the three hunts for each bug. The median of the three is reported.
 const RANGES: [u64; 3] = [0, 1_000_000, 2_000_000];
@@ -23,7 +23,7 @@ const RANGES: [u64; 3] = [0, 1_000_000, 2_000_000];
 const SEEDS_MEDIAN_MAX: u64 = 200;
 /// A hunt ends without a catch after this many seeds.
 const SEEDS_MAX: u64 = 300;
-/// `why` is right if the event that it names is so near to the first effect of the mistake.
+/// `why` is right if the event that it names is so near to the first mistake.
 const EVENTS_NEAR: u64 = 20;
 
 /// Which bugs to plant.
@@ -40,10 +40,10 @@ pub(crate) struct BugsArguments {
     /// Make a failing run of each bug small, for so long at most: 90s, 10m
     #[arg(long, value_parser = parse_duration, value_name = "TIME")]
     shrink: Option<Duration>,
-    /// Ask `why` when the small run was lost, for so long at most, and compare that with the first effect of the bug
+    /// Ask `why` when the small run was lost, for so long at most, and compare that with the first wrong result of the bug
     #[arg(long, value_parser = parse_duration, value_name = "TIME", requires = "shrink")]
     why: Option<Duration>,
-    /// Write the results as a table in Markdown
+    /// Put the results into the table of this Markdown file, as README.md; its other rows and its text stay
     #[arg(long, value_name = "FILE", conflicts_with = "explore")]
     table: Option<PathBuf>,
 }
@@ -56,7 +56,7 @@ pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
         }
         return Ok(EXIT_OK);
     }
-    let table = arguments.table.as_deref().map(Output::at).transpose()?;
+    let table = arguments.table.as_deref().map(Table::at).transpose()?;
     if arguments.explore {
         bugs.retain(|bug| bug.world.is_some());
         if bugs.is_empty() {
@@ -113,12 +113,12 @@ fn hunt_all(
     build: Build<'_>,
     bugs: &[Bug],
     arguments: &BugsArguments,
-    table: Option<&Output>,
+    table: Option<&Table>,
 ) -> Result<bool, String> {
     out!("{:<6} {:<72} {:<22} {:>6} {:>8}  verdict", "bug", "mistake", "caught by", "seeds", "seconds");
     let control = build.control();
     let mut all_good = check_control(&control)?;
-    let mut rows = BTreeMap::new();
+    let mut smalls = Vec::new();
     plant_all(build, bugs, |bug, planted| {
         let is_explored = arguments.explore && explore(bug, planted)?;
         all_good &= is_explored == arguments.explore;
@@ -133,7 +133,8 @@ fn hunt_all(
             all_good = false;
         }
         let small = match (median.caught, arguments.shrink) {
-            (Some(seed), Some(time)) => {
+            // A single run can't differ from itself.
+            (Some(seed), Some(time)) if median.oracle.as_deref() != Some("repeatable-run") => {
                 let (file, text) = planted.shrink(bug, seed, time, is_explored)?;
                 let small = Small::of([planted, &control], &file, &text, arguments.why)?;
                 all_good &= small.needs_bug;
@@ -141,14 +142,19 @@ fn hunt_all(
             }
             (_, _) => None,
         };
-        rows.insert(format!("{}: {}", bug.name, bug.title), (median, small));
-        table.map_or(Ok(()), |table| table.write(&markdown(&rows, arguments)))
+        let row = row(bug, &median, small.as_ref().filter(|small| small.needs_bug));
+        smalls.extend(small);
+        table.map_or(Ok(()), |table| table.put(&row))
     })?;
     if arguments.why.is_some() {
-        let near = rows.values().filter(|(_, small)| small.as_ref().is_some_and(Small::is_near)).count();
-        let asked = rows.len();
+        let near = |event: fn(&Small) -> Option<u64>| {
+            smalls.iter().filter(|small| small.is_near(event(small))).count()
+        };
         out!(
-            "\n`why` named an event within {EVENTS_NEAR} events of the mistake's first effect in {near} of {asked} runs"
+            "\nWithin {EVENTS_NEAR} events of the first mistake, of {} runs: the event that `why` names in {}, the failure itself in {}",
+            smalls.len(),
+            near(|small| small.lost_at),
+            near(|small| small.after)
         );
     }
     Ok(all_good)
@@ -207,18 +213,16 @@ fn report(bug: &Bug, catches: &[Catch]) -> bool {
 
 /// What is left of a failing run.
 struct Small {
-    /// Its size at first.
-    before: String,
-    /// Its size now.
-    after: String,
-    /// The time that `shrink` took.
-    seconds: String,
+    /// Its events at first.
+    before: Option<u64>,
+    /// Its events now.
+    after: Option<u64>,
     /// Whether it passes without the bug. If not, `shrink` has made a run that no core can pass, or has found another bug.
     needs_bug: bool,
     /// The event at which it was lost, according to `why`.
     lost_at: Option<u64>,
-    /// The first event that goes otherwise without the bug.
-    first_effect: Option<u64>,
+    /// The first event in which the wrong code has a wrong result.
+    first_mistake: Option<u64>,
 }
 
 impl Small {
@@ -234,60 +238,45 @@ impl Small {
         for line in text.lines().take_while(|line| !is_command(line)) {
             out!("       {line}");
         }
-        let field =
-            |name| text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or("-").trim().to_owned();
-        let (before, after, seconds) = (field("before:"), field("now:"), field("seconds:"));
+        let [before, after] = ["before:", "now:"].map(|name| {
+            let size = text.lines().find_map(|line| line.strip_prefix(name))?;
+            size.split(", ").find_map(|part| part.split_once(" event")?.0.parse().ok())
+        });
         let needs_bug = control.passes(file)?;
         if !needs_bug {
             out!("       {} FAILS WITHOUT THE BUG", file.display());
         }
-        let mut small = Small { before, after, seconds, needs_bug, lost_at: None, first_effect: None };
+        let mut small = Small { before, after, needs_bug, lost_at: None, first_mistake: None };
         if let Some(time) = why {
             small.lost_at = planted.lost_at(file, time)?;
-            small.first_effect = planted.first_effect(file, control)?;
+            small.first_mistake = planted.first_mistake(file, control)?;
             let event = |event: Option<u64>| event.map_or("none".to_owned(), |event| event.to_string());
-            let (lost_at, first_effect) = (event(small.lost_at), event(small.first_effect));
-            out!("       lost at event {lost_at}; the mistake first has an effect at event {first_effect}");
+            let (lost_at, first_mistake) = (event(small.lost_at), event(small.first_mistake));
+            out!(
+                "       lost at event {lost_at}; the wrong code first has a wrong result at event {first_mistake}"
+            );
         }
         Ok(small)
     }
 
-    /// Whether `why` named an event near the first effect of the mistake.
-    fn is_near(&self) -> bool {
-        self.lost_at.zip(self.first_effect).is_some_and(|(lost, first)| lost.abs_diff(first) <= EVENTS_NEAR)
+    /// Whether an event is near the first mistake.
+    fn is_near(&self, event: Option<u64>) -> bool {
+        event.zip(self.first_mistake).is_some_and(|(event, first)| event.abs_diff(first) <= EVENTS_NEAR)
     }
 }
 
-/// The results by mistake, as a table in Markdown. It has the columns that were asked for.
-fn markdown(rows: &BTreeMap<String, (Catch, Option<Small>)>, arguments: &BugsArguments) -> String {
-    let columns = 4 + 3 * usize::from(arguments.shrink.is_some()) + 2 * usize::from(arguments.why.is_some());
-    let line = |cells: [&str; 9]| format!("| {} |\n", cells[..columns].join(" | "));
-    let mut text = line([
-        "mistake",
-        "caught by",
-        "seeds",
-        "seconds",
-        "a failing run",
-        "what is left of it",
-        "seconds for that",
-        "lost at",
-        "first effect",
-    ]);
-    text += &line(["---"; 9]);
-    let event = |event: Option<u64>| event.map_or("-".to_owned(), |event| event.to_string());
-    for (mistake, (median, small)) in rows {
-        let small = small.as_ref();
-        text += &line([
-            mistake,
-            median.oracle.as_deref().unwrap_or("-"),
-            &median.seeds.to_string(),
-            &format!("{:.1}", median.took.as_secs_f32()),
-            small.map_or("-", |small| &small.before),
-            small.map_or("-", |small| &small.after),
-            small.map_or("-", |small| &small.seconds),
-            &event(small.and_then(|small| small.lost_at)),
-            &event(small.and_then(|small| small.first_effect)),
-        ]);
-    }
-    text
+fn row(bug: &Bug, median: &Catch, small: Option<&Small>) -> Row {
+    let cell = |event: fn(&Small) -> Option<u64>| {
+        small.and_then(event).map_or("-".to_owned(), |event| event.to_string())
+    };
+    [
+        format!("{}: {}", bug.name, bug.title),
+        median.oracle.clone().unwrap_or_else(|| "-".to_owned()),
+        median.seeds.to_string(),
+        format!("{:.1}", median.took.as_secs_f32()),
+        cell(|small| small.before),
+        cell(|small| small.after),
+        cell(|small| small.first_mistake),
+        cell(|small| small.lost_at),
+    ]
 }

@@ -156,6 +156,8 @@ pub(crate) fn of_effect(effect: Effect) -> (Needs, u64) {
         Effect::Elections => (always, 1000),
         Effect::Delivered => (has_peers, 1_000),
         Effect::Messages => (has_peers, 1_000),
+        Effect::LongAppends => (has_peers, 691),
+        Effect::CommandsOnFollowers => (|setup| has_peers(setup) && setup.settings.forwarding, 1_000),
         Effect::DuplicateDelivered => {
             (|setup| has_peers(setup) && (setup.network.duplicate_ppm > 0 || setup.network.old_ppm > 0), 981)
         }

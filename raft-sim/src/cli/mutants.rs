@@ -32,7 +32,7 @@ pub(crate) struct MutantsArguments {
     /// Every N-th mutant, from number I on: 0/25 is a sample of 4 %
     #[arg(long, value_name = "I/N", default_value = "0/1")]
     shard: Shard,
-    /// The hunt for each mutant; with 500 seeds or more, its gates count too
+    /// The hunt for each mutant; its gates count too
     #[arg(long, value_parser = parse_seeds, value_name = "A..B", default_value = "0..60")]
     seeds: Range<u64>,
     /// Do not run the tests of the core for what the hunt missed

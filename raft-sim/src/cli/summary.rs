@@ -14,7 +14,7 @@ use super::floors::{Share, of_effect, of_mark};
 use super::spread::Spread;
 use super::{EXIT_OK, out};
 
-/// With fewer seeds than this, chance decides which faults have an effect, and the gates stay open.
+/// With fewer seeds than this, chance decides the distributions, and their gates stay open. The floors allow for chance themselves.
 const GATED_SEEDS_MIN: u64 = 500;
 /// The fewest answered operations in the median seed: half of the measured number.
 const OPERATIONS_MEDIAN_MIN: u64 = 400;
@@ -255,14 +255,14 @@ impl Totals {
     /// Effects, situations and figures without which the run proves nothing, and which this run missed.
     fn gates(&self) -> Vec<String> {
         let mut closed = Vec::new();
-        if self.seeds < GATED_SEEDS_MIN {
-            return closed;
-        }
         for (effect, name) in EFFECTS {
             closed.extend(too_few(name, self.effect(*effect).seeds, of_effect(*effect).1));
         }
         for (mark, needs, name) in MARKS {
             closed.extend(too_few(name, self.mark(*mark).seeds, of_mark(*mark, *needs).1));
+        }
+        if self.seeds < GATED_SEEDS_MIN {
+            return closed;
         }
         for (measure, part, of, most) in DISTRIBUTIONS {
             let (figure, name) = (self.figures(measure).at(part, of), MEASURES[measure as usize].1);

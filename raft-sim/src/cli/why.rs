@@ -14,7 +14,7 @@ use raft_sim::page;
 use raft_sim::run::RunReport;
 use raft_sim::swarm::draw;
 use raft_sim::trace::plain;
-use raft_sim::why::{Jump, NoAnswer, Share, Why, why};
+use raft_sim::why::{Jump, NoAnswer, Share, Why, memories, why};
 
 use super::output::{Output, check_distinct, quoted};
 use super::{EXIT_OK, EXIT_USAGE, out, parse_duration, replay, setup};
@@ -34,6 +34,9 @@ pub(crate) struct WhyArguments {
     /// Stop after this time: 90s, 10m, 8h
     #[arg(long = "for", value_parser = parse_duration, value_name = "TIME", default_value = "3m")]
     time: Duration,
+    /// For `bugs`: only print a hash over the memory of the nodes, after each event up to this one
+    #[arg(long, value_name = "EVENT", hide = true)]
+    memories: Option<u64>,
 }
 
 /// The width of the bars, in letters.
@@ -54,6 +57,10 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
         Ok(seed) => draw(seed, &mut Choices::seeded(seed)),
         Err(_) => setup::read(Path::new(&arguments.what))?,
     };
+    if let Some(last) = arguments.memories {
+        memories(&start, last).for_each(|(event, hash)| out!("{event} {hash:016x}"));
+        return Ok(EXIT_OK);
+    }
     check_distinct([arguments.html.as_deref(), Some(Path::new(&arguments.what))])?;
     let html = arguments.html.as_deref().map(Output::at).transpose()?;
     let began = WallClock::now();
@@ -75,17 +82,13 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
         }
     };
     out!("[{}] {}: {}\n", found.failure.kind.name(), found.failure.oracle, plain(&found.failure.what));
-    out!(
-        "From each of these events on, {} futures were tried. So many fail in the same way:\n",
-        found.futures
-    );
     print_shares(&found);
     let report = replay::run(&arguments.what)?;
-    if let Some(Jump { from, to, percent_before, percent_after }) = found.jump() {
-        out!(
-            "\n{LOST}{to}. Before it {percent_before} % of the futures fail, and {percent_after} % after it."
-        );
-        print_event(&report, from, to);
+    if let Some(jump) = found.jump() {
+        if let Some(rise) = found.earlier_rise() {
+            print_jump(&report, "The failure became likely at event ", rise);
+        }
+        print_jump(&report, LOST, jump);
     } else if !found.is_complete {
         out!(
             "\nThe time was up before the event was found: give it more with `--for`, or make the run small with `shrink`."
@@ -103,14 +106,24 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
 }
 
 fn print_shares(found: &Why) {
-    for Share { event, failed } in &found.shares {
+    out!(
+        "From each of these events on, {} futures were tried. So many fail in the same way:\n",
+        found.futures
+    );
+    for same in found.shares.chunk_by(|one, next| one.failed == next.failed && one.event + 1 == next.event) {
+        let Share { event, failed } = same[0];
+        let events = same[1..].last().map_or(event.to_string(), |last| format!("{event}-{}", last.event));
         let bar = "#".repeat((failed * WIDTH / found.futures) as usize);
-        out!("{event:>9} {:>4} %  {bar}", failed * 100 / found.futures);
+        out!("{events:>13} {:>4} %  {bar}", failed * 100 / found.futures);
     }
 }
 
-/// Prints what happened there.
-fn print_event(report: &RunReport, before: u64, after: u64) {
+/// Names the event, and prints what happened there.
+fn print_jump(report: &RunReport, words: &str, jump: Jump) {
+    let Jump { from: before, to: after, percent_before, percent_after } = jump;
+    out!(
+        "\n{words}{after}. Before it {percent_before} % of the futures fail, and {percent_after} % after it."
+    );
     let records = &report.trace.records;
     let from = records.partition_point(|record| record.event <= before);
     let to = records.partition_point(|record| record.event <= after);

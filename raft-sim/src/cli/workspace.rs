@@ -241,6 +241,11 @@ impl Planted<'_> {
         self.command(&self.simulator)
     }
 
+    /// Whether it is the same program as the control.
+    pub(super) fn is_switched(&self) -> bool {
+        self.switch.is_some()
+    }
+
     /// The test programs of the core. They are built when they are first asked for.
     pub(super) fn core_tests(&self) -> Result<Vec<Command>, String> {
         let built = self.workspace.compile(&["test", "-p", "raft-core", "--tests", "--no-run"])?;

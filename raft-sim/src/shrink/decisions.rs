@@ -25,7 +25,7 @@ pub(super) fn simplify(search: &mut Search<'_>) -> bool {
     }
     is_smaller |= search.leave_away(listed, remove);
     if listed(search.setup()) <= 2 * DECISIONS_MAX {
-        is_smaller |= sooner(search);
+        is_smaller |= sooner(search) | shorter(search);
     }
     // With few decisions, a change of the setup leaves much more as it was.
     is_smaller | setups::simplify(search)
@@ -72,6 +72,21 @@ fn sooner(search: &mut Search<'_>) -> bool {
             for by in [256, 64, 32, 16].into_iter().chain((1..=10).rev()) {
                 is_smaller |= search.repeat(|setup| _ = shift(setup, &stream, place, by));
             }
+        }
+    }
+    is_smaller
+}
+
+/// Makes each answer lower: a delay or a pause gets shorter, and fewer heartbeats fit into it.
+fn shorter(search: &mut Search<'_>) -> bool {
+    let mut is_smaller = false;
+    for place in 0..count(search.setup()).unwrap_or(0) {
+        for eighths in [1, 4, 6, 7] {
+            is_smaller |= search.repeat(|setup| {
+                let mut all =
+                    setup.decisions.iter_mut().flatten().flat_map(|(_, answers)| answers.values_mut());
+                all.nth(place).into_iter().for_each(|answer| *answer = *answer / 8 * eighths);
+            });
         }
     }
     is_smaller

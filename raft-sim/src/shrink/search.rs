@@ -68,6 +68,15 @@ impl<'a> Search<'a> {
         self.wanted.0 == FailureKind::Liveness
     }
 
+    /// Tries a change with so many other seeds, in runs of so many events at most. Returns whether it was kept.
+    pub(super) fn try_within(&mut self, seeds: u64, events: u64, change: impl FnOnce(&mut Setup)) -> bool {
+        let before = (self.seeds, self.events_max);
+        (self.seeds, self.events_max) = (seeds, self.events_max.min(events));
+        let is_kept = self.try_change(change);
+        (self.seeds, self.events_max) = before;
+        is_kept
+    }
+
     /// Goes on with the decisions of the best run as a list, without other seeds and without much longer runs. Then the search is where it was.
     pub(super) fn branch(&mut self, simplify: fn(&mut Search<'_>) -> bool) {
         if self.setup().lives > 1 || (self.is_over)() {

@@ -3,12 +3,16 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use super::EVENTS_SHORT;
 use super::search::Search;
+use crate::run::FailureReport;
 use crate::schedule::{Fault, FaultKind, Target};
 use crate::swarm::{CrashSetup, NetworkSetup, Noise, Setup};
 
 /// A search for other seeds alone gets so many times as many of them as a change does.
 const SEEDS_FACTOR: u64 = 4;
+/// A short run without planned faults gets so many seeds at least.
+const CHANCE_SEEDS: u64 = 31;
 /// So many faults before the failure are tried alone,
 const SUSPECTS: usize = 6;
 /// each one so often,
@@ -67,6 +71,7 @@ pub(super) fn strength(setup: &Setup) -> u64 {
 /// Tries each way once. Returns whether the run became smaller.
 pub(super) fn simplify(search: &mut Search<'_>) -> bool {
     let ways = [
+        only_chance,
         shorten,
         isolate_fault,
         fewer_participants,
@@ -109,9 +114,10 @@ fn shorten(search: &mut Search<'_>) -> bool {
     }
     let size = |search: &Search<'_>| search.best.events * weight(search.setup());
     loop {
+        is_smaller |= end_sooner(search);
         let size_before = size(search);
         let ((life, end), events) = (failure(search), search.best.events);
-        let is_after_chaos = events >= search.setup().events;
+        let is_after_chaos = events >= search.setup().events && !search.setup().skips_healing;
         let may_be_harsher = !search.is_liveness() && search.setup().decisions.is_none();
         is_smaller |= life == 0 && search.try_change(|setup| setup.faults.retain(|fault| fault.at <= end));
         is_smaller |= search.try_change(|setup| setup.events = setup.events.min(2 * events));
@@ -129,6 +135,25 @@ fn shorten(search: &mut Search<'_>) -> bool {
         }
         is_smaller = true;
     }
+}
+
+/// A history that is wrong stays wrong. So the run needs no healing, and bisection finds an early event after which it may end.
+fn end_sooner(search: &mut Search<'_>) -> bool {
+    if !search.best.failure.as_ref().is_some_and(FailureReport::is_of_history) {
+        return false;
+    }
+    let before = search.best.events;
+    search.try_change(|setup| setup.skips_healing = true);
+    // The last events of a long run are not worth a try each.
+    let (mut passing, few) = (0, search.best.events / 256 + 1);
+    let mut end = search.best.events.saturating_sub(few);
+    while search.setup().skips_healing && passing + few < search.best.events {
+        if !search.try_within(0, end, |setup| setup.events = end) {
+            passing = end;
+        }
+        end = u64::midpoint(passing, search.best.events);
+    }
+    search.best.events < before
 }
 
 /// What happens by chance happens more often, and so the failure may come sooner. The list of decisions later keeps only what it needs.
@@ -202,6 +227,7 @@ fn standard_settings(search: &mut Search<'_>) -> bool {
     // Fewer heartbeats are less to read.
     is_smaller |=
         search.try_change(|setup| setup.settings.heartbeat_interval = setup.settings.election_timeout / 3);
+    is_smaller |= search.try_change(|setup| setup.settings.commit_notices = false);
     // The questions of a node that starts are most of the messages of a short run. Only a disk that is set back needs them.
     is_smaller
         | (!search.setup().has_set_backs() && search.try_change(|setup| setup.settings.recall_timeout = 0))
@@ -222,6 +248,32 @@ fn weaker_faults(search: &mut Search<'_>) -> bool {
         for node in 0..search.setup().nodes() {
             is_smaller |= search.try_change(|setup| spare(&mut setup.faults[place], node));
         }
+    }
+    is_smaller
+}
+
+/// Many faults only lead to a moment that chance reaches sooner in a small cluster. So all of them give way to frequent crashes, and late or
+/// lost messages. The list of decisions later keeps a few of these.
+fn only_chance(search: &mut Search<'_>) -> bool {
+    if search.is_liveness() || search.setup().decisions.is_some() {
+        return false;
+    }
+    let is_of_history = search.best.failure.as_ref().is_some_and(FailureReport::is_of_history);
+    let mut is_smaller = false;
+    for (voters, crashes) in [(2, false), (2, true), (3, false), (3, true)] {
+        is_smaller |= search.try_within(search.seeds.max(CHANCE_SEEDS), EVENTS_SHORT, |setup| {
+            (setup.lives, setup.events, setup.skips_healing) = (1, EVENTS_SHORT, is_of_history);
+            setup.load.clients = setup.load.clients.min(2);
+            let timeout = setup.settings.election_timeout;
+            (setup.voters, setup.spares, setup.clock_ppm) = (voters, 0, vec![0; voters.into()]);
+            (setup.faults, setup.priorities) = (Vec::new(), Vec::new());
+            let network = &mut setup.network;
+            (network.latency, network.jitter, network.spike) = (timeout / 64, timeout / 4, 4 * timeout);
+            (network.loss_ppm, network.spike_ppm) = (2 * HARSH_PPM, 4 * HARSH_PPM);
+            (setup.crash.action_ppm, setup.crash.down) = (if crashes { HARSH_PPM } else { 0 }, timeout / 4);
+            (setup.crash.hot, setup.load.think) = (1, timeout);
+            setup.load.timeout = setup.load.timeout.min(2 * timeout);
+        });
     }
     is_smaller
 }

@@ -37,6 +37,9 @@ pub struct Setup {
     pub events: u64,
     /// The chaos ends at this time at the latest, in microseconds.
     pub horizon: u64,
+    /// The run ends with the chaos: what the clients saw until then is judged, and progress is not. `shrink` sets this.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub skips_healing: bool,
     /// After the chaos, no node reaches another one for this many microseconds. Then the nodes are healed.
     pub outage: u64,
     /// One node is cut off for the last eighth of the chaos, so that it has much to catch up with when it is healed.
@@ -189,6 +192,8 @@ impl Setup {
         let round_trip = 2 * (network.latency + network.jitter) * network.asymmetry.max(1);
         let span = round_trip + 8 * (disk.write_latency + disk.sync_latency) + settings.heartbeat_interval;
         faults.is_empty()
+            // A spare may be added near the end and cut off, without a fault of the schedule: see `world/late_news.rs`.
+            && self.spares == 0
             && self.priorities.is_empty()
             && !self.bad_link
             && !self.loses_leader

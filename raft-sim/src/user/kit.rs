@@ -234,7 +234,7 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
         (None, text)
     }
 
-    fn verdict(&self) -> Result<Witnessed, Failure> {
+    fn verdict(&self, is_whole: bool) -> Result<Witnessed, Failure> {
         if self.operations.is_empty() {
             let what = "no client asked anything".to_owned();
             return Err(Failure::new(FailureKind::Gate, "vacuity", what));
@@ -247,8 +247,10 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
         for specification in &self.rules.specifications {
             specification(&self.operations, &self.log).map_err(wrong("specification"))?;
         }
-        let seen = call("Clients::check", || self.clients.check(&self.operations));
-        seen.map_err(|what| Failure::new(FailureKind::Invariant, "clients", what))?;
+        if is_whole {
+            let seen = call("Clients::check", || self.clients.check(&self.operations));
+            seen.map_err(|what| Failure::new(FailureKind::Invariant, "clients", what))?;
+        }
         Ok(Witnessed::default())
     }
 

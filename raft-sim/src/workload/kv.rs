@@ -237,7 +237,7 @@ impl Workload<Kv> for KvWorkload {
         Some(export(&self.history, &KvModel::new()))
     }
 
-    fn verdict(&self) -> Result<Witnessed, Failure> {
+    fn verdict(&self, _is_whole: bool) -> Result<Witnessed, Failure> {
         if let Some(error) = &self.error {
             return Err(Failure::new(FailureKind::Gate, "history", error.to_string()));
         }

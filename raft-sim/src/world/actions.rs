@@ -1,11 +1,11 @@
 //! Performs the actions of replicas. Each action is performed at once, or the node crashes just before it.
 
 use raft_core::RoleName;
-use raft_core::message::Message;
+use raft_core::message::{Envelope, Message};
 use raft_core::replica::ReplicaAction;
 
 use super::lifecycle::Crash;
-use super::promises::check_batch;
+use super::promises::{check_batch, check_size};
 use super::{Event, World};
 use crate::counts::Effect;
 use crate::failure::{Failure, FailureKind};
@@ -17,7 +17,7 @@ use crate::workload::Workload;
 use crate::world::office::Office;
 
 /// Events between two checks of a core's own invariants.
-const CORE_CHECK_STRIDE: u64 = 16;
+const CORE_CHECK_STRIDE: u64 = if cfg!(debug_assertions) { 16 } else { 256 };
 /// A clock that is set back by this many election timeouts would not catch up while the healed core must converge.
 const FAR_TIMEOUTS: u64 = 100;
 
@@ -50,39 +50,17 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             }
             match action {
                 ReplicaAction::Send(envelope) => {
-                    let checked = self.oracles.sent(node, &envelope);
-                    self.record_objection(node, &envelope, checked.is_err());
-                    checked?;
-                    self.check_sent(node, &envelope)?;
-                    self.check_level(node, &envelope.message)?;
-                    self.note_own_digest(node, &envelope.message);
-                    self.check_reserve(node, &envelope.message)?;
-                    self.nodes[node].headway.note_sent(self.now, &envelope);
-                    if let Message::TimeoutNow(_) = &envelope.message {
-                        self.check_successor(node, &envelope)?;
-                        self.watch.marks.see(Mark::HandoverByRemoved, self.is_removed(node));
-                        // Its disk may have been lost since it asked for the leadership.
-                        let to = self.members.iter().position(|member| member.id == envelope.to.id);
-                        let is_above = to.is_some_and(|to| self.priority(to) > self.priority(node));
-                        self.watch.marks.see(Mark::GaveWay, is_above);
-                        self.operator.note_successor(&envelope);
-                        self.check_reason(node, is_above)?;
-                    }
-                    let now = self.nodes[node].clock.at(self.now);
-                    if let Some(running) = self.nodes[node].running_mut() {
-                        running.recall.check_sent(node, now, &envelope.message)?;
-                        running.rounds.spoke(&envelope.message);
-                        if let Message::PreVote(question) = &envelope.message {
-                            running.asked = Some(question.round);
-                        }
-                    }
+                    self.check_outgoing(node, &envelope)?;
                     has_told |= matches!(envelope.message, Message::Wake(_));
                     self.send(node, &envelope);
                 }
                 ReplicaAction::Disk(batch) => {
                     check_batch(node, &batch.ops)?;
-                    let (now, running) = (self.now, self.nodes[node].running_mut());
-                    running.into_iter().for_each(|running| running.batches.begin(now));
+                    let reading = self.nodes[node].clock.at(self.now);
+                    if let Some(running) = self.nodes[node].running_mut() {
+                        running.batches.begin(self.now);
+                        running.batch_began = Some(reading);
+                    }
                     self.nodes[node].job = Some(Job { ops: batch.ops, next: 0 });
                     self.begin_op(node)?;
                 }
@@ -111,8 +89,40 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         self.note_quiet(node);
         self.arm_tick(node);
-        if cfg!(debug_assertions) {
-            self.check_core(node)?;
+        self.check_deadlines(node)?;
+        self.check_core(node)
+    }
+
+    /// Shows a message to all rules, before it leaves.
+    fn check_outgoing(&mut self, node: usize, envelope: &Envelope) -> Result<(), Failure> {
+        let checked = self.oracles.sent(node, envelope);
+        self.record_objection(node, envelope, checked.is_err());
+        checked?;
+        self.check_sent(node, envelope)?;
+        self.check_level(node, &envelope.message)?;
+        self.note_own_digest(node, &envelope.message);
+        check_size(node, &envelope.message, &self.setup.settings)?;
+        let has_several = matches!(&envelope.message, Message::Append(append) if append.entries.len() > 1);
+        self.counts.add_many(Effect::LongAppends, has_several.into());
+        self.check_reserve(node, &envelope.message)?;
+        self.nodes[node].headway.note_sent(self.now, envelope);
+        if let Message::TimeoutNow(_) = &envelope.message {
+            self.check_successor(node, envelope)?;
+            self.watch.marks.see(Mark::HandoverByRemoved, self.is_removed(node));
+            // Its disk may have been lost since it asked for the leadership.
+            let to = self.members.iter().position(|member| member.id == envelope.to.id);
+            let is_above = to.is_some_and(|to| self.priority(to) > self.priority(node));
+            self.watch.marks.see(Mark::GaveWay, is_above);
+            self.operator.note_successor(envelope);
+            self.check_reason(node, is_above)?;
+        }
+        let now = self.nodes[node].clock.at(self.now);
+        if let Some(running) = self.nodes[node].running_mut() {
+            running.recall.check_sent(node, now, &envelope.message)?;
+            running.rounds.spoke(&envelope.message);
+            if let Message::PreVote(question) = &envelope.message {
+                running.asked = Some(question.round);
+            }
         }
         Ok(())
     }
@@ -209,6 +219,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         if change.role == RoleName::PreCandidate {
             self.check_campaign(node)?;
+            self.check_stalled_candidate(node)?;
         }
         self.check_office(node, change)
     }
@@ -244,6 +255,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         running.recall.end();
         running.office.iter_mut().for_each(Office::note_hidden_time);
         (running.heard_leader, running.handover) = (None, None);
+        (running.batch_began, running.steps_down) = (None, None);
+        running.deadlines.clear();
         running.batches.excuse();
         if running.handed_over_in == Some(running.replica.raft().term()) {
             // A transfer that seems to be over may still be under way by the node's own time.

@@ -12,7 +12,7 @@
 
 use bytes::Bytes;
 use raft_core::replica::{Outcome, SessionId, SessionRequest, StateMachine, Ticket};
-use raft_core::{Limit, ReadBasis, Refused};
+use raft_core::{Limit, ReadBasis, Refused, Span};
 
 use super::{Event, World};
 use crate::choices::{Draw, Stream};
@@ -217,7 +217,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             }
             return Ok(());
         };
-        let replica = &mut running.replica;
+        let (replica, settings) = (&mut running.replica, &self.setup.settings);
+        let is_query = matches!(request.body, Body::Ask(Ask::Query(_), _));
+        let timeout = Span(if is_query { settings.read_timeout } else { settings.proposal_timeout });
         let ticket = match request.body {
             Body::Open => replica.open_session(now),
             Body::Close(session) => replica.close_session(now, session),
@@ -235,6 +237,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             }
         };
         running.tickets.insert(ticket, (request.client, request.token));
+        running.deadlines.insert(ticket, now.plus(timeout));
         self.waste.note_request();
         self.note_taken(node, ticket);
         self.drain(node)
@@ -277,8 +280,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             }
         }
         self.check_answered(node, ticket)?;
-        let running = self.nodes[node].running_mut();
-        match running.and_then(|running| running.tickets.remove(&ticket)) {
+        if let Outcome::Refused(why) = &outcome {
+            self.check_refusal(node, ticket, why)?;
+        }
+        let Some(running) = self.nodes[node].running_mut() else { return Ok(()) };
+        running.deadlines.remove(&ticket);
+        match running.tickets.remove(&ticket) {
             Some((NOBODY, _)) => {}
             Some(asker) => self.answer(node, asker, Some(outcome)),
             None => {
@@ -341,7 +348,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return;
         };
         match outcome {
-            Outcome::Done(response) => self.succeeded(client, &asking, &Answer::Response(response)),
+            Outcome::Done(response) => {
+                self.counts.add_many(Effect::CommandsOnFollowers, u64::from(!reply.from_leader));
+                self.succeeded(client, &asking, &Answer::Response(response));
+            }
             Outcome::Answer(answer, basis) => {
                 self.counts.add_many(Effect::ReadsByLease, u64::from(basis == ReadBasis::Lease));
                 if !reply.from_leader {

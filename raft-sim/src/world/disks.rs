@@ -170,6 +170,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let is_of_log = job.is_some_and(|job| job.ops.iter().any(is_of_log));
         let now = self.now;
         if let Some(running) = self.nodes[node].running_mut() {
+            running.batch_began = None;
             running.batches.end(now, is_of_log);
             running.office.iter_mut().filter(|_| is_of_log).for_each(|office| office.note_sync(now));
         }

@@ -33,6 +33,30 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
     }
 
+    /// The transfer that a leader has just accepted is its last one. A second request does not put off the end.
+    pub(super) fn note_step_down(&mut self, leader: usize) {
+        if let Some(running) = self.nodes[leader].running_mut()
+            && let Some(Handover { term, until, .. }) = running.handover
+        {
+            running.steps_down =
+                running.steps_down.filter(|(first, _)| *first == term).or(Some((term, until)));
+        }
+    }
+
+    /// A node handled a tick. If it agreed to step down, it must not lead beyond the end of that transfer.
+    pub(super) fn check_stepped_down(&self, node: usize) -> Result<(), Failure> {
+        let Some(running) = self.nodes[node].running().filter(|running| running.leads) else { return Ok(()) };
+        let (now, present) = (self.nodes[node].clock.at(self.now), running.replica.raft().term());
+        if running.steps_down.is_none_or(|(term, until)| term != present || now < until) {
+            return Ok(());
+        }
+        let what = format!(
+            "n{} still leads in {present}, an election timeout after it agreed to step down",
+            node + 1
+        );
+        Err(Failure::new(FailureKind::Invariant, "step-down", what))
+    }
+
     /// Checks that the log of a leader that hands over does not grow.
     pub(super) fn check_handover(&mut self, node: usize) -> Result<(), Failure> {
         let reading = self.nodes[node].clock.at(self.now);

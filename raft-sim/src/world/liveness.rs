@@ -456,7 +456,17 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.finish_elections()?;
         self.finish_waste()?;
         self.check_divergence()?;
-        let witnessed = self.workload.verdict()?;
+        self.check_history()
+    }
+
+    /// Whether the run ends with the chaos.
+    pub(crate) fn skips_healing(&self) -> bool {
+        self.setup.skips_healing
+    }
+
+    /// Judges what the clients saw, and what the cores reported. An operation that is still open may or may not have had its effect.
+    pub(crate) fn check_history(&mut self) -> Result<(), Failure> {
+        let witnessed = self.workload.verdict(!self.setup.skips_healing)?;
         self.counts.add_many(Effect::ReadsOfOthers, witnessed.reads_of_others);
         match self.violation.take() {
             Some(what) => Err(Failure::new(FailureKind::Invariant, "violation", what)),

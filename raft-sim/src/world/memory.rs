@@ -8,9 +8,11 @@
 //! | entries that came early | the reorder buffer |
 //! | an incoming snapshot | how far the disk may be behind, one piece, the reorder buffer |
 //! | data that was read back | one append or piece for each follower, and the entries that are applied at a time |
+//! | the log, once all of it is applied | the limit of the cache, exactly |
+//! | responses for sessions | their limit, exactly |
 //! | open requests | as many as there are tickets |
 //!
-//! Each part may exceed its bound by one entry: below the bound, one more entry is accepted, however long it is. A new leader's
+//! Each other part may exceed its bound by one entry: below the bound, one more entry is accepted, however long it is. A new leader's
 //! first entry and its probe are always accepted.
 
 use raft_core::Memory;
@@ -75,7 +77,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let (has, allowed) = (raft.memory(), allowed(&self.setup, raft.term().0));
         let (open, open_max) = (running.tickets.len() as u64, self.setup.settings.tickets_max);
         self.measures.note(Measure::Memory, has.total() * 100 / allowed.total());
-        let what = match excess(&has, &allowed) {
+        let (settings, sessions) = (&self.setup.settings, running.replica.sessions());
+        // Until it applies its first entry after a snapshot, a node keeps what recovery left.
+        let applied = running.replica.applied();
+        let is_cached = raft.id_at(applied.next()).is_none() && applied > raft.snapshot_last().index;
+        let exact = [
+            ("applied entries", if is_cached { has.log } else { 0 }, settings.cache_bytes_max),
+            ("responses for sessions", sessions.bytes(), settings.session_bytes_max),
+        ];
+        let what = match excess(&has, &allowed).or(exact.into_iter().find(|(_, bytes, most)| bytes > most)) {
             Some((part, bytes, most)) => {
                 format!("n{} keeps {bytes} bytes of {part}; {most} will do", node + 1)
             }

@@ -21,7 +21,7 @@ use crate::workload::Workload;
 /// the one before it, on a disk that is as fast as ever.
 const BATCHES: u64 = 8;
 /// No leader waits longer for its disk than this many election timeouts.
-const PATIENCE_TIMEOUTS: u64 = 4;
+pub(super) const PATIENCE_TIMEOUTS: u64 = 4;
 
 /// After this many quarters of that time, a leader may hand over.
 const STALL_QUARTERS: u64 = 3;

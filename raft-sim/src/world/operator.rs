@@ -230,7 +230,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             (Goal::StepDown, Some(leader)) => self.ask_to_step_down(leader),
             (Goal::Version(to), leader) => self.change_version(fault, leader, to)?,
             (Goal::Change(_) | Goal::Members(..) | Goal::Renewal, Some(leader)) if !is_under_way => {
-                self.ask_for_members(leader, place);
+                self.ask_for_members(leader, place)?;
                 if self.operator.to_cut_off.contains(&fault) && self.operator.waits_for(1 << leader) {
                     self.cut_off(fault, leader);
                 }
@@ -279,6 +279,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             Ok(()) => {
                 self.counts.add(Effect::StepDownsAsked);
                 self.note_handover(leader, now);
+                self.note_step_down(leader);
                 self.excuse_office(leader);
             }
             Err(why) => self.refused_operation(why),
@@ -287,8 +288,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     }
 
     /// Asks a leader for the members of an order.
-    fn ask_for_members(&mut self, leader: usize, place: usize) {
-        let Some(running) = self.nodes[leader].running() else { return };
+    fn ask_for_members(&mut self, leader: usize, place: usize) -> Result<(), Failure> {
+        let Some(running) = self.nodes[leader].running() else { return Ok(()) };
         let present = running.replica.raft().configuration();
         let by_id = |set: &MemberSet| set.iter().fold(0, |mask, member| mask | 1u16 << (member.id.0 - 1));
         // An earlier incarnation may vote while its successor learns.
@@ -311,12 +312,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let addresses = voters.iter().chain(&learners).map(address).collect();
         let to = Configuration::of_voters(&voters);
         if !to.elects(|member| self.vote_of(member)) {
-            return self.counts.add(Effect::ChangesSkipped);
+            self.counts.add(Effect::ChangesSkipped);
+            return Ok(());
         }
         let is_forced = self.choices.below(self.operator_stream, FORCED) == FORCED - 1;
         let target = raft_core::Target { voters, learners, addresses, is_forced };
         let now = self.nodes[leader].clock.at(self.now);
-        let Some(running) = self.nodes[leader].running_mut() else { return };
+        let Some(running) = self.nodes[leader].running_mut() else { return Ok(()) };
         let answer = running.replica.change_membership(now, target.clone());
         self.trace(Some(leader), "change of members", || {
             let names =
@@ -329,8 +331,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 self.counts.add(Effect::ChangesBegun);
                 self.note_change(fault, leader, id, &to);
             }
-            Err(why) => self.refused_operation(&why),
+            Err(why) => {
+                self.check_refused_change(leader, &why, is_forced)?;
+                self.refused_operation(&why);
+            }
         }
+        Ok(())
     }
 
     /// A leader accepted a change that leads to these voters.

@@ -2,7 +2,7 @@
 
 use raft_core::journal::DiskOp;
 use raft_core::message::Message;
-use raft_core::{Instant, Span};
+use raft_core::{Entry, Instant, Span};
 
 use crate::disk_ops::{describe, is_sync};
 use crate::failure::{Failure, FailureKind};
@@ -13,6 +13,24 @@ pub(super) fn check_batch(node: usize, ops: &[DiskOp]) -> Result<(), Failure> {
     let Some(last) = ops.last().filter(|last| !is_sync(last)) else { return Ok(()) };
     let what = format!("a batch of n{} ends without a sync: {}", node + 1, describe(last));
     Err(Failure::new(FailureKind::Invariant, "batch-synced", what))
+}
+
+/// A message keeps the limit in bytes that the host has set for its network. Only a single entry may be longer.
+pub(super) fn check_size(node: usize, message: &Message, settings: &Settings) -> Result<(), Failure> {
+    let (bytes, most) = if let Message::Append(append) = message
+        && append.entries.len() > 1
+    {
+        (append.entries.iter().map(Entry::size).sum(), settings.append_bytes_max)
+    } else if let Message::SnapshotChunk(chunk) = message {
+        (chunk.bytes.len() as u64, settings.chunk_bytes_max)
+    } else {
+        return Ok(());
+    };
+    if bytes <= most {
+        return Ok(());
+    }
+    let what = format!("n{} sends {} with {bytes} bytes, and its limit is {most}", node + 1, message.name());
+    Err(Failure::new(FailureKind::Invariant, "message-size", what))
 }
 
 /// The file of a node's own snapshot is created with its whole length: a full disk shows at once, and not in the middle.

@@ -17,6 +17,9 @@ use super::catalogue::Bug;
 use crate::cli::why;
 use crate::cli::workspace::Planted;
 
+/// The memory of the nodes is compared for so many events at most: it takes long, and longer as their logs grow.
+const COMPARED_EVENTS_MAX: u64 = 3_000;
+
 /// The result of one hunt.
 #[derive(Clone, Default)]
 pub(super) struct Catch {
@@ -85,8 +88,21 @@ impl Planted<'_> {
         Ok(text.lines().find_map(why::lost_at))
     }
 
-    /// The first event that goes otherwise without the bug: the same run of the planted simulator, and of the control.
-    pub(super) fn first_effect(&self, file: &Path, control: &Planted<'_>) -> Result<Option<u64>, String> {
+    /// The first event in which the wrong code has a wrong result: without the bug, a node keeps something else in memory, or does something else.
+    pub(super) fn first_mistake(&self, file: &Path, control: &Planted<'_>) -> Result<Option<u64>, String> {
+        let effect = self.first_effect(file, control)?.filter(|event| *event <= COMPARED_EVENTS_MAX);
+        // Another build may have other fields, and then its memory differs from the start.
+        let Some(effect) = effect.filter(|_| self.is_switched()) else { return Ok(effect) };
+        let memories = |mut simulator: Command| {
+            printed(simulator.arg("why").arg(file).args(["--memories", &effect.to_string()]))
+        };
+        let (planted, clean) = (memories(self.simulator())?, memories(control.simulator())?);
+        let parted = planted.lines().zip(clean.lines()).find(|(planted, clean)| planted != clean);
+        Ok(parted.map_or(Some(effect), |(line, _)| line.split(' ').next()?.parse().ok()))
+    }
+
+    /// The first event whose trace differs between the planted simulator and the control.
+    fn first_effect(&self, file: &Path, control: &Planted<'_>) -> Result<Option<u64>, String> {
         let trace = |mut simulator: Command, name: &str| {
             let trace = self.file(name);
             // The planted run fails, as it must.
