@@ -186,7 +186,7 @@ impl<S: Machine, W: Workload<S>> Moment<S, W> {
     }
 }
 
-/// Finds out when a run was lost, until `is_over` says that it is enough. Each event gets so many `futures`, on so many threads.
+/// Finds out when a run was lost, until `is_over` says that it is enough. Each event gets so many `futures`, on so many threads; 0 counts as 1.
 ///
 /// # Errors
 /// There is nothing to find, or there was too little time.
@@ -200,7 +200,7 @@ pub fn why(
     let options = RunOptions { setup: Some(setup.clone()), ..RunOptions::default() };
     let failure = run_seed(setup.seed, &options).failure.ok_or(NoAnswer::Passes)?;
     let first = Moment::first(setup, failure.life, Kv::default(), KvWorkload::new(&setup.load));
-    let jobs = jobs.max(1);
+    let (futures, jobs) = (futures.max(1), jobs.max(1));
     search(first, &failure, futures, &|moment| {
         let count = |job: u64| moment.failing(&failure, (job..futures).step_by(jobs as usize), is_over);
         std::thread::scope(|scope| {

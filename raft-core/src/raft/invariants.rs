@@ -1,4 +1,4 @@
-//! Rules that hold after every event. A check takes time linear in the log: tests, fuzzers and the simulator's debug builds make
+//! Rules that hold after every event. A check takes time linear in the log: tests, fuzzers and the simulator make
 //! it, production does not.
 
 use alloc::format;

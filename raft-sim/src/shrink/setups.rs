@@ -19,7 +19,7 @@ const SUSPECTS: usize = 6;
 const REPEATS: u64 = 12;
 /// with so many election timeouts before it, in which the cluster finds a leader.
 const REST_TIMEOUTS: u64 = 3;
-/// No chance is raised above this, in parts per million: the cluster would hardly work.
+/// A high chance, in parts per million. With all kinds of fault above it, a cluster would hardly work.
 const HARSH_PPM: u32 = 50_000;
 
 /// Each of these turns off something that is no fault of the schedule.
