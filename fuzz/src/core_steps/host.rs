@@ -213,6 +213,7 @@ impl Host {
         *boot = (*boot).max(envelope.from_boot);
         let before = self.raft.status();
         let result = self.raft.handle_message(self.now, envelope.clone());
+        self.contract.members.note_handled(&envelope, &before, &self.raft);
         self.sending.note_received(&envelope, &result, &self.raft);
         if result.is_err() {
             let after = self.raft.status();

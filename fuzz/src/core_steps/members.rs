@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::message::{Envelope, Message};
 use raft_core::{
-    ChangeId, ChangeOutcome, Configuration, Entry, FeatureLevel, Index, LogId, Member, Payload, Raft, Target,
-    Term,
+    ChangeId, ChangeOutcome, Configuration, Entry, FeatureLevel, Index, LogId, Member, Payload, Raft, Status,
+    Target, Term,
 };
 
 use super::situations::Situation;
@@ -30,6 +30,8 @@ pub(super) struct Members {
     successor_in: BTreeSet<Term>,
     /// Entries that others called committed when they said that this node is no member.
     committed: BTreeSet<LogId>,
+    /// Since the node last found a leader, a candidate with an older log asked for its pre-vote.
+    is_needed: bool,
     /// The configuration in force when all was last quiet.
     last: Configuration,
     pub(super) reached: BTreeSet<Situation>,
@@ -84,6 +86,15 @@ impl Members {
         }
     }
 
+    /// The node has handled a message, before which it had this status.
+    pub(super) fn note_handled(&mut self, envelope: &Envelope, before: &Status, raft: &Raft) {
+        if let Message::PreVote(m) = &envelope.message {
+            self.is_needed |= m.last < before.last;
+        } else if raft.leader() != before.leader && raft.leader() == Some(envelope.from) {
+            self.is_needed = false;
+        }
+    }
+
     /// Another member said that the entry is committed.
     pub(super) fn is_told_committed(&self, id: Option<LogId>) -> bool {
         id.is_some_and(|id| self.committed.contains(&id))
@@ -115,7 +126,8 @@ impl Members {
         self.reach(Situation::LosesChange, outcome == ChangeOutcome::LeaderChanged);
     }
 
-    /// Only a voter campaigns, and only a successor with the whole log is asked to; a removed member is told what it lacks.
+    /// Only a voter campaigns, or a learner whose vote a candidate with an older log asked for (thesis §4.2.2). Only a successor with the
+    /// whole log is asked to campaign. A removed member is told what it lacks.
     pub(super) fn check_sent(&mut self, envelope: &Envelope, raft: &Raft, acknowledged: Option<Index>) {
         let me = raft.identity().member;
         let status = raft.status();
@@ -126,8 +138,14 @@ impl Members {
             self.reach(Situation::HandsOver, true);
             self.reach(Situation::HandsOverRemoved, !raft.configuration().is_voter(me));
         } else if let Message::PreVote(m) = &envelope.message {
-            let mut live = raft.configurations().iter().skip(place(raft, status.commit));
-            assert!(live.any(|(_, live)| live.is_voter(me)), "{m:?} of a member that has no vote");
+            let live = &raft.configurations()[place(raft, status.commit)..];
+            assert!(live.iter().any(|(_, live)| live.names(me)), "{m:?} of a server that is no member");
+            let is_voter = live.iter().any(|(_, live)| live.is_voter(me));
+            assert!(
+                is_voter || self.is_needed,
+                "{m:?} of a learner that no candidate with an older log asked"
+            );
+            self.reach(Situation::CampaignsAsLearner, !is_voter);
         } else if let Message::RequestVote(m) = &envelope.message {
             let was_asked = !m.transfer || self.successor_in.contains(&Term(m.term.0 - 1));
             assert!(was_asked, "{m:?}, and no leader asked for it");

@@ -86,11 +86,13 @@ pub enum Situation {
     Joins,
     /// A snapshot replaces its damaged state, and covers entries that are not written yet.
     ReplacesState,
+    /// It is a learner, and campaigns because its log is newer than that of a candidate.
+    CampaignsAsLearner,
 }
 
 impl Situation {
     /// All of them.
-    pub const ALL: [Situation; 41] = [
+    pub const ALL: [Situation; 42] = [
         Situation::Leads,
         Situation::Commits,
         Situation::Compacts,
@@ -132,5 +134,6 @@ impl Situation {
         Situation::RefusesStranger,
         Situation::Joins,
         Situation::ReplacesState,
+        Situation::CampaignsAsLearner,
     ];
 }
