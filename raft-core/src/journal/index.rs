@@ -254,3 +254,17 @@ impl<'a> Search<'a> {
         run.checked_sub(1).is_some_and(|run| self.term_starts[run].term == id.term)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_places_of_a_removed_segment_go_with_it() {
+        let sample = |segment| Sample { first: Index(10 * segment), segment, offset: 0, batch: segment };
+        let mut index = LogIndex::default();
+        (1..=2).for_each(|segment| index.note(sample(segment)));
+        index.forget_segment(1);
+        assert_eq!((index.find(Index(19)), index.find(Index(20))), (None, Some(sample(2))));
+    }
+}

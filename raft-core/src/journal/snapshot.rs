@@ -146,4 +146,16 @@ mod tests {
         };
         assert!((1..100).contains(&(BODY - 100..BODY).filter(fits).count()), "the limit is in this range");
     }
+
+    /// A disk may write a block to the wrong place, or keep that of a file which was removed.
+    #[test]
+    fn a_block_is_accepted_only_at_its_own_place() {
+        let home = |place: u64| Home { identity_digest: place / 9, serial: 1 + place / 3 % 3 };
+        for written in 0..27 {
+            let mut block = Vec::new();
+            home(written).seal(written % 3, b"state", &mut block);
+            let accepted = (0..27).filter(|read| home(*read).open(read % 3, &block).is_some());
+            assert_eq!(accepted.collect::<Vec<_>>(), [written]);
+        }
+    }
 }

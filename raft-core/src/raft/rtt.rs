@@ -88,4 +88,14 @@ mod tests {
         }
         assert!(round_trip.timeout(&config) < config.retransmit_after);
     }
+
+    /// The weights are those of RFC 6298, 2.2 and 2.3.
+    #[test]
+    fn a_sample_counts_an_eighth_and_its_deviation_a_quarter() {
+        let mut round_trip = RoundTrip::default();
+        for (sample, smoothed, variation) in [(8_000, 8_000, 4_000), (16_000, 9_000, 5_000)] {
+            round_trip.measure(Span(sample));
+            assert_eq!((round_trip.smoothed, round_trip.variation), (Span(smoothed), Span(variation)));
+        }
+    }
 }

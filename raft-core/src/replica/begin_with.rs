@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 
 use super::StateMachine;
 use super::sessions::Sessions;
+use super::snapshots::write_content;
 use crate::heard::News;
 use crate::journal::{DiskOp, Journal, SnapshotWriteError};
 use crate::snapshot::Sink;
@@ -28,12 +29,8 @@ pub fn begin_with<S: StateMachine, E>(
     perform: &mut dyn FnMut(DiskOp) -> Result<(), E>,
 ) -> Result<(), SnapshotWriteError<E>> {
     assert_eq!(restored.last(), LogId::default(), "the log of a new member is empty");
-    let (sessions, image) = (Sessions::new(0, 0).encode(), state.freeze());
-    let content = |out: &mut dyn Sink| {
-        out.write(&(sessions.len() as u64).to_le_bytes());
-        out.write(&sessions);
-        S::write(&image, out);
-    };
+    let (sessions, image) = (Sessions::new(0, 0), state.freeze());
+    let content = |out: &mut dyn Sink| write_content(&sessions, &|out| S::write(&image, out), out);
     let written = journal.plan_snapshot().write(last, restored.configuration(), &content, perform)?;
     journal.handle_snapshot_written(&written);
     let write = Write {
@@ -58,6 +55,7 @@ mod tests {
 
     use super::*;
     use crate::journal::{self, Files, JournalConfig, OnDamage, Recovery};
+    use crate::replica::snapshots::read_content;
     use crate::snapshot::{Source, SourceError, read_value, write_value};
     use crate::types::{ClusterId, Epoch, Incarnation, Index, Member, NodeId, Term};
     use crate::{Configuration, Identity};
@@ -128,5 +126,19 @@ mod tests {
         assert_eq!(source.read(&mut head), Ok(9));
         assert_eq!(head, [1, 0, 0, 0, 0, 0, 0, 0, 0], "the table of sessions has one byte, and no session");
         assert_eq!(Sum::restore(&mut source).map(|sum| sum.0), Ok(42));
+    }
+
+    /// The content of a snapshot may come from a peer.
+    #[test]
+    fn a_session_table_that_is_longer_than_its_snapshot_is_not_allocated() {
+        struct Ones;
+        impl Source for Ones {
+            fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
+                buffer.fill(0xFF);
+                Ok(buffer.len())
+            }
+        }
+        let error = read_content::<Sum>(&mut Ones, 100, (1, 1)).err().map(|error| error.what);
+        assert_eq!(error.as_deref(), Some("a session table of 18446744073709551615 bytes"));
     }
 }

@@ -2,7 +2,7 @@
 
 use raft_core::journal::{JournalConfig, perform};
 use raft_core::message::Message;
-use raft_core::replica::{Outcome, ReplicaAction, ReplicaConfig, SnapshotJob};
+use raft_core::replica::{Outcome, ReplicaAction, ReplicaConfig, SnapshotJob, StopReason};
 use raft_core::{Config, Configuration, Index, Limit, Refused, Span};
 
 use super::world::{Counter, Dice, World, member, request};
@@ -233,4 +233,28 @@ fn compaction_in_bad_weather_loses_nothing() {
         assert!(state.sum >= done, "seed {seed}: {} of {done} answered", state.sum);
         assert!(world.nodes[&1].replica.status().snapshot.index > Index(0), "seed {seed}");
     }
+}
+
+#[test]
+fn many_terms_lead_to_a_snapshot_however_few_bytes_they_have() {
+    let config = ReplicaConfig { snapshot_after_terms: 4, ..ReplicaConfig::default() };
+    let mut world = World::found(config, Configuration::of_voters([member(1)]), 1);
+    for terms in 1..=5 {
+        world.elect();
+        world.pass(SHORT);
+        assert_eq!(world.at(1).status().snapshot.index > Index(0), terms > 4, "with {terms} terms");
+        world.restart(1);
+    }
+}
+
+#[test]
+fn a_snapshot_that_cant_be_written_stops_the_node() {
+    let mut world = World::new(1);
+    let (leader, what) = (world.elect(), "it wrote other bytes");
+    world.pass(SHORT);
+    world.at(leader).take_snapshot();
+    assert!(poll_snapshot(&mut world, leader).is_some());
+    let now = world.now;
+    world.at(leader).handle_snapshot_failed(now, what);
+    assert_eq!(world.at(leader).stopped(), Some(&StopReason::Snapshot { what: what.to_owned() }));
 }

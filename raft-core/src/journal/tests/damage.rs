@@ -472,3 +472,14 @@ fn a_cluster_that_is_founded_anew_keeps_its_feature_level_and_the_address_of_its
     assert_eq!(after.addresses, [(me, "here".to_string())].into());
     assert_eq!(after.feature_level, FeatureLevel::default());
 }
+
+#[test]
+fn a_crash_while_a_cluster_is_founded_anew_leaves_no_entry_beyond_the_term() {
+    let mut node = lived_in();
+    let (journal, restored, _) = node.disk.restart();
+    for op in found_anew(journal, &restored, 7).expect("it is a member").ops {
+        node.disk.perform(&op);
+        let (_, after, _) = node.disk.clone().restart();
+        assert!(after.hard_state.term >= after.last().term && !after.hard_state.abstaining, "after {op:?}");
+    }
+}

@@ -5,6 +5,7 @@ use alloc::string::{String, ToString};
 use super::cluster::{member, steady};
 use super::solo::*;
 use crate::config::Config;
+use crate::diagnosis::HeldMessage;
 use crate::membership::Target;
 use crate::types::Span;
 
@@ -66,4 +67,16 @@ fn a_leader_tells_about_each_peer_and_about_the_members() {
       peer           n2x102: Pipeline, matched i1, next i4, under way 2 (161 bytes), round trip 1 ms, heard 1.2 s ago
       peer           n3x103: Probe, matched i0, next i1, under way 1 (0 bytes), never heard
     ");
+}
+
+#[test]
+fn a_node_names_the_messages_that_wait_for_its_disk() {
+    let mut node = Solo::new(3, 1, &[1]);
+    node.stalled = true;
+    node.hear(2, request_vote(2, id(1, 1)));
+    let vote = HeldMessage { message: "VoteAnswer", to: member(2), write: 1 };
+    assert_eq!(node.raft.diagnose(node.now).held, [vote]);
+    let write = node.disk.unsynced.pop_front().expect("the vote is being written");
+    node.raft.handle_durable(node.now, write.durable());
+    assert_eq!(node.raft.diagnose(node.now).held, [], "it only waits to be polled");
 }

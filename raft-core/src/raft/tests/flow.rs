@@ -38,6 +38,15 @@ fn a_window_of_bytes_fills_and_empties() {
     assert_eq!(lasts(&node.appends_to(2)), [12]);
 }
 
+#[test]
+fn a_window_with_exactly_its_bytes_is_full() {
+    let mut node = pipelining_leader(Config { window_bytes_max: 80, ..steady() });
+    for _ in 0..3 {
+        node.propose("12345678").expect("the leader accepts");
+    }
+    assert_eq!(lasts(&node.appends_to(2)), [3, 4]);
+}
+
 /// An append has a bound in bytes too, but at least one entry always fits.
 #[test]
 fn an_append_is_cut_to_its_bound() {

@@ -195,3 +195,24 @@ fn a_leader_whose_disk_stands_still_waits_if_nobody_is_better_off() {
         assert_eq!(cluster.leader(), Some(1), "{slow:?} of {size}");
     }
 }
+
+/// The leader asks for a tick at the time at which it would repeat its request. That tick must end the transfer.
+#[test]
+fn a_transfer_for_a_disk_that_works_again_ends_when_its_request_counts_as_lost() {
+    let lost_after = Span::from_millis(60);
+    let config = Config { retransmit_after: lost_after, recall_timeout: Span(0), ..Config::default() };
+    let mut node = Solo::leader_with_config(3, 2, &[1], config);
+    let acknowledge =
+        |node: &mut Solo, index| [2, 3].map(|peer| node.hear(peer, acknowledgement(2, 1, index)));
+    acknowledge(&mut node, 2);
+    node.stalled = true;
+    node.propose("x").expect("there is room");
+    acknowledge(&mut node, 3);
+    node.wait(Span::from_millis(230));
+    assert!(node.names_to(3).contains(&"TimeoutNow"));
+    node.sync();
+    node.wait(Span(lost_after.0 - 1));
+    assert_eq!(node.propose("y"), Err(Refused::Busy(Limit::Handover)));
+    node.wait(Span(1));
+    assert!(node.propose("y").is_ok());
+}

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::cluster::{Cluster, identity, member, steady};
-use super::solo::{Solo, append, id};
+use super::solo::{Solo, append, heartbeat_answer, id};
 use crate::config::Config;
 use crate::message::{Envelope, Heartbeat, Message, SnapshotChunk};
 use crate::snapshot::SnapshotMeta;
@@ -115,5 +115,18 @@ fn an_append_of_an_old_round_wakes_a_follower_only_with_a_new_entry() {
     for (terms, is_quiet) in [(&[1][..], true), (&[1, 1], true), (&[1, 1, 1], false)] {
         node.hear(2, append(1, id(0, 0), terms, 2));
         assert_eq!(node.raft.is_quiet(), is_quiet, "{terms:?}");
+    }
+}
+
+#[test]
+fn an_answer_wakes_a_leader_only_if_its_sender_has_restarted() {
+    let mut cluster = quiet(steady());
+    let (now, term, to_boot) = (cluster.now, cluster.raft(1).term(), cluster.raft(1).boot());
+    let Identity { cluster: name, epoch, member: to } = identity(1);
+    for (restarts, is_quiet) in [(0, true), (1, false)] {
+        let (from_boot, message) = (Boot(cluster.raft(2).boot().0 + restarts), heartbeat_answer(term.0, 1));
+        let envelope = Envelope { cluster: name, epoch, from: member(2), from_boot, to, to_boot, message };
+        cluster.raft(1).handle_message(now, envelope).expect("the message is lawful");
+        assert_eq!(cluster.raft(1).is_quiet(), is_quiet);
     }
 }

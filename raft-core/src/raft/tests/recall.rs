@@ -4,10 +4,11 @@ use alloc::vec::Vec;
 
 use super::cluster::{Cluster, Disk, identity, member, steady};
 use super::solo::append;
+use crate::WaitsFor;
 use crate::action::{Action, ChangeOutcome};
 use crate::config::Config;
 use crate::membership::Target;
-use crate::message::Envelope;
+use crate::message::{Envelope, Message};
 use crate::raft::StopCause;
 use crate::types::{Boot, LogId, NodeId, Span};
 use crate::write::Identity;
@@ -50,6 +51,29 @@ fn a_server_promises_nothing_before_the_others_have_answered() {
     assert_eq!(cluster.raft(2).leader(), None, "it hears its leader, and does not follow yet");
     cluster.run(Span::from_millis(60));
     assert_eq!(cluster.raft(2).leader(), Some(member(1)), "the others may be down for long");
+    assert_ne!(cluster.raft(2).status().waits_for, WaitsFor::Recall);
+}
+
+/// A disk that was set back takes a boot number again. Late answers to the first start with that number know nothing of what it promised.
+#[test]
+fn answers_to_another_start_do_not_end_the_waiting() {
+    let mut cluster = cluster(2);
+    cluster.settle();
+    cluster.restart(2);
+    cluster.drain(2);
+    let (now, question) = (cluster.now, cluster.network.pop_back().expect("it asks"));
+    cluster.raft(1).handle_message(now, question).expect("the message is lawful");
+    cluster.drain(1);
+    let is_answer = |envelope: &&Envelope| envelope.message.name() == "RecallAnswer";
+    let answer = cluster.network.iter().find(is_answer).expect("it is answered").clone();
+    let mut late = answer.clone();
+    if let Message::RecallAnswer(m) = &mut late.message {
+        m.nonce.0 ^= 2;
+    }
+    for (envelope, waits) in [(late, true), (answer, false)] {
+        cluster.raft(2).handle_message(now, envelope).expect("the message is lawful");
+        assert_eq!(cluster.raft(2).status().waits_for == WaitsFor::Recall, waits);
+    }
 }
 
 /// The witness was down in between, and has read from its disk what it knows.

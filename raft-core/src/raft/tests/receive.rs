@@ -12,9 +12,9 @@ use super::solo::{Solo, append, id};
 use crate::action::Action;
 use crate::error::Violation;
 use crate::membership::Configuration;
-use crate::message::{Message, Reception, SnapshotChunk, SnapshotChunkAnswer};
+use crate::message::{Message, Reception, SnapshotChunk, SnapshotChunkAnswer, TimeoutNow};
 use crate::snapshot::SnapshotMeta;
-use crate::types::{Index, LogId, Round, Term};
+use crate::types::{Boot, Index, LogId, Round, Term};
 
 fn snapshot_of(last: LogId, content: &[u8]) -> SnapshotMeta {
     let configuration = Configuration::of_voters((1..=3).map(member));
@@ -288,4 +288,57 @@ fn pieces_that_came_early_need_not_come_again() {
     }
     node.hear(2, chunk(2, &snapshot, 18, &content[18..]));
     assert_eq!(node.acknowledged_to(2), Some(50));
+}
+
+/// An installation closes its write, so the entries after it come with the next one. A candidate that lost them could be elected with a log
+/// that it does not have.
+#[test]
+fn a_campaign_waits_for_the_entries_after_an_installation() {
+    let mut node = Solo::with_config(3, 2, &[1], config());
+    node.stalled = true;
+    node.hear(2, chunk(2, &snapshot_of(id(2, 50), b"state"), 0, b"state"));
+    // The host polls nothing in between.
+    node.receive_all();
+    for message in [append(2, id(2, 50), &[2, 2], 50), Message::TimeoutNow(TimeoutNow { term: Term(2) })] {
+        let envelope = node.envelope(2, Boot(0), message);
+        node.raft.handle_message(node.now, envelope).expect("the message is lawful");
+    }
+    node.drain();
+    node.sync_one();
+    assert_eq!(node.sent_to(3), []);
+    node.sync_one();
+    assert_eq!(node.names_to(3), ["RequestVote"]);
+}
+
+#[test]
+fn a_piece_that_arrives_twice_is_written_once() {
+    let mut node = Solo::with_config(3, 2, &[1], config());
+    node.stalled = true;
+    for _ in 0..2 {
+        node.hear(2, chunk(2, &snapshot_of(id(2, 50), b"state"), 0, b"st"));
+    }
+    assert_eq!(node.pieces.len(), 1);
+}
+
+#[test]
+fn a_transfer_that_the_log_has_overtaken_frees_its_pieces() {
+    let mut node = Solo::with_config(3, 2, &[1], config());
+    let snapshot = snapshot_of(id(2, 3), b"state");
+    node.hear(2, chunk(2, &snapshot, 2, b"ate"));
+    node.hear(2, chunk(2, &snapshot_of(id(1, 1), b"old"), 0, b"old"));
+    assert_eq!(node.raft.memory().incoming, 3, "a late piece of an older snapshot ends nothing");
+    node.hear(2, append(2, id(1, 1), &[2, 2], 3));
+    node.hear(2, chunk(2, &snapshot, 0, b"st"));
+    assert_eq!(node.raft.memory().incoming, 0);
+}
+
+/// The founding members are in no entry, so the log of a server that joins may name no member yet.
+#[test]
+fn a_server_that_joins_learns_the_members_from_the_snapshot_that_replaces_its_state() {
+    let mut node = Solo::with_config(0, 1, &[], config());
+    node.hear(2, append(1, id(0, 0), &[1; 6], 2));
+    node.raft.request_snapshot(node.now).expect("it follows");
+    let snapshot = snapshot_of(id(1, 4), b"state");
+    node.hear(2, chunk(1, &snapshot, 0, b"state"));
+    assert_eq!((node.raft.configuration(), node.raft.status().last), (&snapshot.configuration, id(1, 6)));
 }

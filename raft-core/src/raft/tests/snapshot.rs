@@ -303,6 +303,7 @@ fn entries_read_back_are_checked_against_the_log() {
     let other = log_of(&[1, 1]).into_iter().map(|entry| Entry { term: Term(9), ..entry }).collect();
     let now = cluster.now;
     cluster.raft(1).handle_loaded(now, request, Loaded::Entries(other));
+    assert_eq!(cluster.raft(1).memory().read_back, 0, "none of them is kept");
     cluster.slow_disks.clear();
     cluster.sync(1, 0);
     cluster.run(Span::from_millis(500));
