@@ -77,8 +77,7 @@ fn write_data(
     story: Option<&StoryOfPage>,
     why: Option<&Why>,
 ) -> std::io::Result<()> {
-    let percent =
-        |why: &Why| why.shares.iter().map(|one| (one.event, one.failed * 100 / why.futures)).collect();
+    let percent = |why: &Why| why.shares.iter().map(|one| (one.event, one.percent())).collect();
     let failing: Vec<(u64, u64)> = why.map(percent).unwrap_or_default();
     let (story, failing) = (serde_json::to_string(&story)?, serde_json::to_string(&failing)?);
     write!(out, "{{\"header\":{header},\"story\":{story},\"failing\":{failing},\"records\":[")?;

@@ -108,7 +108,7 @@ impl FailureReport {
     }
 
     /// A failure of the first life.
-    fn of(Failure { kind, oracle, what }: Failure, event: u64, time: u64) -> FailureReport {
+    pub(crate) fn of(Failure { kind, oracle, what }: Failure, event: u64, time: u64) -> FailureReport {
         FailureReport { kind, oracle, what, event, time, life: 0 }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! setups.rs      a simpler setup; where the failure needs other decisions then, with other seeds too
+//! sketches.rs    one way to a simpler setup: many short runs that are drawn from the parts of a long one
 //! decisions.rs   the decisions become a list, and all that the failure does not need get their default answer
 //! search.rs      runs candidates on all cores, and says which run is smaller
 //! size.rs        what is left, in numbers and words
@@ -14,6 +15,7 @@ mod decisions;
 mod search;
 mod setups;
 mod size;
+mod sketches;
 
 use crate::failure::FailureKind;
 use crate::run::{RunOptions, RunReport, run_seed};
@@ -46,11 +48,14 @@ pub(crate) type Wanted = (FailureKind, String, String);
 
 /// What must stay of a failure.
 pub(crate) fn wanted(kind: FailureKind, oracle: &str, what: &str) -> Wanted {
-    let in_life = what.strip_prefix("life ").and_then(|rest| rest.split_once(": "));
-    let message = in_life.map_or(what, |(_, rest)| rest);
-    let without_numbers = message.chars().filter(|letter| !letter.is_ascii_digit());
+    let without_numbers = without_life(what).chars().filter(|letter| !letter.is_ascii_digit());
     let message = if kind == FailureKind::Panic { without_numbers.collect() } else { String::new() };
     (kind, oracle.to_owned(), message)
+}
+
+/// The text of a failure without the life in which it happened.
+pub(crate) fn without_life(what: &str) -> &str {
+    what.strip_prefix("life ").and_then(|rest| rest.split_once(": ")).map_or(what, |(_, rest)| rest)
 }
 
 /// Runs a setup with some options.

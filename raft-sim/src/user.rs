@@ -321,7 +321,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
             self.kit(&report.setup),
         );
         quietly(|| {
-            why::search(first, failure, FUTURES, &|moment| moment.failing(failure, 0..FUTURES, is_over))
+            why::search(first, failure, FUTURES, &|moment, futures| moment.failing(failure, futures, is_over))
         })
         .ok()
     }

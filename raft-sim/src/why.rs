@@ -4,39 +4,60 @@
 //! fail. The largest rise of their share may come earlier, at the crash or the cut that leads there.
 //!
 //! A small run leaves little to chance, so other decisions alone would repeat it, and it would seem lost long before anything is wrong.
-//! Therefore a future also drops some of the faults that are still to come, pauses some nodes, and loses messages that are on their way. A lack
-//! of progress is the exception: that would cause it.
+//! Therefore a future also drops some of the faults that are still to come, pauses some nodes, and loses messages that are on their way. The
+//! exception is a failure that this would cause, as a needless election is.
+//!
+//! The search goes back from the failure. So the long futures of early events are tried last, when the jump is known.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::failure::{Failure, FailureKind};
 use crate::kv::Kv;
 use crate::machine::Machine;
 use crate::run::{FailureReport, RunOptions, advance, panic_message, run_seed};
-use crate::shrink::wanted;
+use crate::shrink::{wanted, without_life};
 use crate::swarm::Setup;
 use crate::trace::Trace;
 use crate::workload::Workload;
 use crate::workload::kv::KvWorkload;
 use crate::world::World;
 
-/// The first look divides the run into so many parts.
+/// For the plot and the earlier rise, the run is divided into so many parts.
 const PARTS: u64 = 12;
-/// A future fails if it does so before it is longer than the run by this part of it.
+/// A future fails if it does so before it is longer than the rest of the run by this part of it,
 const LONGER: u64 = 4;
+/// where a rest counts as so many events at least, unless the whole run has fewer.
+const REST_MIN: u64 = 400;
 /// So many events before the failure are tried one by one: the message that it depends on may be on its way for only one of them.
 const LAST_EVENTS: u64 = 64;
+/// If so many futures of an event all end alike, no more are tried. With an even chance, that happens once in 32,768 times.
+const FUTURES_FIRST: u64 = 16;
 /// The share must rise by so many percent. Less may be chance.
 const RISE_MIN: u64 = 25;
+/// These rules rely on what the setup says about faults, in the chaos too.
+const NEED_CALM: [&str; 5] = ["needless-election", "outsider", "standstill", "throughput", "waste"];
+/// [`memories`] looks at about so many events at most: each look takes long, and longer as the logs grow.
+const LOOKS_MAX: u64 = 600;
 
 /// How many futures of an event fail as the run did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
     /// The event from which everything is decided anew.
     pub event: u64,
-    /// The futures that fail, of [`Why::futures`].
+    /// The futures that were tried: [`Why::futures`], or fewer if the first ones leave no doubt.
+    pub tried: u64,
+    /// Those of them that fail.
     pub failed: u64,
+}
+
+impl Share {
+    /// How many percent of the futures fail.
+    #[must_use]
+    pub fn percent(&self) -> u64 {
+        self.failed * 100 / self.tried.max(1)
+    }
 }
 
 /// When a run was lost.
@@ -44,12 +65,14 @@ pub struct Share {
 pub struct Why {
     /// The failure. Its events are counted in its life.
     pub failure: FailureReport,
-    /// How many futures each event had.
+    /// How many futures an event had at most.
     pub futures: u64,
     /// By event, in their order. The last one is the failure itself.
     pub shares: Vec<Share>,
-    /// False if the time was over first. Then a part of the run has no shares, and no jump is named.
+    /// False if the time was over before it was known whether there is a jump.
     pub is_complete: bool,
+    /// False if the time was over before the events before the jump were tried. Then no earlier rise is named.
+    pub is_surveyed: bool,
 }
 
 /// Why there is no [`Why`].
@@ -80,38 +103,41 @@ impl Why {
     pub fn jump(&self) -> Option<Jump> {
         let place = self.last_chance()?;
         // Shares that stay near one half cross it by chance.
-        let lowest = self.shares[..=place].iter().map(|share| share.failed * 100 / self.futures).min()?;
-        let jump = self.between(&self.shares[place..=place], &self.shares[place + 1..]);
+        let lowest = self.shares[..=place].iter().map(Share::percent).min()?;
+        let jump = between(&self.shares[place..=place], &self.shares[place + 1..]);
         (self.is_complete && jump.percent_after >= lowest + RISE_MIN).then_some(jump)
     }
 
     /// The largest rise before the [`jump`](Why::jump), if there is one: what made the failure likely.
     #[must_use]
     pub fn earlier_rise(&self) -> Option<Jump> {
+        self.largest_rise().filter(|_| self.is_surveyed)
+    }
+
+    fn largest_rise(&self) -> Option<Jump> {
         let place = self.last_chance().filter(|place| *place > 0 && self.jump().is_some())?;
         let shares = &self.shares[..=place];
         let (before, after) = shares.split_at(jump_of(shares) + 1);
-        Some(self.between(before, after)).filter(|rise| rise.percent_after >= rise.percent_before + RISE_MIN)
+        Some(between(before, after)).filter(|rise| rise.percent_after >= rise.percent_before + RISE_MIN)
     }
 
     /// The last place at which half of the futures pass, or more.
     fn last_chance(&self) -> Option<usize> {
-        self.shares.iter().rposition(|share| 2 * share.failed <= self.futures)
+        self.shares.iter().rposition(|share| 2 * share.failed <= share.tried)
     }
+}
 
-    fn between(&self, before: &[Share], after: &[Share]) -> Jump {
-        let percent = |shares: &[Share]| {
-            shares.iter().map(|share| share.failed).sum::<u64>() * 100 / (self.futures * shares.len() as u64)
-        };
-        let (from, to) = (before[before.len() - 1].event, after[0].event);
-        Jump { from, to, percent_before: percent(before), percent_after: percent(after) }
-    }
+/// The jump from some shares to others.
+fn between(before: &[Share], after: &[Share]) -> Jump {
+    let percent = |shares: &[Share]| shares.iter().map(Share::percent).sum::<u64>() / shares.len() as u64;
+    let (from, to) = (before[before.len() - 1].event, after[0].event);
+    Jump { from, to, percent_before: percent(before), percent_after: percent(after) }
 }
 
 /// Between this place and the next one, the shares fall best into lower ones before and higher ones after. A single share says little, since
 /// it counts few futures.
 fn jump_of(shares: &[Share]) -> usize {
-    let sum = |shares: &[Share]| shares.iter().map(|share| u128::from(share.failed)).sum::<u128>();
+    let sum = |shares: &[Share]| shares.iter().map(|share| u128::from(share.percent())).sum::<u128>();
     let contrast = |place: &usize| {
         let (before, after) = shares.split_at(place + 1);
         let (low, high) = (before.len() as u128, after.len() as u128);
@@ -157,6 +183,12 @@ impl<S: Machine, W: Workload<S>> Moment<S, W> {
         None
     }
 
+    /// Whether a disturbance could cause the failure. It could also end the run of a healed cluster before its history is judged.
+    fn needs_calm(&self, failure: &FailureReport) -> bool {
+        let needs_progress = failure.kind == FailureKind::Liveness || failure.is_of_history();
+        NEED_CALM.contains(&&*failure.oracle) || (needs_progress && self.world.is_closing())
+    }
+
     /// How many of these futures fail as the run did. None if the time is over before all are tried.
     pub(crate) fn failing(
         &self,
@@ -164,29 +196,37 @@ impl<S: Machine, W: Workload<S>> Moment<S, W> {
         mut futures: impl Iterator<Item = u64>,
         is_over: &dyn Fn() -> bool,
     ) -> Option<u64> {
-        let longer = failure.event / LONGER;
+        let longer = (failure.event - self.world.events).max(REST_MIN).min(failure.event) / LONGER;
         // What clients saw is judged at the end of a run, whenever that is.
         let end = if failure.is_of_history() { u64::MAX } else { failure.event + longer };
-        let same = wanted(failure.kind, &failure.oracle, &failure.what);
-        // A healed cluster that is disturbed may fail for a lack of progress, before its history is judged.
-        let needs_progress =
-            failure.kind == FailureKind::Liveness || (failure.is_of_history() && self.world.is_closing());
+        let same =
+            (wanted(failure.kind, &failure.oracle, &failure.what), culprit(&failure.oracle, &failure.what));
         let fails = |future: u64| {
             let mut moment = self.clone();
             // Any other numbers do; the same ones for each event, so that neighbours can be compared.
             moment.world.decide_anew(future + 1);
             moment.world.prolong(longer);
-            if !needs_progress {
+            if !self.needs_calm(failure) {
                 moment.world.disturb();
             }
             let found = moment.go_on(end).map(|found| moment.world.explain(found));
-            found.is_some_and(|it| wanted(it.kind, &it.oracle, &it.what) == same)
+            found.is_some_and(|it| {
+                (wanted(it.kind, &it.oracle, &it.what), culprit(&it.oracle, &it.what)) == same
+            })
         };
         futures.try_fold(0, |count, future| (!is_over()).then(|| count + u64::from(fails(future))))
     }
 }
 
-/// Finds out when a run was lost, until `is_over` says that it is enough. Each event gets so many `futures`, on so many threads; 0 counts as 1.
+/// The node with which the text of a failure begins. The same mistake of another node is another failure, with a cause of its own. The rules
+/// that need calm are about the whole cluster: it is chance which node shows such a failure first.
+fn culprit(oracle: &str, what: &str) -> Option<u8> {
+    let number =
+        without_life(what).strip_prefix('n')?.split(|letter: char| !letter.is_ascii_digit()).next()?;
+    number.parse().ok().filter(|_| !NEED_CALM.contains(&oracle))
+}
+
+/// Finds out when a run was lost, until `is_over` says that it is enough. Each event gets so many `futures` at most, on so many threads; 0 counts as 1.
 ///
 /// # Errors
 /// There is nothing to find, or there was too little time.
@@ -201,8 +241,8 @@ pub fn why(
     let failure = run_seed(setup.seed, &options).failure.ok_or(NoAnswer::Passes)?;
     let first = Moment::first(setup, failure.life, Kv::default(), KvWorkload::new(&setup.load));
     let (futures, jobs) = (futures.max(1), jobs.max(1));
-    search(first, &failure, futures, &|moment| {
-        let count = |job: u64| moment.failing(&failure, (job..futures).step_by(jobs as usize), is_over);
+    search(first, &failure, futures, &|moment, Range { start, end }| {
+        let count = |job: u64| moment.failing(&failure, (start + job..end).step_by(jobs as usize), is_over);
         std::thread::scope(|scope| {
             let counts: Vec<_> = (0..jobs).map(|job| scope.spawn(move || count(job))).collect();
             counts.into_iter().map(|count| count.join().unwrap_or(Some(0))).sum()
@@ -210,19 +250,20 @@ pub fn why(
     })
 }
 
-/// For each event of the first life up to `last`: its number, and a hash over the memory of all nodes after it. Between two versions of the core, the
-/// first hash that differs is where the changed code first had another result, whether or not a trace shows that.
-pub fn memories(setup: &Setup, last: u64) -> impl Iterator<Item = (u64, u64)> {
+/// For events of the first life: the number, and a hash over the memory of all nodes after it. Of a long range, only some hundred events
+/// are taken, at equal distances. Between two versions of the core, the first hash that differs is where the changed code first had another
+/// result, whether or not a trace shows that.
+pub fn memories(setup: &Setup, events: Range<u64>) -> impl Iterator<Item = (u64, u64)> {
     let mut moment = Moment::first(setup, 0, Kv::default(), KvWorkload::new(&setup.load));
-    std::iter::from_fn(move || {
-        let next = moment.world.events + 1;
-        let goes_on = next <= last && moment.go_on(next).is_none() && moment.world.events >= next;
-        goes_on.then(|| (moment.world.events, moment.world.memory()))
+    let step = events.end.saturating_sub(events.start) / LOOKS_MAX + 1;
+    events.step_by(step as usize).map_while(move |event| {
+        let goes_on = moment.go_on(event).is_none() && moment.world.events >= event;
+        goes_on.then(|| (event, moment.world.memory()))
     })
 }
 
-/// Counts the futures of a moment that fail, until the time is over.
-type Failing<'a, S, W> = &'a dyn Fn(&Moment<S, W>) -> Option<u64>;
+/// Counts those of some futures of a moment that fail, until the time is over.
+type Failing<'a, S, W> = &'a dyn Fn(&Moment<S, W>, Range<u64>) -> Option<u64>;
 
 /// Finds out when the run that begins at `first` was lost.
 pub(crate) fn search<S: Machine, W: Workload<S>>(
@@ -231,17 +272,20 @@ pub(crate) fn search<S: Machine, W: Workload<S>>(
     futures: u64,
     failing: Failing<'_, S, W>,
 ) -> Result<Why, NoAnswer> {
-    let shares = vec![Share { event: failure.event, failed: futures }];
-    let why = Why { failure: failure.clone(), futures, shares, is_complete: false };
+    let shares = vec![Share { event: failure.event, tried: futures, failed: futures }];
+    let why = Why { failure: failure.clone(), futures, shares, is_complete: false, is_surveyed: false };
     let mut search = Search { moments: BTreeMap::from([(0, first)]), failing, why };
-    search.measure(0).ok_or(NoAnswer::NoTime)?;
     search.why.is_complete = search.find_jump().is_some();
-    // The jump is known, so the time may end during this.
-    search.narrow(|why| why.earlier_rise().map(|rise| (rise.from, rise.to)));
+    if search.why.shares.len() == 1 && !search.why.is_complete {
+        return Err(NoAnswer::NoTime);
+    }
+    search.why.is_surveyed = search.why.is_complete && search.survey().is_some();
+    // Shares that seem flat may have been lower earlier.
+    search.why.is_complete = search.why.is_surveyed || search.why.jump().is_some();
     Ok(search.why)
 }
 
-/// A search under way. Its methods return None if the time is over.
+/// A search under way. The methods that measure return None if the time is over.
 struct Search<'a, S: Machine, W> {
     /// By event.
     moments: BTreeMap<u64, Moment<S, W>>,
@@ -250,20 +294,30 @@ struct Search<'a, S: Machine, W> {
 }
 
 impl<S: Machine, W: Workload<S>> Search<'_, S, W> {
+    /// Goes back in ever longer steps to an event that had a chance, and from there to the last one.
     fn find_jump(&mut self) -> Option<()> {
-        let end = self.why.failure.event;
-        (0..PARTS).try_for_each(|part| self.measure(end * part / PARTS))?;
-        // A wrong history and a lack of progress show long after their cause.
-        let is_late = self.why.failure.is_of_history() || self.why.failure.kind == FailureKind::Liveness;
-        for event in (end.saturating_sub(if is_late { 0 } else { LAST_EVENTS })..end).rev() {
-            if self.why.last_chance().is_some_and(|place| self.why.shares[place].event >= event) {
-                break;
-            }
+        let failure = self.why.failure.clone();
+        let doubling = (0..u64::BITS).map(|power| failure.event.saturating_sub(1 << power));
+        let mut events: BTreeSet<u64> = doubling.collect();
+        // In the order of the run, which is so run only once.
+        let last = events.iter().filter_map(|event| self.reach(*event)).max().unwrap_or(0);
+        // A wrong history shows long after its cause, and a calm future loses no message.
+        if !failure.is_of_history() && !self.moments[&last].needs_calm(&failure) {
+            events.extend(failure.event.saturating_sub(LAST_EVENTS)..failure.event);
+        }
+        while let Some(event) = events.pop_last().filter(|_| self.why.last_chance().is_none()) {
             self.measure(event)?;
         }
         self.narrow(|why| {
             why.last_chance().map(|place| (why.shares[place].event, why.shares[place + 1].event))
         })
+    }
+
+    /// Adds the shares of the run before the jump, the cheapest first.
+    fn survey(&mut self) -> Option<()> {
+        let end = self.why.last_chance().map_or(0, |place| self.why.shares[place].event);
+        (0..PARTS).rev().try_for_each(|part| self.measure(end * part / PARTS))?;
+        self.narrow(|why| why.largest_rise().map(|rise| (rise.from, rise.to)))
     }
 
     /// Looks ever closer between two events, until nothing lies between them.
@@ -280,20 +334,30 @@ impl<S: Machine, W: Workload<S>> Search<'_, S, W> {
 
     /// Adds the share of an event, unless it is known.
     fn measure(&mut self, event: u64) -> Option<()> {
-        let (_, before) = self.moments.range(..=event).next_back().expect("the first moment is kept");
-        let mut moment = before.clone();
-        let has_failed = moment.go_on(event).is_some();
-        // One step may be several events.
-        let event = moment.world.events;
-        if let Err(place) = self.why.shares.binary_search_by_key(&event, |share| share.event)
-            && !has_failed
-            && event < self.why.failure.event
+        if let Some(event) = self.reach(event)
+            && let Err(place) = self.why.shares.binary_search_by_key(&event, |share| share.event)
         {
-            let failed = (self.failing)(&moment)?;
-            self.why.shares.insert(place, Share { event, failed });
-            self.moments.insert(event, moment);
+            let (moment, mut tried) = (&self.moments[&event], self.why.futures.min(FUTURES_FIRST));
+            let mut failed = (self.failing)(moment, 0..tried)?;
+            if (1..tried).contains(&failed) {
+                failed += (self.failing)(moment, tried..self.why.futures)?;
+                tried = self.why.futures;
+            }
+            self.why.shares.insert(place, Share { event, tried, failed });
         }
         Some(())
+    }
+
+    /// Keeps the moment of an event. Returns its number, which is higher if one step had several events; None if the run has failed by then.
+    fn reach(&mut self, event: u64) -> Option<u64> {
+        let (_, before) = self.moments.range(..=event).next_back().expect("the first moment is kept");
+        let mut moment = before.clone();
+        if moment.go_on(event).is_some() || moment.world.events >= self.why.failure.event {
+            return None;
+        }
+        let event = moment.world.events;
+        self.moments.insert(event, moment);
+        Some(event)
     }
 }
 
@@ -301,10 +365,10 @@ impl<S: Machine, W: Workload<S>> Search<'_, S, W> {
 mod tests {
     use super::*;
 
-    /// The control: whatever a future leaves away or pauses, a correct core stays safe.
+    /// The control: whatever a future leaves away or pauses, a correct core keeps each rule for which futures are disturbed.
     #[test]
-    fn no_future_of_a_healthy_run_is_unsafe() {
-        for seed in 0..8 {
+    fn no_future_of_a_healthy_run_fails() {
+        for seed in 0..40 {
             let setup = crate::swarm::draw(seed, &mut crate::choices::Choices::seeded(seed));
             let mut moment = Moment::first(&setup, 0, Kv::default(), KvWorkload::new(&setup.load));
             for event in (0..2_000).step_by(250) {
@@ -312,21 +376,54 @@ mod tests {
                 let mut future = moment.clone();
                 future.world.decide_anew(event);
                 future.world.disturb();
-                let failure = future.go_on(event + 1_000);
+                let failure = future.go_on(event + 1_000).map(|it| FailureReport::of(it, event, 0));
                 assert!(
-                    failure.as_ref().is_none_or(|it| it.kind == FailureKind::Liveness),
+                    failure
+                        .as_ref()
+                        .is_none_or(|it| it.kind == FailureKind::Liveness && moment.needs_calm(it)),
                     "seed {seed}: {failure:?}"
                 );
             }
         }
     }
 
+    /// A run that was lost at event 4,900 of 5,000, with time for so many shares.
+    fn lost_late(shares: u64) -> Why {
+        let setup = crate::swarm::draw(7, &mut crate::choices::Choices::seeded(7));
+        let setup = Setup { lives: 1, events: 6_000, ..setup };
+        let first = Moment::first(&setup, 0, Kv::default(), KvWorkload::new(&setup.load));
+        let failure =
+            FailureReport::of(Failure::new(FailureKind::Liveness, "standstill", String::new()), 5_000, 0);
+        let left = std::cell::Cell::new(shares);
+        let found = search(first, &failure, 64, &|moment, futures| {
+            left.set(left.get().checked_sub(1)?);
+            Some(if moment.world.events < 4_900 { 0 } else { futures.count() as u64 })
+        });
+        found.expect("there is time for a share")
+    }
+
+    #[test]
+    fn the_jump_is_found_before_any_long_future_is_tried() {
+        let ends = |why: Why| (why.shares[0].event, why.jump().map(|jump| jump.to), why.is_complete);
+        assert_eq!(ends(lost_late(8)), (4_872, None, false), "what was not measured is no jump");
+        assert_eq!(ends(lost_late(14)), (4_872, Some(4_900), true));
+        assert_eq!(ends(lost_late(100)), (0, Some(4_900), true));
+    }
+
+    #[test]
+    fn a_failure_is_that_of_the_node_with_which_it_begins() {
+        assert_eq!(culprit("vote-durable", "life 2 of 3: n12x268 votes for n2x258"), Some(12));
+        assert_eq!(culprit("history", "nobody wrote the key n3"), None);
+        assert_eq!(culprit("standstill", "n1 is well and has stood still"), None);
+    }
+
     /// The events of the earlier rise and of the jump, if so many of ten futures fail at each event.
     fn named(failed: &[u64]) -> [Option<u64>; 2] {
-        let shares = (0..).zip(failed).map(|(event, failed)| Share { event, failed: *failed }).collect();
+        let shares =
+            (0..).zip(failed).map(|(event, failed)| Share { event, tried: 10, failed: *failed }).collect();
         let (kind, oracle, what) = (FailureKind::Invariant, String::new(), String::new());
         let failure = FailureReport { kind, oracle, what, event: failed.len() as u64 - 1, time: 0, life: 0 };
-        let why = Why { failure, futures: 10, shares, is_complete: true };
+        let why = Why { failure, futures: 10, shares, is_complete: true, is_surveyed: true };
         [why.earlier_rise(), why.jump()].map(|jump| Some(jump?.to))
     }
 

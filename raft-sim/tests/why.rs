@@ -37,10 +37,6 @@ fn more_futures_fail_after_the_event_than_before() {
         Ok(found.shares),
         "on any number of threads"
     );
-    let asked = AtomicU64::new(0);
-    let cut_off =
-        why(&setup, 4, 1, &|| asked.fetch_add(1, Ordering::Relaxed) >= 8).expect("two events were tried");
-    assert_eq!((cut_off.is_complete, cut_off.jump()), (false, None), "what was not measured is no jump");
     assert_eq!(why(&setup, 4, 1, &|| true).err(), Some(NoAnswer::NoTime));
 }
 
@@ -58,4 +54,9 @@ fn a_run_that_was_lost_from_its_beginning_has_no_jump() {
     (setup.network.loss_ppm, setup.network.noise.loss_ppm) = (1_000_000, 1_000_000);
     let found = why(&setup, 4, 2, &|| false).expect("it fails");
     assert_eq!(found.jump(), None, "{found:?}");
+    assert!(found.is_complete);
+    let asked = AtomicU64::new(0);
+    let cut_off =
+        why(&setup, 4, 1, &|| asked.fetch_add(1, Ordering::Relaxed) >= 8).expect("two events were tried");
+    assert_eq!((cut_off.is_complete, cut_off.jump()), (false, None), "what was not measured is no jump");
 }

@@ -3,6 +3,7 @@
 // The time is for people; no run reads this clock.
 #![allow(clippy::disallowed_types)]
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant as WallClock};
 
@@ -14,10 +15,10 @@ use raft_sim::page;
 use raft_sim::run::RunReport;
 use raft_sim::swarm::draw;
 use raft_sim::trace::plain;
-use raft_sim::why::{Jump, NoAnswer, Share, Why, memories, why};
+use raft_sim::why::{Jump, NoAnswer, Why, memories, why};
 
 use super::output::{Output, check_distinct, quoted};
-use super::{EXIT_OK, EXIT_USAGE, out, parse_duration, replay, setup};
+use super::{EXIT_OK, EXIT_USAGE, out, parse_duration, parse_seeds, replay, setup};
 
 /// The run, and how closely to look.
 #[derive(Args, Clone, Debug)]
@@ -28,15 +29,15 @@ pub(crate) struct WhyArguments {
     /// Write a page that shows the run, with this event and the share of failing futures
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// From each event, try so many futures
+    /// From each event, try so many futures; only 16 if these all end alike
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u64).range(4..=10_000))]
     futures: u64,
     /// Stop after this time: 90s, 10m, 8h
     #[arg(long = "for", value_parser = parse_duration, value_name = "TIME", default_value = "3m")]
     time: Duration,
-    /// For `bugs`: only print a hash over the memory of the nodes, after each event up to this one
-    #[arg(long, value_name = "EVENT", hide = true)]
-    memories: Option<u64>,
+    /// For `bugs`: only print a hash over the memory of the nodes, after events of this range
+    #[arg(long, value_name = "A..B", value_parser = parse_seeds, hide = true)]
+    memories: Option<Range<u64>>,
 }
 
 /// The width of the bars, in letters.
@@ -57,8 +58,8 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
         Ok(seed) => draw(seed, &mut Choices::seeded(seed)),
         Err(_) => setup::read(Path::new(&arguments.what))?,
     };
-    if let Some(last) = arguments.memories {
-        memories(&start, last).for_each(|(event, hash)| out!("{event} {hash:016x}"));
+    if let Some(events) = arguments.memories.clone() {
+        memories(&start, events).for_each(|(event, hash)| out!("{event} {hash:016x}"));
         return Ok(EXIT_OK);
     }
     check_distinct([arguments.html.as_deref(), Some(Path::new(&arguments.what))])?;
@@ -89,6 +90,11 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
             print_jump(&report, "The failure became likely at event ", rise);
         }
         print_jump(&report, LOST, jump);
+        if !found.is_surveyed {
+            out!(
+                "\nThe time was up before it was known what made the failure likely: give it more with `--for`."
+            );
+        }
     } else if !found.is_complete {
         out!(
             "\nThe time was up before the event was found: give it more with `--for`, or make the run small with `shrink`."
@@ -107,14 +113,16 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
 
 fn print_shares(found: &Why) {
     out!(
-        "From each of these events on, {} futures were tried. So many fail in the same way:\n",
+        "From each of these events on, up to {} futures were tried. So many fail in the same way:\n",
         found.futures
     );
-    for same in found.shares.chunk_by(|one, next| one.failed == next.failed && one.event + 1 == next.event) {
-        let Share { event, failed } = same[0];
+    for same in
+        found.shares.chunk_by(|one, next| one.percent() == next.percent() && one.event + 1 == next.event)
+    {
+        let (event, percent) = (same[0].event, same[0].percent());
         let events = same[1..].last().map_or(event.to_string(), |last| format!("{event}-{}", last.event));
-        let bar = "#".repeat((failed * WIDTH / found.futures) as usize);
-        out!("{events:>13} {:>4} %  {bar}", failed * 100 / found.futures);
+        let bar = "#".repeat((percent * WIDTH / 100) as usize);
+        out!("{events:>13} {percent:>4} %  {bar}");
     }
 }
 

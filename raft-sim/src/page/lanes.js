@@ -426,12 +426,18 @@ function drawGutter(high, clientRows) {
 function drawMarks(high) {
   const x = pixel(xOf(view.at));
   if (x >= GUTTER) line(x, AXIS - 4, x, high, colours.ink, 1.4);
+  for (const px of (story.facts ?? []).map(({ place }) => pixel(xOf(place)))) {
+    if (px >= GUTTER) line(px, AXIS, px, high, colours.alarm, 1.2, [3, 3]);
+  }
+  const drawn = [];
   (story.facts ?? []).forEach(({ place }, at) => {
     const px = pixel(xOf(place));
     if (px < GUTTER) return;
-    line(px, AXIS, px, high, colours.alarm, 1.2, [3, 3]);
     const { node, client } = records[place];
-    const y = node ? bandMiddle(node) : client === undefined ? AXIS + 8 : clientsTop() + (client + 0.5) * CLIENT_ROW;
+    let y = node ? bandMiddle(node) : client === undefined ? AXIS + 8 : clientsTop() + (client + 0.5) * CLIENT_ROW;
+    // A number that would hide another one goes below it.
+    while (drawn.some(([otherX, otherY]) => Math.hypot(px - otherX, y - otherY) < 18)) y += 19;
+    drawn.push([px, y]);
     pen.fillStyle = colours.alarm;
     pen.beginPath();
     pen.arc(px, y, 9, 0, 7);

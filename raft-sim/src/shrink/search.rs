@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::{DECISIONS_MAX, Run, Wanted, decisions, setups, wanted};
+use crate::choices::{Choices, Draw};
 use crate::failure::FailureKind;
 use crate::run::{RunOptions, RunReport};
 use crate::swarm::Setup;
@@ -114,6 +115,24 @@ impl<'a> Search<'a> {
         self.try_seeds(&self.setup().clone(), 1..count + 1)
     }
 
+    /// Tries so many setups that `draw` makes, each with a new seed and with so many events at most. Returns whether one was kept.
+    pub(super) fn try_drawn(
+        &mut self,
+        count: u64,
+        events: u64,
+        draw: impl Fn(&mut Draw<'_>) -> Setup,
+    ) -> bool {
+        let last = self.seed;
+        self.seed = last.wrapping_add(count);
+        let candidates = (1..=count).map(|number| {
+            let seed = last.wrapping_add(number);
+            let mut choices = Choices::seeded(seed);
+            let stream = choices.stream("sketch", 0, 0);
+            Setup { seed, ..draw(&mut Draw::new(&mut choices, stream)) }
+        });
+        self.try_all(candidates.filter(|setup| setup.validate().is_ok()), events)
+    }
+
     /// Leaves parts away: first all together, then fewer and fewer, then each one alone.
     pub(super) fn leave_away(
         &mut self,
@@ -142,16 +161,20 @@ impl<'a> Search<'a> {
         }
         let last = self.seed;
         self.seed = last.wrapping_add(numbers.end - 1);
-        let candidate = |number: &u64| match number {
+        let candidate = |number: u64| match number {
             0 => setup.clone(),
-            _ => Setup { seed: last.wrapping_add(*number), decisions: None, ..setup.clone() },
+            _ => Setup { seed: last.wrapping_add(number), decisions: None, ..setup.clone() },
         };
         let events_max = (cost(&self.best).0 / weight(setup)).clamp(1, self.events_max.max(1));
-        let numbers: Vec<u64> = numbers.collect();
-        let batches = numbers.chunks(self.cores.max((BATCH_EVENTS / events_max) as usize));
-        let found = batches.take_while(|_| !(self.is_over)()).find_map(|batch| {
-            self.first_smaller(&batch.iter().map(candidate).collect::<Vec<_>>(), events_max)
-        });
+        self.try_all(numbers.map(candidate), events_max)
+    }
+
+    /// Keeps the first candidate that is smaller. Returns whether there is one.
+    fn try_all(&mut self, mut candidates: impl Iterator<Item = Setup>, events_max: u64) -> bool {
+        let size = self.cores.max((BATCH_EVENTS / events_max) as usize);
+        let found = std::iter::repeat_with(|| Vec::from_iter(candidates.by_ref().take(size)))
+            .take_while(|batch| !batch.is_empty() && !(self.is_over)())
+            .find_map(|batch| self.first_smaller(&batch, events_max));
         let Some(report) = found else { return false };
         self.best = report;
         (self.on_smaller)(&self.best);

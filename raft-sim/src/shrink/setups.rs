@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use super::EVENTS_SHORT;
 use super::search::Search;
+use super::{EVENTS_SHORT, sketches};
 use crate::run::FailureReport;
 use crate::schedule::{Fault, FaultKind, Target};
 use crate::swarm::{CrashSetup, NetworkSetup, Noise, Setup};
@@ -23,7 +23,7 @@ const REST_TIMEOUTS: u64 = 3;
 const HARSH_PPM: u32 = 50_000;
 
 /// Each of these turns off something that is no fault of the schedule.
-const FEATURES: [fn(&mut Setup); 20] = [
+pub(super) const FEATURES: [fn(&mut Setup); 20] = [
     |setup| (setup.outage, setup.laggard, setup.leftovers) = (0, false, false),
     |setup| (setup.bad_link, setup.loses_leader, setup.loses_quorum) = (false, false, false),
     |setup| setup.old_version = false,
@@ -72,6 +72,7 @@ pub(super) fn strength(setup: &Setup) -> u64 {
 pub(super) fn simplify(search: &mut Search<'_>) -> bool {
     let ways = [
         only_chance,
+        sketches::simplify,
         shorten,
         isolate_fault,
         fewer_participants,
@@ -138,7 +139,7 @@ fn shorten(search: &mut Search<'_>) -> bool {
 }
 
 /// A history that is wrong stays wrong. So the run needs no healing, and bisection finds an early event after which it may end.
-fn end_sooner(search: &mut Search<'_>) -> bool {
+pub(super) fn end_sooner(search: &mut Search<'_>) -> bool {
     if !search.best.failure.as_ref().is_some_and(FailureReport::is_of_history) {
         return false;
     }
@@ -157,7 +158,7 @@ fn end_sooner(search: &mut Search<'_>) -> bool {
 }
 
 /// What happens by chance happens more often, and so the failure may come sooner. The list of decisions later keeps only what it needs.
-fn harsher(Setup { network, crash, .. }: &mut Setup) {
+pub(super) fn harsher(Setup { network, crash, .. }: &mut Setup) {
     let of_links =
         [&mut network.loss_ppm, &mut network.duplicate_ppm, &mut network.old_ppm, &mut network.spike_ppm];
     for ppm in of_links.into_iter().chain([&mut crash.action_ppm, &mut crash.disk_ppm]) {
@@ -279,7 +280,7 @@ fn only_chance(search: &mut Search<'_>) -> bool {
 }
 
 /// Removes the last nodes of a kind, if there are so many. A fault that strikes only them moves to the nodes before them.
-fn remove_nodes(setup: &mut Setup, count: u8, kind: fn(&mut Setup) -> &mut u8) {
+pub(super) fn remove_nodes(setup: &mut Setup, count: u8, kind: fn(&mut Setup) -> &mut u8) {
     let Some(left) = kind(setup).checked_sub(count) else { return };
     *kind(setup) = left;
     setup.clock_ppm.truncate(setup.nodes().into());

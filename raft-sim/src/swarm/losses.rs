@@ -27,11 +27,13 @@ pub(crate) struct Compared {
 }
 
 impl Setup {
-    /// The parts to compare, if this is such a run.
+    /// The parts to compare, if this is such a run. One that was edited or made small may have no room for them.
     pub(crate) fn compared(&self) -> Option<Compared> {
         let (Mode::Losses, [fault]) = (self.mode, self.faults.as_slice()) else { return None };
         let span = MEASURED * self.settings.election_timeout;
-        Some(Compared { before: fault.at, end: self.horizon, span })
+        let recovered = fault.at + fault.duration + RECOVERY * self.settings.election_timeout;
+        let has_room = span <= fault.at && recovered + span <= self.horizon;
+        has_room.then_some(Compared { before: fault.at, end: self.horizon, span })
     }
 }
 
@@ -84,4 +86,19 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices) {
     settings.joining_bytes_max = 16 << 20;
     // One long append at a time, or many appends of one entry each.
     (settings.append_bytes_max, settings.window_appends_max) = if is_long { (64 << 10, 1) } else { (1, 64) };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_are_compared_unless_an_edit_left_no_room_for_them() {
+        let mut setups = (0..).map(|seed| crate::swarm::draw(seed, &mut Choices::seeded(seed)));
+        let mut setup = setups.find(|setup| setup.mode == Mode::Losses).expect("one in 24 is");
+        assert!(setup.compared().is_some());
+        assert_eq!(Setup { horizon: setup.horizon - 1, ..setup.clone() }.compared(), None);
+        setup.faults[0].at = 1;
+        assert_eq!(setup.compared(), None);
+    }
 }

@@ -14,11 +14,8 @@ use raft_sim::failure::FailureKind;
 use serde_json::Value;
 
 use super::catalogue::Bug;
-use crate::cli::why;
 use crate::cli::workspace::Planted;
-
-/// The memory of the nodes is compared for so many events at most: it takes long, and longer as their logs grow.
-const COMPARED_EVENTS_MAX: u64 = 3_000;
+use crate::cli::{setup, why};
 
 /// The result of one hunt.
 #[derive(Clone, Default)]
@@ -90,15 +87,30 @@ impl Planted<'_> {
 
     /// The first event in which the wrong code has a wrong result: without the bug, a node keeps something else in memory, or does something else.
     pub(super) fn first_mistake(&self, file: &Path, control: &Planted<'_>) -> Result<Option<u64>, String> {
-        let effect = self.first_effect(file, control)?.filter(|event| *event <= COMPARED_EVENTS_MAX);
+        // A trace is that of the last life, which is another one without the bug.
+        if setup::read(file)?.lives > 1 {
+            return Ok(None);
+        }
+        let effect = self.first_effect(file, control)?;
         // Another build may have other fields, and then its memory differs from the start.
         let Some(effect) = effect.filter(|_| self.is_switched()) else { return Ok(effect) };
-        let memories = |mut simulator: Command| {
-            printed(simulator.arg("why").arg(file).args(["--memories", &effect.to_string()]))
-        };
-        let (planted, clean) = (memories(self.simulator())?, memories(control.simulator())?);
-        let parted = planted.lines().zip(clean.lines()).find(|(planted, clean)| planted != clean);
-        Ok(parted.map_or(Some(effect), |(line, _)| line.split(' ').next()?.parse().ok()))
+        // The events of which it is not known yet. In a long run, a difference that soon vanishes may be overlooked.
+        let mut open = 1..effect;
+        while !open.is_empty() {
+            let (planted, clean) = (self.memories(file, &open)?, control.memories(file, &open)?);
+            let same = planted.iter().zip(&clean).take_while(|(planted, clean)| planted == clean).count();
+            let Some((last, _)) = planted[..same].last() else { return Ok(Some(open.start)) };
+            open = last + 1..planted.get(same).map_or(open.end, |(event, _)| *event);
+        }
+        Ok(Some(open.end))
+    }
+
+    /// Some of these events, each with a hash over the memory of the nodes after it.
+    fn memories(&self, file: &Path, events: &Range<u64>) -> Result<Vec<(u64, String)>, String> {
+        let text =
+            printed(self.simulator().arg("why").arg(file).args(["--memories", &format!("{events:?}")]))?;
+        let pairs = text.lines().filter_map(|line| line.split_once(' '));
+        Ok(pairs.filter_map(|(event, hash)| Some((event.parse().ok()?, hash.to_owned()))).collect())
     }
 
     /// The first event whose trace differs between the planted simulator and the control.
