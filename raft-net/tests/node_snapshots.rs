@@ -80,10 +80,7 @@ async fn a_member_that_was_away_gets_the_state_and_a_restart_keeps_it() {
     write(&cluster.nodes[&leader], 5, 200).await;
     let compacted = wait(&cluster.nodes[&leader], "snapshots", |status| status.raft.log_start.0 > 100).await;
     assert!(compacted.disk.snapshots > 1, "{:?}", compacted.disk);
-    let segments = fs::read_dir(cluster.directory(leader)).unwrap().map(Result::unwrap);
-    let names: Vec<_> = segments.map(|entry| entry.file_name().into_string().unwrap()).collect();
-    let count = |prefix: &str| names.iter().filter(|name| name.starts_with(prefix)).count();
-    assert!(count("snapshot-") <= 2 && count("segment-") <= 5, "what is covered is removed: {names:?}");
+    covered_files_are_removed(&cluster.directory(leader)).await;
     removed_files_are_closed(&cluster.directory(leader)).await;
 
     start_frugal(&mut cluster, away).await;
@@ -176,6 +173,21 @@ async fn a_disk_that_never_answers_a_read_stops_the_node() {
     // Whoever opens the other end lets the thread go.
     drop(fs::File::options().write(true).open(&snapshot).unwrap());
     cluster.stop_all().await;
+}
+
+/// The status shows the shorter log at once. Its files go when the disk has written that.
+async fn covered_files_are_removed(directory: &Path) {
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
+    loop {
+        let files = fs::read_dir(directory).unwrap().map(Result::unwrap);
+        let names: Vec<_> = files.map(|entry| entry.file_name().into_string().unwrap()).collect();
+        let count = |prefix: &str| names.iter().filter(|name| name.starts_with(prefix)).count();
+        if count("snapshot-") <= 2 && count("segment-") <= 5 {
+            return;
+        }
+        assert!(tokio::time::Instant::now() < deadline, "what is covered is removed: {names:?}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
 }
 
 /// A file that is open takes its room on the disk, removed or not.

@@ -87,18 +87,25 @@ impl Door {
         Door { listener, connections_max, permits, idle: Idle::default(), stop }
     }
 
+    /// The flag that closes this door.
+    pub(crate) fn stop_flag(&self) -> watch::Receiver<bool> {
+        self.stop.clone()
+    }
+
     /// The next connection. None after the stop flag is set.
     pub(crate) async fn next(&mut self) -> Option<(TcpStream, Arc<Guest>)> {
         loop {
             let accepted = tokio::select! {
+                biased;
                 () = told(&mut self.stop) => return None,
                 accepted = self.listener.accept() => accepted,
             };
             match accepted.and_then(|(stream, _)| stream.set_nodelay(true).map(|()| stream)) {
                 Ok(stream) => {
                     let permit = tokio::select! {
-                        () = told(&mut self.stop) => return None,
+                        biased; // What was accepted is served, if there is room.
                         permit = make_room(&self.permits, &self.idle) => permit?,
+                        () = told(&mut self.stop) => return None,
                     };
                     return Some((stream, Arc::new(Guest::new(self.idle.clone(), permit))));
                 }

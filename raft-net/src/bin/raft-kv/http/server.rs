@@ -1,6 +1,6 @@
 //! Serves HTTP connections, with a time limit for headers.
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -11,10 +11,10 @@ use hyper::body::{Frame, SizeHint};
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::server::graceful::GracefulShutdown;
 use hyper_util::service::TowerToHyperService;
+use tokio::sync::Notify;
 
-use crate::accept::{Door, Guest};
+use crate::accept::{Door, Guest, told};
 
 /// A connection that is silent for this long is closed.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -23,14 +23,17 @@ const BUFFER_BYTES_MAX: usize = 64 << 10;
 /// How long requests under way may take after the node stops.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// Serves until the stop flag is set, and then finishes the requests under way.
+/// Serves until the stop flag is set, and then finishes the requests under way. A connection that has not asked yet gets a moment for
+/// that: clients do not repeat the first request of a connection, and a node that joins a cluster stops its first server while they come.
 pub(crate) async fn serve(mut door: Door, router: Router) {
-    let graceful = GracefulShutdown::new();
     let mut server = http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT).max_buf_size(BUFFER_BYTES_MAX);
     while let Some((stream, guest)) = door.next().await {
         let (host, router) = (Arc::clone(&guest), TowerToHyperService::new(router.clone()));
+        let (asked, mut stop) = (Arc::new(Notify::new()), door.stop_flag());
+        let asks = Arc::clone(&asked);
         let service = service_fn(move |request| {
+            asks.notify_one();
             let (busy, answer, guest) = (host.work(), router.call(request), Arc::clone(&host));
             async move {
                 let answer = answer.await;
@@ -38,19 +41,25 @@ pub(crate) async fn serve(mut door: Door, router: Router) {
                 answer.map(|answer| answer.map(|body| Sending { body, guest }))
             }
         });
-        let connection = graceful.watch(server.serve_connection(TokioIo::new(stream), service));
+        let connection = server.serve_connection(TokioIo::new(stream), service);
+        let served = async move {
+            let mut connection = pin!(connection);
+            tokio::select! {
+                ended = &mut connection => return ended,
+                _ = async { tokio::join!(asked.notified(), told(&mut stop)) } => connection.as_mut().graceful_shutdown(),
+            }
+            connection.await
+        };
         tokio::spawn(async move {
             tokio::select! {
-                ended = connection => if let Err(error) = ended {
+                ended = served => if let Err(error) = ended {
                     tracing::debug!(%error, "a connection broke off");
                 },
                 () = guest.must_leave() => {}
             }
         });
     }
-    let (_, is_empty) =
-        tokio::join!(tokio::time::timeout(GRACE, graceful.shutdown()), door.wait_empty(GRACE));
-    if !is_empty {
+    if !door.wait_empty(GRACE).await {
         tracing::warn!("requests were still under way after 2 s");
     }
 }
@@ -82,5 +91,36 @@ impl hyper::body::Body for Sending {
 
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::{TcpListener, TcpStream};
+    use tokio::sync::watch;
+
+    use super::*;
+
+    async fn ask(stream: &mut TcpStream) -> std::io::Result<[u8; 12]> {
+        stream.write_all(b"GET / HTTP/1.1\r\nHost: node\r\n\r\n").await?;
+        let mut status = [0; 12];
+        stream.read_exact(&mut status).await.map(|_| status)
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_was_accepted_before_the_stop_gets_its_first_answer() -> std::io::Result<()> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let (address, (stop, stopped)) = (listener.local_addr()?, watch::channel(false));
+        let server =
+            tokio::spawn(serve(Door::new(listener, 4, stopped), Router::new().fallback(async || "ok")));
+        let _silent = TcpStream::connect(address).await?;
+        let (mut fresh, mut used) = (TcpStream::connect(address).await?, TcpStream::connect(address).await?);
+        // They are accepted in their order.
+        ask(&mut used).await?;
+        stop.send_replace(true);
+        used.read_to_end(&mut Vec::new()).await?;
+        assert_eq!(&ask(&mut fresh).await?, b"HTTP/1.1 200");
+        Ok(server.await?)
     }
 }
