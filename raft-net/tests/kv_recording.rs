@@ -70,6 +70,9 @@ fn every_node_runs_again_after_kills_elections_and_snapshots() {
             (cluster.ask(cluster.leader(), "POST", "/step-down", "").status == 200).then_some(())
         });
     }
+    // A recording gets a checkpoint once a second, and a node that was killed in each round may not have lived that long.
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    write(&cluster, NODES, 3);
     for id in 1..=NODES {
         cluster.terminate(id);
         assert_eq!(cluster.wait_end(id), Some(0), "{}", cluster.log(id));
