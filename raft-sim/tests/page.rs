@@ -110,7 +110,7 @@ fn a_history_alone_has_a_page_with_its_contradiction() {
     let Some(browser) = browser() else { return };
     let file = Scratch::new("history", &html.replace("<head>", &format!("<head>{WATCH}")));
     let dom = dump(browser, &file.url(""));
-    for words in ["Answers that no order explains</h1>", "and this answer fits no order", "get -&gt; \"2\""] {
+    for words in ["History is not linearizable</h1>", "and this answer fits no order", "get -&gt; \"2\""] {
         assert!(dom.contains(words), "no `{words}`");
     }
 }
