@@ -49,7 +49,7 @@ pub enum Action {
     RoleChanged(RoleChange),
 }
 
-/// Why nobody can have committed anything that a linearizable read does not see.
+/// How a linearizable read was confirmed: by a quorum or by a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReadBasis {
     /// After the read began, a majority answered the leader.
@@ -66,8 +66,8 @@ pub enum ChangeOutcome {
     Done,
     /// It was cancelled. The cluster has the members that it had before.
     Cancelled,
-    /// The new voters did not catch up within `catch_up_timeout`, or too few of the voters were heard all that time. The cluster has
-    /// the members that it had before.
+    /// The new voters did not catch up within `catch_up_timeout`, or too few voters replied in that time. The
+    /// cluster has the members that it had before.
     TimedOut,
     /// This node leads no longer. The next leader completes a change whose joint configuration it has, and leaves any other
     /// change where it was. To be sure, repeat the call at the next leader: a target that is reached already is done at once.
@@ -116,7 +116,7 @@ pub struct RoleChange {
 pub enum WaitsFor {
     /// Nothing: a follower has a leader, and a leader has committed its whole log.
     Nothing,
-    /// What the other members have heard of it: it has just started.
+    /// Replies to the rollback check at startup.
     Recall,
     /// A leader: none is known in the node's term.
     Leader,

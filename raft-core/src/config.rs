@@ -13,23 +13,27 @@ use crate::types::{FeatureLevel, Span};
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config {
-    /// A follower campaigns after one to two of these spans, drawn at random, without a message from a leader (Raft §5.2).
+    /// A follower starts an election after 1 to 2 times this timeout, chosen at random, without a message
+    /// from a leader (Raft §5.2).
     pub election_timeout: Span,
     /// A leader hands its leadership over to a voter with a higher priority that has all committed entries. A voter of priority 0
     /// never asks for that. Members may have different priorities.
     pub priority: u8,
     /// A leader sends heartbeats at least this often. At most a third of the election timeout.
     pub heartbeat_interval: Span,
-    /// A message without an acknowledgement is retransmitted after this span. Once round trips are measured, the leader waits
-    /// twice the usual round trip instead: at least `retransmit_min`, and more than this span only if round trips are so long.
+    /// A message without an acknowledgement is retransmitted after this time. Once round trips are measured,
+    /// the leader waits twice the usual round trip instead: at least `retransmit_min`, and longer than this
+    /// time only if round trips are that long.
     pub retransmit_after: Span,
-    /// See `retransmit_after`.
+    /// The shortest wait before a retransmission. See `retransmit_after`.
     pub retransmit_min: Span,
-    /// After a start, a node asks the other members what they have heard of it, and promises nothing before they have answered or
-    /// this span is over. So it notices a disk that was set back to an older state. Never longer than an election timeout.
+    /// The time limit of the rollback check. At startup a node asks the other members for the latest term,
+    /// vote and acknowledgement that they have seen from it, to detect a disk that was rolled back to an
+    /// older state. It neither votes nor acknowledges until they have replied or this time is over. It never
+    /// waits longer than an election timeout.
     ///
-    /// 0: the node does not ask, and does not listen. That is for a whole cluster whose directories were all restored from copies: see
-    /// `docs/membership.md`.
+    /// 0 turns the check off. That is for a whole cluster whose directories were all restored from copies:
+    /// see `docs/membership.md`.
     pub recall_timeout: Span,
     /// Bytes of entries in one append. At least one entry always fits.
     pub append_bytes_max: u64,
@@ -50,12 +54,12 @@ pub struct Config {
     /// Bytes of entries that stay in memory after they are durable and applied. Evicted entries are read back from the disk
     /// when a follower needs them. 0 keeps none.
     pub cache_bytes_max: u64,
-    /// Bytes of one piece of a snapshot.
+    /// Bytes of one chunk of a snapshot.
     pub chunk_bytes_max: u64,
     /// Bytes of a snapshot. A node refuses a longer one, from its own state machine and from a leader. A leader's snapshot
     /// that is refused takes no disk space. Use the same value on every member.
     pub snapshot_bytes_max: u64,
-    /// Unanswered pieces of a snapshot to one follower.
+    /// Unacknowledged chunks of a snapshot to one follower.
     pub chunks_in_flight_max: usize,
     /// Entries that stay in the log although a snapshot covers them, so that a follower that lags a little needs no snapshot.
     pub trailing_entries: u64,
@@ -65,7 +69,8 @@ pub struct Config {
     /// heartbeat. That saves a third of the messages for commands that come one by one. But until the next heartbeat arrives,
     /// followers neither apply the last of these commands nor answer their own clients.
     pub commit_notices: bool,
-    /// New voters catch up as learners before they vote. If they need longer than this span, the membership change is undone.
+    /// New voters catch up as learners before they vote. If they need longer than this, the membership change
+    /// is undone.
     pub catch_up_timeout: Span,
     /// Leases (thesis §6.4.1): a leader answers its own reads without a round of messages, as long as no other node can have been
     /// elected. The value is a bound for the clocks that hosts read: between two members, their rates may differ by at most this many
@@ -78,22 +83,23 @@ pub struct Config {
     /// All members need the same `election_timeout`: turn leases off everywhere before you change it. As long as any member has leases,
     /// don't call [`Raft::handle_leader_gone`](crate::Raft::handle_leader_gone); where they are on, it has no effect.
     pub lease_drift_ppm: Option<u32>,
-    /// An idle cluster falls quiet: after its last entry is applied everywhere, nobody sends heartbeats, and
+    /// An idle cluster quiesces: after its last entry is applied everywhere, nobody sends heartbeats, and
     /// [`Raft::next_tick`](crate::Raft::next_tick) is none. For hosts with thousands of clusters.
     ///
-    /// A quiet cluster notices only with the next request that its leader is gone, and then needs one or two election timeouts more than
-    /// otherwise. A host that learns that a machine is gone calls [`Raft::handle_leader_gone`](crate::Raft::handle_leader_gone) for each of
-    /// its clusters. As long as any member is down, or has this setting off, a cluster stays awake.
-    /// It also does while a follower has a [priority](Config::priority), which asks for the leadership now and then.
+    /// A quiescent cluster notices only with the next request that its leader is gone, and then needs one or
+    /// two election timeouts more than otherwise. A host that learns that a machine is gone calls
+    /// [`Raft::handle_leader_gone`](crate::Raft::handle_leader_gone) for each of its clusters. As long as any
+    /// member is down, or has this setting off, a cluster stays awake. A follower's
+    /// [priority](Config::priority) also keeps it awake.
     pub quiescence: bool,
     /// The latest feature level that this node knows. A lower one makes it behave like an earlier version, for tests of upgrades.
     /// Otherwise leave it as it is, and use [`Raft::change_feature_level`](crate::Raft::change_feature_level).
     pub feature_level: FeatureLevel,
     /// Reads that wait for their read index; above it, reads are refused.
     pub reads_max: usize,
-    /// A read fails if it has no answer after this span.
+    /// A read fails if it has no answer after this time.
     pub read_timeout: Span,
-    /// A proposal whose outcome is not known after this span is reported as unknown.
+    /// A proposal whose outcome is not known after this time is reported as unknown.
     pub proposal_timeout: Span,
     /// Proposals of this node whose outcome is not known yet; above it, proposals are refused.
     pub proposals_max: usize,

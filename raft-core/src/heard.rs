@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Boot, Incarnation, Index, LogId, Member, NodeId, Nonce, Term};
 
-/// The promises that one member has heard of another one. Their author has all of them on its disk, or its disk was set back.
+/// The promises that one member has heard from a peer. If the peer's disk lacks one, it was rolled back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Heard {
     /// The highest boot.
@@ -22,7 +22,7 @@ pub struct Heard {
     pub voted: bool,
 }
 
-/// Stands for the candidate of a vote that a member may have given and does not remember. No server has this number.
+/// Stands for the candidate of a vote that may have been lost. No server has this number.
 pub(crate) const FORGOTTEN_CANDIDATE: Member =
     Member { id: NodeId(u64::MAX), incarnation: Incarnation(u64::MAX) };
 

@@ -29,10 +29,12 @@ pub use joining::{JOINING_MESSAGES_MAX, JOINING_PEERS_MAX, JOINING_SPAN};
 pub struct WireConfig {
     /// Bytes of one datagram at most. At least [`DATAGRAM_BYTES_MIN`]. Peers may use different values.
     pub datagram_bytes_max: usize,
-    /// Bytes of one message at most; a longer message is neither sent nor joined. The limit must leave room for the largest
-    /// append: the larger of `append_bytes_max` and `command_bytes_max` of [`Config`](crate::Config), and 1 KiB.
+    /// Bytes of one message at most; a longer message is neither sent nor reassembled. The limit must leave
+    /// room for the largest append: the larger of `append_bytes_max` and `command_bytes_max` of
+    /// [`Config`](crate::Config), plus 1 KiB.
     pub message_bytes_max: usize,
-    /// Bytes of half-joined messages of one peer; above it, the oldest are discarded. At least `message_bytes_max`.
+    /// Bytes of partly reassembled messages of one peer; above it, the oldest are discarded. At least
+    /// `message_bytes_max`.
     pub joining_bytes_max: usize,
 }
 

@@ -29,10 +29,11 @@ pub struct NodeConfig {
     pub cluster: Option<ClusterId>,
     /// The address on which the node receives datagrams from its peers.
     pub listen: SocketAddr,
-    /// The addresses of the other members; those of the founding members are needed. Members that came later have theirs in the
-    /// cluster's configuration, and an address here counts more. Extra addresses do no harm. The others learn this node's own address
-    /// from here too, or else from `listen`. An address that is not known yet is `0.0.0.0:0`: that member has to call first, or
-    /// [`Node::set_address`](crate::Node::set_address) tells its address later.
+    /// The addresses of the other members; those of the founding members are required. Members that joined
+    /// later have theirs in the cluster's configuration, which an address here overrides. Extra addresses do
+    /// no harm. The others learn this node's own address from here too, or else from `listen`. An address
+    /// that is not known yet is `0.0.0.0:0`: that member has to connect first, or
+    /// [`Node::set_address`](crate::Node::set_address) sets its address later.
     pub addresses: BTreeMap<NodeId, SocketAddr>,
     /// What the program tells the others about this node: see [`Contact::note`](crate::Contact::note).
     pub note: String,
@@ -42,19 +43,20 @@ pub struct NodeConfig {
     pub replica: ReplicaConfig,
     /// Sizes of the journal's files.
     pub journal: JournalConfig,
-    /// Sizes of datagrams and messages. `datagram_bytes_max` is the size of a sealed datagram, as it is sent.
+    /// Sizes of datagrams and messages. `datagram_bytes_max` is the size of an encrypted datagram, as it is
+    /// sent.
     pub wire: WireConfig,
     /// The size that the node requests from the kernel for each of the socket's two buffers. If the kernel grants less, the node
     /// logs it.
     pub socket_buffer_bytes: usize,
     /// Time limits for the disk.
     pub disk: DiskConfig,
-    /// What the node does if recovery finds damage to synced data. By default it logs the damage, and abstains until its peers
-    /// have sent the lost data again.
+    /// What the node does if recovery finds damage to synced data. With `Abstain` it logs the damage, and
+    /// does not campaign until its peers have sent the lost data again. With `Refuse` it does not start.
     pub on_damage: OnDamage,
     /// How many requests may wait for the event loop. Further callers wait for room.
     pub requests_max: usize,
-    /// Records all that the node is told, to replay it. By default there is no recording.
+    /// Records all inputs of the node, to replay them. By default there is no recording.
     pub record: Option<RecordConfig>,
 }
 
@@ -64,7 +66,7 @@ pub struct RecordConfig {
     /// The newest recording. Older ones have `.1`, `.2` and so on after the name. They have the users' data, so only the owner may read
     /// them.
     pub file: PathBuf,
-    /// The room for all of them, in bytes. The state of the node needs at most a quarter.
+    /// The disk space for all recordings, in bytes. The state of the node must fit into a quarter of it.
     pub bytes_max: u64,
     /// The name of the program, whose state machine a replay needs.
     pub program: String,
@@ -110,8 +112,8 @@ pub struct DiskConfig {
     pub warn_after: Duration,
     /// An operation that takes longer stops the node. A leader that can't write its log steps down long before that.
     pub stop_after: Duration,
-    /// Bytes of the disk that are kept in reserve. With less room, the node takes no new commands; votes, reads and what a leader sends go
-    /// on. 0 turns this off.
+    /// Bytes of the disk that are kept in reserve. With less free space, the node takes no new commands;
+    /// votes, reads and replication from a leader continue. 0 turns this off.
     pub reserve_bytes: u64,
     /// For tests: makes the disk slow, or makes it fail.
     pub faults: Faults,

@@ -35,7 +35,7 @@ pub enum Outcome<R, A> {
     Opened(SessionId),
     /// The session is closed, or was not open.
     Closed,
-    /// The answer to a query, and what it rests on.
+    /// The answer to a query, and how it was confirmed.
     Answer(A, ReadBasis),
     /// The command will never be applied by this request.
     Lost,

@@ -31,7 +31,8 @@ pub struct Peer {
 pub struct SecureConfig {
     /// This member.
     pub own: Member,
-    /// The boot of this member. It must be higher than at the last start: peers refuse handshakes of an earlier boot.
+    /// The number of this start of the member. It must be higher than at the last start: peers refuse
+    /// handshakes of an earlier boot.
     pub boot: Boot,
     /// The cluster. Datagrams of another cluster are not answered.
     pub cluster: ClusterId,
@@ -43,14 +44,14 @@ pub struct SecureConfig {
     pub secrets: ClusterSecrets,
     /// The other members, at most [`PEERS_MAX`]. No two may have the same identity or key.
     pub peers: Vec<Peer>,
-    /// The most bytes of a sealed datagram, from [`DATAGRAM_BYTES_MIN`] to [`DATAGRAM_BYTES_LIMIT`]. Peers may use different
-    /// values. 1,200 bytes pass nearly everywhere without fragmentation.
+    /// The most bytes of an encrypted datagram, from [`DATAGRAM_BYTES_MIN`] to [`DATAGRAM_BYTES_LIMIT`].
+    /// Peers may use different values. 1,200 bytes pass nearly everywhere without fragmentation.
     pub datagram_bytes_max: usize,
     /// The lifetime of sessions.
     pub limits: SessionLimits,
 }
 
-/// The lifetime of a session.
+/// The lifetime of an encrypted session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionLimits {
     /// The age at which a handshake for the next session begins.
