@@ -7,7 +7,7 @@
 use raft_sim::check::kv::{Answer, KvHistory, KvModel, Operation, Value};
 use raft_sim::check::{Budget, ProcessId, Report, Stamp, Verdict, check};
 
-#[path = "../../raft-sim/tests/brute_force/oracle.rs"]
+#[path = "../../raft-sim/tests/all/check_brute_force/oracle.rs"]
 pub mod oracle;
 
 use oracle::{Held, Plain, audit, brute_force, claimed, honest, items, show};

@@ -41,7 +41,7 @@ pub(crate) fn append<T: Serialize>(value: &T, bytes: &mut Vec<u8>, bytes_max: us
 ///
 /// A varint is too long exactly if its last byte is zero and is not its only byte: first `continued`, then a zero. Only
 /// varints and booleans are read byte by byte, and no boolean continues. A `u8` in a message would look like a part of a
-/// varint. Architecture Invariant: no type of the wire contains a `u8`, an `i8` or a float. The round trips of tests/wire.rs
+/// varint. Architecture Invariant: no type of the wire contains a `u8`, an `i8` or a float. The round trips of tests/all/wire.rs
 /// fail if one is added.
 struct Canonical<'de> {
     rest: &'de [u8],

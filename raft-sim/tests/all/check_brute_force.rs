@@ -4,10 +4,7 @@
 use raft_sim::check::kv::{Action, Answer, KvHistory, KvModel, Operation, Value};
 use raft_sim::check::{Budget, ProcessId, Stamp, Verdict, check};
 
-#[path = "brute_force/oracle.rs"]
-pub mod oracle;
-
-use oracle::{Plain, audit, brute_force, claimed, honest, items, show};
+use crate::fuzz::checker::oracle::{Plain, audit, brute_force, claimed, honest, items, show};
 
 /// A small random generator (xorshift64*): the same numbers everywhere.
 struct Random(u64);

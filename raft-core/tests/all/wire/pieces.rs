@@ -8,8 +8,8 @@ use raft_core::wire::{
 use raft_core::*;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::canonical::framed;
-use crate::{any, datagrams, encode, smallest};
+use super::canonical::framed;
+use super::{any, datagrams, encode, smallest};
 
 /// A piece with any header, under a correct checksum. The message's own checksum is 0.
 pub(crate) fn piece(

@@ -4,7 +4,7 @@ use raft_core::Instant;
 use raft_core::message::Envelope;
 use raft_core::wire::{Decoder, WireConfig, WireError};
 
-use crate::{any, datagrams, smallest};
+use super::{any, datagrams, smallest};
 
 /// A whole message, and a piece of each kind: a first one and a shorter last one.
 fn samples() -> Vec<Vec<u8>> {

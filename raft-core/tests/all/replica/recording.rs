@@ -6,7 +6,7 @@ use raft_core::replica::recording::{Ending, Event, FormatError, Head, Part, Read
 use raft_core::snapshot::Sink;
 use raft_core::{Boot, Span};
 
-use crate::world::{Counter, World, member};
+use super::world::{Counter, World, member};
 
 /// The recordings of a node, oldest first.
 pub(crate) type Files = Arc<Mutex<Vec<Vec<u8>>>>;

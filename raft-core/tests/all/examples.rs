@@ -1,6 +1,6 @@
 //! The example of membership runs as a test: it checks its own result.
 
-#[path = "../examples/membership.rs"]
+#[path = "../../examples/membership.rs"]
 mod membership;
 
 #[test]

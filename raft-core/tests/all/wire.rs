@@ -1,18 +1,11 @@
 //! The bytes of the wire: what goes in comes out, and nothing else does.
 
-#[path = "wire/allocation.rs"]
 mod allocation;
-#[path = "wire/any.rs"]
 mod any;
-#[path = "wire/canonical.rs"]
 mod canonical;
-#[path = "wire/damage.rs"]
 mod damage;
-#[path = "wire/golden.rs"]
 mod golden;
-#[path = "wire/pieces.rs"]
 mod pieces;
-#[path = "wire/roundtrip.rs"]
 mod roundtrip;
 
 use raft_core::message::Envelope;

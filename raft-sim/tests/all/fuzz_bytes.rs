@@ -2,10 +2,7 @@
 
 use raft_sim::run::RunReport;
 
-#[path = "../../fuzz/src/lib.rs"]
-pub mod fuzz;
-
-use fuzz::cluster::{HEAD_BYTES, simulate};
+use crate::fuzz::cluster::{HEAD_BYTES, simulate};
 
 /// Five nodes, every fault of the network, a power loss and a partition. No drawn crashes: those are a decision at every
 /// action, and nearly always "no", so few of their bytes would change anything.

@@ -4,9 +4,9 @@ use raft_core::Instant;
 use raft_core::message::{Envelope, Message};
 use raft_core::wire::{Decoder, Encoder, WireConfig};
 
-use crate::{any, datagrams, encode, smallest};
+use super::{any, datagrams, encode, smallest};
 
-const GOLDEN: &str = include_str!("snapshots/wire__golden__datagrams_of_version_1.snap");
+const GOLDEN: &str = include_str!("snapshots/all__wire__golden__datagrams_of_version_1.snap");
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()

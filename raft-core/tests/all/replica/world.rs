@@ -15,7 +15,7 @@ use raft_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::recording;
+use super::recording;
 
 /// A counter that remembers who moved it: adding twice is not adding once.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

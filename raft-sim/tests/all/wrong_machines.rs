@@ -69,7 +69,7 @@ fn a_bank_that_makes_money_breaks_an_invariant() {
 /// The last line of a failure is a command. It repeats the smallest run, and writes its page.
 #[test]
 fn a_failure_is_repeated_by_its_command() {
-    const NAME: &str = "a_failure_is_repeated_by_its_command";
+    const NAME: &str = "wrong_machines::a_failure_is_repeated_by_its_command";
     let message = failure(
         Check::new(bank(), transfer)
             .invariant("nobody has more", |banks| banks.iter().all(|bank| is_poor(bank))),
@@ -296,7 +296,7 @@ sum!(Fragile, u64, |sum, add| {
 fn an_apply_that_panics() {
     let message = failure(Check::plain(Fragile::default(), small, nothing));
     assert!(
-        message.contains("`apply` of your code panicked at raft-sim/tests/wrong_machines.rs:"),
+        message.contains("`apply` of your code panicked at raft-sim/tests/all/wrong_machines.rs:"),
         "{message}"
     );
     assert!(message.contains("attempt to divide by zero"), "{message}");

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 #[test]
 fn the_readme_shows_the_test_of_your_own_state_machine() {
-    let readme = include_str!("../../README.md");
+    let readme = include_str!("../../../README.md");
     let test = include_str!("your_state_machine.rs");
     // Without the file's own first lines, which speak of the README.
     let shown = test.split_once("\n\n").map(|(_, code)| code).expect("a header, then the code");
-    assert!(readme.contains(shown.trim()), "copy raft-sim/tests/your_state_machine.rs into the README");
+    assert!(readme.contains(shown.trim()), "copy raft-sim/tests/all/your_state_machine.rs into the README");
 }
 
 /// The files that the documents name are there: the targets of links, and what the code map names.
@@ -16,16 +16,16 @@ fn the_readme_shows_the_test_of_your_own_state_machine() {
 fn the_documents_name_files_that_exist() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let documents = [
-        ("README.md", include_str!("../../README.md")),
-        ("ARCHITECTURE.md", include_str!("../../ARCHITECTURE.md")),
-        ("docs/formats.md", include_str!("../../docs/formats.md")),
-        ("docs/replication.md", include_str!("../../docs/replication.md")),
-        ("docs/decisions.md", include_str!("../../docs/decisions.md")),
-        ("docs/shrinking.md", include_str!("../../docs/shrinking.md")),
-        ("docs/bug-finding.md", include_str!("../../docs/bug-finding.md")),
-        ("docs/fleet.md", include_str!("../../docs/fleet.md")),
-        ("raft-net/README.md", include_str!("../../raft-net/README.md")),
-        ("fuzz/README.md", include_str!("../../fuzz/README.md")),
+        ("README.md", include_str!("../../../README.md")),
+        ("ARCHITECTURE.md", include_str!("../../../ARCHITECTURE.md")),
+        ("docs/formats.md", include_str!("../../../docs/formats.md")),
+        ("docs/replication.md", include_str!("../../../docs/replication.md")),
+        ("docs/decisions.md", include_str!("../../../docs/decisions.md")),
+        ("docs/shrinking.md", include_str!("../../../docs/shrinking.md")),
+        ("docs/bug-finding.md", include_str!("../../../docs/bug-finding.md")),
+        ("docs/fleet.md", include_str!("../../../docs/fleet.md")),
+        ("raft-net/README.md", include_str!("../../../raft-net/README.md")),
+        ("fuzz/README.md", include_str!("../../../fuzz/README.md")),
     ];
     let mut named = Vec::new();
     for (document, text) in documents {
@@ -35,7 +35,7 @@ fn the_documents_name_files_that_exist() {
         named.extend(files.map(|link| folder.join(link.split('#').next().unwrap_or(link))));
     }
     let links = named.len();
-    let map = include_str!("../../ARCHITECTURE.md").split_once("## Code map").expect("a code map").1;
+    let map = include_str!("../../../ARCHITECTURE.md").split_once("## Code map").expect("a code map").1;
     for row in map.lines().filter(|line| line.starts_with("| `")) {
         let cells: Vec<&str> = row.split('|').collect();
         let quoted =

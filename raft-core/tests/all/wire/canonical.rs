@@ -5,7 +5,7 @@ use raft_core::wire::{Decoder, WireError, from_bytes, to_bytes};
 use raft_core::*;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::{any, smallest};
+use super::{any, smallest};
 
 /// A datagram around any content, with the checksum that belongs to it.
 pub(crate) fn framed(kind: u8, content: &[u8]) -> Vec<u8> {

@@ -2,8 +2,8 @@
 
 #[test]
 fn the_readme_shows_the_heart_of_the_example() {
-    let readme = include_str!("../../README.md");
-    let example = include_str!("../examples/replica.rs");
+    let readme = include_str!("../../../README.md");
+    let example = include_str!("../../examples/replica.rs");
     let start =
         example.find("    /// Does everything that the replica asks for").expect("the example has its heart");
     let end = start + example[start..].find("\n    }\n").expect("and it ends") + "\n    }".len();

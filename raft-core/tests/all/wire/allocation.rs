@@ -6,9 +6,9 @@ use raft_core::message::{Append, Message};
 use raft_core::wire::{Decoder, JOINING_MESSAGES_MAX, JOINING_PEERS_MAX, WireConfig, from_bytes, to_bytes};
 use raft_core::*;
 
-use crate::canonical::framed;
-use crate::pieces::piece;
-use crate::{any, smallest};
+use super::canonical::framed;
+use super::pieces::piece;
+use super::{any, smallest};
 
 /// Bytes in memory for each byte that arrived, at most: an empty entry is 3 bytes on the wire and about 120 in
 /// memory, in a vector that doubles (the old one is there while the new one is filled).

@@ -8,7 +8,6 @@ use std::sync::OnceLock;
 
 use serde_json::{Value, json};
 
-#[path = "fleet/slurm.rs"]
 mod slurm;
 
 use slurm::Slurm;

@@ -4,8 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-#[path = "../../fuzz/src/lib.rs"]
-pub mod fuzz;
+use crate::fuzz;
 
 /// The inputs of a kind, by target: (target, file). A directory that is no target's would be forgotten, so it fails.
 fn inputs(kind: &str) -> Vec<(String, PathBuf)> {

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use raft_core::wire::{DATAGRAM_BYTES_MIN, Decoder, Encoder, WireConfig, WireError, from_bytes, to_bytes};
 use raft_core::{ConfigError, Instant};
 
-use crate::{any, datagrams, smallest};
+use super::{any, datagrams, smallest};
 
 proptest! {
     #[test]

@@ -1,0 +1,8 @@
+//! The tests of raft-core's public interface, in one program: each further program would be linked anew.
+
+mod abstaining_votes;
+mod examples;
+mod quorum;
+mod readme;
+mod replica;
+mod wire;
