@@ -14,18 +14,16 @@
     reason = "a measurement in real time"
 )]
 
-#[path = "../tests/kv_support/cluster.rs"]
-mod cluster;
-#[path = "../tests/kv_support/connection.rs"]
-mod connection;
+#[path = "../tests/kv/support/mod.rs"]
+mod support;
 
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
-use cluster::{Cluster, Directory, eventually, free_ports};
-use connection::Connection;
+use support::cluster::{Cluster, Directory, eventually, free_ports};
+use support::connection::Connection;
 
 const CLIENTS: [usize; 3] = [1, 16, 64];
 const SPAN: Duration = Duration::from_secs(3);

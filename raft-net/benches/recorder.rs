@@ -8,13 +8,13 @@
 //! by more than the recorder costs. The time of the processors, for the same work, differs less.
 #![allow(clippy::unwrap_used, clippy::float_arithmetic, reason = "a measurement")]
 
-#[path = "../tests/kv_support/cluster.rs"]
-mod cluster;
+#[path = "../tests/kv/support/mod.rs"]
+mod support;
 
 use std::process::Command;
 
-use cluster::{Directory, PROGRAM};
 use serde_json::Value;
+use support::cluster::{Directory, PROGRAM};
 
 const CLIENTS: &str = "16,64";
 const OPERATIONS: &str = "1000";

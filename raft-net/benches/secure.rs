@@ -1,6 +1,6 @@
 //! Nanoseconds to seal and open a datagram, and to complete a handshake: `cargo bench -p raft-net --bench secure`.
 
-#[path = "../tests/secure_world/mod.rs"]
+#[path = "../tests/node/secure_world.rs"]
 mod secure_world;
 
 use divan::Bencher;

@@ -11,7 +11,7 @@
 //!    once the follower's vote is durable.
 #![allow(clippy::unwrap_used, reason = "without its cluster there is nothing to measure")]
 
-#[path = "../tests/node_support/mod.rs"]
+#[path = "../tests/node/support.rs"]
 mod node_support;
 
 use std::fmt::Display;

@@ -1,0 +1,107 @@
+//! The examples of other small Raft systems, as their users know them: ORaft (commands and configuration), a store on hashicorp/raft
+//! (keys, setup, shutdown), and a line protocol.
+
+use serde_json::json;
+
+use crate::support::cluster::{Answer, Cluster, Lines, eventually, http};
+
+/// Five processes with the configuration files of ORaft. Nobody founds their cluster.
+fn start_with_files_of_oraft() -> Cluster {
+    let mut cluster = Cluster::unfounded(5);
+    let nodes: Vec<_> = (0..5)
+        .map(|n| json!({"id": n + 1, "host": "localhost", "port": cluster.raft[n], "app_port": cluster.http[n]}))
+        .collect();
+    for id in 1..=5 {
+        let config = json!({
+            "node_id": id, "nodes": nodes, "log_file": format!("oraft-{id}.log"), "log_level": "INFO",
+            "state_dir": format!("state-{id}"), "election_timeout_millis": 200, "heartbeat_interval_millis": 50,
+            "request_timeout_millis": 100,
+        });
+        let file = cluster.directory.write(&format!("conf-{id}.json"), &config.to_string());
+        cluster.launch_with(id, &["--config", file.to_str().unwrap()]);
+    }
+    cluster
+}
+
+#[test]
+fn the_configuration_and_the_commands_of_oraft() {
+    let mut cluster = start_with_files_of_oraft();
+    eventually("all are members", || {
+        let members = cluster.try_ask(5, "GET", "/members").filter(|answer| answer.status == 200)?.json();
+        (members.as_array()?.len() == 5).then_some(())
+    });
+    // curl -X POST --data-binary 'SET a hello' http://localhost:8181/command
+    let post = |id: usize, text: &str| -> (u16, String) {
+        let Answer { status, body, .. } =
+            http(cluster.http[id - 1], "POST", "/command", &[("Accept", "*/*"), ("Host", "localhost")], text);
+        (status, body)
+    };
+    let told = |status: u16, body: &str| (status, String::from(body));
+    assert_eq!(post(1, "SET a hello"), told(200, ""));
+    assert_eq!(post(2, "GET a"), told(200, "hello"));
+    assert_eq!(post(3, "SET b 42"), told(200, ""));
+    assert_eq!(post(4, "GET b"), told(200, "42"));
+    assert_eq!(post(5, "INCR b"), told(200, ""));
+    assert_eq!(post(1, "GET b"), told(200, "43"));
+    assert_eq!(post(2, "GET absent"), told(404, ""));
+    let (status, body) = post(3, "FLY away");
+    assert!(status == 400 && body.starts_with("unknown command \"FLY\""), "{body}");
+
+    // The cluster stays what it is if its first node loses its disk.
+    cluster.kill(1);
+    std::fs::remove_dir_all(cluster.directory.path().join("state-1")).unwrap();
+    let file = cluster.directory.path().join("conf-1.json");
+    cluster.launch_with(1, &["--config", file.to_str().unwrap()]);
+    let log = cluster.directory.path().join("oraft-1.log");
+    eventually("it says why it founds no cluster", || {
+        let log = std::fs::read_to_string(&log).unwrap();
+        log.contains("belongs to a cluster already").then_some(())
+    });
+    assert_eq!(cluster.ask(1, "GET", "/state", "").json()["role"], "newcomer");
+}
+
+#[test]
+fn keys_setup_and_shutdown_of_a_store_on_hashicorp_raft() {
+    let mut cluster = Cluster::unfounded(3);
+    for id in 1..=3 {
+        let (http, raft) = (cluster.http[id - 1], cluster.raft[id - 1]);
+        let data = cluster.directory.path().join(format!("node{id}"));
+        let (http, raft) = (format!("localhost:{http}"), format!("localhost:{raft}"));
+        let id_text = id.to_string();
+        let flags = ["--id", &id_text, "--http", &http, "--raft", &raft, "--data", data.to_str().unwrap()];
+        cluster.launch_with(id, &flags);
+        eventually("it listens", || cluster.try_ask(id, "GET", "/livez"));
+    }
+    let at = |ports: &[u16]| ports.iter().map(|port| format!("127.0.0.1:{port}")).collect::<Vec<_>>();
+    let (clients, rafts) = (at(&cluster.http), at(&cluster.raft));
+    let body = json!({
+        "leaderAddr": clients[0], "leaderRaftAddr": rafts[0], "leaderId": "1",
+        "clientAddrs": clients[1..], "clientRaftAddrs": rafts[1..], "clientIds": ["2", "3"],
+    })
+    .to_string();
+    assert_eq!(cluster.ask(1, "POST", "/setup", &body).status, 200);
+    assert_eq!(cluster.ask(1, "POST", "/key", r#"{"myKey": "myValue"}"#).status, 200);
+    let read = cluster.ask(1, "GET", "/key/myKey", "");
+    assert_eq!((read.status, read.body.trim_end()), (200, r#"{"myKey":"myValue"}"#));
+
+    let stranger = body.replace(&clients[2], "127.0.0.1:9");
+    let refused = cluster.ask(1, "POST", "/shutdown", &stranger);
+    assert!(refused.status == 404 && refused.body.contains("no node was stopped"), "{refused:?}");
+    let stopped = cluster.ask(1, "POST", "/shutdown", &body);
+    assert_eq!((stopped.status, &stopped.json()["stopping"]), (200, &json!([2, 3, 1])));
+    for id in 1..=3 {
+        assert_eq!(cluster.wait_end(id), Some(0), "{}", cluster.log(id));
+    }
+}
+
+#[test]
+fn puts_of_the_line_protocol_tell_the_place_in_the_log() {
+    let cluster = Cluster::start(1);
+    let mut lines = Lines::connect(cluster.line[0]);
+    let place = |answer: String| answer.strip_prefix("Ok: Appended at ").unwrap().parse::<u64>().unwrap();
+    let first = place(lines.say("put 1 bar"));
+    assert_eq!(lines.say("get 1"), "Ok: bar");
+    assert_eq!(place(lines.say("put 2 foo")), first + 1);
+    assert_eq!(place(lines.say("del 1")), first + 2);
+    assert_eq!(lines.say("get 1"), "Error: value does not exist");
+}

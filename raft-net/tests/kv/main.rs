@@ -1,0 +1,28 @@
+//! `raft-kv` from the outside: real processes, sockets and files, used as a person would use them.
+#![cfg(feature = "kv")]
+#![allow(clippy::unwrap_used, clippy::disallowed_types, reason = "tests of real processes, in real time")]
+
+mod bad_member;
+mod command_line;
+mod containers;
+mod day_two;
+mod demo;
+mod downtime;
+mod hostile;
+mod http_forms;
+mod http_refusals;
+mod impostor;
+mod known_forms;
+mod last_release;
+mod limits;
+mod lines;
+mod members;
+mod names;
+mod overload;
+mod page;
+mod recording;
+mod safety;
+mod starting;
+mod support;
+mod torture;
+mod upgrade;

@@ -1,0 +1,290 @@
+//! Nodes that start alone and are introduced to each other; members that come, go, are replaced and hand over.
+
+use std::io::{Read, Write};
+use std::net::TcpListener;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::support::cluster::{Cluster, Directory, eventually, run};
+
+/// Starts a node that knows of no other one, and waits until it listens.
+fn launch_alone(cluster: &mut Cluster, id: usize) {
+    spawn_alone(cluster, id);
+    eventually("it listens", || cluster.try_ask(id, "GET", "/livez").filter(|answer| answer.status == 200));
+}
+
+fn spawn_alone(cluster: &mut Cluster, id: usize) {
+    let data = cluster.directory.path().join(format!("alone-{id}"));
+    let (http, raft) = (cluster.http[id - 1], cluster.raft[id - 1]);
+    let (number, http, raft) = (id.to_string(), format!("127.0.0.1:{http}"), format!("127.0.0.1:{raft}"));
+    let flags = ["--id", &number, "--data", data.to_str().unwrap(), "--http", &http, "--raft", &raft];
+    cluster.launch_with(id, &flags);
+}
+
+fn alone(count: usize) -> Cluster {
+    let mut cluster = Cluster::unfounded(count);
+    for id in 1..=count {
+        launch_alone(&mut cluster, id);
+    }
+    cluster
+}
+
+fn url(cluster: &Cluster, id: usize) -> String {
+    format!("127.0.0.1:{}", cluster.http[id - 1])
+}
+
+/// Runs a command of an operator, which must succeed.
+fn operate(cluster: &Cluster, at: usize, arguments: &[&str]) -> Value {
+    let node = url(cluster, at);
+    let output = run(&[arguments, &["--node", &node, "-o", "json"]].concat());
+    assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+fn ids(members: &Value) -> Vec<u64> {
+    members.as_array().unwrap().iter().map(|member| member["id"].as_u64().unwrap()).collect()
+}
+
+#[test]
+fn a_node_that_starts_alone_says_so_and_what_to_do() {
+    let mut cluster = alone(1);
+    let state = cluster.ask(1, "GET", "/state", "").json();
+    assert_eq!((&state["id"], &state["role"]), (&Value::from(1), &Value::from("newcomer")));
+    assert!(state["hint"].as_str().unwrap().contains("raft-kv connect"), "{state}");
+    assert_eq!(cluster.ask(1, "GET", "/readyz", "").status, 503);
+    let refused = cluster.command(1, "SET k v");
+    assert!(refused.status == 503 && refused.body.contains("no cluster yet"), "{refused:?}");
+    // It is the same member after a restart.
+    cluster.kill(1);
+    launch_alone(&mut cluster, 1);
+    assert_eq!(cluster.ask(1, "GET", "/state", "").json(), state);
+
+    let founded = cluster.ask(1, "POST", "/setup", "");
+    assert_eq!((founded.status, ids(&founded.json())), (200, vec![1]));
+    assert_eq!(cluster.command(1, "SET k v").status, 200);
+    let again = cluster.ask(1, "POST", "/setup", "");
+    assert!(again.status == 409 && again.body.contains("already"), "{again:?}");
+    cluster.kill(1);
+    launch_alone(&mut cluster, 1);
+    cluster.wait_ready(1);
+    assert_eq!(cluster.command(1, "GET k").json()["value"], "v");
+}
+
+#[test]
+fn nodes_are_introduced_from_either_side_and_make_one_cluster() {
+    let cluster = alone(4);
+    operate(&cluster, 1, &["connect", &url(&cluster, 2)]);
+    // Node 2 leads nothing, and node 3 asks it all the same.
+    operate(&cluster, 3, &["connect", &url(&cluster, 2)]);
+    let members = operate(&cluster, 3, &["connect", &format!("http://{}/", url(&cluster, 4))]);
+    assert_eq!(ids(&members), [1, 2, 3, 4]);
+    for id in 1..=4 {
+        cluster.wait_ready(id);
+        assert_eq!(cluster.command(id, &format!("SET from-{id} here")).status, 200);
+    }
+    assert_eq!(cluster.command(1, "GET from-4").json()["value"], "here");
+    let again = operate(&cluster, 4, &["connect", &url(&cluster, 1)]);
+    assert_eq!(ids(&again), [1, 2, 3, 4], "they know each other already");
+}
+
+#[test]
+fn nodes_that_are_introduced_to_each_other_at_once_make_one_cluster() {
+    let cluster = alone(3);
+    std::thread::scope(|scope| {
+        for (at, other) in [(1, 2), (2, 3), (3, 1), (2, 1)] {
+            let cluster = &cluster;
+            // A change may be under way for a moment.
+            scope.spawn(move || {
+                eventually("they agree", || {
+                    let body = format!("{{\"url\":\"{}\"}}", url(cluster, other));
+                    Some(cluster.ask(at, "POST", "/connect", &body))
+                        .filter(|answer| [200, 307].contains(&answer.status))
+                })
+            });
+        }
+    });
+    eventually("all are members", || {
+        let ready = (1..=3).all(|id| cluster.ask(id, "GET", "/readyz", "").status == 200);
+        ready.then_some(())
+    });
+    let members = cluster.ask(2, "GET", "/members", "").json();
+    assert_eq!(ids(&members), [1, 2, 3]);
+}
+
+#[test]
+fn a_setup_names_all_nodes_at_once_and_can_be_repeated() {
+    let mut cluster = Cluster::unfounded(3);
+    launch_alone(&mut cluster, 1);
+    launch_alone(&mut cluster, 2);
+    let urls: Vec<String> = (1..=3).map(|id| format!("http://{}", url(&cluster, id))).collect();
+    let rafts: Vec<String> = cluster.raft.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    let setup = serde_json::json!({
+        "leaderAddr": urls[0], "leaderRaftAddr": rafts[0], "leaderId": 1,
+        "clientAddrs": urls[1..], "clientRaftAddrs": rafts[1..], "clientIds": [2, 3],
+    });
+    // Node 3 does not run yet.
+    let half = cluster.ask(1, "POST", "/setup", &setup.to_string());
+    assert!(half.status == 503 && half.body.contains("start it first"), "{half:?}");
+    launch_alone(&mut cluster, 3);
+    let whole = cluster.ask(1, "POST", "/setup", &setup.to_string());
+    assert_eq!((whole.status, ids(&whole.json())), (200, vec![1, 2, 3]));
+    assert_eq!(cluster.ask(1, "POST", "/setup", &setup.to_string()).status, 409);
+}
+
+#[test]
+fn members_are_added_replaced_and_removed_while_the_cluster_serves() {
+    let (founded, mut cluster) = (Cluster::start(3), Cluster::unfounded(4));
+    launch_alone(&mut cluster, 4);
+    assert_eq!(founded.command(1, "SET k v").status, 200);
+
+    // A cluster that was founded with all its nodes grows too. The new node learns their addresses from the log.
+    let members = operate(&founded, 2, &["add", &url(&cluster, 4)]);
+    assert_eq!(ids(&members), [1, 2, 3, 4]);
+    cluster.wait_ready(4);
+    assert_eq!(cluster.command(4, "GET k").json()["value"], "v");
+    let nodes = cluster.ask(4, "GET", "/state", "").json()["nodes"].clone();
+    assert_eq!(nodes[0]["http"], url(&founded, 1), "{nodes}");
+
+    // Its disk is lost.
+    cluster.kill(4);
+    std::fs::remove_dir_all(cluster.directory.path().join("alone-4")).unwrap();
+    launch_alone(&mut cluster, 4);
+    let node = url(&founded, 1);
+    let refused = run(&["add", &url(&cluster, 4), "--node", &node]);
+    let why = String::from_utf8(refused.stderr).unwrap();
+    assert!(refused.status.code() == Some(9) && why.contains("raft-kv replace"), "{why}");
+    operate(&founded, 1, &["replace", &url(&cluster, 4)]);
+    cluster.wait_ready(4);
+    assert_eq!(cluster.command(4, "GET k").json()["value"], "v");
+
+    let members = operate(&founded, 1, &["remove", "4"]);
+    assert_eq!(ids(&members), [1, 2, 3]);
+    let unready = eventually("it learns that it is removed", || {
+        Some(cluster.ask(4, "GET", "/readyz", "")).filter(|answer| answer.body.contains("removed"))
+    });
+    assert_eq!(unready.status, 503);
+    assert!(cluster.log(4).contains("this node was removed"));
+}
+
+#[test]
+fn the_leadership_is_handed_over_on_request_and_before_an_orderly_stop() {
+    let mut cluster = Cluster::start_with(3, &["--election-timeout-ms", "3000"]);
+    let leader = cluster.leader();
+    let next = leader % 3 + 1;
+    operate(&cluster, leader, &["transfer", &next.to_string()]);
+    assert_eq!(cluster.leader(), next);
+
+    // Who loses patience with its leader asks the others first whether they would vote for it.
+    let impatient = |cluster: &Cluster| {
+        (1..=3).map(|id| cluster.log(id).matches("became pre-candidate").count()).sum::<usize>()
+    };
+    let before = impatient(&cluster);
+    cluster.terminate(next);
+    assert_eq!(cluster.wait_end(next), Some(0));
+    assert_eq!(cluster.command(next % 3 + 1, "SET k v").status, 200);
+    assert_eq!(impatient(&cluster), before, "nobody waited for an election timeout");
+}
+
+#[test]
+fn a_cluster_that_lost_most_nodes_is_founded_anew_and_the_dead_learn_it() {
+    let mut cluster = Cluster::start(3);
+    assert_eq!(cluster.command(1, "SET k v").status, 200);
+    for id in 1..=3 {
+        eventually("it has the write", || {
+            let state = cluster.ask(id, "GET", "/state", "").json();
+            (state["keys"] == 1).then_some(())
+        });
+    }
+    let data = cluster.data(1).to_str().unwrap().to_owned();
+    let (code, why) = crate::support::cluster::refused(&["recover", &data]);
+    assert!(code == 4 && why.contains("stop that one first"), "{why}");
+    for id in 1..=3 {
+        cluster.kill(id);
+    }
+    let said = |arguments: &[&str]| {
+        let output = run(arguments);
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let dry = said(&["recover", &data]);
+    assert!(dry.contains("Nothing has changed yet") && dry.contains("later writes are lost"), "{dry}");
+    assert!(said(&["recover", &data, "--yes"]).contains("Done"));
+
+    cluster.launch(1);
+    cluster.wait_ready(1);
+    assert_eq!(cluster.command(1, "GET k").json()["value"], "v");
+    assert_eq!(ids(&cluster.ask(1, "GET", "/members", "").json()), [1]);
+    // Node 3 was not lost after all.
+    cluster.launch(3);
+    assert_eq!(cluster.wait_end(3), Some(4));
+    assert!(cluster.log(3).contains("epoch"), "{}", cluster.log(3));
+
+    let mut other = Cluster::unfounded(4);
+    launch_alone(&mut other, 4);
+    assert_eq!(ids(&operate(&cluster, 1, &["add", &url(&other, 4)])), [1, 4]);
+    other.wait_ready(4);
+    assert_eq!(other.command(4, "GET k").json()["value"], "v");
+}
+
+/// The directory of the node that is left was made before the others joined.
+#[test]
+fn the_dead_of_a_cluster_that_has_grown_learn_it_too() {
+    let mut cluster = alone(3);
+    for other in [2, 3] {
+        operate(&cluster, 1, &["connect", &url(&cluster, other)]);
+    }
+    for id in 1..=3 {
+        cluster.kill(id);
+    }
+    let data = cluster.directory.path().join("alone-1");
+    assert!(run(&["recover", data.to_str().unwrap(), "--yes"]).status.success());
+    launch_alone(&mut cluster, 1);
+    cluster.wait_ready(1);
+    spawn_alone(&mut cluster, 3);
+    assert_eq!(cluster.wait_end(3), Some(4), "{}", cluster.log(3));
+}
+
+/// Answers as a newcomer does, and never takes part.
+fn pretend_to_be_new(listener: &TcpListener, introduction: &str) {
+    for stream in listener.incoming() {
+        let mut stream = stream.unwrap();
+        let mut asked = [0; 64 << 10];
+        let bytes = stream.read(&mut asked).unwrap();
+        let length = introduction.len();
+        let answer =
+            format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{introduction}");
+        stream.write_all(answer.as_bytes()).unwrap();
+        if asked[..bytes].starts_with(b"POST /join") {
+            return;
+        }
+    }
+}
+
+#[test]
+fn a_new_node_that_does_not_catch_up_is_told_of_and_can_be_given_up() {
+    let cluster = Cluster::start(1);
+    let directory = Directory::new();
+    let data = directory.path().join("new");
+    let made = run(&["init", "node", "--id", "2", "--data", data.to_str().unwrap()]);
+    let member = String::from_utf8(made.stdout).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let new = listener.local_addr().unwrap().to_string();
+    let addresses = json!({"id": 2, "raft": "127.0.0.1:9", "http": new});
+    let introduction = json!({"member": member.trim(), "cluster": null, "addresses": addresses});
+    let node = url(&cluster, 1);
+    let added = std::thread::scope(|scope| {
+        scope.spawn(|| pretend_to_be_new(&listener, &introduction.to_string()));
+        let adding = scope.spawn(|| run(&["add", &new, "--node", &node]));
+        eventually("it is a learner", || {
+            let members = cluster.ask(1, "GET", "/members", "").json();
+            (members[1]["role"] == "learner").then_some(())
+        });
+        std::thread::sleep(Duration::from_millis(2_500));
+        assert_eq!(ids(&operate(&cluster, 1, &["remove", "2"])), [1]);
+        adding.join().unwrap()
+    });
+    let said = String::from_utf8(added.stderr).unwrap();
+    assert!(said.contains("node 2 catches up: it lacks ") && said.contains("cancelled"), "{said}");
+    assert_eq!(added.status.code(), Some(9));
+}

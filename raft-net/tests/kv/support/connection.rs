@@ -1,0 +1,50 @@
+//! An HTTP client that keeps its connection.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+pub(crate) struct Connection(BufReader<TcpStream>);
+
+/// What was answered.
+pub(crate) struct Reply {
+    pub(crate) status: u16,
+    /// The server says when to come again.
+    pub(crate) has_advice: bool,
+    pub(crate) body: Vec<u8>,
+}
+
+impl Connection {
+    pub(crate) fn open(port: u16) -> std::io::Result<Connection> {
+        let stream = TcpStream::connect(("127.0.0.1", port))?;
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+        Ok(Connection(BufReader::new(stream)))
+    }
+
+    pub(crate) fn post(&mut self, path: &str, text: &str) -> std::io::Result<Reply> {
+        let head =
+            format!("POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n", text.len());
+        self.0.get_mut().write_all((head + text).as_bytes())?;
+        let (mut line, mut status, mut length, mut has_advice) = (String::new(), 0, 0, false);
+        loop {
+            line.clear();
+            if self.0.read_line(&mut line)? == 0 {
+                return Err(std::io::ErrorKind::UnexpectedEof.into());
+            }
+            let line = line.trim_end().to_lowercase();
+            if line.is_empty() {
+                break;
+            }
+            if let Some(rest) = line.strip_prefix("http/1.1 ") {
+                status = rest[..3].parse().unwrap();
+            } else if let Some(rest) = line.strip_prefix("content-length: ") {
+                length = rest.parse().unwrap();
+            }
+            has_advice |= line.starts_with("retry-after: ");
+        }
+        let mut body = vec![0; length];
+        self.0.read_exact(&mut body)?;
+        Ok(Reply { status, has_advice, body })
+    }
+}
