@@ -1,8 +1,8 @@
-//! The README's code is code that runs.
+//! The manual's code is code that runs.
 
 #[test]
-fn the_readme_shows_the_heart_of_the_example() {
-    let readme = include_str!("../../../README.md");
+fn the_manual_shows_the_heart_of_the_example() {
+    let page = include_str!("../../../docs/embedding.md");
     let example = include_str!("../../examples/replica.rs");
     let start =
         example.find("    /// Does everything that the replica asks for").expect("the example has its heart");
@@ -10,7 +10,7 @@ fn the_readme_shows_the_heart_of_the_example() {
     let heart: Vec<&str> =
         example[start..end].lines().map(|line| line.strip_prefix("    ").unwrap_or(line)).collect();
     assert!(
-        readme.contains(&heart.join("\n")),
-        "copy drain() of raft-core/examples/replica.rs into the README"
+        page.contains(&heart.join("\n")),
+        "copy drain() of raft-core/examples/replica.rs into docs/embedding.md"
     );
 }

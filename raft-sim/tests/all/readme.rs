@@ -1,56 +1,130 @@
-//! The README's code is code that runs, and the files that documents name are there.
+//! The manual's code is code that runs, and the files and sections that it names are there.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
-#[test]
-fn the_readme_shows_the_test_of_your_own_state_machine() {
-    let readme = include_str!("../../../README.md");
-    let test = include_str!("your_state_machine.rs");
-    // Without the file's own first lines, which speak of the README.
-    let shown = test.split_once("\n\n").map(|(_, code)| code).expect("a header, then the code");
-    assert!(readme.contains(shown.trim()), "copy raft-sim/tests/all/your_state_machine.rs into the README");
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the crate is in the workspace")
 }
 
-/// The files that the documents name are there: the targets of links, and what the code map names.
-#[test]
-fn the_documents_name_files_that_exist() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let documents = [
-        ("README.md", include_str!("../../../README.md")),
-        ("ARCHITECTURE.md", include_str!("../../../ARCHITECTURE.md")),
-        ("docs/formats.md", include_str!("../../../docs/formats.md")),
-        ("docs/replication.md", include_str!("../../../docs/replication.md")),
-        ("docs/decisions.md", include_str!("../../../docs/decisions.md")),
-        ("docs/shrinking.md", include_str!("../../../docs/shrinking.md")),
-        ("docs/bug-finding.md", include_str!("../../../docs/bug-finding.md")),
-        ("docs/fleet.md", include_str!("../../../docs/fleet.md")),
-        ("raft-net/README.md", include_str!("../../../raft-net/README.md")),
-        ("fuzz/README.md", include_str!("../../../fuzz/README.md")),
-    ];
-    let mut named = Vec::new();
-    for (document, text) in documents {
-        let folder = Path::new(document).parent().expect("a file is in a folder");
-        let links = text.split("](").skip(1).filter_map(|rest| rest.split_once(')')).map(|(link, _)| link);
-        let files = links.filter(|link| !link.contains("://"));
-        named.extend(files.map(|link| folder.join(link.split('#').next().unwrap_or(link))));
+fn read(path: &Path) -> String {
+    fs::read_to_string(path).unwrap_or_else(|error| panic!("can't read {}: {error}", path.display()))
+}
+
+/// The Markdown files in and below a folder, without hidden folders and build output.
+fn pages(folder: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(folder).expect("a folder of the repository") {
+        let entry = entry.expect("an entry of the folder");
+        let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+        if name.starts_with('.') || name == "target" || name.starts_with("mutants.out") {
+            continue;
+        }
+        if entry.file_type().expect("the type of an entry").is_dir() {
+            found.extend(pages(&path));
+        } else if name.ends_with(".md") {
+            found.push(path);
+        }
     }
-    let links = named.len();
-    let map = include_str!("../../../ARCHITECTURE.md").split_once("## Code map").expect("a code map").1;
-    for row in map.lines().filter(|line| line.starts_with("| `")) {
+    found
+}
+
+/// The lines of a page that are not in a block of code.
+fn prose(text: &str) -> Vec<&str> {
+    let lines: Vec<&str> = text.lines().collect();
+    lines.split(|line| line.trim_start().starts_with("```")).step_by(2).flatten().copied().collect()
+}
+
+/// The targets of a page's links and pictures, without those on the web.
+fn links(text: &str) -> Vec<String> {
+    let outside_of_code: String = prose(text).join("\n").split('`').step_by(2).collect();
+    let targets = outside_of_code.split("](").skip(1).filter_map(|rest| rest.split_once(')'));
+    targets.map(|(target, _)| target.to_owned()).filter(|target| !target.contains("://")).collect()
+}
+
+/// The anchors of a page's headings, as GitHub makes them.
+fn anchors(text: &str) -> Vec<String> {
+    let is_kept = |c: &char| c.is_alphanumeric() || matches!(c, '-' | '_');
+    let anchor = |line: &str| {
+        let title = line.trim_start_matches('#').trim().to_lowercase();
+        title.replace(' ', "-").chars().filter(is_kept).collect()
+    };
+    prose(text).into_iter().filter(|line| line.starts_with('#')).map(anchor).collect()
+}
+
+/// What is wrong with a link of a page, if anything.
+fn check_link(page: &Path, link: &str) -> Result<(), &'static str> {
+    let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let target = if file.is_empty() { page.to_owned() } else { page.with_file_name(file) };
+    if !target.exists() {
+        return Err("no such file");
+    }
+    let is_page = target.extension().is_some_and(|extension| extension == "md");
+    if is_page && !anchor.is_empty() && !anchors(&read(&target)).iter().any(|known| known == anchor) {
+        return Err("no such heading");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_manual_shows_the_test_of_your_own_state_machine() {
+    let test = include_str!("your_state_machine.rs");
+    let shown = test.split_once("\n\n").map(|(_, code)| code).expect("a header, then the code");
+    assert!(
+        read(&root().join("docs/testing.md")).contains(shown.trim()),
+        "copy raft-sim/tests/all/your_state_machine.rs into docs/testing.md"
+    );
+}
+
+#[test]
+fn each_link_of_each_page_leads_to_a_file_and_a_heading() {
+    let (mut checked, mut broken) = (0, Vec::new());
+    for page in pages(root()) {
+        for link in links(&read(&page)) {
+            checked += 1;
+            if let Err(what) = check_link(&page, &link) {
+                broken.push(format!("{}: {link}: {what}", page.display()));
+            }
+        }
+    }
+    assert!(checked > 100, "only {checked} links were found");
+    assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
+}
+
+#[test]
+fn a_broken_link_is_noticed() {
+    let text = "# `why`, p50\n[a\nb](#gone) `[c](code)` [d](https://e)\n```sh\n# [f](g)\n```\n![`h`](h.png)";
+    assert_eq!(links(text), ["#gone", "h.png"]);
+    assert_eq!(anchors(text), ["why-p50"]);
+
+    let page = root().join("docs/testing.md");
+    assert_eq!(check_link(&page, "../README.md#limits"), Ok(()));
+    assert_eq!(check_link(&page, "../README.md#gone"), Err("no such heading"));
+    assert_eq!(check_link(&page, "#gone"), Err("no such heading"));
+    assert_eq!(check_link(&page, "README.md"), Err("no such file"));
+}
+
+#[test]
+fn the_code_map_names_files_that_exist() {
+    let architecture = read(&root().join("ARCHITECTURE.md"));
+    let map = architecture.split_once("## Code map").expect("a code map").1;
+    let quoted =
+        |cell: &str| -> Vec<String> { cell.split('`').skip(1).step_by(2).map(str::to_owned).collect() };
+    let mut named = Vec::new();
+    for row in map.lines().take_while(|line| !line.starts_with("## ")).filter(|line| line.starts_with("| `"))
+    {
         let cells: Vec<&str> = row.split('|').collect();
-        let quoted =
-            |cell: &str| -> Vec<String> { cell.split('`').skip(1).step_by(2).map(str::to_owned).collect() };
         let paths = quoted(cells[1]);
         // What is named beside a folder is in it, or in one of the folders of its row.
         for name in quoted(cells[2]).iter().filter(|name| name.ends_with(".rs") || name.ends_with('/')) {
             let place = paths.iter().map(|path| Path::new(path).join(name));
-            let found = place.clone().find(|path| root.join(path).exists());
+            let found = place.clone().find(|path| root().join(path).exists());
             named.push(found.or_else(|| place.into_iter().next_back()).expect("a row names a path"));
         }
         named.extend(paths.iter().map(PathBuf::from));
     }
-    assert!(links > 10 && named.len() - links > 40, "links and the code map name {named:?}");
+    assert!(named.len() > 40, "the code map names only {named:?}");
     for path in &named {
-        assert!(root.join(path).exists(), "{} is named and is not there", path.display());
+        assert!(root().join(path).exists(), "{} is named and is not there", path.display());
     }
 }
