@@ -1,12 +1,12 @@
 //! Nodes that start alone and are introduced to each other; members that come, go, are replaced and hand over.
 
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
-use std::time::Duration;
+use std::process::{Child, ChildStderr, Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::support::cluster::{Cluster, Directory, eventually, run};
+use crate::support::cluster::{Cluster, PROGRAM, eventually, free_ports, run};
 
 /// Starts a node that knows of no other one, and waits until it listens.
 fn launch_alone(cluster: &mut Cluster, id: usize) {
@@ -261,30 +261,80 @@ fn pretend_to_be_new(listener: &TcpListener, introduction: &str) {
     }
 }
 
+/// Begins `add` or `replace` of a node that never catches up. Returns the command, which goes on, and the rest
+/// of its standard error, once it has said that the node lacks entries.
+fn bring_in_laggard(cluster: &Cluster, verb: &str, id: usize) -> (Child, BufReader<ChildStderr>) {
+    let data = cluster.directory.path().join("laggard");
+    let made = run(&["init", "node", "--id", &id.to_string(), "--data", data.to_str().unwrap()]);
+    let member = String::from_utf8(made.stdout).unwrap();
+    let (listener, deaf) = (TcpListener::bind("127.0.0.1:0").unwrap(), free_ports(1)[0]);
+    let new = listener.local_addr().unwrap().to_string();
+    let addresses = json!({"id": id, "raft": format!("127.0.0.1:{deaf}"), "http": new});
+    let introduction = json!({"member": member.trim(), "cluster": null, "addresses": addresses});
+    std::thread::spawn(move || pretend_to_be_new(&listener, &introduction.to_string()));
+    let mut command = Command::new(PROGRAM);
+    command.args([verb, &new, "--node", &url(cluster, 1)]).stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut adding = command.spawn().unwrap();
+    let (mut errors, mut said) = (BufReader::new(adding.stderr.take().unwrap()), String::new());
+    errors.read_line(&mut said).unwrap();
+    assert!(said.starts_with(&format!("node {id} catches up: it lacks ")), "{said}");
+    (adding, errors)
+}
+
 #[test]
 fn a_new_node_that_does_not_catch_up_is_told_of_and_can_be_given_up() {
     let cluster = Cluster::start(1);
-    let directory = Directory::new();
-    let data = directory.path().join("new");
-    let made = run(&["init", "node", "--id", "2", "--data", data.to_str().unwrap()]);
-    let member = String::from_utf8(made.stdout).unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let new = listener.local_addr().unwrap().to_string();
-    let addresses = json!({"id": 2, "raft": "127.0.0.1:9", "http": new});
-    let introduction = json!({"member": member.trim(), "cluster": null, "addresses": addresses});
-    let node = url(&cluster, 1);
-    let added = std::thread::scope(|scope| {
-        scope.spawn(|| pretend_to_be_new(&listener, &introduction.to_string()));
-        let adding = scope.spawn(|| run(&["add", &new, "--node", &node]));
-        eventually("it is a learner", || {
-            let members = cluster.ask(1, "GET", "/members", "").json();
-            (members[1]["role"] == "learner").then_some(())
-        });
-        std::thread::sleep(Duration::from_millis(2_500));
-        assert_eq!(ids(&operate(&cluster, 1, &["remove", "2"])), [1]);
-        adding.join().unwrap()
-    });
-    let said = String::from_utf8(added.stderr).unwrap();
-    assert!(said.contains("node 2 catches up: it lacks ") && said.contains("cancelled"), "{said}");
-    assert_eq!(added.status.code(), Some(9));
+    let (mut adding, errors) = bring_in_laggard(&cluster, "add", 2);
+    assert_eq!(cluster.ask(1, "GET", "/members", "").json()[1]["role"], "learner");
+    assert_eq!(ids(&operate(&cluster, 1, &["remove", "2"])), [1]);
+    assert_eq!(ids(&operate(&cluster, 1, &["members"])), [1]);
+    let said = std::io::read_to_string(errors).unwrap();
+    assert!(said.contains("cancelled"), "{said}");
+    assert_eq!(adding.wait().unwrap().code(), Some(9));
+}
+
+/// The leader can append the configuration without the new node, but not commit it.
+#[test]
+fn giving_a_node_up_succeeds_only_when_a_majority_has_confirmed_it() {
+    let mut cluster = Cluster::start_with(2, &["--election-timeout-ms", "1500"]);
+    let (mut adding, _errors) = bring_in_laggard(&cluster, "add", 3);
+    let leader = cluster.leader();
+    cluster.kill(3 - leader);
+    let answer = cluster.ask(leader, "DELETE", "/members/3", "");
+    // It is 503 if the leader has stepped down before the request came.
+    assert!([503, 504].contains(&answer.status), "{answer:?}");
+    assert!(!adding.wait().unwrap().success());
+}
+
+#[test]
+fn giving_a_replacement_up_keeps_the_member_that_it_was_to_replace() {
+    let cluster = Cluster::start_with(2, &["--election-timeout-ms", "1500"]);
+    let follower = 3 - cluster.leader();
+    let identities = |members: Value| [0, 1, 2].map(|place| members[place]["incarnation"].clone());
+    let before = identities(operate(&cluster, 1, &["members"]));
+    let (mut replacing, _errors) = bring_in_laggard(&cluster, "replace", follower);
+    assert_eq!(identities(operate(&cluster, 1, &["remove", &follower.to_string()])), before);
+    assert_eq!(replacing.wait().unwrap().code(), Some(9));
+}
+
+/// Each node is asked at once, long before it would publish its status by itself.
+#[test]
+fn every_node_shows_a_change_as_soon_as_it_is_answered() {
+    let cluster = Cluster::start_with(3, &["--election-timeout-ms", "1500"]);
+    let leader = cluster.leader();
+    let (next, last) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let seen_at = |at: usize, id: usize| cluster.ask(at, "GET", "/members", "").json()[id - 1].clone();
+    for _ in 0..5 {
+        for (role, wanted) in [
+            ("learner", json!({"voters": [leader, next], "learners": [last]})),
+            ("voter", json!({"voters": [1, 2, 3]})),
+        ] {
+            assert_eq!(cluster.ask(leader, "PUT", "/members", &wanted.to_string()).status, 200);
+            for at in [last, next, leader] {
+                assert_eq!(seen_at(at, last)["role"], role, "at node {at}");
+            }
+        }
+    }
+    assert_eq!(cluster.ask(leader, "DELETE", &format!("/members/{last}"), "").status, 200);
+    assert!(!ids(&cluster.ask(next, "GET", "/members", "").json()).contains(&(last as u64)));
 }

@@ -18,6 +18,7 @@ pub(super) async fn introduce(State(service): State<Arc<Service>>) -> Result<Res
 
 /// `GET /members`.
 pub(super) async fn list(State(service): State<Arc<Service>>) -> Response {
+    service.catch_up().await;
     json(&service.members())
 }
 

@@ -22,6 +22,9 @@ use crate::report::{Introduction, Invitation, MemberReport};
 /// The longest wait for another leader after a handover, in election timeouts. The core gives up after one.
 const HANDOVER_TIMEOUTS: u32 = 3;
 
+/// Why another node is asked.
+const LEADER_ONLY: &str = "only the leader changes the cluster";
+
 /// The body of `POST /members` and `POST /connect`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -171,7 +174,9 @@ impl Service {
         let present = &status.configuration;
         match present.member(member.id) {
             Some(known) if known == member => {
-                if present.voters.contains(member) && present.addresses.get(&member) == Some(&contact) {
+                // A joint configuration may still be rolled back.
+                let votes = present.voters.contains(member) && !present.is_joint();
+                if votes && present.addresses.get(&member) == Some(&contact) {
                     return Ok(self.members());
                 }
             }
@@ -226,12 +231,23 @@ impl Service {
     pub(crate) async fn remove(&self, id: u64) -> Result<Vec<MemberReport>, Failure> {
         self.expect_leader().await?;
         if self.node.cancel_change(NodeId(id)).await.is_ok() {
-            return Ok(self.members());
+            return self.finish_giving_up(id).await;
         }
         if self.node.status().configuration.member(NodeId(id)).is_none() {
             return Err(no_member(id));
         }
         self.change_members(move |present| without(present, id)).await
+    }
+
+    /// Returns when a configuration without the node that was given up is committed: the next change begins
+    /// only after the cancelled one has ended. A voter with this number, which it was to replace, stays.
+    async fn finish_giving_up(&self, id: u64) -> Result<Vec<MemberReport>, Failure> {
+        let edit =
+            move |present: &Configuration| Target { voters: present.voters.clone(), ..without(present, id) };
+        self.change_members(edit).await.map_err(|_| {
+            let error = format!("node {id} is given up, but no majority has confirmed that yet");
+            Failure::new(Kind::Unknown, error, "see GET /members, and ask again if it is still listed")
+        })
     }
 
     /// `POST /members/{id}/ignore`: this node does not listen to that member any more.
@@ -438,10 +454,7 @@ impl Service {
         };
         let again = "ask again: what is done already is left as it is";
         match changed {
-            Ok(ChangeOutcome::Done) => {
-                self.node.fresh_status().await;
-                Ok(self.members())
-            }
+            Ok(ChangeOutcome::Done) => Ok(self.members()),
             Ok(ChangeOutcome::TimedOut) => {
                 let error = "the new node did not catch up in time, and the members are as before";
                 Err(Failure::new(
@@ -462,14 +475,14 @@ impl Service {
     }
 
     /// Waits until there is a leader, which must be this node.
-    async fn expect_leader(&self) -> Result<(), Failure> {
+    pub(super) async fn expect_leader(&self) -> Result<(), Failure> {
         let deadline = Instant::now() + LEADER_PATIENCE;
         loop {
             let status = self.node.status();
             match status.raft.leader {
                 Some(leader) if leader == status.raft.member => return Ok(()),
                 Some(leader) if status.configuration.names(leader) => {
-                    return Err(self.not_leader("only the leader changes the members", leader));
+                    return Err(self.not_leader(LEADER_ONLY, leader));
                 }
                 // A leader that was removed hands over.
                 Some(_) | None => self.wait_or_fail((true, super::failures::no_leader()), deadline).await?,
@@ -477,12 +490,10 @@ impl Service {
         }
     }
 
-    fn change_failure(&self, error: ChangeError) -> Failure {
+    pub(super) fn change_failure(&self, error: ChangeError) -> Failure {
         let text = error.to_string();
         match error {
-            ChangeError::Refused(Refused::NotLeader(Some(leader))) => {
-                self.not_leader("only the leader changes the members", leader)
-            }
+            ChangeError::Refused(Refused::NotLeader(Some(leader))) => self.not_leader(LEADER_ONLY, leader),
             ChangeError::Refused(Refused::NotLeader(None)) => super::failures::no_leader(),
             ChangeError::Refused(Refused::Membership(MembershipRefused::NoQuorum)) => {
                 let hint = "start the voters that are down first, or remove them one by one";

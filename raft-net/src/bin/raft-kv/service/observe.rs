@@ -138,6 +138,16 @@ impl Service {
         }
     }
 
+    /// Waits until this node knows all changes of the cluster that have ended, at whichever node. Without a
+    /// majority it gives up soon, so that an operator still gets this node's own view.
+    pub(crate) async fn catch_up(&self) {
+        if !self.node.status().is_removed {
+            let read = self.node.query(Query::Summary, raft_net::Consistency::Linearizable);
+            let _ = tokio::time::timeout(READ_PATIENCE, read).await;
+        }
+        self.node.fresh_status().await;
+    }
+
     /// All metrics, in Prometheus' text format.
     pub(crate) fn metrics(&self) -> Option<String> {
         self.metrics.as_ref().map(|metrics| metrics.render())
