@@ -73,6 +73,7 @@ where
     let clock = Clock::start();
     let now = clock.now();
     let seed = getrandom::u64().map_err(|error| StartError::System(error.to_string()))?;
+    let known_level = config.replica.raft.feature_level;
     let replica = Replica::new(config.replica, journal, restored, state, now, seed).map_err(|error| {
         let directory = config.directory.clone();
         StartError::Directory(crate::DirectoryError::Restore { directory, error })
@@ -121,6 +122,7 @@ where
         replica,
         secure,
         peers,
+        known_level,
         clock,
         encoder: Encoder::new(wire.clone()),
         decoder: Decoder::new(wire),

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use raft_core::replica::{SessionId, SessionRequest, StateMachine};
-use raft_core::{ChangeOutcome, Configuration, Index, NodeId, Target};
+use raft_core::{ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Target};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::config::NodeConfig;
@@ -21,6 +21,19 @@ pub enum Consistency {
     Linearizable,
     /// The answer comes at once, from the state of this node. It may be old.
     Stale,
+}
+
+/// The feature levels of a node: see [`Node::change_feature_level`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FeatureLevels {
+    /// The level that the cluster uses, as far as this node knows.
+    pub in_force: FeatureLevel,
+    /// The highest level that this node knows.
+    pub known: FeatureLevel,
+    /// The level that a version must know to start from this node's data directory. After the cluster's
+    /// level was lowered, it falls once a snapshot has replaced the earlier entries.
+    pub needed: FeatureLevel,
 }
 
 /// A handle of a running node. Clones are cheap. When the last handle is dropped, the node shuts down.
@@ -140,6 +153,27 @@ where
     /// [`ChangeError`]: there is no such change, or it is too late.
     pub async fn cancel_change(&self, newcomer: NodeId) -> Result<(), ChangeError> {
         self.change(|reply| Request::CancelChange { newcomer, reply }).await
+    }
+
+    /// Raises or lowers the feature level of the cluster, if this node leads, and waits for the end of the
+    /// change.
+    ///
+    /// Raise it to [`FeatureLevel::LATEST`] after all members run a new version. To return to an older
+    /// version, lower it first, and wait until [`FeatureLevels::needed`] is as low on each member.
+    ///
+    /// # Errors
+    /// [`ChangeError`]. [`OldVersion`](raft_core::MembershipRefused::OldVersion) names a member that does not
+    /// know the level, or was not heard within an election timeout.
+    pub async fn change_feature_level(&self, level: FeatureLevel) -> Result<ChangeOutcome, ChangeError> {
+        self.change(|reply| Request::ChangeFeatureLevel { level, reply }).await
+    }
+
+    /// The feature level in force, the highest one that this node knows, and the one that its log needs.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn feature_levels(&self) -> Result<FeatureLevels, Stopped> {
+        self.ask(|reply| Request::FeatureLevels { reply }).await
     }
 
     /// The present members, with their keys and addresses. With the newcomer's own record added, it is what

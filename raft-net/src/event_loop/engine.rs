@@ -12,7 +12,7 @@ use raft_core::message::{Envelope, Message};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{OutcomeOf, ReplicaAction, StateMachine, Ticket};
 use raft_core::wire::{Decoder, Encoder};
-use raft_core::{ChangeId, Index, Instant, Member, RoleChange, RoleName, Span, Violation};
+use raft_core::{ChangeId, FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span, Violation};
 use tokio::sync::watch;
 
 use self::members::{ASIDE, Change};
@@ -49,6 +49,7 @@ pub(super) struct Parts<S: StateMachine> {
     pub(super) replica: Recorder<S>,
     pub(super) secure: Secure,
     pub(super) peers: Peers,
+    pub(super) known_level: FeatureLevel,
     pub(super) clock: Clock,
     pub(super) encoder: Encoder,
     pub(super) decoder: Decoder,
@@ -63,6 +64,8 @@ pub(super) struct Engine<S: StateMachine> {
     replica: Recorder<S>,
     secure: Secure,
     peers: Peers,
+    /// The highest feature level that this node knows.
+    known_level: FeatureLevel,
     is_removed: bool,
     clock: Clock,
     encoder: Encoder,
@@ -100,6 +103,7 @@ impl<S: StateMachine> Engine<S> {
             replica,
             secure,
             peers,
+            known_level,
             clock,
             encoder,
             decoder,
@@ -131,6 +135,7 @@ impl<S: StateMachine> Engine<S> {
             replica,
             secure,
             peers,
+            known_level,
             is_removed: false,
             clock,
             encoder,
@@ -266,6 +271,8 @@ impl<S: StateMachine> Engine<S> {
                 let _ = reply.send((answer, self.status.borrow().clone()));
             }
             Request::ChangeMembership { edit, reply } => self.begin_change(now, edit, reply),
+            Request::ChangeFeatureLevel { level, reply } => self.begin_level_change(now, level, reply),
+            Request::FeatureLevels { reply } => drop(reply.send(self.feature_levels())),
             Request::CancelChange { newcomer, reply } => drop(reply.send(self.cancel_change(now, newcomer))),
             Request::Transfer { to, reply } => {
                 let begun = self.replica.transfer_leadership(now, to);
@@ -420,12 +427,7 @@ impl<S: StateMachine> Engine<S> {
                 ReplicaAction::RestoreSnapshot(job) => jobs.restore(job),
                 ReplicaAction::Load(job) => jobs.load(job),
                 ReplicaAction::Reply(ticket, outcome) => self.reply(ticket, outcome),
-                ReplicaAction::ChangeEnded(id, outcome) => {
-                    tracing::info!(%id, %outcome, "membership change");
-                    if let Some(change) = self.changes.remove(&id) {
-                        drop(change.reply.send(Ok(outcome)));
-                    }
-                }
+                ReplicaAction::ChangeEnded(id, outcome) => self.end_change(id, outcome),
                 ReplicaAction::RoleChanged(change) => self.note_role(change),
             }
         }

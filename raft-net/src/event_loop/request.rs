@@ -3,11 +3,12 @@
 use std::net::SocketAddr;
 
 use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest, StateMachine};
-use raft_core::{ChangeOutcome, Configuration, Index, NodeId, Refused, Target};
+use raft_core::{ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Refused, Target};
 use tokio::sync::oneshot;
 
 use crate::directory::FoundingRecord;
 use crate::error::{ChangeError, ProposeError, QueryError};
+use crate::node::FeatureLevels;
 use crate::secure::Connection;
 use crate::status::{LogLine, NodeStatus};
 
@@ -46,6 +47,13 @@ pub(crate) enum Request<S: StateMachine> {
     ChangeMembership {
         edit: Edit,
         reply: Reply<Result<ChangeOutcome, ChangeError>>,
+    },
+    ChangeFeatureLevel {
+        level: FeatureLevel,
+        reply: Reply<Result<ChangeOutcome, ChangeError>>,
+    },
+    FeatureLevels {
+        reply: Reply<FeatureLevels>,
     },
     CancelChange {
         newcomer: NodeId,
@@ -98,10 +106,13 @@ impl<S: StateMachine> Request<S> {
             Request::Query { reply, .. } | Request::QueryStale { reply, .. } => {
                 drop(reply.send(Err(QueryError::Stopped)));
             }
-            Request::ChangeMembership { reply, .. } => drop(reply.send(Err(ChangeError::Stopped))),
+            Request::ChangeMembership { reply, .. } | Request::ChangeFeatureLevel { reply, .. } => {
+                drop(reply.send(Err(ChangeError::Stopped)));
+            }
             Request::CancelChange { reply, .. } => drop(reply.send(Err(ChangeError::Stopped))),
             Request::Transfer { reply, .. } => drop(reply.send(Err(ChangeError::Stopped))),
             Request::Record { .. }
+            | Request::FeatureLevels { .. }
             | Request::Ignore { .. }
             | Request::SetAddress { .. }
             | Request::Inspect { .. }

@@ -8,6 +8,7 @@ mod containers;
 mod day_two;
 mod demo;
 mod downtime;
+mod feature_level;
 mod hostile;
 mod http_forms;
 mod http_refusals;

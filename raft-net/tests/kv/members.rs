@@ -261,8 +261,8 @@ fn pretend_to_be_new(listener: &TcpListener, introduction: &str) {
     }
 }
 
-/// Begins `add` or `replace` of a node that never catches up. Returns the command, which goes on, and the rest
-/// of its standard error, once it has said that the node lacks entries.
+/// Begins `add` or `replace` of a node that never catches up. Returns the command, which goes on, and the
+/// rest of its standard error, once it has said that the node lacks entries.
 fn bring_in_laggard(cluster: &Cluster, verb: &str, id: usize) -> (Child, BufReader<ChildStderr>) {
     let data = cluster.directory.path().join("laggard");
     let made = run(&["init", "node", "--id", &id.to_string(), "--data", data.to_str().unwrap()]);

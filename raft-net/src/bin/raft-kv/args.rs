@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::config::{LogFormat, NodeAddresses};
+use crate::service::feature_level::Level;
 
 /// A replicated key-value store: HTTP and a line protocol in front of a Raft cluster over UDP.
 #[derive(Debug, Parser)]
@@ -91,6 +92,15 @@ pub(crate) enum Action {
         /// The other node's address for HTTP clients.
         #[arg(value_name = "HOST:PORT")]
         url: String,
+        #[command(flatten)]
+        client: ClientArguments,
+    },
+    /// Show the feature level of the cluster, or change it: raise it after an upgrade, lower it before a
+    /// downgrade.
+    FeatureLevel {
+        /// The new level: a number, or `latest` for the highest one that the leader knows.
+        #[arg(allow_negative_numbers = true)]
+        level: Option<Level>,
         #[command(flatten)]
         client: ClientArguments,
     },

@@ -55,6 +55,8 @@ impl Question {
 /// An answer.
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
+    /// The node that gave it.
+    pub(crate) node: String,
     pub(crate) status: u16,
     pub(crate) location: Option<String>,
     pub(crate) body: Bytes,
@@ -104,7 +106,9 @@ pub(crate) async fn ask(node: &str, token: Option<&str>, question: &Question) ->
         Ok::<_, hyper::Error>((status, location, body))
     };
     match tokio::time::timeout(question.patience, exchange).await {
-        Ok(Ok((status, location, Ok(body)))) => Ok(Answer { status, location, body: body.to_bytes() }),
+        Ok(Ok((status, location, Ok(body)))) => {
+            Ok(Answer { node: node.to_owned(), status, location, body: body.to_bytes() })
+        }
         Ok(Ok((_, _, Err(error)))) => Err(unknown(&error)),
         Ok(Err(error)) => Err(unknown(&error)),
         Err(_) => Err(unknown(&format!("no answer in {:?}", question.patience))),

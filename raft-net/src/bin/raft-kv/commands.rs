@@ -161,7 +161,7 @@ pub(crate) async fn send(client: &ClientArguments, question: &Question) -> Resul
 }
 
 /// Returns a successful answer. Any other answer becomes an error with the node's text.
-fn good(answer: Answer) -> Result<Answer, Fatal> {
+pub(crate) fn good(answer: Answer) -> Result<Answer, Fatal> {
     let exit = Kind::exit_of_status(answer.status);
     if exit == Exit::Ok {
         return Ok(answer);

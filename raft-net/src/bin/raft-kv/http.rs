@@ -2,6 +2,7 @@
 //! `{"error": ..., "hint": ...}`.
 
 mod command;
+mod feature_level;
 mod guard;
 mod keys;
 mod many;
@@ -39,7 +40,8 @@ const BODY_BYTES_MAX: usize = 2 << 20;
 
 const ROUTES: &str = "routes: GET /, POST /command, POST /session, DELETE /session/{id}, POST /key, GET|DELETE /key/{k}, GET /keys, /watch, \
     /backup, /state, /connections, /log, /livez, /readyz, /metrics, GET|POST|PUT /members, DELETE /members/{id}, \
-    POST /members/{id}/ignore, /transfer/{id}, /step-down, /connect, /setup, /shutdown";
+    POST /members/{id}/ignore, /transfer/{id}, /step-down, /connect, /setup, /shutdown, \
+    GET|PUT /feature-level";
 
 /// All routes.
 pub(crate) fn router(service: Arc<Service>) -> Router {
@@ -69,6 +71,7 @@ pub(crate) fn router(service: Arc<Service>) -> Router {
         .route("/step-down", post(members::step_down))
         .route("/connect", post(members::connect))
         .route("/setup", post(members::set_up))
+        .route("/feature-level", get(feature_level::show).put(feature_level::change))
         .route("/shutdown", post(shutdown))
         .fallback(no_route)
         .method_not_allowed_fallback(wrong_method)

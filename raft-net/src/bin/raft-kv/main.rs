@@ -11,6 +11,7 @@ mod config;
 mod demo;
 mod exit;
 mod failure;
+mod feature_level;
 mod http;
 mod init;
 mod line;
@@ -74,6 +75,7 @@ async fn run(action: Action) -> Result<(), Fatal> {
         Action::Remove { id, shut_out, client } => membership::remove(id, shut_out, client).await,
         Action::Transfer { to, client } => membership::transfer(to, client).await,
         Action::Connect { url, client } => membership::connect(url, client).await,
+        Action::FeatureLevel { level, client } => feature_level::run(level, client).await,
         Action::Get(arguments) => commands::get(arguments).await,
         Action::Put(arguments) => commands::put(arguments).await,
         Action::Del(arguments) => commands::del(arguments).await,

@@ -129,6 +129,19 @@ pub(crate) struct MemberReport {
     pub(crate) lag: Option<u64>,
 }
 
+/// `GET /feature-level` and `PUT /feature-level`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LevelReport {
+    /// The node that answers.
+    pub(crate) id: u64,
+    /// The level that the cluster uses.
+    pub(crate) level: u32,
+    /// The highest level that the node's version knows.
+    pub(crate) latest: u32,
+    /// The level that a version must know to start from the node's data directory.
+    pub(crate) needed: u32,
+}
+
 /// Proof that the cluster's safety is broken.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SafetyReport {

@@ -2,6 +2,7 @@
 
 mod elections;
 mod failures;
+pub(crate) mod feature_level;
 mod many;
 pub(crate) mod members;
 pub(crate) mod names;
@@ -11,6 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusHandle;
+use raft_core::FeatureLevel;
 use raft_core::replica::SessionId;
 use raft_net::secure::ClusterSecrets;
 use raft_net::{Node, ProposeError};
@@ -162,6 +164,10 @@ impl Service {
 
     /// Closes a session.
     pub(crate) async fn close_session(&self, session: u64) -> Result<Reply, Failure> {
+        // The feature level may have been raised a moment ago.
+        if self.node.feature_levels().await.is_ok_and(|now| now.in_force < FeatureLevel::CLOSED_SESSIONS) {
+            self.catch_up().await;
+        }
         let deadline = Instant::now() + LEADER_PATIENCE;
         loop {
             match self.node.close_session(SessionId(session)).await {

@@ -1,12 +1,13 @@
 //! The members of the cluster: changes of them, and the sessions that follow.
 
 use raft_core::replica::StateMachine;
-use raft_core::{ChangeId, ChangeOutcome, Instant, Member, NodeId};
+use raft_core::{ChangeId, ChangeOutcome, FeatureLevel, Instant, Member, NodeId};
 use tokio::sync::oneshot;
 
 use super::Engine;
 use crate::error::ChangeError;
 use crate::event_loop::request::Edit;
+use crate::node::FeatureLevels;
 
 /// The first byte of a payload that is for the node and not for its core, whose payloads begin with their version. A node that knows no leader
 /// asks who the members are: its leader may have joined while it was away, and then it does not have the leader's key.
@@ -14,11 +15,11 @@ pub(super) const ASIDE: u8 = 0xFF;
 /// The question. Each answer is a member's record.
 const WHO: &str = "who?";
 
-/// A change of the members under way.
+/// A change of the members or of the feature level under way.
 pub(super) struct Change {
     /// The new voters.
     newcomers: Vec<NodeId>,
-    pub(super) reply: oneshot::Sender<Result<ChangeOutcome, ChangeError>>,
+    reply: oneshot::Sender<Result<ChangeOutcome, ChangeError>>,
 }
 
 impl<S: StateMachine> Engine<S> {
@@ -40,6 +41,34 @@ impl<S: StateMachine> Engine<S> {
             Ok(id) => drop(self.changes.insert(id, Change { newcomers, reply })),
             Err(error) => drop(reply.send(Err(error))),
         }
+    }
+
+    /// Begins a change of the feature level. The reply is sent at its end.
+    pub(super) fn begin_level_change(
+        &mut self,
+        now: Instant,
+        level: FeatureLevel,
+        reply: oneshot::Sender<Result<ChangeOutcome, ChangeError>>,
+    ) {
+        match self.replica.change_feature_level(now, level) {
+            Ok(id) => drop(self.changes.insert(id, Change { newcomers: Vec::new(), reply })),
+            Err(refused) => drop(reply.send(Err(ChangeError::Refused(refused)))),
+        }
+    }
+
+    /// Answers the caller of a change. The status is published first, so that it shows the result.
+    pub(super) fn end_change(&mut self, id: ChangeId, outcome: ChangeOutcome) {
+        tracing::info!(%id, %outcome, "membership change");
+        self.publish(self.clock.now());
+        if let Some(change) = self.changes.remove(&id) {
+            drop(change.reply.send(Ok(outcome)));
+        }
+    }
+
+    pub(super) fn feature_levels(&self) -> FeatureLevels {
+        let raft = self.replica.raft();
+        let (in_force, needed) = (raft.feature_level(), raft.needed_feature_level());
+        FeatureLevels { in_force, known: self.known_level, needed }
     }
 
     /// Gives up the change that brings this voter in.

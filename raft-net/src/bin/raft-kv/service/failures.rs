@@ -61,9 +61,11 @@ impl Service {
             Refused::Unencodable => {
                 (false, Failure::new(Kind::BadRequest, text, "nothing happened; this is a defect of raft-kv"))
             }
-            Refused::FeatureLevel(_) => {
-                let hint = "nothing happened; the members run several versions: try again once all run the newest one";
-                (false, Failure::new(Kind::Unavailable, text, hint))
+            Refused::FeatureLevel(needed) => {
+                let error = format!("this needs feature level {}, and the cluster has a lower one", needed.0);
+                let hint =
+                    "nothing happened; once all members run the new version: raft-kv feature-level latest";
+                (false, Failure::new(Kind::Unavailable, error, hint))
             }
             Refused::Busy(Limit::Handover) => {
                 let hint = "nothing happened; try again";
@@ -117,6 +119,6 @@ pub(super) fn no_leader() -> Failure {
     Failure::new(Kind::Unavailable, "no leader is known", hint)
 }
 
-fn stopped() -> Failure {
+pub(super) fn stopped() -> Failure {
     Failure::new(Kind::Unavailable, "this node has stopped", "ask another node; its log says why it stopped")
 }
