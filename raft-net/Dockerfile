@@ -7,7 +7,7 @@
 #
 #     apt-get install musl-tools          # on Debian and Ubuntu; it brings musl-gcc
 #     rustup target add x86_64-unknown-linux-musl
-#     cargo build --release --locked -p raft-net --target x86_64-unknown-linux-musl
+#     cargo build --profile lto --locked -p raft-net --target x86_64-unknown-linux-musl
 #
 # This file is not run by the project's checks.
 
@@ -16,7 +16,7 @@ FROM rust:1-alpine AS build
 RUN apk add --no-cache gcc musl-dev
 WORKDIR /source
 COPY . .
-RUN cargo build --release --locked -p raft-net && cp target/release/raft-kv /raft-kv
+RUN cargo build --profile lto --locked -p raft-net && cp target/lto/raft-kv /raft-kv
 
 FROM scratch
 COPY --from=build /raft-kv /raft-kv

@@ -5,7 +5,8 @@
 #     curl -H "Authorization: Bearer $(cat raft-net/token)" -d 'SET k v' http://127.0.0.1:8001/command
 #
 # The status page is http://127.0.0.1:8001/ and asks for the token. The ports are published on loopback only.
-# Other ports: RAFT_KV_PORTS=900 publishes 9001, 9002 and 9003. `tests/kv_containers.rs` runs this file where there is a container engine.
+# Other ports: RAFT_KV_PORTS=900 publishes 9001, 9002 and 9003.
+# `tests/kv/containers.rs` runs this file where there is a container engine.
 
 x-node: &node
   image: ${RAFT_KV_IMAGE:-raft-kv}
