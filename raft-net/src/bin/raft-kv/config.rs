@@ -211,7 +211,13 @@ impl Source {
         if bytes > FILE_BYTES_MAX {
             return Err(fault(None, format!("has {bytes} bytes"), "a configuration has at most 1 MiB"));
         }
-        let text = std::fs::read_to_string(file).map_err(unreadable)?;
+        let text = String::from_utf8(std::fs::read(file).map_err(unreadable)?).map_err(|error| {
+            let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+            let line = valid.iter().filter(|byte| **byte == b'\n').count() + 1;
+            fault(Some(line), String::from("is not UTF-8"), "save the file as UTF-8")
+        })?;
+        // Editors on Windows write a byte order mark.
+        let text = String::from(text.trim_start_matches('\u{feff}'));
         let config = if file.extension().is_some_and(|extension| extension == "json") {
             serde_json::from_str(&text).map_err(|error| {
                 fault(Some(error.line()), error.to_string(), "the README lists all fields")

@@ -45,6 +45,19 @@ fn what_is_left_away_has_a_default() {
 }
 
 #[test]
+fn a_file_may_have_a_byte_order_mark_and_crlf_and_must_be_utf_8() {
+    let folder = tempfile::tempdir().unwrap();
+    let read = |name: &str, bytes: &[u8]| {
+        std::fs::write(folder.path().join(name), bytes).unwrap();
+        Source::read(&folder.path().join(name)).map(|source| source.config.id)
+    };
+    assert_eq!(read("node.toml", "\u{feff}id = 2\r\n".as_bytes()), Ok(Some(2)));
+    assert_eq!(read("node.json", "\u{feff}{\"id\": 2}\r\n".as_bytes()), Ok(Some(2)));
+    let latin_1 = read("node.toml", b"id = 2\n# Z\xfcrich\n").unwrap_err().to_string();
+    assert!(latin_1.ends_with("node.toml:2: is not UTF-8; save the file as UTF-8"), "{latin_1}");
+}
+
+#[test]
 fn faults_name_file_line_field_and_cure() {
     let cases = [
         ("id = 2", "id = 3"),
