@@ -1,11 +1,12 @@
 //! The command line as a client.
 
+use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::cluster::{Cluster, free_ports, refused, run};
+use crate::support::cluster::{Cluster, PROGRAM, free_ports, refused, run};
 
 fn said(arguments: &[&str]) -> String {
     let output = run(arguments);
@@ -121,4 +122,27 @@ fn the_benchmark_measures_what_it_says() {
     assert!(runs[0]["syncs"].as_u64() >= Some(15), "one client's writes are synced one by one: {}", runs[0]);
     assert!(!report["file_system"].as_str().unwrap().is_empty());
     assert_eq!(refused(&["bench", "--clients", "0"]).0, 2);
+}
+
+#[test]
+fn hints_name_the_program_as_it_was_called() {
+    let cluster = Cluster::start(1);
+    let node = cluster.address(1).to_string();
+    let own = env!("CARGO_MANIFEST_DIR");
+    for (called, package, name) in [
+        ("raft-kv", own, "raft-kv"),
+        ("target/release/raft-kv", own, "cargo kv"),
+        ("target/release/raft-kv", "/another/project", "target/release/raft-kv"),
+        ("/my programs/raft-kv", "", "'/my programs/raft-kv'"),
+    ] {
+        let call = |arguments: &[&str]| {
+            let mut command = Command::new(PROGRAM);
+            let output =
+                command.arg0(called).env("CARGO_MANIFEST_DIR", package).args(arguments).output().unwrap();
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+        };
+        let (help, refusal) = (call(&["--help"]), call(&["remove", "9", "--node", &node]));
+        assert!(help.contains(&format!("Try it: {name} demo")), "{help}");
+        assert!(refusal.contains(&format!("; {name} add ")), "{refusal}");
+    }
 }

@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::config::{LogFormat, NodeAddresses};
+use crate::program;
 use crate::service::feature_level::Level;
 
 /// A replicated key-value store: HTTP and a line protocol in front of a Raft cluster over UDP.
 #[derive(Debug, Parser)]
-#[command(name = "raft-kv", version, max_term_width = 100, after_help = EXIT_CODES)]
+#[command(name = "raft-kv", version, max_term_width = 100, after_help = after_help())]
 pub(crate) struct Arguments {
     /// What to do.
     #[command(subcommand)]
@@ -19,9 +20,11 @@ pub(crate) struct Arguments {
 const EXIT_CODES: &str = "\
 Exit codes: 0 ok, 1 other, 2 usage or configuration, 3 disk failed, 4 data directory refused (damaged beyond what peers \
 can repair, not initialised, another node's, in use), 5 address can't be listened on, 6 key does not exist, 7 unavailable and nothing happened, \
-8 outcome unknown, 9 conflict.
+8 outcome unknown, 9 conflict.";
 
-Try it: raft-kv demo";
+fn after_help() -> String {
+    format!("{EXIT_CODES}\n\nTry it: {} demo", program::name())
+}
 
 /// The subcommands.
 #[derive(Debug, Subcommand)]
@@ -35,7 +38,7 @@ pub(crate) enum Action {
     Init(InitAction),
     /// Show the state of every node.
     Status(ClientArguments),
-    /// Most nodes are lost for ever: make the node of a data directory the only member. Shows first what may be lost.
+    /// Rebuild the cluster from one survivor after a majority is lost. Shows first what may be lost.
     Recover {
         /// The data directory of a node that does not run. Of those that are left, take the one with the longest log.
         directory: PathBuf,
@@ -45,7 +48,7 @@ pub(crate) enum Action {
     },
     /// Write a backup of all keys to a file, from any node, while the cluster serves.
     Backup(BackupArguments),
-    /// Create the data directory of a new cluster's only node from a backup. Then start it, and bring other nodes in.
+    /// Create the data directory of a new cluster's only node from a backup. Then start it, and add nodes.
     Restore(RestoreArguments),
     /// List keys and their values, in order.
     List(ListArguments),
@@ -53,7 +56,7 @@ pub(crate) enum Action {
     Watch(WatchArguments),
     /// Show the members of the cluster, and how far each one's log is behind the leader's.
     Members(ClientArguments),
-    /// Bring a node into the cluster that `serve` started without other nodes. Returns when it votes.
+    /// Add a node that `serve` started without other nodes to the cluster. Returns when it is a voter.
     Add {
         /// The node's address for HTTP clients.
         #[arg(value_name = "HOST:PORT")]
@@ -61,7 +64,7 @@ pub(crate) enum Action {
         #[command(flatten)]
         client: ClientArguments,
     },
-    /// Replace a member whose disk was lost or set back by a node with the same number and a new data directory.
+    /// Replace a member whose disk was lost or rolled back with a node of the same id and a new directory.
     Replace {
         /// The new node's address for HTTP clients.
         #[arg(value_name = "HOST:PORT")]
@@ -73,21 +76,21 @@ pub(crate) enum Action {
     Remove {
         /// Its number.
         id: u64,
-        /// First make all other nodes deaf to it. For a member that keeps the cluster from working, because it is broken or in
-        /// wrong hands
+        /// First make all other nodes ignore it. For a member that disrupts the cluster, because it is faulty
+        /// or compromised.
         #[arg(long)]
         shut_out: bool,
         #[command(flatten)]
         client: ClientArguments,
     },
-    /// Hand the leadership over. Returns when another node leads.
+    /// Transfer the leadership. Returns when another node leads.
     Transfer {
         /// The number of the next leader. Without it, the node with the longest log leads next.
         to: Option<u64>,
         #[command(flatten)]
         client: ClientArguments,
     },
-    /// Introduce a node to another one: whichever belongs to a cluster brings the other one in; if neither does, they found one.
+    /// Connect two nodes: the one that is in a cluster adds the other; if neither is, they bootstrap one.
     Connect {
         /// The other node's address for HTTP clients.
         #[arg(value_name = "HOST:PORT")]
@@ -115,7 +118,7 @@ pub(crate) enum Action {
     /// Check a data directory.
     #[command(subcommand)]
     Journal(JournalAction),
-    /// Run a node again from its recording, bit for bit, and check it.
+    /// Replay a node from its recording, deterministically, and check it.
     Replay(ReplayArguments),
     /// Measure durable writes and linearizable reads, and compare them with the raw disk and network.
     Bench(BenchArguments),
@@ -171,7 +174,7 @@ pub(crate) struct ServeArguments {
     /// Log level: error, warn, info, debug or trace.
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
-    /// A follower without a leader campaigns after one to two of these timeouts.
+    /// A follower without a leader starts an election after 1 to 2 times this timeout.
     #[arg(long, value_name = "MS")]
     pub(crate) election_timeout_ms: Option<u64>,
     /// Time between two heartbeats of a leader.
@@ -183,10 +186,10 @@ pub(crate) struct ServeArguments {
     /// Don't forward commands to the leader: redirect clients to it.
     #[arg(long)]
     pub(crate) no_forwarding: bool,
-    /// Room on the disk that is kept in reserve: with less, the node takes no new commands; 0 turns this off.
+    /// Free disk space below which the node takes no new commands; 0 turns this off.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(..=1 << 30))]
     pub(crate) disk_reserve_mib: Option<u64>,
-    /// The form of the log.
+    /// Log format.
     #[arg(long, value_enum, value_name = "FORM")]
     pub(crate) log_format: Option<LogFormat>,
     /// File with the token that clients must send.
@@ -198,10 +201,10 @@ pub(crate) struct ServeArguments {
     /// Number of the cluster, 16 hex digits. The data directory must have the same one.
     #[arg(long, value_name = "HEX")]
     pub(crate) cluster: Option<String>,
-    /// Record all that the node is told to this file, and to older ones beside it, so that `replay` can run it again.
+    /// Record all inputs of the node to this file, and to older ones beside it, for `replay`.
     #[arg(long, value_name = "FILE")]
     pub(crate) record: Option<PathBuf>,
-    /// Room for these files.
+    /// Total size of these files.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(8..=1 << 30))]
     pub(crate) record_mib: Option<u64>,
     /// Stop when standard input ends, so that the nodes of a demo stop with it.
@@ -256,7 +259,7 @@ pub(crate) struct ListArguments {
     /// Only keys that begin with this.
     #[arg(default_value = "")]
     pub(crate) prefix: String,
-    /// At most so many.
+    /// Maximum number of keys.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(crate) limit: u64,
     /// Only keys after this one.

@@ -18,6 +18,7 @@ use crate::config::NodeAddresses;
 use crate::exit::{Exit, Fatal};
 use crate::failure::{FailureBody, Kind};
 use crate::print::{say, table, try_say};
+use crate::program::in_hint;
 use crate::report::{StateReport, Waiting};
 
 /// `get`.
@@ -168,8 +169,8 @@ pub(crate) fn good(answer: Answer) -> Result<Answer, Fatal> {
     }
     let what = match serde_json::from_slice::<FailureBody>(&answer.body) {
         Ok(body) => match body.value {
-            Some(value) => format!("{}; it is {}; {}", body.error, quoted(&value), body.hint),
-            None => format!("{}; {}", body.error, body.hint),
+            Some(value) => format!("{}; it is {}; {}", body.error, quoted(&value), in_hint(&body.hint)),
+            None => format!("{}; {}", body.error, in_hint(&body.hint)),
         },
         Err(_) => format!("the node answered {}; is this a raft-kv node?", answer.status),
     };
@@ -202,7 +203,8 @@ pub(crate) async fn status(client: ClientArguments) -> Result<(), Fatal> {
     let first = ask_fastest(STATUS_PATIENCE, &client.nodes, token.as_deref(), &question).await?;
     let first = good(first)?;
     if let Ok(Waiting { hint, .. }) = first.json() {
-        return Err(Fatal::new(Exit::Unavailable, format!("the node belongs to no cluster yet; {hint}")));
+        let what = format!("the node belongs to no cluster yet; {}", in_hint(&hint));
+        return Err(Fatal::new(Exit::Unavailable, what));
     }
     let first: StateReport = first.json()?;
     let mut asked = Vec::new();

@@ -14,6 +14,7 @@ use crate::exit::{Exit, Fatal};
 use crate::init;
 use crate::nodes::{Nodes, Temporary};
 use crate::print::say;
+use crate::program;
 use crate::report::StateReport;
 
 const NODES: u64 = 5;
@@ -91,7 +92,7 @@ fn prepare(arguments: &DemoArguments, directory: &Path) -> Result<Vec<PathBuf>, 
     }
     if arguments.nodes.is_some_and(|nodes| nodes != known.len() as u64) {
         let what = format!(
-            "{} holds a cluster of {} nodes; leave --nodes away, or name another directory",
+            "{} holds a cluster of {} nodes; omit --nodes, or name another directory",
             directory.display(),
             known.len()
         );
@@ -142,7 +143,7 @@ fn check_ports(nodes: &[NodeAddresses]) -> Result<(), Fatal> {
 }
 
 async fn introduce(nodes: &Nodes, directory: &Path, is_kept: bool, began: Instant) {
-    let program = program();
+    let program = program::name();
     let mut text = String::new();
     let ms = began.elapsed().as_millis();
     text.push_str(&format!(
@@ -189,13 +190,6 @@ async fn introduce(nodes: &Nodes, directory: &Path, is_kept: bool, began: Instan
     say(text);
 }
 
-/// The path of this program, relative to the current directory if possible.
-fn program() -> String {
-    let program = std::env::current_exe().unwrap_or_else(|_| PathBuf::from("raft-kv"));
-    let here = std::env::current_dir().unwrap_or_default();
-    program.strip_prefix(&here).unwrap_or(&program).display().to_string()
-}
-
 /// Reports nodes that end, until a signal comes or all nodes have ended.
 async fn watch(nodes: &mut Nodes, ends: &mut Ends) -> Result<(), Fatal> {
     loop {
@@ -211,7 +205,7 @@ async fn watch(nodes: &mut Nodes, ends: &mut Ends) -> Result<(), Fatal> {
         say(format!(
             "node {id} ended ({how}); {alive} of {all} run here{}. Start it: {} serve --config {config}\n",
             if is_quorum { ", and the cluster goes on" } else { ": too few to commit anything" },
-            program(),
+            program::name(),
         ));
         if alive == 0 {
             return Err(Fatal::new(Exit::Other, "all nodes have ended"));

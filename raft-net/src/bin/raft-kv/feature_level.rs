@@ -8,6 +8,7 @@ use crate::commands::good;
 use crate::exit::{Exit, Fatal};
 use crate::failure::FailureBody;
 use crate::print::say;
+use crate::program;
 use crate::report::LevelReport;
 use crate::service::feature_level::{Level, WantedLevel};
 
@@ -56,7 +57,8 @@ fn describe(LevelReport { id, level, latest, needed }: LevelReport) -> String {
          needed  {needed}  a version must know this level to start from the data of node {id}\n"
     );
     if level < latest {
-        text += "\nTo raise it once all members run this version: raft-kv feature-level latest\n";
+        text +=
+            &program::in_hint("\nTo raise it once all members are upgraded: raft-kv feature-level latest\n");
     }
     if needed > level {
         text += &format!(

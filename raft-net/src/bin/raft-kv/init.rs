@@ -15,6 +15,7 @@ use crate::args::InitAction;
 use crate::config::{FileConfig, NodeAddresses};
 use crate::exit::{Exit, Fatal};
 use crate::print::say;
+use crate::program;
 
 /// The name of the file with the secret that `init cluster` writes.
 const SECRET: &str = "cluster-secret";
@@ -31,7 +32,7 @@ pub(crate) fn run(action: InitAction) -> Result<(), Fatal> {
             }
             cluster(&data, &nodes)?;
             for node in &nodes {
-                say(format!("raft-kv serve --config {}\n", config_of(&data, node.id).display()));
+                say(format!("{} serve --config {}\n", program::name(), config_of(&data, node.id).display()));
             }
             Ok(())
         }

@@ -21,6 +21,7 @@ mod membership;
 mod newcomer;
 mod nodes;
 mod print;
+mod program;
 mod recover;
 mod replay;
 mod report;

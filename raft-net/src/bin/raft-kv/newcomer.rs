@@ -29,6 +29,7 @@ use crate::config::Settings;
 use crate::exit::{Exit, Fatal};
 use crate::failure::{Failure, Kind};
 use crate::http::{self, Access, body, json};
+use crate::program::in_hint;
 use crate::report::{Alone, Introduction, Invitation, MemberReport, Waiting};
 use crate::service::Service;
 use crate::service::members::{Introduced, SetupRequest, resolve};
@@ -84,10 +85,7 @@ impl Newcomer {
         if record.member.id != NodeId(settings.id) {
             let what =
                 format!("{}: this directory is of node {}", settings.data.display(), record.member.id.0);
-            return Err(Fatal::new(
-                Exit::Directory,
-                format!("{what}; leave the id away, or wipe the directory"),
-            ));
+            return Err(Fatal::new(Exit::Directory, format!("{what}; omit the id, or wipe the directory")));
         }
         let (joined, _) = watch::channel(false);
         Ok(Arc::new(Newcomer { settings, record, plans: Mutex::new(Plans::Free), joined, service }))
@@ -98,7 +96,8 @@ impl Newcomer {
         tracing::info!(
             node = self.settings.id,
             http = %self.settings.http,
-            "this node belongs to no cluster yet; {HINT}"
+            "this node belongs to no cluster yet; {}",
+            in_hint(HINT)
         );
         let mut joined = self.joined.subscribe();
         tokio::spawn(http::serve(door, self.router()));

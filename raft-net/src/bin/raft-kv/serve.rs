@@ -20,7 +20,7 @@ use crate::log::{self, LogFile};
 use crate::newcomer::{Newcomer, listed};
 use crate::service::{Service, names};
 use crate::store::Store;
-use crate::{http, line, upkeep};
+use crate::{http, line, program, upkeep};
 use raft_core::{NodeId, RoleName, Span};
 use raft_net::secure::ClusterSecrets;
 use raft_net::{DirectoryError, Node, NodeConfig, RecordConfig, StartError, StopReason, directory};
@@ -277,8 +277,10 @@ async fn start(settings: &Settings) -> Result<(Node<Store>, ClusterSecrets), Fat
 fn replacement(settings: &Settings) -> String {
     let http = settings.own.http.clone().unwrap_or_else(|| settings.http.to_string());
     let data = settings.data.display();
+    let program = program::name();
     format!(
-        "\nif its data is lost for ever: move {data} away, start the node again, and then: raft-kv replace {http} --node ANOTHER-NODE"
+        "\nif its data is lost for ever: move {data} away, start the node again, and then: \
+         {program} replace {http} --node ANOTHER-NODE"
     )
 }
 
