@@ -5,6 +5,7 @@
 mod bad_member;
 mod command_line;
 mod containers;
+mod contract;
 mod day_two;
 mod demo;
 mod downtime;
