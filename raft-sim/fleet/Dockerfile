@@ -7,8 +7,8 @@
 FROM rust:1-slim-trixie AS build
 WORKDIR /source
 COPY . .
-RUN cargo build --release --locked -p raft-sim
+RUN cargo build --profile lto --locked -p raft-sim
 
 FROM debian:trixie-slim
-COPY --from=build /source/target/release/raft-sim /usr/local/bin/raft-sim
+COPY --from=build /source/target/lto/raft-sim /usr/local/bin/raft-sim
 ENTRYPOINT ["raft-sim"]

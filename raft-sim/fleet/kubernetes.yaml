@@ -3,7 +3,8 @@
 #     docker build -f raft-sim/fleet/Dockerfile -t raft-sim .      # then push it where the cluster finds it
 #     kubectl apply -f raft-sim/fleet/kubernetes.yaml
 #
-# The log of a pod is the file of its shard, so no storage is needed. See docs/fleet.md for the report, and for what a hunt costs.
+# The log of a pod is the file of its shard, so no storage is needed.
+# See docs/simulator.md for the report, and for what a hunt costs.
 
 apiVersion: batch/v1
 kind: Job

@@ -1,17 +1,19 @@
 #!/bin/sh
 # A hunt on machines that ssh reaches, with GNU parallel: a run for each core. From the root of the repository:
 #
-#     cargo build --release -p raft-sim
+#     cargo build --profile lto -p raft-sim
 #     raft-sim/fleet/parallel.sh host1,host2,host3                 # seeds 0..8000 in 8 shards
 #     raft-sim/fleet/parallel.sh host1,host2,host3 0..1000000 100
 #
 # The program is copied to the same place on each host, and the results come back. The host `:` is this machine without ssh.
-# See docs/fleet.md for what a hunt costs.
+# See docs/simulator.md for what a hunt costs.
 
 hosts=${1:?name the hosts, as in host1,host2}
 seeds=${2:-0..8000}
 shards=${3:-8}
-program=${RAFT_SIM:-target/release/raft-sim}
+program=target/lto/raft-sim
+[ -e "$program" ] || program=target/release/raft-sim
+program=${RAFT_SIM:-$program}
 
 # The report at the end is of all these files.
 for old in shard-*.jsonl; do

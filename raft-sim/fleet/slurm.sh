@@ -1,11 +1,11 @@
 #!/bin/sh
 # A hunt as a Slurm array: a job for each shard. From the root of the repository:
 #
-#     cargo build --release -p raft-sim
+#     cargo build --profile lto -p raft-sim
 #     sbatch raft-sim/fleet/slurm.sh                                  # seeds 0..8000 in 8 shards
 #     sbatch --array=0-99 raft-sim/fleet/slurm.sh 0..1000000 100      # as many shards as --array has
 #
-# See docs/fleet.md for the report, and for what a hunt costs.
+# See docs/simulator.md for the report, and for what a hunt costs.
 
 #SBATCH --job-name=raft-sim
 #SBATCH --array=0-7
@@ -16,6 +16,9 @@
 
 seeds=${1:-0..8000}
 shards=${2:-8}
+program=target/lto/raft-sim
+[ -e "$program" ] || program=target/release/raft-sim
+program=${RAFT_SIM:-$program}
 
-exec "${RAFT_SIM:-target/release/raft-sim}" run --seeds "$seeds" --shard "$SLURM_ARRAY_TASK_ID/$shards" \
+exec "$program" run --seeds "$seeds" --shard "$SLURM_ARRAY_TASK_ID/$shards" \
   --jobs "$SLURM_CPUS_PER_TASK" --results "shard-$SLURM_ARRAY_TASK_ID.jsonl"
