@@ -3,11 +3,16 @@
 mod bugs;
 mod bundle;
 mod check;
+mod checkout;
 mod diff;
 mod explore;
 mod failures;
+mod families;
 mod floors;
+mod hint;
 mod junit;
+mod labels;
+mod layout;
 mod merge;
 mod mutants;
 mod output;
@@ -28,39 +33,43 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 /// No failure. The exit codes of failures are in `raft_sim::failure`.
 pub(crate) const EXIT_OK: u8 = 0;
 /// Wrong flags, or a file that can't be read.
 pub(crate) const EXIT_USAGE: u8 = 2;
 
-/// Attacks a Raft cluster in a deterministic world. Without a command: `run --seeds 0..1000`.
+/// Tests a Raft cluster by deterministic simulation. Without a command: `run --seeds 0..1000`.
 ///
-/// Exit codes: 0 ok, 1 two runs differ, 2 wrong usage or input, 3 invariant, 4 linearizability, 5 liveness, 6 a run or a recorded node did
-/// something else the second time, 7 panic, 8 a gate that stayed closed or a planted bug or mutant that was not caught, 9 undecided.
+/// Exit codes: 0 ok, 1 two runs differ, 2 wrong usage or input, 3 invariant, 4 linearizability, 5 liveness,
+/// 6 a run or a recording is not reproducible, 7 panic, 8 coverage below its minimum or a planted bug or
+/// mutant that was not caught, 9 undecided.
 #[derive(Parser, Debug)]
-#[command(name = "raft-sim", version, about)]
+#[command(name = "raft-sim", version, about, args_conflicts_with_subcommands = true)]
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
+    /// Print the tables of all effects, situations and costs
+    #[arg(long)]
+    details: bool,
 }
 
 #[derive(Subcommand, Debug)]
 enum Command {
     /// Runs many seeds: safety at every step, linearizability and liveness at the end of each.
     Run(run::RunArguments),
-    /// Adds up the results of `run --shard` on many machines, and prints the report of the whole hunt; exit code 2 if a shard is missing.
+    /// Adds up the results of `run --shard` into one report; exit code 2 if a shard is missing.
     Merge(merge::MergeArguments),
     /// Runs one seed again, or an edited setup, and prints the results.
     Replay(replay::ReplayArguments),
     /// Makes a failing run small: fewer faults, nodes, clients and events.
     Shrink(shrink::ShrinkArguments),
-    /// Finds the event at which a failing run was lost.
+    /// Estimates the event after which a failure was all but certain.
     Why(why::WhyArguments),
     /// Shows the first thing that two runs do differently.
     Diff(diff::DiffArguments),
-    /// Searches small worlds of the production core without gaps.
+    /// Model checking: tries every order of events in a small cluster of the production core.
     Explore(explore::ExploreArguments),
     /// Prints the setup of a seed, as a file to edit and replay.
     Setup(setup::SetupArguments),
@@ -68,14 +77,16 @@ enum Command {
     Check(check::CheckArguments),
     /// Plants known bugs one by one and measures how soon each is caught.
     Bugs(bugs::BugsArguments),
-    /// Changes the core with cargo-mutants, one operator or function at a time, and measures how many changes are noticed.
+    /// Mutation testing: measures how many of the changes that cargo-mutants makes to the core are caught.
     Mutants(mutants::MutantsArguments),
 }
 
 /// Parses the command line and runs the command.
 pub(crate) fn main() -> ExitCode {
-    let arguments = Arguments::parse();
-    let command = arguments.command.unwrap_or_else(|| Command::Run(run::RunArguments::default()));
+    let matches = Arguments::command().bin_name(hint::program()).get_matches();
+    let Arguments { command, details } =
+        Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let command = command.unwrap_or_else(|| Command::Run(run::RunArguments::standard(details)));
     let result = match command {
         Command::Run(arguments) => run::main(&arguments),
         Command::Merge(arguments) => merge::main(&arguments),

@@ -1,4 +1,4 @@
-//! Searches small worlds of the production core without gaps: every order of events, within stated bounds.
+//! Exhaustive model checking of the production core: every order of events, within stated bounds.
 //!
 //! ```text
 //! Bounds -> search     breadth first: each distinct state of the cluster is expanded once    (search.rs)

@@ -61,6 +61,8 @@ pub mod schedule;
 pub mod shrink;
 pub mod story;
 pub mod swarm;
+#[doc(hidden)]
+pub mod text_file;
 pub mod trace;
 mod user;
 pub mod why;

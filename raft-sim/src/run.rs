@@ -25,7 +25,7 @@ use crate::world::World;
 pub struct RunOptions {
     /// Whether to record what happens.
     pub trace: bool,
-    /// The number of events of chaos, instead of the seed's.
+    /// The number of events in the fault phase, instead of the seed's.
     pub events: Option<u64>,
     /// The setup to run, instead of the seed's.
     pub setup: Option<Setup>,
@@ -63,9 +63,9 @@ pub struct RunReport {
     pub events: u64,
     /// Microseconds of virtual time.
     pub virtual_time: u64,
-    /// The longest time for which a healthy node made no progress, in hundredths of the allowed time.
+    /// The longest stall of a healthy node, in percent of the allowed time.
     pub longest_still: u64,
-    /// The time that the healed core took to converge, in hundredths of an election timeout.
+    /// The time that the healed quorum took to converge, in percent of an election timeout.
     pub converged_in: u64,
     /// How often each effect happened.
     pub counts: Counts,
@@ -347,6 +347,12 @@ impl RunReport {
         Figures(self)
     }
 
+    /// The first lines of the [`figures`](RunReport::figures): the size of the run and its fingerprint.
+    #[must_use]
+    pub fn headline(&self) -> impl fmt::Display {
+        Headline(self)
+    }
+
     /// The numbers of operations that were answered, had no effect, and have an unknown outcome.
     #[must_use]
     pub fn operations(&self) -> (u64, u64, u64) {
@@ -387,10 +393,9 @@ impl RunReport {
     }
 }
 
-/// All but how the run ended.
-struct Figures<'a>(&'a RunReport);
+struct Headline<'a>(&'a RunReport);
 
-impl fmt::Display for Figures<'_> {
+impl fmt::Display for Headline<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let report = self.0;
         let (ok, failed, unknown) = report.operations();
@@ -421,7 +426,17 @@ impl fmt::Display for Figures<'_> {
             f,
             "fingerprint {:016x}, configuration {:016x}",
             report.fingerprint, report.configuration_hash
-        )?;
+        )
+    }
+}
+
+/// All but how the run ended.
+struct Figures<'a>(&'a RunReport);
+
+impl fmt::Display for Figures<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let report = self.0;
+        write!(f, "{}", report.headline())?;
         for (name, count) in report.counts.to_map().into_iter().filter(|(_, count)| *count > 0) {
             writeln!(f, "  {count:>9} {name}")?;
         }

@@ -61,8 +61,8 @@ pub(crate) fn without_life(what: &str) -> &str {
 /// Runs a setup with some options.
 pub(crate) type Run<'a> = &'a (dyn Fn(&Setup, RunOptions) -> RunReport + Sync);
 
-/// Makes a setup smaller until nothing can be left away, or `is_over` says that it is enough. Tells `on_progress` each smaller run, without its
-/// trace. Returns the smallest, or None if the setup does not fail.
+/// Makes a setup smaller until nothing more can be removed, or `is_over` says that it is enough. Passes each
+/// smaller run to `on_progress`, without its trace. Returns the smallest, or None if the setup does not fail.
 #[must_use]
 pub fn shrink(
     setup: &Setup,

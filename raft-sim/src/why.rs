@@ -1,7 +1,8 @@
 //! Finds the event at which a failing run was lost.
 //!
-//! The run goes on from many of its events, each time with other decisions. It is *lost* at the event from which on most of these futures
-//! fail. The largest rise of their share may come earlier, at the crash or the cut that leads there.
+//! The run goes on from many of its events with other random decisions; such a continuation is a *future*.
+//! The run is *lost* at the event after which most continuations fail. The largest rise of their share may
+//! come earlier, at the crash or the partition that leads there.
 //!
 //! A small run leaves little to chance, so other decisions alone would repeat it, and it would seem lost long before anything is wrong.
 //! Therefore a future also drops some of the faults that are still to come, pauses some nodes, and loses messages that are on their way. The
@@ -26,7 +27,7 @@ use crate::world::World;
 
 /// For the plot and the earlier rise, the run is divided into so many parts.
 const PARTS: u64 = 12;
-/// A future fails if it does so before it is longer than the rest of the run by this part of it,
+/// A future counts as failing if it fails within this margin past the original run: 1/4 of the rest,
 const LONGER: u64 = 4;
 /// where a rest counts as so many events at least, unless the whole run has fewer.
 const REST_MIN: u64 = 400;
@@ -44,7 +45,7 @@ const LOOKS_MAX: u64 = 600;
 /// How many futures of an event fail as the run did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
-    /// The event from which everything is decided anew.
+    /// The event from which the random continuations start.
     pub event: u64,
     /// The futures that were tried: [`Why::futures`], or fewer if the first ones leave no doubt.
     pub tried: u64,
@@ -63,7 +64,7 @@ impl Share {
 /// When a run was lost.
 #[derive(Clone, Debug)]
 pub struct Why {
-    /// The failure. Its events are counted in its life.
+    /// The failure. Event numbers restart with each new cluster of the run.
     pub failure: FailureReport,
     /// How many futures an event had at most.
     pub futures: u64,

@@ -106,7 +106,7 @@ pub(crate) struct World<S: Machine, W> {
     steps_at_now: u64,
     /// Events handled.
     pub(crate) events: u64,
-    /// The chaos has so many events more than the setup says.
+    /// Extra events in the fault phase.
     overtime: u64,
     queue: BinaryHeap<Reverse<Planned>>,
     /// The event that is being handled, or was handled last.
@@ -126,7 +126,7 @@ pub(crate) struct World<S: Machine, W> {
     slow_clock: Option<(u32, usize)>,
     /// The leader whose old answers are to be delivered again.
     old_answers: Option<Again>,
-    /// The active fault that gives each leader a tail of its own.
+    /// The active fault that gives each leader a different uncommitted suffix.
     tails: Option<u32>,
     /// The fault that cuts a node off, and later connects it only to nodes with decayed disks; and the node.
     forgotten: Option<(u32, usize)>,

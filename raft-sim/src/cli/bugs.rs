@@ -7,8 +7,9 @@ use std::time::Duration;
 use clap::Args;
 use raft_sim::failure::FailureKind;
 
-use super::workspace::{Build, Planted, Rejected, Workspace, source_root};
-use super::{EXIT_OK, out, parse_duration};
+use super::checkout::source_root;
+use super::workspace::{Build, Planted, Rejected, Workspace};
+use super::{EXIT_OK, hint, out, parse_duration};
 use catalogue::{Bug, read_catalogue};
 use simulator::Catch;
 use table::{Row, Table};
@@ -43,7 +44,7 @@ pub(crate) struct BugsArguments {
     /// Ask `why` when the small run was lost, for so long at most, and compare that with the first wrong result of the bug
     #[arg(long, value_parser = parse_duration, value_name = "TIME", requires = "shrink")]
     why: Option<Duration>,
-    /// Put the results into the table of this Markdown file, as README.md; its other rows and its text stay
+    /// Put the results into the table of this Markdown file; its other rows and its text stay
     #[arg(long, value_name = "FILE", conflicts_with = "explore")]
     table: Option<PathBuf>,
 }
@@ -129,7 +130,7 @@ fn hunt_all(
         if let Some(seed) = median.caught
             && !control.passes(seed.to_string())?
         {
-            out!("       seed {seed} FAILS WITHOUT THE BUG: cargo sim replay {seed}");
+            out!("       seed {seed} FAILS WITHOUT THE BUG: {} replay {seed}", hint::program());
             all_good = false;
         }
         let small = match (median.caught, arguments.shrink) {

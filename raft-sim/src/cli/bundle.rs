@@ -16,7 +16,8 @@ use raft_sim::story::Story;
 use raft_sim::swarm::Setup;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::replay::lines_of;
+use super::hint;
+use super::replay::{counters, lines_of};
 
 /// A failing run is made small for so long at most.
 const SHRINK: Duration = Duration::from_secs(60);
@@ -27,18 +28,21 @@ pub(super) fn write(folder: &Path, what: &str, report: &RunReport) -> Result<(),
         |error: std::io::Error| format!("can't write to {}: {error}; name another folder", folder.display());
     fs::create_dir_all(folder).map_err(broken)?;
     let story = Story::of(report).map_or_else(|| "nothing failed\n".to_owned(), |story| story.to_string());
+    let program = hint::program();
+    let again = |file| format!("{program} replay {file} runs it again");
+    let (of_steps, of_setup) = (again("steps.json"), again("setup.json"));
+    let of_history = format!("the clients' operations, for {program} check");
     let mut files = vec![
         ("page.html", "the run: open it in a browser", page::of_run(report)),
         ("trace.jsonl", "all that happened, see docs/traces.md", lines_of(report)),
     ];
     if report.is_explored {
         let steps = fs::read_to_string(what).map_err(|error| format!("can't read {what}: {error}"))?;
-        files.push(("steps.json", "cargo sim replay steps.json runs it again", steps));
+        files.push(("steps.json", &of_steps, steps));
     } else {
-        let setup = "cargo sim replay setup.json runs it again";
-        files.push(("setup.json", setup, json(&report.setup)?));
+        files.push(("setup.json", &of_setup, json(&report.setup)?));
         let history = report.history.clone().unwrap_or_default();
-        files.push(("history.jsonl", "the clients' operations, for cargo sim check", history));
+        files.push(("history.jsonl", &of_history, history));
         if let Some(small) = small(report) {
             let sentence = "what is left of it: a smaller run that fails in the same way";
             files.push(("shrunk.json", sentence, small.report.setup.to_text()));
@@ -54,7 +58,7 @@ pub(super) fn write(folder: &Path, what: &str, report: &RunReport) -> Result<(),
         }
     }
     let list: String = files.iter().map(|(name, sentence, _)| format!("{name:<14} {sentence}\n")).collect();
-    let about = format!("{}\n{list}\n{}\n{story}", about(report), report.figures());
+    let about = format!("{}\n{list}\n{}{}\n{story}", about(report), report.headline(), counters(report));
     files.push(("README.txt", "", about));
     files.into_iter().try_for_each(|(name, _, text)| fs::write(folder.join(name), text)).map_err(broken)
 }

@@ -22,7 +22,7 @@ const LINES: (usize, usize) = (8, 12);
 const EXIT_DIFFERENT: u8 = 1;
 
 pub(crate) fn main(arguments: &DiffArguments) -> Result<u8, String> {
-    let (one, other) = (replay::run(&arguments.one)?, replay::run(&arguments.other)?);
+    let (one, other) = (replay::run(&arguments.one, false)?, replay::run(&arguments.other, false)?);
     let pairs = one.trace.records.iter().zip(&other.trace.records);
     let same = pairs.take_while(|(one, other)| one == other).count();
     if same == one.trace.records.len() && same == other.trace.records.len() {

@@ -1,4 +1,4 @@
-//! `explore`: searches small worlds of the production core without gaps.
+//! `explore`: exhaustive model checking of the production core in small worlds.
 
 // The time is for people; no search reads this clock.
 #![allow(clippy::disallowed_types)]
@@ -12,7 +12,7 @@ use raft_sim::explore::{Bounds, Broken, MODELS, Model, Path, Progress, Verdict, 
 use raft_sim::failure::FailureKind;
 use raft_sim::story::Story;
 
-use super::{EXIT_OK, out, parse_duration};
+use super::{EXIT_OK, hint, out, parse_duration};
 
 /// The worlds to search, and when to stop.
 #[derive(Args, Clone, Debug)]
@@ -31,7 +31,7 @@ pub(crate) struct ExploreArguments {
     /// Stop the search of a world when it takes about so many GiB of memory
     #[arg(long, value_name = "GIB", default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
     memory: u64,
-    /// Where the path to a violation goes
+    /// The file for the counterexample
     #[arg(long, value_name = "FILE", default_value = "explored.json")]
     out: PathBuf,
 }
@@ -45,7 +45,7 @@ struct Own {
     /// The highest term
     #[arg(long, value_name = "N", default_value_t = 1, requires = "voters")]
     terms: u8,
-    /// Timers that end, and election timeouts without a word of a leader
+    /// Timer expiries, and election timeouts without a message from a leader
     #[arg(long, value_name = "N", default_value_t = 1, requires = "voters")]
     timeouts: u8,
     /// Commands
@@ -63,7 +63,7 @@ struct Own {
     /// Restarts after which a sector of a disk is damaged
     #[arg(long, value_name = "N", default_value_t = 0, requires = "voters")]
     damages: u8,
-    /// Changes of the members: a new server takes the place of the first one
+    /// Membership changes: a new server replaces the first one
     #[arg(long, value_name = "N", default_value_t = 0, requires = "voters")]
     changes: u8,
     /// Crashes may come while a disk writes
@@ -141,7 +141,9 @@ impl ExploreArguments {
         }
         let find = |name: &String| match Model::named(name) {
             Some(model) => Ok((name.clone(), model.bounds)),
-            None => Err(format!("no world is called {name}; `cargo sim explore --list` shows them")),
+            None => {
+                Err(format!("no world is called {name}; `{} explore --list` shows them", hint::program()))
+            }
         };
         self.worlds.iter().map(find).collect()
     }
@@ -186,8 +188,9 @@ impl ExploreArguments {
             format!("can't write the steps to {file}: {error}; name another file with --out")
         })?;
         out!("\nNo path has fewer steps. The steps are in {file}.");
-        out!("  see it:      cargo sim replay {file} --html {}", self.out.with_extension("html").display());
-        out!("  read it all: cargo sim replay {file} --text");
+        let replay = format!("{} replay {}", hint::program(), hint::path(&self.out));
+        out!("  see it:      {replay} --html {}", hint::path(&self.out.with_extension("html")));
+        out!("  read it all: {replay} --text");
         Ok(report.failure.map_or(FailureKind::Invariant, |failure| failure.kind).exit_code())
     }
 }

@@ -56,7 +56,28 @@ fn escaped(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::escaped;
+    use raft_sim::failure::FailureKind;
+    use raft_sim::run::{FailureReport, RunOptions, run_seed};
+
+    use super::*;
+
+    /// CI servers read this, so it stays as release 0.1.0 wrote it.
+    #[test]
+    fn a_failed_seed_has_its_rule_and_its_line() {
+        let mut report = run_seed(1, &RunOptions { events_max: Some(1), ..RunOptions::default() });
+        let (kind, oracle, what) = (FailureKind::Invariant, "paper-log".to_owned(), "what".to_owned());
+        report.failure = Some(FailureReport { kind, oracle, what, event: 602, time: 245_463, life: 0 });
+        let path = std::env::temp_dir().join(format!("raft-sim-junit-{}.xml", std::process::id()));
+        let mut junit = Junit::begin(BufWriter::new(File::create(&path).unwrap())).unwrap();
+        junit.add(&report).and_then(|()| junit.end()).unwrap();
+        assert_eq!(
+            std::fs::read_to_string(&path).unwrap().lines().nth(2).unwrap(),
+            "<testcase classname=\"raft-sim\" name=\"seed 1\"><failure message=\"paper-log\">\
+             FAILED [invariant] paper-log: what | event 602 at 245463 us | \
+             cargo sim replay 1 --html seed-1.html</failure></testcase>"
+        );
+        std::fs::remove_file(path).unwrap();
+    }
 
     #[test]
     fn a_message_can_have_any_character() {

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::hint;
 use super::results::{self, Found, Header};
-use super::summary::Totals;
+use super::summary::{Occasion, Totals};
 
 /// The files to merge.
 #[derive(Args, Clone, Debug)]
@@ -13,6 +14,9 @@ pub(crate) struct MergeArguments {
     /// What `run --shard I/N --results FILE` wrote: a file for each shard
     #[arg(required = true, value_name = "FILES")]
     files: Vec<PathBuf>,
+    /// Print the tables of all effects, situations and costs
+    #[arg(long)]
+    details: bool,
 }
 
 pub(crate) fn main(arguments: &MergeArguments) -> Result<u8, String> {
@@ -26,17 +30,23 @@ pub(crate) fn main(arguments: &MergeArguments) -> Result<u8, String> {
     shards.sort_by_key(|shard| shard.header.shard.index);
     shards.windows(2).try_for_each(|pair| check_pair(&pair[0], &pair[1]))?;
 
-    let Header { seeds, shard, .. } = &shards.first().expect("the command line asks for a file").header;
+    let Header { build, seeds, shard, .. } =
+        &shards.first().expect("the command line asks for a file").header;
     let missing = missing(&shards, shard.count);
     let whole = shards.iter().filter(|shard| shard.is_whole).count();
-    let how = format!("added up over {whole} of {} shards", shard.count);
-    let code = totals.conclude(&how, missing.is_empty());
+    let code = totals.conclude(&Occasion {
+        how: format!("added up over {whole} of {} shards", shard.count),
+        seeds: missing.is_empty().then(|| seeds.clone()),
+        other_build: results::build().is_ok_and(|own| own != *build).then(|| build.clone()),
+        details: arguments.details,
+    });
     let Some((first, _)) = missing.first() else { return Ok(code) };
     Err(format!(
         "this is not the whole hunt: of its {} shards, these are missing or were cut off: {}\n\
-         run them again, as with: raft-sim run --seeds {}..{} --shard {first}/{} --results shard-{first}.jsonl",
+         run them again, as with: {} run --seeds {}..{} --shard {first}/{} --results shard-{first}.jsonl",
         shard.count,
         words(&missing),
+        hint::program(),
         seeds.start,
         seeds.end,
         shard.count

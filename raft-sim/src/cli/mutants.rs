@@ -15,8 +15,9 @@ use raft_sim::failure::FailureKind;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::checkout::source_root;
 use super::shard::Shard;
-use super::workspace::{Change, Planted, Workspace, cargo, source_root};
+use super::workspace::{Change, Planted, Workspace, cargo};
 use super::{EXIT_OK, out, parse_duration, parse_seeds};
 use watchdog::{End, watch};
 
@@ -32,7 +33,7 @@ pub(crate) struct MutantsArguments {
     /// Every N-th mutant, from number I on: 0/25 is a sample of 4 %
     #[arg(long, value_name = "I/N", default_value = "0/1")]
     shard: Shard,
-    /// The hunt for each mutant; its gates count too
+    /// The hunt for each mutant; coverage below its minimum counts as a catch
     #[arg(long, value_parser = parse_seeds, value_name = "A..B", default_value = "0..60")]
     seeds: Range<u64>,
     /// Do not run the tests of the core for what the hunt missed
@@ -163,7 +164,7 @@ impl MutantsArguments {
             End::Exited(status) => match status.code() {
                 Some(0) => None,
                 Some(code) if code == i32::from(FailureKind::Gate.exit_code()) => {
-                    Some((Fate::Rule, "a gate".to_owned()))
+                    Some((Fate::Rule, "coverage below its minimum".to_owned()))
                 }
                 Some(_) => Some((Fate::Panic, format!("{status}, near seed {seed}"))),
                 None => Some((Fate::Hang, format!("{status}, near seed {seed}"))),

@@ -1,6 +1,8 @@
 //! `replay`: runs one seed or an edited setup again, tells why it failed, and shows what happened: as text, as a page, or as files
 //! for other programs. Also takes the flight recording of a real node.
 
+mod report;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -10,11 +12,13 @@ use raft_sim::check::{export_edn, read_history};
 use raft_sim::page;
 use raft_sim::recording;
 use raft_sim::run::{RunOptions, RunReport, run_seed};
-use raft_sim::story::Story;
 use raft_sim::trace::{Kind, Record, header};
 
-use super::output::{Output, check_distinct, quoted};
-use super::{EXIT_OK, EXIT_USAGE, bundle, complain, out, setup};
+use super::output::{Output, check_distinct};
+use super::workspace::cargo;
+use super::{EXIT_OK, EXIT_USAGE, bundle, checkout, complain, hint, out, setup};
+
+pub(super) use report::counters;
 
 /// The program whose recordings this workspace can replay.
 const KV: &str = "raft-kv";
@@ -28,9 +32,12 @@ pub(crate) struct ReplayArguments {
     /// Write a page that shows the run; it opens in any browser, without a network
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Print what happened, a sentence for each thing
+    /// Print the whole trace, a sentence for each event
     #[arg(long)]
     text: bool,
+    /// Print all counters; after a failure also the state of each node, and the events before it
+    #[arg(long)]
+    details: bool,
     #[command(flatten)]
     part: Part,
     /// Write what happened as JSON lines
@@ -80,7 +87,7 @@ pub(crate) fn main(arguments: &ReplayArguments) -> Result<u8, String> {
     let open = |path: &Option<PathBuf>| path.as_deref().map(Output::at).transpose();
     let (html, jsonl, shiviz) = (open(html)?, open(jsonl)?, open(shiviz)?);
     let operations = open(history)?;
-    let report = run(&arguments.what)?;
+    let report = run(&arguments.what, arguments.details)?;
     if let Some(file) = html {
         file.write(&page::of_run(&report))?;
     }
@@ -99,13 +106,7 @@ pub(crate) fn main(arguments: &ReplayArguments) -> Result<u8, String> {
     if arguments.text || arguments.part.is_wanted() {
         arguments.part.print(&report);
     }
-    match Story::of(&report) {
-        Some(story) => {
-            out!("{}\n{}", report.figures(), story.to_string().trim_end());
-            print_commands(&arguments.what, &report);
-        }
-        None => out!("{}", report.to_string().trim_end()),
-    }
+    report::print(&report, arguments);
     Ok(match &report.failure {
         Some(failure) => failure.kind.exit_code(),
         None => EXIT_OK,
@@ -132,7 +133,7 @@ fn history_for(file: &Path, report: &RunReport) -> Result<String, String> {
 }
 
 /// Runs a seed, the setup in a file, or the steps that `explore` found, and records it.
-pub(crate) fn run(what: &str) -> Result<RunReport, String> {
+pub(crate) fn run(what: &str, details: bool) -> Result<RunReport, String> {
     if let Some(path) = setup::read_path(Path::new(what)) {
         return path?.replay().map_err(|error| format!("{what}: {error}"));
     }
@@ -148,33 +149,31 @@ pub(crate) fn run(what: &str) -> Result<RunReport, String> {
         }
     };
     let report = run_seed(seed, &options);
-    tell_unused(what, &report);
+    tell_unused(what, &report, details);
     Ok(report)
 }
 
-/// Names the listed decisions that the run did not take. That is no error: a run goes another way once the core is fixed.
-fn tell_unused(file: &str, report: &RunReport) {
-    for (stream, listed) in report.setup.decisions.iter().flatten() {
+/// Names the listed decisions that the run did not take: the first one, or with `details` one for each
+/// stream. That is no error: a run goes another way once the core is fixed.
+fn tell_unused(file: &str, report: &RunReport, details: bool) {
+    let mut unused = report.setup.decisions.iter().flatten().filter_map(|(stream, listed)| {
         let taken = |number| report.decisions.as_ref()?.get(stream)?.get(number);
-        if let Some((number, answer)) = listed.iter().find(|(number, answer)| taken(*number) != Some(*answer))
-        {
-            complain(&format!(
-                "{file}: the run did not take {answer} as decision {number} of \"{stream}\": no such decision came, \
-                 or that answer is impossible or the default; see docs/shrinking.md"
-            ));
-        }
+        let (number, answer) = listed.iter().find(|(number, answer)| taken(*number) != Some(*answer))?;
+        Some(format!("{answer} as decision {number} of \"{stream}\""))
+    });
+    let named: Vec<String> = unused.by_ref().take(if details { usize::MAX } else { 1 }).collect();
+    let more = match unused.count() {
+        0 => String::new(),
+        streams => format!(", nor decisions in {streams} more of its streams"),
+    };
+    for decision in &named {
+        complain(&format!("{file}: the run did not take {decision}{more}"));
     }
-}
-
-fn print_commands(what: &str, report: &RunReport) {
-    let name = Path::new(what).file_stem().map_or_else(|| what.into(), |name| name.to_string_lossy());
-    let name = if what.parse::<u64>().is_ok() { format!("seed-{name}") } else { name.into_owned() };
-    let (what, page) = (quoted(what), quoted(&format!("{name}.html")));
-    out!("\n  see it:         cargo sim replay {what} --html {page}");
-    if !report.is_explored {
-        out!("  make it small:  cargo sim shrink {what}");
+    if !named.is_empty() {
+        complain(
+            "  no such decision came, or its answer is impossible or the default; see docs/simulator.md",
+        );
     }
-    out!("  read it all:    cargo sim replay {what} --text");
 }
 
 impl Part {
@@ -207,8 +206,8 @@ impl Part {
 fn replay_node(file: &Path, head: &Head, arguments: &ReplayArguments) -> Result<u8, String> {
     let ReplayArguments { html, jsonl, history, shiviz, bundle, part, .. } = arguments;
     let has_output = [html, jsonl, history, shiviz, bundle].iter().any(|file| file.is_some());
-    if has_output || part.is_wanted() {
-        return Err("of the options, a recording takes only --text".to_owned());
+    if has_output || part.is_wanted() || arguments.details {
+        return Err("only --text works with a recording".to_owned());
     }
     if head.program != KV {
         let Head { program, .. } = head;
@@ -217,14 +216,27 @@ fn replay_node(file: &Path, head: &Head, arguments: &ReplayArguments) -> Result<
             file.display()
         ));
     }
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut command = Command::new(cargo);
-    command.args(["run", "--release", "--quiet", "-p", "raft-net", "--bin", KV, "--manifest-path"]);
-    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../Cargo.toml")).args(["--", "replay"]).arg(file);
+    let mut command = kv_program();
+    command.arg("replay").arg(file);
     if arguments.text {
         command.arg("--text");
     }
-    let status =
-        command.status().map_err(|error| format!("can't run cargo: {error}; run {KV} replay FILE"))?;
+    let status = command.status().map_err(|error| {
+        let (program, file) = (command.get_program().display(), hint::path(file));
+        format!("can't run {program}: {error}; install {KV}, and run: {KV} replay {file}")
+    })?;
     Ok(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(EXIT_USAGE))
+}
+
+/// The service: that of the same checkout, or the installed one.
+fn kv_program() -> Command {
+    let Some(root) = checkout::own() else {
+        let name = format!("{KV}{}", std::env::consts::EXE_SUFFIX);
+        let beside = std::env::current_exe().map(|own| own.with_file_name(name));
+        return Command::new(beside.ok().filter(|program| program.exists()).unwrap_or_else(|| KV.into()));
+    };
+    let mut command = cargo();
+    command.args(["run", "--release", "--quiet", "-p", "raft-net", "--bin", KV, "--manifest-path"]);
+    command.arg(root.join("Cargo.toml")).arg("--");
+    command
 }

@@ -1,18 +1,20 @@
-//! The results of a shard as JSON lines: what `run --results` writes, and `merge` reads. `docs/fleet.md` describes them.
+//! The results of a shard as JSON lines: what `run --results` writes, and `merge` reads.
+//! `docs/simulator.md` describes them.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write as _};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use raft_sim::text_file;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::create;
 use super::failures::FailedSeed;
 use super::shard::Shard;
 use super::summary::Totals;
+use super::{create, hint};
 
 const FORMAT: &str = "raft-sim-results";
 /// Grows when a reader of the version before would misunderstand a file.
@@ -78,7 +80,7 @@ impl Writer {
 }
 
 /// What tells two programs apart: each change of the source may give a seed another meaning.
-fn build() -> Result<String, String> {
+pub(crate) fn build() -> Result<String, String> {
     let program = std::env::current_exe().and_then(fs::read);
     let program = program.map_err(|error| format!("can't read the simulator's own file: {error}"))?;
     Ok(format!("{:016x}", xxh3_64(&program)))
@@ -95,8 +97,9 @@ pub(crate) struct Found {
 /// Reads the file of a shard. If the run was cut off, the totals have only the seeds that failed.
 pub(crate) fn read(path: &Path) -> Result<(Found, Totals), String> {
     let name = path.display();
-    let text = fs::read_to_string(path)
-        .map_err(|error| format!("can't read {name}: {error}; name files of `raft-sim run --results`"))?;
+    let text = text_file::read(path).map_err(|error| {
+        format!("can't read {name}: {error}; name files of `{} run --results`", hint::program())
+    })?;
     if text.is_empty() {
         return Err(format!(
             "{name} is empty: its shard never began, or the file was not copied; run it again"
@@ -139,10 +142,11 @@ fn read_header(line: &str) -> Result<Header, String> {
         format: String,
         version: u32,
     }
-    let foreign = "these are no results of a shard; `raft-sim run --results FILE` writes them";
+    let foreign =
+        format!("these are not the results of a shard; `{} run --results FILE` writes them", hint::program());
     let begin: Begin = serde_json::from_str(line).map_err(|error| format!("{foreign} ({error})"))?;
     if begin.format != FORMAT {
-        return Err(foreign.to_owned());
+        return Err(foreign);
     }
     if begin.version != VERSION {
         return Err(format!(

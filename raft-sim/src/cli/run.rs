@@ -23,8 +23,8 @@ use super::junit::Junit;
 use super::output::check_distinct;
 use super::results::Writer;
 use super::shard::Shard;
-use super::summary::Totals;
-use super::{EXIT_OK, complain, create, parse_duration, parse_seeds};
+use super::summary::{Occasion, Totals};
+use super::{EXIT_OK, complain, create, hint, parse_duration, parse_seeds};
 
 /// Somebody pressed Ctrl-C. The runs under way end, and the report is printed.
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
@@ -44,7 +44,7 @@ pub(crate) struct RunArguments {
     /// Write one JSON object for each seed to this file
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Write the results to this file as JUnit does, for CI servers
+    /// Write the results to this file as JUnit XML, for CI servers
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
     /// Stop at the first failure that an oracle found; panics of the core are only counted
@@ -56,6 +56,16 @@ pub(crate) struct RunArguments {
     /// Write the results to this file for `merge`
     #[arg(long, value_name = "FILE", conflicts_with_all = ["time", "until_caught"])]
     results: Option<PathBuf>,
+    /// Print the tables of all effects, situations and costs
+    #[arg(long)]
+    details: bool,
+}
+
+impl RunArguments {
+    /// The hunt without a command.
+    pub(crate) fn standard(details: bool) -> RunArguments {
+        RunArguments { details, ..RunArguments::default() }
+    }
 }
 
 pub(crate) fn main(arguments: &RunArguments) -> Result<u8, String> {
@@ -121,7 +131,12 @@ pub(crate) fn main(arguments: &RunArguments) -> Result<u8, String> {
         file.end(&totals)?;
     }
     let how = if is_interrupted { ", until Ctrl-C" } else { "" };
-    let exit = totals.conclude(&format!("{jobs} at a time{how}"), shard == Shard::WHOLE);
+    let exit = totals.conclude(&Occasion {
+        how: format!("{jobs} at a time{how}"),
+        seeds: (shard == Shard::WHOLE).then(|| seeds.start..seeds.start + totals.seeds()),
+        other_build: None,
+        details: arguments.details,
+    });
     Ok(if is_interrupted && exit == EXIT_OK { EXIT_INTERRUPTED } else { exit })
 }
 
@@ -182,7 +197,8 @@ impl Hunt {
             if let Some(failure) = &report.failure {
                 let is_panic = failure.kind == FailureKind::Panic;
                 if !self.until_caught {
-                    bar.suspend(|| complain(&report.failure_line().unwrap_or_default()));
+                    let line = hint::failed_line(&report.failure_line().unwrap_or_default());
+                    bar.suspend(|| complain(&line));
                 } else if !is_panic {
                     self.lowest_caught.fetch_min(seed, Ordering::Relaxed);
                 }

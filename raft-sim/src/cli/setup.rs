@@ -4,10 +4,10 @@ use std::path::Path;
 
 use clap::Args;
 use raft_sim::choices::Choices;
-use raft_sim::explore;
 use raft_sim::swarm::{Setup, draw};
+use raft_sim::{explore, text_file};
 
-use super::{EXIT_OK, out};
+use super::{EXIT_OK, hint, out};
 
 /// The seed whose setup is printed.
 #[derive(Args, Clone, Debug)]
@@ -31,27 +31,25 @@ fn is_explored(text: &str) -> bool {
 
 /// Reads the steps that `explore` wrote. None if the file is something else.
 pub(crate) fn read_path(path: &Path) -> Option<Result<explore::Path, String>> {
-    let text = std::fs::read_to_string(path).ok().filter(|text| is_explored(text))?;
-    let refused = |error| format!("{}: these are no steps of a search: {error}", path.display());
-    Some(serde_json::from_str(&text).map_err(refused))
+    let text = text_file::read(path).ok().filter(|text| is_explored(text))?;
+    Some(text_file::parse(path, &text, "a file of steps"))
 }
 
 /// Reads a printed setup, which may have been edited.
 pub(crate) fn read(path: &Path) -> Result<Setup, String> {
-    const ANEW: &str = "`raft-sim setup SEED` prints one to compare with";
-    let file = path.display();
-    let text = std::fs::read_to_string(path).map_err(|error| {
-        format!("can't read {file}: {error}; give a seed, or the file of a setup: {ANEW}")
+    let (file, program) = (path.display(), hint::program());
+    let compare = format!("`{program} setup SEED` prints a setup to compare with");
+    let text = text_file::read(path).map_err(|error| {
+        format!("can't read {file}: {error}; give a seed, or the file of a setup\n{compare}")
     })?;
     if is_explored(&text) {
         return Err(format!(
-            "{file} has steps that `explore` found, and no setup: `cargo sim replay {file}` shows them"
+            "{file} has steps that `explore` found, and no setup: `{program} replay {}` shows them",
+            hint::path(path)
         ));
     }
-    let setup: Setup = serde_json::from_str(&text).map_err(|error| {
-        let (line, column) = (error.line(), error.column());
-        format!("{file}:{line}:{column}: this is no setup: {error}; {ANEW}")
-    })?;
+    let setup: Setup =
+        text_file::parse(path, &text, "a setup").map_err(|error| format!("{error}\n{compare}"))?;
     match setup.validate() {
         Ok(()) => Ok(setup),
         Err(error) => Err(format!("{file}: {} {}; change it and run this again", error.setting, error.rule)),

@@ -14,8 +14,8 @@ use raft_sim::run::RunReport;
 use raft_sim::shrink::{Size, shrink};
 use raft_sim::swarm::{Setup, draw};
 
-use super::output::{Output, check_distinct, quoted};
-use super::{EXIT_OK, EXIT_USAGE, out, parse_duration, setup};
+use super::output::{Output, check_distinct};
+use super::{EXIT_OK, EXIT_USAGE, hint, out, parse_duration, setup};
 
 /// The memory of a search for fewer steps.
 const SEARCH_BYTES_MAX: usize = 2 << 30;
@@ -63,11 +63,11 @@ pub(crate) fn main(arguments: &ShrinkArguments) -> Result<u8, String> {
         );
     }
     out!("seconds: {}", began.elapsed().as_secs());
-    let name = quoted(&file.to_string_lossy());
+    let (program, name) = (hint::program(), hint::path(&file));
     if is_over() {
-        out!("the time was up: `cargo sim shrink {name}` goes on from there");
+        out!("the time was up: `{program} shrink {name}` goes on from there");
     }
-    out!("see it: cargo sim replay {name} --html {}", quoted(&file.with_extension("html").to_string_lossy()));
+    out!("see it: {program} replay {name} --html {}", hint::path(&file.with_extension("html")));
     Ok(EXIT_OK)
 }
 
@@ -120,7 +120,8 @@ fn shrink_steps(
 /// The length of the path in a file of `explore`, 1 at least, and the rule that it breaks. The search has rules of its own, so the names may differ.
 fn shortest_steps(file: &Path) -> Result<(u64, String), String> {
     let refused = |why| {
-        format!("{} {why}; `cargo sim explore --out FILE` writes the file for --shortest", file.display())
+        let (file, program) = (file.display(), hint::program());
+        format!("{file} {why}; `{program} explore --out FILE` writes the file for --shortest")
     };
     let report =
         setup::read_path(file).ok_or_else(|| refused("can't be read as steps of a search"))??.replay()?;

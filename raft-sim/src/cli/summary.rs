@@ -1,5 +1,8 @@
 //! The summary at the end of `run` and `merge`, and the gates that decide whether a hunt proved anything.
 
+mod report;
+mod tables;
+
 use std::collections::BTreeMap;
 
 use raft_sim::counts::{EFFECTS, Effect};
@@ -9,10 +12,12 @@ use raft_sim::measures::{MEASURES, Measure};
 use raft_sim::run::RunReport;
 use serde::{Deserialize, Serialize};
 
-use super::failures::{FailedSeed, alike};
+use super::failures::FailedSeed;
 use super::floors::{Share, of_effect, of_mark};
+use super::layout::group;
 use super::spread::Spread;
-use super::{EXIT_OK, out};
+
+pub(crate) use report::Occasion;
 
 /// With fewer seeds than this, chance decides the distributions, and their gates stay open. The floors allow for chance themselves.
 const GATED_SEEDS_MIN: u64 = 500;
@@ -38,18 +43,6 @@ const DISTRIBUTIONS: [(Measure, u64, u64, u64); 9] = [
     (Measure::NeedlessCampaigns, 7, 8, 0),
     (Measure::Transfers, 1, 2, 300),
     (Measure::Transfers, 15, 16, 1_000),
-];
-/// Failures that are printed in full; the others are only counted.
-const FAILURES_SHOWN: usize = 5;
-
-/// Effects in groups, as a reader looks for them.
-const GROUPS: [(&str, Effect, Effect); 6] = [
-    ("network", Effect::DuplicateDelivered, Effect::DroppedDown),
-    ("nodes", Effect::Kill, Effect::Restarts),
-    ("disks", Effect::SectorsLost, Effect::HardStateCopyRead),
-    ("snapshots", Effect::SnapshotsAsked, Effect::TransfersFinished),
-    ("time and speed", Effect::Pauses, Effect::DiskTimeByBytes),
-    ("failing disks", Effect::SyncErrors, Effect::AbstentionsCleared),
 ];
 
 /// The totals of all seeds. Totals of the shards of a hunt, added up, are the totals of the hunt.
@@ -118,6 +111,10 @@ impl Totals {
         self.failures.extend(FailedSeed::of(report));
     }
 
+    pub(crate) fn seeds(&self) -> u64 {
+        self.seeds
+    }
+
     /// The totals of a shard that was cut off: of its seeds, only those that failed are known.
     pub(crate) fn cut_off(failed: u64) -> Totals {
         Totals { seeds: failed, ..Totals::default() }
@@ -154,65 +151,6 @@ impl Totals {
         self.failures.iter().map(|failure| failure.kind).min_by_key(|kind| kind.exit_code())
     }
 
-    /// Prints everything, and returns the exit code. `how` says how the seeds were run. Gates are for a whole hunt, not for a part.
-    pub(crate) fn conclude(&self, how: &str, is_whole: bool) -> u8 {
-        self.print(how);
-        let gates = if is_whole { self.gates() } else { Vec::new() };
-        for gate in &gates {
-            out!("gate: {gate}");
-        }
-        match self.worst() {
-            Some(kind) => kind.exit_code(),
-            None if gates.is_empty() => EXIT_OK,
-            None => FailureKind::Gate.exit_code(),
-        }
-    }
-
-    fn print(&self, how: &str) {
-        let millis = self.milliseconds.max(1);
-        let rate = |count: u64| group(count.saturating_mul(1_000) / millis);
-        out!("{} seeds in {}.{} s, {how}", group(self.seeds), millis / 1_000, millis % 1_000 / 100);
-        let events = self.events.sum();
-        row(
-            "events",
-            events,
-            &format!("median {} a seed, {} a second", group(self.events.at(1, 2)), rate(events)),
-        );
-        row("virtual seconds", self.virtual_seconds, &format!("{} a second", rate(self.virtual_seconds)));
-        self.print_effect(Effect::Elections);
-        row("longest standstill of a node that was well", self.longest_still, "hundredths of the bound");
-        out!("operations");
-        row(
-            "answered",
-            self.effect(Effect::OpsOk).times,
-            &format!("median {} a seed", group(self.operations.at(1, 2))),
-        );
-        for (effect, _) in EFFECTS.iter().filter(|(effect, _)| *effect > Effect::OpsOk) {
-            self.print_effect(*effect);
-        }
-        for (title, first, last) in GROUPS {
-            out!("effects: {title}");
-            for (effect, _) in EFFECTS.iter().filter(|(effect, _)| (first..=last).contains(effect)) {
-                self.print_effect(*effect);
-            }
-        }
-        out!("costs (the most of any run, in hundredths; of so many runs)");
-        for (measure, name, whole) in MEASURES {
-            let figures = self.figures(measure);
-            let spread =
-                format!("half at most {}, 99 of 100 {}", group(figures.at(1, 2)), group(figures.at(99, 100)));
-            let note = format!("of {whole}; {spread}; {} runs", group(figures.runs()));
-            row(name, figures.most(), &note);
-        }
-        out!("situations (hit, of so many times that the question came up)");
-        for (mark, _, name) in MARKS {
-            let total = self.mark(*mark);
-            let note = format!("of {}; {}", group(total.evaluated), words(total.seeds));
-            row(name, total.hits, &note);
-        }
-        self.print_verdict();
-    }
-
     fn effect(&self, effect: Effect) -> EffectTotal {
         self.effects.get(&effect).copied().unwrap_or_default()
     }
@@ -225,42 +163,19 @@ impl Totals {
         self.measures.get(&measure).cloned().unwrap_or_default()
     }
 
-    fn print_effect(&self, effect: Effect) {
-        let name = EFFECTS.iter().find(|(other, _)| *other == effect).map_or("", |(_, name)| name);
-        let total = self.effect(effect);
-        row(name, total.times, &words(total.seeds));
-    }
-
-    fn print_verdict(&self) {
-        if self.failures.is_empty() {
-            out!("no violation in {} seeds", group(self.seeds));
-            return;
-        }
-        let ways = alike(&self.failures);
-        let failed = group(self.failures.len() as u64);
-        let number = if ways.len() == 1 { "one way".to_owned() } else { format!("{} ways", ways.len()) };
-        out!("{failed} of {} seeds failed, in {number}", group(self.seeds));
-        for way in ways.iter().take(FAILURES_SHOWN) {
-            out!("  {}", way.cheapest.line);
-            if let Some(others) = way.others() {
-                out!("    {others}");
-            }
-        }
-        if ways.len() > FAILURES_SHOWN {
-            out!("  and {} more ways", ways.len() - FAILURES_SHOWN);
-        }
-        out!("to understand a failure, make its run small: cargo sim shrink SEED");
+    /// What a hunt should reach: each effect and situation with its name, the seeds that reached it, and the
+    /// measured share.
+    fn targets(&self) -> impl Iterator<Item = (&'static str, Share, u64)> {
+        let effects = EFFECTS.iter().map(|(it, name)| (*name, self.effect(*it).seeds, of_effect(*it).1));
+        let marks =
+            MARKS.iter().map(|(it, needs, name)| (*name, self.mark(*it).seeds, of_mark(*it, *needs).1));
+        effects.chain(marks)
     }
 
     /// Effects, situations and figures without which the run proves nothing, and which this run missed.
     fn gates(&self) -> Vec<String> {
-        let mut closed = Vec::new();
-        for (effect, name) in EFFECTS {
-            closed.extend(too_few(name, self.effect(*effect).seeds, of_effect(*effect).1));
-        }
-        for (mark, needs, name) in MARKS {
-            closed.extend(too_few(name, self.mark(*mark).seeds, of_mark(*mark, *needs).1));
-        }
+        let mut closed: Vec<String> =
+            self.targets().filter_map(|(name, share, per_mille)| too_few(name, share, per_mille)).collect();
         if self.seeds < GATED_SEEDS_MIN {
             return closed;
         }
@@ -291,34 +206,9 @@ fn too_few(name: &str, share: Share, per_mille: u64) -> Option<String> {
     (share.reached < floor).then(|| format!("{name}: {}, fewer than {floor}", words(share)))
 }
 
-fn row(name: &str, count: u64, note: &str) {
-    out!("  {name:<80} {:>12}  {note}", group(count));
-}
-
-/// 1234567 as 1,234,567.
-fn group(number: u64) -> String {
-    let digits = number.to_string();
-    let mut grouped = String::with_capacity(digits.len() + digits.len() / 3);
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
-            grouped.push(',');
-        }
-        grouped.push(digit);
-    }
-    grouped
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn numbers_are_grouped_by_three() {
-        assert_eq!(
-            ["0", "999", "1,000", "1,234,567"],
-            [0, 999, 1_000, 1_234_567].map(group).each_ref().map(String::as_str)
-        );
-    }
 
     /// A hunt that is just long enough for gates, and answered enough operations.
     fn short_hunt() -> Totals {

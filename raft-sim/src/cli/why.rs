@@ -18,7 +18,7 @@ use raft_sim::trace::plain;
 use raft_sim::why::{Jump, NoAnswer, Why, memories, why};
 
 use super::output::{Output, check_distinct, quoted};
-use super::{EXIT_OK, EXIT_USAGE, out, parse_duration, parse_seeds, replay, setup};
+use super::{EXIT_OK, EXIT_USAGE, hint, out, parse_duration, parse_seeds, replay, setup};
 
 /// The run, and how closely to look.
 #[derive(Args, Clone, Debug)]
@@ -26,10 +26,10 @@ pub(crate) struct WhyArguments {
     /// A failing seed, or the file of a setup; with the file of `shrink`, this is much faster
     #[arg(value_name = "SEED|FILE")]
     what: String,
-    /// Write a page that shows the run, with this event and the share of failing futures
+    /// Write a page that shows the run, with this event and the share of continuations that fail
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// From each event, try so many futures; only 16 if these all end alike
+    /// Random continuations to try from each event; only 16 if these all end alike
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u64).range(4..=10_000))]
     futures: u64,
     /// Stop after this time: 90s, 10m, 8h
@@ -67,7 +67,7 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
     let began = WallClock::now();
     let is_over = || began.elapsed() >= arguments.time;
     let jobs = std::thread::available_parallelism().map_or(1, |jobs| jobs.get() as u64);
-    let bar = ProgressBar::new_spinner().with_message("the run goes on from many of its events");
+    let bar = ProgressBar::new_spinner().with_message("trying random continuations");
     bar.enable_steady_tick(Duration::from_millis(200));
     let found = why(&start, arguments.futures, jobs, &is_over);
     bar.finish_and_clear();
@@ -84,7 +84,7 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
     };
     out!("[{}] {}: {}\n", found.failure.kind.name(), found.failure.oracle, plain(&found.failure.what));
     print_shares(&found);
-    let report = replay::run(&arguments.what)?;
+    let report = replay::run(&arguments.what, false)?;
     if let Some(jump) = found.jump() {
         if let Some(rise) = found.earlier_rise() {
             print_jump(&report, "The failure became likely at event ", rise);
@@ -96,24 +96,22 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
             );
         }
     } else if !found.is_complete {
-        out!(
-            "\nThe time was up before the event was found: give it more with `--for`, or make the run small with `shrink`."
-        );
+        out!("\nThe time was up before the event was found: raise `--for`, or `shrink` the run first.");
     } else {
         out!(
-            "\nNo event decided this run: about as many futures fail from its beginning on. Its setup leads to the failure."
+            "\nNo event decided this run: continuations fail as often from its start. Its setup is the cause."
         );
     }
     match html {
         Some(file) => file.write(&page::of_why(&report, &found))?,
-        None => out!("\n  see it: cargo sim why {} --html why.html", quoted(&arguments.what)),
+        None => out!("\n  see it: {} why {} --html why.html", hint::program(), quoted(&arguments.what)),
     }
     Ok(if found.is_complete { EXIT_OK } else { FailureKind::Undecided.exit_code() })
 }
 
 fn print_shares(found: &Why) {
     out!(
-        "From each of these events on, up to {} futures were tried. So many fail in the same way:\n",
+        "Up to {} random continuations were tried from each of these events. The share that fails alike:\n",
         found.futures
     );
     for same in
@@ -130,7 +128,8 @@ fn print_shares(found: &Why) {
 fn print_jump(report: &RunReport, words: &str, jump: Jump) {
     let Jump { from: before, to: after, percent_before, percent_after } = jump;
     out!(
-        "\n{words}{after}. Before it {percent_before} % of the futures fail, and {percent_after} % after it."
+        "\n{words}{after}. Before it {percent_before} % of random continuations fail, \
+         and {percent_after} % after it."
     );
     let records = &report.trace.records;
     let from = records.partition_point(|record| record.event <= before);

@@ -11,6 +11,8 @@ use std::time::Duration;
 use indicatif::ProgressBar;
 use serde_json::Value;
 
+use super::checkout::{source_root, target_directory};
+use super::hint;
 use switches::Switched;
 
 /// The copied files: everything that the build and the tests of the core read.
@@ -56,14 +58,6 @@ pub(super) struct Planted<'a> {
     switch: Option<usize>,
 }
 
-/// The checkout from which this program was built.
-pub(super) fn source_root() -> Result<PathBuf, String> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    root.canonicalize().map_err(|error| {
-        format!("the source tree at {} is gone ({error}); run this from a checkout", root.display())
-    })
-}
-
 /// Cargo, the same one that started this program.
 pub(super) fn cargo() -> Command {
     Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
@@ -72,19 +66,19 @@ pub(super) fn cargo() -> Command {
 impl Workspace {
     /// Copies the checkout to a folder with this name below `target`. Later edits of the checkout have no effect on the copy.
     pub(super) fn new(name: &str) -> Result<Workspace, String> {
-        let program = std::env::current_exe().unwrap_or_default();
-        let folder = program.ancestors().nth(2).unwrap_or(Path::new("target")).join(name);
+        let (source, folder) = (source_root()?, target_directory()?.join(name));
         let failed = |error| format!("can't use {}: {error}", folder.display());
         let lock =
             fs::create_dir_all(&folder).and_then(|()| File::create(folder.join("lock"))).map_err(failed)?;
         if !fs4::fs_std::FileExt::try_lock_exclusive(&lock).map_err(failed)? {
             return Err(format!(
-                "another `cargo sim {name}` works in {}; wait for it, or use another checkout",
+                "another `{} {name}` works in {}; wait for it, or use another checkout",
+                hint::program(),
                 folder.display()
             ));
         }
         let workspace = Workspace { root: folder.join("clean"), folder, _lock: lock };
-        copy_sources(&source_root()?, &workspace.root, &Change::new())?;
+        copy_sources(&source, &workspace.root, &Change::new())?;
         Ok(workspace)
     }
 

@@ -84,9 +84,7 @@ impl Path {
         let mut failure = None;
         for (number, step) in (1..).zip(&self.steps) {
             let impossible = |why: &str| {
-                format!(
-                    "step {number} is not possible any more: {why}; search again with `cargo sim explore`"
-                )
+                format!("step {number} is not possible any more: {why}; search again with `explore`")
             };
             let server = usize::from(step.server).wrapping_sub(1);
             if !self.explored.servers().contains(&server) {

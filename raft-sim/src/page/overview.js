@@ -58,7 +58,7 @@ function plotFailing(brush, wide, top) {
   brush.globalAlpha = 1;
   brush.fillStyle = colours.ink;
   brush.font = '11px system-ui, sans-serif';
-  brush.fillText('share of runs that fail if everything after this event is decided anew', 6, top + 13);
+  brush.fillText('share of random continuations from this event that fail', 6, top + 13);
 }
 
 function drawOverview() {

@@ -56,7 +56,7 @@ pub(super) fn describe(report: &RunReport, run: Run<'_>, why: AskWhy<'_>, advice
         add(
             "lost:  ",
             &format!(
-                "at event {}; before it {before} % of the futures fail, and {after} % after it",
+                "at event {}; before it {before} % of random continuations fail, and {after} % after it",
                 jump.to
             ),
         );

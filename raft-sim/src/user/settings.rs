@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use crate::swarm::Setup;
+use crate::text_file;
 
 /// The number of seeds, in the place of the number in the code.
 const SEEDS: &str = "RAFT_SIM_SEEDS";
@@ -35,8 +36,9 @@ pub(super) fn seeds(in_code: &Range<u64>) -> Range<u64> {
 pub(super) fn replay() -> Option<(PathBuf, Setup)> {
     let file = PathBuf::from(env::var_os(REPLAY)?);
     let bad = |what: String| -> ! { panic!("{REPLAY}={}: {what}", file.display()) };
-    let text = std::fs::read_to_string(&file).unwrap_or_else(|error| bad(error.to_string()));
-    let setup: Setup = serde_json::from_str(&text).unwrap_or_else(|error| bad(error.to_string()));
+    let text = text_file::read(&file).unwrap_or_else(|error| bad(error.to_string()));
+    let setup: Setup =
+        text_file::parse(&file, &text, "a setup").unwrap_or_else(|error| panic!("{REPLAY}={error}"));
     setup.validate().unwrap_or_else(|error| bad(error.to_string()));
     Some((file, setup))
 }

@@ -1,4 +1,4 @@
-//! Promises of the core whose breach does harm only together with a rare fault. So they are checked where they are made.
+//! Promises of the core whose breach only rare faults expose. So they are checked where they are made.
 
 use raft_core::journal::DiskOp;
 use raft_core::message::Message;

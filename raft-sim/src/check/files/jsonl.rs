@@ -102,6 +102,16 @@ pub(super) fn read(text: &str) -> LineResult<(KvHistory, KvModel)> {
     let mut lines = (1u64..).zip(text.lines());
     let expected = format!("expected a first line with \"format\":\"{FORMAT}\",\"version\":{VERSION}");
     let (number, first) = lines.next().ok_or_else(|| (1, InputProblem::Malformed(expected.clone())))?;
+    // Another version may have other fields.
+    let begin = serde_json::from_str::<serde_json::Value>(first).unwrap_or_default();
+    if begin["format"] == FORMAT && begin["version"].is_u64() && begin["version"] != VERSION {
+        let what = format!(
+            "this history has version {}, and this program reads version {VERSION}; \
+             use the release of raft-sim that wrote it",
+            begin["version"]
+        );
+        return Err((number, InputProblem::Malformed(what)));
+    }
     let header: Header = serde_json::from_str(first)
         .map_err(|error| (number, InputProblem::Malformed(format!("{expected}: {error}"))))?;
     if header.format != FORMAT || header.version != VERSION {

@@ -1,0 +1,36 @@
+//! Commands that the output suggests, ready to be pasted into a shell.
+
+use std::path::Path;
+
+use super::checkout;
+use super::output::quoted;
+
+/// The command in a checkout.
+const ALIAS: &str = "cargo sim";
+
+/// This program, as the user called it.
+pub(crate) fn program() -> String {
+    if checkout::is_started_by_cargo() && checkout::has_alias() {
+        return ALIAS.to_owned();
+    }
+    std::env::args_os().next().map_or_else(|| "raft-sim".to_owned(), |name| path(Path::new(&name)))
+}
+
+/// A file as an argument.
+pub(crate) fn path(file: &Path) -> String {
+    quoted(&file.to_string_lossy())
+}
+
+/// A `FAILED` line for the terminal. Scripts read it, so its command changes only where the alias would not
+/// run this program. In files, it never changes.
+pub(crate) fn failed_line(line: &str) -> String {
+    match line.rsplit_once(&format!(" | {ALIAS} ")) {
+        Some((failure, rest)) if !checkout::has_alias() => format!("{failure} | {} {rest}", program()),
+        Some(_) | None => line.to_owned(),
+    }
+}
+
+/// A line that says what to run next, and for what.
+pub(crate) fn next(purpose: &str, command: &str) -> String {
+    format!("  {:<15} {command}", format!("{purpose}:"))
+}
