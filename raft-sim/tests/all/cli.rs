@@ -2,35 +2,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use serde_json::Value;
 
-/// What a command left behind.
-struct Ended {
-    code: Option<i32>,
-    out: String,
-    err: String,
-}
-
-fn raft_sim(arguments: &[&str]) -> Ended {
-    let output = Command::new(env!("CARGO_BIN_EXE_raft-sim"))
-        .args(arguments)
-        .output()
-        .expect("the simulator was built with this test");
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("the simulator prints text");
-    Ended { code: output.status.code(), out: text(output.stdout), err: text(output.stderr) }
-}
-
-impl Ended {
-    fn assert_refused(&self, words: &[&str]) {
-        assert_eq!(self.code, Some(2), "{}{}", self.out, self.err);
-        assert!(!self.err.contains("panicked"), "{}", self.err);
-        for word in words {
-            assert!(self.err.contains(word), "no `{word}` in: {}", self.err);
-        }
-    }
-}
+use crate::program::{Folder, raft_sim, short_run};
 
 fn history(name: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/histories").join(name);
@@ -51,8 +26,10 @@ fn words(path: &Path) -> &str {
 #[test]
 fn replay_shows_what_happened_and_always_the_same() {
     let file = scratch("replay.jsonl", "");
-    let plain = raft_sim(&["replay", "2"]);
-    let traced = raft_sim(&["replay", "2", "--text", "--jsonl", words(&file)]);
+    let folder = Folder::new("shown");
+    let run = short_run(&folder);
+    let plain = raft_sim(&["replay", &run]);
+    let traced = raft_sim(&["replay", &run, "--text", "--jsonl", words(&file)]);
     assert_eq!((plain.code, traced.code), (Some(0), Some(0)));
     assert_eq!(plain.out.lines().filter(|line| line.starts_with("fingerprint ")).count(), 1);
     // The report is the same, after a time line.
@@ -84,10 +61,12 @@ fn replay_shows_what_happened_and_always_the_same() {
 
 #[test]
 fn replay_prints_the_part_that_is_asked_for() {
+    let folder = Folder::new("part");
+    let run = short_run(&folder);
+    let plain = raft_sim(&["replay", &run]).out;
     let part = |arguments: &[&str]| {
-        let ended = raft_sim(&[&["replay", "2"], arguments].concat());
+        let ended = raft_sim(&[&["replay", &run], arguments].concat());
         assert_eq!(ended.code, Some(0), "{}", ended.err);
-        let plain = raft_sim(&["replay", "2"]).out;
         let lines = ended.out.strip_suffix(&plain).expect("the report follows").lines();
         lines.map(str::to_owned).collect::<Vec<_>>()
     };
@@ -110,10 +89,12 @@ fn replay_prints_the_part_that_is_asked_for() {
 #[test]
 fn replay_writes_what_check_and_shiviz_read() {
     let (history, log) = (scratch("history.jsonl", ""), scratch("shiviz.log", ""));
-    let ended = raft_sim(&["replay", "2", "--history", words(&history), "--shiviz", words(&log)]);
+    let folder = Folder::new("written");
+    let run = short_run(&folder);
+    let ended = raft_sim(&["replay", &run, "--history", words(&history), "--shiviz", words(&log)]);
     assert_eq!(ended.code, Some(0), "{}", ended.err);
     let edn = scratch("history-of-2.edn", "");
-    let ended = raft_sim(&["replay", "2", "--history", words(&edn)]);
+    let ended = raft_sim(&["replay", &run, "--history", words(&edn)]);
     assert_eq!(ended.code, Some(0), "{}", ended.err);
     for file in [&history, &edn] {
         let checked = raft_sim(&["check", words(file), "--model", "kv"]);
@@ -144,30 +125,30 @@ fn replay_writes_what_check_and_shiviz_read() {
 
 #[test]
 fn a_bundle_has_all_that_a_report_needs() {
-    let name = format!("cli-{}-bundle", std::process::id());
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let ended = raft_sim(&["replay", "2", "--bundle", words(&folder)]);
+    let own = Folder::new("bundle");
+    let folder = own.0.join("bundle");
+    let ended = raft_sim(&["replay", &short_run(&own), "--bundle", words(&folder)]);
     assert_eq!(ended.code, Some(0), "{}", ended.err);
     for name in ["README.txt", "page.html", "trace.jsonl", "history.jsonl"] {
         assert!(fs::metadata(folder.join(name)).is_ok_and(|file| file.len() > 100), "no {name}");
     }
     let again = raft_sim(&["replay", words(&folder.join("setup.json"))]);
-    assert_eq!(again.out, ended.out, "the setup is the same run");
-    fs::remove_dir_all(&folder).expect("the folder can be removed");
+    assert_eq!(again.line("fingerprint"), ended.line("fingerprint"), "the setup is the same run");
 }
 
 #[test]
 fn diff_shows_where_two_runs_part() {
-    let same = raft_sim(&["diff", "2", "2"]);
+    let folder = Folder::new("diff");
+    let run = short_run(&folder);
+    let same = raft_sim(&["diff", &run, &run]);
     assert_eq!((same.code, same.out.trim()), (Some(0), "the runs are the same, event by event"));
-    let mut setup: Value =
-        serde_json::from_str(&raft_sim(&["setup", "2"]).out).expect("what was printed is JSON");
+    let mut setup: Value = serde_json::from_str(&folder.read("short.json")).expect("a setup is JSON");
     let faults = setup["faults"].as_array_mut().expect("the faults are a list");
     faults.retain(|fault| fault["at"].as_u64() > Some(1_000_000));
     let file = scratch("diff.json", &setup.to_string());
-    let other = raft_sim(&["diff", "2", words(&file)]);
+    let other = raft_sim(&["diff", &run, words(&file)]);
     assert_eq!(other.code, Some(1), "{}{}", other.out, other.err);
-    assert!(other.out.contains("\n2:\n") && other.out.contains(words(&file)), "{}", other.out);
+    assert!(other.out.contains(&format!("\n{run}:\n")) && other.out.contains(words(&file)), "{}", other.out);
     fs::remove_file(&file).expect("the file can be removed");
 }
 
@@ -178,7 +159,7 @@ fn a_setup_is_printed_edited_and_run_again() {
     let file = scratch("setup.json", &printed.out);
     let of_the_seed = raft_sim(&["replay", "2"]);
     let unchanged = raft_sim(&["replay", words(&file)]);
-    assert_eq!((unchanged.code, &unchanged.out), (Some(0), &of_the_seed.out));
+    assert_eq!((unchanged.code, unchanged.line("fingerprint")), (Some(0), of_the_seed.line("fingerprint")));
 
     let mut edited: Value = serde_json::from_str(&printed.out).expect("what was printed is JSON");
     assert!(edited["faults"].as_array().is_some_and(|faults| !faults.is_empty()));
@@ -186,7 +167,8 @@ fn a_setup_is_printed_edited_and_run_again() {
     fs::write(&file, edited.to_string()).expect("the file can be written");
     let changed = raft_sim(&["replay", words(&file)]);
     assert_eq!(changed.code, Some(0), "{}", changed.err);
-    assert!(changed.out.contains(" 0 faults planned") && changed.out != of_the_seed.out, "{}", changed.out);
+    changed.assert_says(&[" 0 faults planned"]);
+    assert_ne!(changed.line("fingerprint"), of_the_seed.line("fingerprint"));
     fs::remove_file(&file).expect("the file can be removed");
 }
 
@@ -200,9 +182,9 @@ fn a_setup_that_cant_be_is_refused_with_its_place() {
     };
     let second_line = good.replacen("\n", "\n  \"sed\": 1,\n", 1);
     let cases = [
-        (String::new(), ":1:0: this is no setup"),
+        (String::new(), ":1:0: this is not a setup"),
         ("{\"v\": 1}".to_owned(), "unknown field `v`"),
-        (second_line, ":2:7: this is no setup: unknown field `sed`"),
+        (second_line, ":2:7: this is not a setup: unknown field `sed`"),
         (good[..good.len() / 2].to_owned(), "EOF"),
         (with(&|setup| setup["voters"] = 0.into()), "voters must be from 1 to 15"),
         (with(&|setup| setup["voters"] = 300.into()), "expected u8"),
@@ -376,7 +358,7 @@ fn wrong_words_are_refused_with_what_to_do() {
         (&["merge"], &["<FILES>", "Usage"]),
         (&["replay"], &["<SEED|FILE>", "Usage"]),
         (&["replay", "-1"], &["-1"]),
-        (&["replay", "no/such.json"], &["can't read no/such.json", "give a seed", "raft-sim setup SEED"]),
+        (&["replay", "no/such.json"], &["can't read no/such.json", "give a seed", "cargo sim setup SEED"]),
         (&["setup", "seven"], &["seven", "<SEED>"]),
         (&["check", &good], &["--model", "Usage"]),
         (&["check", &good, "--model", "queue"], &["queue", "kv", "kv-nopart", "etcd"]),
@@ -456,7 +438,7 @@ fn a_decision_that_the_run_does_not_take_is_named() {
     setup["decisions"] = serde_json::json!({ "crash 0": { "3": 1 }, "disk 0 0": { "0": 5 } });
     let file = scratch("decisions.json", &setup.to_string());
     let ended = raft_sim(&["replay", words(&file)]);
-    assert_eq!((ended.code, ended.err.lines().count()), (Some(0), 1), "{}", ended.err);
+    assert_eq!((ended.code, ended.err.lines().count()), (Some(0), 2), "{}", ended.err);
     assert!(ended.err.contains("decision 3 of \"crash 0\""), "{}", ended.err);
     fs::remove_file(&file).expect("the file can be removed");
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 use std::sync::OnceLock;
 
 use serde_json::{Value, json};
@@ -12,66 +12,30 @@ mod slurm;
 
 use slurm::Slurm;
 
-const SIMULATOR: &str = env!("CARGO_BIN_EXE_raft-sim");
+use crate::program::{Ended, Folder, SIMULATOR};
+
 /// A hunt that is over soon.
-const SEEDS: &str = "0..8";
+const SEEDS: &str = "1..5";
 
-/// What a command left behind.
-struct Ended {
-    code: Option<i32>,
-    out: String,
-    err: String,
+/// The seeds and the number of shards for the shipped files. Their own number of shards is eight.
+fn fleet() -> (&'static str, u32) {
+    if std::env::var("RAFT_TESTS").is_ok_and(|size| size == "full") { ("0..8", 8) } else { (SEEDS, 2) }
 }
-
-impl Ended {
-    fn of(command: &mut Command) -> Ended {
-        let ended = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-        let Output { status, stdout, stderr } = ended;
-        let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("commands print text");
-        Ended { code: status.code(), out: text(stdout), err: text(stderr) }
-    }
-
-    fn assert_refused(&self, words: &[&str]) {
-        assert_eq!(self.code, Some(2), "{}{}", self.out, self.err);
-        for word in words {
-            assert!(self.err.contains(word), "no `{word}` in: {}", self.err);
-        }
-    }
-}
-
-/// A folder of one test, removed at its end.
-struct Folder(PathBuf);
 
 impl Folder {
-    fn new(name: &str) -> Folder {
-        // Not in the target folder, whose path may be too long for Munge's socket.
-        let path = std::env::temp_dir().join(format!("raft-sim-{}-{name}", std::process::id()));
-        fs::create_dir_all(&path).expect("the folder for temporary files can be written");
-        Folder(path)
-    }
-
-    fn write(&self, file: &str, text: &str) {
-        fs::write(self.0.join(file), text).expect("the folder for temporary files can be written");
-    }
-
     fn merge(&self, files: &[&str]) -> Ended {
         Ended::of(Command::new(SIMULATOR).arg("merge").args(files).current_dir(&self.0))
     }
 }
 
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
-
-/// The report of the whole hunt, run by one process.
-fn unsharded() -> &'static str {
-    static REPORT: OnceLock<String> = OnceLock::new();
-    REPORT.get_or_init(|| {
-        let ended = Ended::of(Command::new(SIMULATOR).args(["run", "--seeds", SEEDS]));
-        assert_eq!(ended.code, Some(0), "{}", ended.err);
-        ended.out
+/// The report of the whole hunt with its tables, run by one process.
+fn unsharded(seeds: &str) -> &'static str {
+    static REPORTS: [OnceLock<String>; 2] = [OnceLock::new(), OnceLock::new()];
+    REPORTS[usize::from(seeds != SEEDS)].get_or_init(|| {
+        let mut run = Command::new(SIMULATOR);
+        Ended::of(run.args(["run", "--seeds", seeds, "--details"]).current_dir(std::env::temp_dir()))
+            .exits(0)
+            .out
     })
 }
 
@@ -90,18 +54,21 @@ fn shards() -> &'static [String; 3] {
     })
 }
 
-/// Compares a merged report with the one of the whole hunt. The speed is in the first line, and in what ends with "a second".
-fn assert_same_hunt(merged: &str) {
+/// Compares the merged report of these files with the one of the whole hunt, but for time and speed.
+fn assert_same_hunt(folder: &Folder, seeds: &str, files: &[&str]) {
     fn timeless(report: &str) -> Vec<&str> {
-        let is_number = |letter: char| letter.is_ascii_digit() || letter == ',';
-        let lines = report.lines().skip(1);
-        lines
-            .map(|line| line.strip_suffix(" a second").map_or(line, |rate| rate.trim_end_matches(is_number)))
-            .collect()
+        report.lines().skip(1).filter(|line| !line.starts_with("  speed ")).collect()
     }
-    assert!(merged.starts_with("8 seeds in "), "{merged:.200}");
-    assert!(timeless(unsharded()).len() > 200);
-    assert_eq!(timeless(merged), timeless(unsharded()));
+    let merged = folder.merge(&[files, &["--details"]].concat()).exits(0);
+    assert!(timeless(unsharded(seeds)).len() > 200);
+    assert_eq!(timeless(&merged.out), timeless(unsharded(seeds)));
+}
+
+/// The same for the files that the shipped ones write.
+fn assert_same_fleet(folder: &Folder) {
+    let (seeds, shards) = fleet();
+    let files: Vec<String> = (0..shards).map(|index| format!("shard-{index}.jsonl")).collect();
+    assert_same_hunt(folder, seeds, &files.iter().map(String::as_str).collect::<Vec<_>>());
 }
 
 /// Not through the harness, which hides the output of tests that passed.
@@ -118,11 +85,11 @@ fn shipped(name: &str) -> PathBuf {
 fn merged_shards_have_the_report_of_one_run() {
     let folder = Folder::new("merged");
     let files = ["a.jsonl", "b.jsonl", "c.jsonl"];
-    files.iter().zip(shards()).for_each(|(file, text)| folder.write(file, text));
+    files.iter().zip(shards()).for_each(|(file, text)| drop(folder.write(file, text)));
     let merged = folder.merge(&["c.jsonl", "a.jsonl", "b.jsonl"]);
     assert_eq!((merged.code, merged.err.as_str()), (Some(0), ""));
     assert!(merged.out.lines().next().is_some_and(|line| line.ends_with("added up over 3 of 3 shards")));
-    assert_same_hunt(&merged.out);
+    assert_same_hunt(&folder, SEEDS, &files);
 }
 
 /// Files of the three shards, with these lines between the first and the last one of each.
@@ -130,7 +97,7 @@ fn write_shards(folder: &Folder, lines: [&str; 3]) -> [&'static str; 3] {
     let files = ["0.jsonl", "1.jsonl", "2.jsonl"];
     for ((file, text), lines) in files.iter().zip(shards()).zip(lines) {
         let (header, totals) = text.split_once('\n').expect("a file has a header and totals");
-        folder.write(file, &format!("{header}\n{lines}{totals}"));
+        folder.write(file, format!("{header}\n{lines}{totals}"));
     }
     files
 }
@@ -152,8 +119,8 @@ fn merged_failures_are_told_once_with_the_cheapest_seed() {
     let files = write_shards(&folder, lines.each_ref().map(String::as_str));
     let merged = folder.merge(&files);
     assert_eq!(merged.code, Some(3), "{}", merged.err);
-    let told = "4 of 8 seeds failed, in 2 ways\n  FAILED [invariant] vote-durable: ... | cargo sim replay 4\n    and 2 more like it, when";
-    assert!(merged.out.contains(told), "{}", merged.out);
+    let told = "4 of 4 seeds failed, in 2 ways\n  FAILED [invariant] vote-durable: ... | ";
+    merged.assert_says(&[told, " replay 4\n    and 2 more like it, when"]);
 }
 
 #[test]
@@ -161,7 +128,7 @@ fn what_is_missing_is_named_after_the_report_of_the_others() {
     let folder = Folder::new("missing");
     let files = write_shards(&folder, ["", "", ""]);
     let one = folder.merge(&files[1..2]);
-    one.assert_refused(&["of its 3 shards", "missing or were cut off: 0,2", "--seeds 0..8 --shard 0/3"]);
+    one.assert_refused(&["of its 3 shards", "missing or were cut off: 0,2", "--seeds 1..5 --shard 0/3"]);
     assert!(one.out.contains("added up over 1 of 3 shards"), "{}", one.out);
 
     // A job that was killed in the middle of its last line.
@@ -182,7 +149,7 @@ fn a_merged_hunt_that_met_too_little_is_told_so() {
         totals["totals"]["effects"]["power losses"] =
             json!({ "times": 0, "seeds": { "possible": 200, "reached": 0 } });
         let file = format!("{index}.jsonl");
-        folder.write(&file, &format!("{header}\n{totals}\n"));
+        folder.write(&file, format!("{header}\n{totals}\n"));
         files.push(file);
     }
     let merged = folder.merge(&files.iter().map(String::as_str).collect::<Vec<_>>());
@@ -197,14 +164,14 @@ fn what_cant_be_merged_is_refused_with_its_place() {
     let [first, second, _] = shards();
     let cases = [
         (String::new(), "other.jsonl is empty"),
-        ("seed,failed\n".to_owned(), "other.jsonl:1: these are no results of a shard"),
+        ("seed,failed\n".to_owned(), "other.jsonl:1: these are not the results of a shard"),
         (second.replacen("\"version\":1", "\"version\":2", 1), "merge with the program that ran the shards"),
         (second.replacen("\n", "\n{\"failure\":{\"seed\":1\n", 1), "other.jsonl:2: this line is damaged"),
         (second.replacen("1/3", "3/3", 1), "shards count from 0"),
         (format!("{second}{second}"), "other.jsonl:3: something follows the last line"),
         (first.clone(), "are both shard 0/3"),
-        (second.replacen("\"end\":8", "\"end\":9", 1), "has seeds 0..9 in 3 shards"),
-        (second.replacen("1/3", "1/4", 1), "has seeds 0..8 in 4 shards"),
+        (second.replacen("\"end\":5", "\"end\":9", 1), "has seeds 1..9 in 3 shards"),
+        (second.replacen("1/3", "1/4", 1), "has seeds 1..5 in 4 shards"),
         (second.replacen("\"build\":\"", "\"build\":\"0", 1), "the same file of the simulator"),
     ];
     for (text, words) in cases {
@@ -217,7 +184,7 @@ fn what_cant_be_merged_is_refused_with_its_place() {
 }
 
 #[test]
-fn slurm_runs_the_shipped_script() {
+fn long_slurm_runs_the_shipped_script() {
     let folder = Folder::new("slurm");
     let Some(slurm) = Slurm::start(&folder.0) else {
         return skipped(
@@ -225,34 +192,39 @@ fn slurm_runs_the_shipped_script() {
         );
     };
     let script = shipped("slurm.sh");
-    let job =
-        slurm.command("sbatch", &["--parsable", script.to_str().expect("the path is text"), SEEDS, "8"]);
+    let (seeds, shards) = fleet();
+    let (array, count) = (format!("--array=0-{}", shards - 1), shards.to_string());
+    let arguments = [&array, "--parsable", script.to_str().expect("the path is text"), seeds, &count];
+    let job = slurm.command("sbatch", &arguments[usize::from(shards == 8)..]);
     let after = format!("--dependency=afterany:{job}");
     let merge = format!("--wrap={SIMULATOR} merge shard-*.jsonl");
     slurm.command("sbatch", &[&after, "--output=report.txt", &merge]);
     slurm.wait();
     let report = fs::read_to_string(folder.0.join("report.txt")).expect("the last job wrote the report");
-    assert!(report.contains("added up over 8 of 8 shards"), "{report}");
-    assert_same_hunt(&report);
+    assert!(report.contains(&format!("added up over {shards} of {shards} shards")), "{report}");
+    assert_same_fleet(&folder);
 }
 
 #[test]
-fn parallel_runs_the_shipped_script() {
+fn long_parallel_runs_the_shipped_script() {
     let version = Command::new("parallel").arg("--version").output();
     if !version.is_ok_and(|version| version.stdout.starts_with(b"GNU parallel")) {
         return skipped("the script for GNU parallel, which is not installed (Debian: parallel)");
     }
     let folder = Folder::new("parallel");
     let mut script = Command::new(shipped("parallel.sh"));
-    script.args([":", SEEDS, "8"]).env("RAFT_SIM", SIMULATOR).env("HOME", &folder.0).current_dir(&folder.0);
+    let (seeds, shards) = fleet();
+    script.args([":", seeds, &shards.to_string()]);
+    script.env("RAFT_SIM", SIMULATOR).env("HOME", &folder.0).current_dir(&folder.0);
     let ended = Ended::of(&mut script);
     assert_eq!(ended.code, Some(0), "{}", ended.err);
-    assert_same_hunt(&ended.out);
+    ended.assert_says(&[&format!("added up over {shards} of {shards} shards")]);
+    assert_same_fleet(&folder);
 }
 
 /// Runs the command of the manifest as the pods do: what it prints is the log of a pod.
 #[test]
-fn the_pods_of_kubernetes_print_their_shards() {
+fn long_pods_of_kubernetes_print_their_shards() {
     let manifest = fs::read_to_string(shipped("kubernetes.yaml")).expect("the manifest can be read");
     let (_, script) = manifest.split_once("- |\n").expect("the command is a block");
     let indent = script.len() - script.trim_start().len();
@@ -261,16 +233,18 @@ fn the_pods_of_kubernetes_print_their_shards() {
     let folder = Folder::new("kubernetes");
     let programs = Path::new(SIMULATOR).parent().expect("the simulator is in a folder").display();
     let path = format!("{programs}:{}", std::env::var("PATH").unwrap_or_default());
-    let files: Vec<String> = (0..8).map(|index| format!("shard-{index}.jsonl")).collect();
-    for (index, file) in files.iter().enumerate() {
+    let (seeds, shards) = fleet();
+    for index in 0..shards {
         let mut pod = Command::new("sh");
         pod.args(["-c", &script]).current_dir(&folder.0).env("PATH", &path);
-        pod.envs([("SEEDS", SEEDS), ("SHARDS", "8"), ("JOB_COMPLETION_INDEX", &index.to_string())]);
+        pod.envs([
+            ("SEEDS", seeds),
+            ("SHARDS", &shards.to_string()),
+            ("JOB_COMPLETION_INDEX", &index.to_string()),
+        ]);
         let ended = Ended::of(&mut pod);
         assert_eq!(ended.code, Some(0), "{}{}", ended.out, ended.err);
-        folder.write(file, &ended.out);
+        folder.write(&format!("shard-{index}.jsonl"), &ended.out);
     }
-    let merged = folder.merge(&files.iter().map(String::as_str).collect::<Vec<_>>());
-    assert_eq!(merged.code, Some(0), "{}", merged.err);
-    assert_same_hunt(&merged.out);
+    assert_same_fleet(&folder);
 }

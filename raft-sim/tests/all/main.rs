@@ -9,10 +9,14 @@ mod check_brute_force;
 mod check_edn;
 mod check_histories;
 mod check_traps;
+#[cfg(feature = "cli")]
 mod cli;
+#[cfg(feature = "cli")]
+mod contract;
 mod determinism;
 mod explore;
 mod faults;
+#[cfg(feature = "cli")]
 mod fleet;
 mod fuzz_bytes;
 mod fuzz_regressions;
@@ -22,8 +26,14 @@ mod long_commands;
 mod marks;
 mod membership;
 mod page;
+#[cfg(feature = "cli")]
+mod program;
 mod readme;
 mod regressions;
+#[cfg(feature = "cli")]
+mod released;
+#[cfg(feature = "cli")]
+mod reports;
 mod runs;
 mod shrink;
 mod swarm;

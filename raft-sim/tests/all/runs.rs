@@ -85,9 +85,7 @@ fn a_failure_is_told_by_the_two_facts_that_contradict_each_other() {
     };
     assert!(earlier.place < later.place && applied(earlier.place) == applied(later.place));
     let text = story.to_string();
-    for words in
-        ["State machine is not deterministic", "raft-sim/src/user/replay.rs", " applies entry "]
-    {
+    for words in ["State machine is not deterministic", "raft-sim/src/user/replay.rs", " applies entry "] {
         assert!(text.contains(words), "no `{words}` in: {text}");
     }
 }

@@ -1,0 +1,245 @@
+//! What scripts may rely on since release 0.1.0: commands, flags, exit codes, lines and JSON fields.
+//!
+//! The expected values are those of that release's program. Additions pass. If a test here fails, a user's
+//! script fails too: change the program, not the test.
+
+use std::process::Command;
+
+use raft_sim::measures::MEASURES;
+use raft_sim::run::{RunOptions, run_seed};
+use raft_sim::swarm::Setup;
+use serde_json::Value;
+
+use crate::program::{
+    Ended, Folder, SIMULATOR, erase_coverage, failed_hunt, failing_run, json, raft_sim, released,
+    released_text, short_run,
+};
+
+/// Each field of `old` is in `new`, with the same type. Keys that are numbers are data, not fields.
+#[track_caller]
+fn assert_has_fields(new: &Value, old: &Value, place: &str) {
+    assert_eq!(std::mem::discriminant(new), std::mem::discriminant(old), "{place} is {new}, and was {old}");
+    for (key, old) in old.as_object().into_iter().flatten().filter(|(key, _)| key.parse::<u64>().is_err()) {
+        let place = format!("{place}.{key}");
+        assert_has_fields(new.get(key).unwrap_or_else(|| panic!("{place} is gone")), old, &place);
+    }
+    if let (Some(new), Some(old)) = (new.get(0), old.get(0)) {
+        assert_has_fields(new, old, &format!("{place}[0]"));
+    }
+}
+
+/// The words of a line are those of the pattern, in which `#` is a number and `%` a hash.
+#[track_caller]
+fn assert_like(line: &str, pattern: &str) {
+    let mut rest = line;
+    for letter in pattern.chars() {
+        let length = match letter {
+            '#' => rest.bytes().take_while(u8::is_ascii_digit).count(),
+            '%' => 16 * usize::from(rest.bytes().take_while(u8::is_ascii_hexdigit).count() == 16),
+            _ => usize::from(rest.starts_with(letter)),
+        };
+        assert!(length > 0, "`{line}` is not like `{pattern}`");
+        rest = &rest[length..];
+    }
+    assert!(rest.is_empty(), "`{line}` is not like `{pattern}`");
+}
+
+/// Runs a command line in a folder.
+fn run_in(folder: &Folder, line: &str) -> Ended {
+    let mut command = Command::new(SIMULATOR);
+    Ended::of(command.args(line.split(' ')).current_dir(&folder.0).env("CARGO", "no-such-cargo"))
+}
+
+#[test]
+fn a_hunt_takes_its_flags_and_writes_its_fields() {
+    let folder = Folder::new("contract-run");
+    let flags = "--seeds 1..3 --shard 0/2 --jobs 1 --json run.jsonl --junit run.xml --results shard.jsonl";
+    let ended = run_in(&folder, &format!("run {flags}")).exits(0);
+    assert_eq!(ended.last_line(), "no violation in 1 seeds");
+
+    let mut old = json(released_text("contract/run.jsonl").lines().next().expect("a seed that passes"));
+    // A run has only the measures that it met.
+    old["measures"] = serde_json::json!({});
+    let new = json(&folder.read("run.jsonl"));
+    assert_has_fields(&new, &old, "--json");
+    assert_eq!((&new["v"], &new["seed"]), (&1.into(), &1.into()));
+    assert_like(new["fingerprint"].as_str().expect("a hash is text"), "%");
+
+    assert_eq!(
+        folder.read("run.xml"),
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites><testsuite name=\"raft-sim\">\n\
+         <testcase classname=\"raft-sim\" name=\"seed 1\"/>\n</testsuite></testsuites>\n"
+    );
+
+    let new: Vec<Value> = folder.read("shard.jsonl").lines().map(json).collect();
+    let old: Vec<Value> = released_text("shard-0.jsonl").lines().map(json).collect();
+    assert_has_fields(&new[0], &old[0], "--results");
+    for field in ["format", "version", "shard"] {
+        assert_eq!(new[0][field], old[0][field]);
+    }
+    let mut totals = old[1].clone();
+    totals["totals"]["measures"] = serde_json::json!({ "memory": {} });
+    assert_has_fields(new.last().expect("a header, and totals"), &totals, "--results");
+
+    run_in(&folder, "merge shard.jsonl").assert_refused(&["missing or were cut off: 1"]);
+    run_in(&folder, "run --seeds 1..2 --for 10m --until-caught").exits(0);
+}
+
+#[test]
+fn measures_keep_their_keys() {
+    let keys = [
+        ("slowest_answer", "slowest answer with a leader in reach"),
+        ("entries_again", "bytes of entries sent beyond once, without a fault"),
+        ("messages", "messages without a fault"),
+        ("read_again", "bytes read from the disk beyond once"),
+        ("overflow", "bytes that a full link dropped"),
+        ("throughput", "answers before losses, for those long after them"),
+        ("memory", "memory of a node"),
+        ("first_leader", "from the beginning to a leader, without a fault"),
+        ("leader_after_healing", "from the healing to a leader of the whole core"),
+        ("vain_elections", "elections in vain before a leader, at first and after the healing"),
+        ("needless_campaigns", "campaigns in the healed core while it had a leader"),
+        ("transfers", "snapshots that leaders began to send"),
+    ];
+    for (of_results, of_json) in keys {
+        let is_kept =
+            |(measure, name, _): &(_, &str, _)| serde_json::json!(measure) == of_results && *name == of_json;
+        assert!(MEASURES.iter().any(is_kept), "{of_results}");
+    }
+}
+
+#[test]
+fn a_replay_takes_its_flags_and_writes_its_fields() {
+    let folder = Folder::new("contract-replay");
+    short_run(&folder);
+    let part = "--text --node 1,2 --kind messages,raft,disk,clients,faults --from 1 --to 900 --last 3";
+    let files = "--html a.html --jsonl a.jsonl --history h.jsonl --shiviz a.log --bundle bundle";
+    let ended = run_in(&folder, &format!("replay short.json {part} {files}")).exits(0);
+    let fingerprint = ended.out.lines().find(|line| line.starts_with("fingerprint"));
+    assert_like(fingerprint.expect("it is not indented"), "fingerprint %, configuration %");
+    assert_eq!(ended.last_line(), "ok");
+    for file in ["README.txt", "page.html", "trace.jsonl", "setup.json", "history.jsonl"] {
+        assert!(!folder.read(&format!("bundle/{file}")).is_empty());
+    }
+    for model in ["kv", "kv-nopart"] {
+        run_in(&folder, &format!("check h.jsonl --model {model} --for 10m --html h.html")).exits(0);
+    }
+
+    failing_run(&folder);
+    run_in(&folder, "replay failing.json --jsonl failed.jsonl").exits(3);
+    let new: Vec<Value> = (folder.read("a.jsonl") + &folder.read("failed.jsonl")).lines().map(json).collect();
+    let old: Vec<Value> = released_text("contract/trace.jsonl").lines().map(json).collect();
+    assert_has_fields(&new[0], &old[0], "--jsonl");
+    assert_eq!((&new[0]["format"], &new[0]["version"]), (&old[0]["format"], &old[0]["version"]));
+    // A short run may lack these.
+    let rare = ["abstains", "members", "truncated", "snapshot", "note", "killed", "power_lost"];
+    for old in &old[1..] {
+        let what = old["what"].as_str().expect("a record says what it is");
+        match new.iter().find(|new| new["what"] == what) {
+            Some(new) => {
+                assert_has_fields(new, old, what);
+                assert_eq!(new["kind"], old["kind"], "{what}");
+            }
+            None => assert!(rare.contains(&what), "no record is `{what}`"),
+        }
+    }
+}
+
+#[test]
+fn a_setup_keeps_its_fields_and_its_faults() {
+    let printed = json(&raft_sim(&["setup", "2"]).exits(0).out);
+    assert_has_fields(&printed, &json(&released_text("contract/setup-always.json")), "setup");
+
+    let old = json(&released_text("contract/setup-all.json"));
+    let setup: Setup = serde_json::from_value(old.clone()).expect("every field and fault is still known");
+    let new = serde_json::json!(setup);
+    assert_has_fields(&new, &old, "setup");
+    assert_eq!(new["faults"], old["faults"]);
+    for mode in ["swarm", "jam", "losses", "everything", "control"] {
+        let mut old = old.clone();
+        old["mode"] = mode.into();
+        serde_json::from_value::<Setup>(old).expect(mode);
+    }
+}
+
+#[test]
+fn a_failure_keeps_its_line_and_its_fields() {
+    let folder = Folder::new("contract-failure");
+    let file = failing_run(&folder);
+    let replayed = raft_sim(&["replay", &file]).exits(3);
+    assert_like(replayed.line("fingerprint"), "fingerprint %, configuration %");
+    assert_eq!(replayed.last_line(), format!("  read it all:    cargo sim replay {file} --text"));
+
+    let setup: Setup = serde_json::from_str(&folder.read("failing.json")).expect("it is a setup");
+    let mut report = run_seed(setup.seed, &RunOptions { setup: Some(setup), ..RunOptions::default() });
+    let old = json(released_text("contract/run.jsonl").lines().nth(1).expect("a seed that fails"));
+    assert_has_fields(&report.to_json(), &old, "--json");
+    // No seed fails as it is drawn, so this one stands in for it.
+    (report.is_edited, report.seed) = (false, 42);
+    let failure = report.failure.as_mut().expect("it fails");
+    (failure.oracle, failure.what) = ("stale-read".to_owned(), "what".to_owned());
+    assert_like(
+        &report.failure_line().expect("it fails"),
+        "FAILED [invariant] stale-read: what | event # at # us | cargo sim replay 42 --html seed-42.html",
+    );
+
+    let merged = raft_sim(&["merge", &released("shard-failed.jsonl")]).exits(3);
+    let written = json(released_text("shard-failed.jsonl").lines().nth(1).expect("a seed that failed"));
+    assert_eq!(merged.line("FAILED"), written["failure"]["line"]);
+    assert_eq!(merged.line("1 of "), "1 of 2 seeds failed, in one way");
+    assert_eq!(merged.last_line(), "to understand a failure, make its run small: cargo sim shrink SEED");
+}
+
+#[test]
+fn each_verdict_keeps_its_exit_code() {
+    let folder = Folder::new("contract-codes");
+    let kinds = ["invariant", "linearizability", "liveness", "nondeterminism", "panic", "gate", "undecided"];
+    for (code, kind) in (3..).zip(kinds) {
+        raft_sim(&["merge", &failed_hunt(&folder, &[(kind, "rule")])]).exits(code);
+    }
+    raft_sim(&["merge", &failed_hunt(&folder, &[("panic", "a"), ("liveness", "b")])]).exits(5);
+    let file = failed_hunt(&folder, &[]);
+    erase_coverage(&file);
+    let short = raft_sim(&["merge", &file]).exits(8);
+    let (gate, figures) = short.last_line().rsplit_once(": ").expect("a name, and figures");
+    assert!(gate.starts_with("gate: "), "{gate}");
+    assert_like(figures, "in 0 of 400 seeds, fewer than #");
+
+    raft_sim(&["check", "tests/data/histories/jepsen/etcd_000.log", "--model", "etcd"]).exits(4);
+    for wrong in [&["nothing"][..], &["run", "--nothing"], &["replay", "nothing.json"]] {
+        raft_sim(wrong).exits(2);
+    }
+    for flag in ["-h", "--help", "help", "-V", "--version"] {
+        raft_sim(&[flag]).exits(0);
+    }
+}
+
+#[test]
+fn the_other_commands_take_their_flags() {
+    let folder = Folder::new("contract-flags");
+    short_run(&folder);
+    failing_run(&folder);
+    let bounds =
+        "--terms 1 --timeouts 1 --proposals 0 --reads 0 --rounds 1 --restarts 0 --damages 0 --changes 0";
+    let explore = format!("explore --voters 1 {bounds} --slow-disks --for 10m --memory 1 --out steps.json");
+    let mutants = "mutants raft.rs --shard 0/25 --seeds 0..9 --no-tests --timeout 60s";
+    // Where the real work takes long, the command gets as far as a refusal that follows its flags.
+    for (line, code, words) in [
+        ("diff failing.json failing.json", 0, "the runs are the same"),
+        ("diff failing.json short.json", 1, "short.json:"),
+        ("shrink failing.json --out small.json --for 1s", 0, "before: "),
+        ("shrink failing.json --shortest short.json", 2, "can't be read as steps"),
+        ("why short.json --html why.html --futures 4 --for 10m", 2, "the run does not fail"),
+        ("why failing.json --memories 1..3", 0, ""),
+        (&explore, 0, "every state keeps the rules"),
+        ("explore --list", 0, "election "),
+        ("explore election nothing", 2, "no world is called nothing"),
+        ("bugs --list B01", 0, "B01  "),
+        ("bugs B01 nothing --explore --shrink 1s --why 1s", 2, "no bug is called nothing"),
+        ("bugs nothing --table table.md", 2, "no bug is called nothing"),
+        (mutants, 2, "can't run cargo"),
+    ] {
+        let ended = run_in(&folder, line).exits(code);
+        assert!(ended.out.contains(words) || ended.err.contains(words), "{line}: {}{}", ended.out, ended.err);
+    }
+}

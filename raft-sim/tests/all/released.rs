@@ -1,0 +1,101 @@
+//! The files that release 0.1.0 wrote still open, whole. A seed may mean another run in a later release, so
+//! nothing here depends on how a run goes.
+
+use raft_sim::explore;
+use raft_sim::swarm::Setup;
+use serde_json::json;
+
+use crate::program::{Folder, json, raft_sim, released, released_text};
+
+#[test]
+fn a_setup_is_read_whole_and_runs() {
+    let text = released_text("setup.json");
+    let setup: Setup = serde_json::from_str(&text).expect("it is a setup");
+    assert_eq!(json!(setup), json(&text));
+    let ended = raft_sim(&["replay", &released("setup.json")]).exits(0);
+    ended.assert_says(&["seed 141: 3 voters, Swarm, 354 faults planned"]);
+}
+
+#[test]
+fn shrunk_runs_are_read_whole_and_run() {
+    for file in ["shrunk-lease.json", "shrunk-planted.json"] {
+        let text = released_text(file);
+        let setup: Setup = serde_json::from_str(&text).expect("it is a setup");
+        assert_eq!(json(&setup.to_text()), json(&text), "{file}");
+    }
+    // The bug that it shows is not in the core.
+    raft_sim(&["replay", &released("shrunk-planted.json")]).exits(0);
+    let lease = raft_sim(&["replay", &released("shrunk-lease.json")]);
+    lease.assert_says(&["seed 759: 3 voters, Swarm, 2 faults planned", "\nfingerprint "]);
+}
+
+#[test]
+fn shards_are_merged_with_their_figures_and_name_their_build() {
+    let (first, second) = (released("shard-0.jsonl"), released("shard-1.jsonl"));
+    let merged = raft_sim(&["merge", &first, &second]).exits(0);
+    let header = json(released_text("shard-0.jsonl").lines().next().expect("a header"));
+    merged.assert_says(&[
+        "4 seeds in 8.7 s, added up over 2 of 2 shards",
+        "110,291 events, 65 elections, 1,145 client operations",
+        "851 processes killed, 114 power losses",
+        header["build"].as_str().expect("a hash is text"),
+    ]);
+    let failed = raft_sim(&["merge", &released("shard-failed.jsonl")]).exits(3);
+    failed.assert_says(&["FAILED [invariant] paper-log: the log of n2 ended at entry 7"]);
+    // Each build may give a seed another meaning.
+    raft_sim(&["merge", &first, &released("shard-failed.jsonl")]).assert_refused(&["run by build"]);
+}
+
+#[test]
+fn steps_are_read_whole() {
+    let text = released_text("steps.json");
+    let path: explore::Path = serde_json::from_str(&text).expect("they are steps");
+    assert_eq!(json!(path), json(&text));
+    // Only a core with the planted bug sends the message of a late step.
+    raft_sim(&["replay", &released("steps.json")]).assert_refused(&["is not possible any more"]);
+    let mut start = json(&text);
+    start["steps"].as_array_mut().expect("a list").truncate(3);
+    let folder = Folder::new("released-steps");
+    let ended = raft_sim(&["replay", &folder.write("start.json", start.to_string())]).exits(0);
+    ended.assert_says(&["2 servers, 3 steps"]);
+}
+
+#[test]
+fn a_history_is_checked_whole() {
+    let checked = raft_sim(&["check", &released("history.jsonl.gz"), "--model", "kv"]).exits(0);
+    checked.assert_says(&["902 operations: 857 ok, 27 failed, 18 pending", "\nlinearizable"]);
+}
+
+#[test]
+fn a_file_of_a_later_version_is_refused_as_such() {
+    let folder = Folder::new("released-later");
+    for file in ["shrunk-planted.json", "steps.json"] {
+        let later = released_text(file).replacen('{', "{\"new\": 1, \"version\": 2,", 1);
+        raft_sim(&["replay", &folder.write(file, later)]).assert_refused(&["has version 2", "of version 1"]);
+    }
+    let same = released_text("shrunk-planted.json").replacen('{', "{\"version\": 1,", 1);
+    let [with, without] = [folder.write("same.json", same), released("shrunk-planted.json")]
+        .map(|file| raft_sim(&["replay", &file]).exits(0).line("fingerprint").to_owned());
+    assert_eq!(with, without);
+
+    let later = released_text("shard-0.jsonl").replacen("\"version\":1", "\"version\":2", 1);
+    raft_sim(&["merge", &folder.write("shard.jsonl", later)]).assert_refused(&["have version 2"]);
+    let later = "{\"format\":\"raft-sim-history\",\"version\":9,\"new\":1}\n";
+    raft_sim(&["check", &folder.write("history.jsonl", later), "--model", "kv"])
+        .assert_refused(&["has version 9"]);
+}
+
+#[test]
+fn files_may_be_saved_as_windows_saves_them() {
+    let folder = Folder::new("released-windows");
+    for (command, file) in [("replay", "shrunk-planted.json"), ("merge", "shard-failed.jsonl")] {
+        let plain = raft_sim(&[command, &folder.write(file, released_text(file))]);
+        let text = format!("\u{feff}{}", released_text(file).replace('\n', "\r\n"));
+        let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+        for bytes in [text.as_bytes(), &little, &big, &little[2..], &big[2..]] {
+            let ended = raft_sim(&[command, &folder.write(file, bytes)]);
+            assert_eq!((ended.code, &ended.out), (plain.code, &plain.out), "{}", ended.err);
+        }
+    }
+}
