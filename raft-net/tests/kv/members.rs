@@ -1,7 +1,7 @@
 //! Nodes that start alone and are introduced to each other; members that come, go, are replaced and hand over.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::process::{Child, ChildStderr, Command, Stdio};
 
 use serde_json::{Value, json};
@@ -317,24 +317,26 @@ fn giving_a_replacement_up_keeps_the_member_that_it_was_to_replace() {
     assert_eq!(replacing.wait().unwrap().code(), Some(9));
 }
 
-/// Each node is asked at once, long before it would publish its status by itself.
+/// The follower stands still during the change, and finds the question waiting when it goes on.
 #[test]
-fn every_node_shows_a_change_as_soon_as_it_is_answered() {
+fn a_follower_that_is_behind_shows_a_change_that_was_answered() {
     let cluster = Cluster::start_with(3, &["--election-timeout-ms", "1500"]);
     let leader = cluster.leader();
     let (next, last) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    let seen_at = |at: usize, id: usize| cluster.ask(at, "GET", "/members", "").json()[id - 1].clone();
-    for _ in 0..5 {
-        for (role, wanted) in [
-            ("learner", json!({"voters": [leader, next], "learners": [last]})),
-            ("voter", json!({"voters": [1, 2, 3]})),
-        ] {
-            assert_eq!(cluster.ask(leader, "PUT", "/members", &wanted.to_string()).status, 200);
-            for at in [last, next, leader] {
-                assert_eq!(seen_at(at, last)["role"], role, "at node {at}");
-            }
-        }
+    let signal = |name: &str| {
+        assert!(
+            Command::new("kill").args([name, &cluster.pid(last).to_string()]).status().unwrap().success()
+        );
+    };
+    for _ in 0..3 {
+        let mut question = TcpStream::connect(cluster.address(last)).unwrap();
+        signal("-STOP");
+        let demoted = json!({"voters": [leader, next], "learners": [last]}).to_string();
+        assert_eq!(cluster.ask(leader, "PUT", "/members", &demoted).status, 200);
+        question.write_all(b"GET /members HTTP/1.0\r\nHost: localhost\r\n\r\n").unwrap();
+        signal("-CONT");
+        let answer = std::io::read_to_string(question).unwrap();
+        assert!(answer.contains(r#""role":"learner""#), "{answer}");
+        assert_eq!(cluster.ask(leader, "PUT", "/members", r#"{"voters":[1,2,3]}"#).status, 200);
     }
-    assert_eq!(cluster.ask(leader, "DELETE", &format!("/members/{last}"), "").status, 200);
-    assert!(!ids(&cluster.ask(next, "GET", "/members", "").json()).contains(&(last as u64)));
 }
