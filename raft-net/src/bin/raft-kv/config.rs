@@ -218,7 +218,7 @@ impl Source {
         })?;
         // Editors on Windows write a byte order mark.
         let text = String::from(text.trim_start_matches('\u{feff}'));
-        let config = if file.extension().is_some_and(|extension| extension == "json") {
+        let config = if file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json")) {
             serde_json::from_str(&text).map_err(|error| {
                 fault(Some(error.line()), error.to_string(), "the README lists all fields")
             })?

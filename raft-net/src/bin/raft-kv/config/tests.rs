@@ -52,7 +52,7 @@ fn a_file_may_have_a_byte_order_mark_and_crlf_and_must_be_utf_8() {
         Source::read(&folder.path().join(name)).map(|source| source.config.id)
     };
     assert_eq!(read("node.toml", "\u{feff}id = 2\r\n".as_bytes()), Ok(Some(2)));
-    assert_eq!(read("node.json", "\u{feff}{\"id\": 2}\r\n".as_bytes()), Ok(Some(2)));
+    assert_eq!(read("NODE.JSON", "\u{feff}{\"id\": 2}\r\n".as_bytes()), Ok(Some(2)));
     let latin_1 = read("node.toml", b"id = 2\n# Z\xfcrich\n").unwrap_err().to_string();
     assert!(latin_1.ends_with("node.toml:2: is not UTF-8; save the file as UTF-8"), "{latin_1}");
 }
