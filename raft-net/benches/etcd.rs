@@ -256,7 +256,10 @@ fn main() {
             println!("etcd is not installed: apt-get install etcd-server");
             return;
         };
-        let mut stores: [Box<dyn Store>; 2] = [Box::new(RaftKv(Cluster::start(3))), Box::new(etcd)];
+        let mut cluster = Cluster::init(3);
+        cluster.election_timeout_ms = None;
+        cluster.launch_all();
+        let mut stores: [Box<dyn Store>; 2] = [Box::new(RaftKv(cluster)), Box::new(etcd)];
         let mut row = 0;
         let mut note = |name: String, store: usize, value: f64, row: usize| {
             if rows.len() <= row {

@@ -99,7 +99,7 @@ async fn main() -> ExitCode {
 }
 
 async fn measure(bytes: u64) {
-    let cluster = Cluster::initialised(3);
+    let cluster = Cluster { election_timeout: None, ..Cluster::initialised(3) };
     let [large, small, away] = [1, 2, 3].map(NodeId);
     let leader = start(&cluster, large, bytes).await;
     let helper = start(&cluster, small, 0).await;

@@ -24,6 +24,7 @@ fn impossible_messages_of_a_member_are_refused_and_touch_no_disk() {
     let mut cluster = Cluster::start(3);
     assert_eq!(cluster.command(1, "SET k v").status, 200);
     cluster.kill(3);
+    cluster.settled();
     let mut bad = Impostor::of(&cluster, 3, 1);
     let (own, node, other) = (bad.own, bad.target, Impostor::of(&cluster, 2, 1).own);
     let term = || cluster.ask(1, "GET", "/state", "").json()["term"].as_u64().unwrap();

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::support::cluster::{Cluster, PROGRAM, free_ports, refused, run};
+use crate::support::gate;
 
 fn said(arguments: &[&str]) -> String {
     let output = run(arguments);
@@ -110,6 +111,7 @@ fn verify_tells_what_a_directory_holds() {
 
 #[test]
 fn the_benchmark_measures_what_it_says() {
+    gate::alone();
     let text = said(&["bench", "--clients", "1,3", "--operations", "5", "--value-bytes", "32", "-o", "json"]);
     let report: Value = serde_json::from_str(&text).unwrap();
     let runs = report["runs"].as_array().unwrap();

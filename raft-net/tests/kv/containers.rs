@@ -3,10 +3,11 @@
 
 use std::path::Path;
 use std::process::{Command, Output};
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::support::cluster::{Answer, Directory, PROGRAM, eventually, free_ports, try_http};
+use crate::support::common::form::short_or_full;
+use crate::support::gate;
 use crate::support::namespaces::skipped;
 use crate::support::writers::Writers;
 
@@ -33,12 +34,8 @@ impl Containers {
         let compose: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
         let compose = compose.into_iter().find(|compose| works(&[compose, &["version"][..]].concat()))?;
         // Ports that end in 1, 2 and 3.
-        let ports = eventually("there are free ports", || {
-            let free = free_ports(13);
-            free.iter()
-                .find(|port| *port % 10 == 1 && *port + 2 <= free[12])
-                .map(|port| (port / 10).to_string())
-        });
+        let first = free_ports(12).into_iter().find(|port| port % 10 == 1).unwrap();
+        let ports = (first / 10).to_string();
         let containers = Containers {
             name: format!("raft-kv-test-{}", std::process::id()),
             ports,
@@ -116,8 +113,10 @@ fn run(command: &mut Command) -> Output {
     output
 }
 
+/// The short form only kills.
 #[test]
-fn the_compose_file_survives_what_happens_to_containers() {
+fn long_the_compose_file_survives_what_happens_to_containers() {
+    gate::long();
     let Some(containers) = Containers::start() else {
         skipped("containers: there is no engine with Compose here");
         return;
@@ -127,9 +126,9 @@ fn the_compose_file_survives_what_happens_to_containers() {
     };
     (1..=3).for_each(ready);
     let ports = [1, 2, 3].map(|id| containers.port(id));
-    let writers = Writers::start_with(&ports, 4, Some(TOKEN));
+    let writers = Writers::start_with(&ports, short_or_full(1, 4), Some(TOKEN));
     let network = format!("{}_default", containers.name);
-    for what in ["restart", "stop", "pause", "disconnect", "kill"] {
+    for &what in short_or_full(&["kill"][..], &["restart", "stop", "pause", "disconnect", "kill"]) {
         let leader = containers.leader();
         let service = format!("node{leader}");
         let id = run(&mut containers.command(&["ps", "-q", &service]));
@@ -140,7 +139,7 @@ fn the_compose_file_survives_what_happens_to_containers() {
             what => containers.compose(&[what, &service]),
         }
         std::thread::sleep(Duration::from_secs(1));
-        eventually("the others go on", || writers.outcomes.is_flowing().then_some(()));
+        writers.wait_for(100);
         match what {
             "restart" => {}
             "pause" => containers.compose(&["unpause", &service]),
@@ -151,7 +150,6 @@ fn the_compose_file_survives_what_happens_to_containers() {
         println!("{what} of the leader, node {leader}: the others went on, and it is back");
     }
     let outcomes = writers.stop();
-    assert!(outcomes.written.load(Ordering::SeqCst) > 100);
     assert_eq!(*outcomes.failed.lock().unwrap(), Vec::<String>::new());
     eventually("all have the same keys", || {
         let digests =

@@ -3,7 +3,8 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use crate::support::cluster::{Directory, PROGRAM, eventually, free_ports, http, refused, try_http};
+use crate::support::cluster::{Answer, Directory, PROGRAM, eventually, free_ports, http, refused, try_http};
+use crate::support::gate;
 
 struct Demo {
     child: Child,
@@ -15,6 +16,7 @@ struct Demo {
 
 impl Demo {
     fn start(nodes: &str, data: Option<&Directory>) -> Demo {
+        gate::share();
         let base = free_ports(30)[0];
         let mut command = Command::new(PROGRAM);
         command.args(["demo", "--nodes", nodes]);
@@ -41,6 +43,15 @@ impl Demo {
         while !self.printed.contains("Ctrl-C stops") {
             assert!(self.read_line().is_some(), "it ended: {}", self.printed);
         }
+    }
+
+    /// The answer to a command that may be repeated. With the program's own timeouts, a busy machine may
+    /// cause an election at any time.
+    fn command(&self, text: &str) -> Answer {
+        eventually("a leader answers", || {
+            Some(http(self.http, "POST", "/command", &[], text))
+                .filter(|answer| !matches!(answer.status, 503 | 504))
+        })
     }
 
     /// The next line that it prints.
@@ -73,7 +84,7 @@ fn a_cluster_in_one_command_that_ends_with_ctrl_c_and_keeps_its_data() {
     let directory = Directory::new();
     let mut demo = Demo::start("3", Some(&directory));
     demo.wait_ready();
-    assert_eq!(http(demo.http, "POST", "/command", &[], "SET k kept").status, 200);
+    assert_eq!(demo.command("SET k kept").status, 200);
     let pids: Vec<u64> = (0..3)
         .map(|node| {
             let port = demo.http + node;
@@ -92,7 +103,7 @@ fn a_cluster_in_one_command_that_ends_with_ctrl_c_and_keeps_its_data() {
     // The directory knows its nodes and their ports.
     let mut demo = restart(&directory);
     demo.wait_ready();
-    assert_eq!(http(demo.http, "POST", "/command", &[], "GET k").body, "kept");
+    assert_eq!(demo.command("GET k").body, "kept");
     demo.interrupt();
     let (code, said) = refused(&["demo", "--nodes", "5", "--data", directory.path().to_str().unwrap()]);
     assert!(code == 2 && said.contains("3 nodes"), "{said}");
@@ -141,6 +152,9 @@ fn nodes_do_not_outlive_a_demonstration_that_is_killed() {
 fn a_port_in_use_is_told_with_its_flag() {
     let kept = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = kept.local_addr().unwrap().port();
-    let (code, said) = refused(&["demo", "--nodes", "1", "--http-port", &port.to_string()]);
+    let free = free_ports(2);
+    let [http, raft, line] = [port, free[0], free[1]].map(|port| port.to_string());
+    let (code, said) =
+        refused(&["demo", "--nodes", "1", "--http-port", &http, "--raft-port", &raft, "--line-port", &line]);
     assert!(code == 5 && said.contains("--http-port"), "{said}");
 }

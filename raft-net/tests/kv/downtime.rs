@@ -2,19 +2,19 @@
 //! may notice that tries another node.
 //!
 //! ```sh
-//! RAFT_KV_DOWNTIME_ROUNDS=20 cargo test --release -p raft-net --test kv_downtime -- --nocapture
+//! RAFT_TESTS=full RAFT_KV_DOWNTIME_ROUNDS=20 cargo test --release -p raft-net --test kv downtime -- \
+//!   --nocapture
 //! ```
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::support::cluster::{Cluster, eventually, run};
+use crate::support::common::form::short_or_full;
 use crate::support::relay::Relay;
 use crate::support::writers::Writers;
 
 const NODES: usize = 3;
-/// Between two disturbances, everything is well for this long.
-const CALM: Duration = Duration::from_millis(700);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Disturbance {
@@ -52,24 +52,26 @@ impl Disturbance {
 }
 
 #[test]
-fn the_time_without_writes_is_short_whatever_happens_to_the_leader() {
-    let rounds = std::env::var("RAFT_KV_DOWNTIME_ROUNDS").map_or(2, |text| text.parse().unwrap());
-    let mut cluster = Cluster::init(NODES);
+fn long_the_time_without_writes_is_short_whatever_happens_to_the_leader() {
+    let rounds =
+        std::env::var("RAFT_KV_DOWNTIME_ROUNDS").map_or(short_or_full(1, 2), |text| text.parse().unwrap());
+    // The time before and after each disturbance.
+    let calm = Duration::from_millis(short_or_full(100, 700));
+    let mut cluster = Cluster::init(NODES).for_long_test();
     let relay = Relay::between(&cluster, 1);
-    (1..=NODES).for_each(|id| cluster.launch(id));
-    (1..=NODES).for_each(|id| cluster.wait_ready(id));
-    let writers = Writers::start(&cluster.http, 6);
+    cluster.launch_all();
+    let writers = Writers::start(&cluster.http, short_or_full(2, 6));
     println!("{:<10} {:>10} {:>10} {:>8}", "leader", "median ms", "worst ms", "unknown");
     for what in [Disturbance::Transfer, Disturbance::Terminate, Disturbance::Kill, Disturbance::Isolate] {
         let unknown = || writers.outcomes.unknown.load(Ordering::SeqCst);
         let (before, mut gaps) = (unknown(), Vec::new());
         for _ in 0..rounds {
-            std::thread::sleep(CALM);
-            let leader = cluster.leader();
+            std::thread::sleep(calm);
+            let leader = cluster.settled();
             writers.outcomes.take_longest_gap();
             what.strike(&mut cluster, &relay, leader);
-            std::thread::sleep(CALM);
-            eventually("writes go on", || writers.outcomes.is_flowing().then_some(()));
+            std::thread::sleep(calm);
+            writers.wait_for(25);
             gaps.push(writers.outcomes.take_longest_gap());
             what.undo(&mut cluster, &relay, leader);
         }
@@ -85,14 +87,15 @@ fn the_time_without_writes_is_short_whatever_happens_to_the_leader() {
 
 /// The documented procedure for a new secret is three rolling restarts.
 #[test]
-fn a_new_secret_comes_by_rolling_restarts_that_no_client_notices() {
-    let mut cluster = Cluster::start(NODES);
+fn long_a_new_secret_comes_by_rolling_restarts_that_no_client_notices() {
+    let mut cluster = Cluster::init(NODES).for_long_test();
+    cluster.launch_all();
     let file = cluster.directory.path().join("cluster-secret");
     let new = cluster.directory.path().join("new-secret");
     assert!(run(&["init", "secret", new.to_str().unwrap()]).status.success());
     let read = |path| std::fs::read_to_string(path).unwrap().trim().to_owned();
     let (old, new) = (read(&file), read(&new));
-    let writers = Writers::start(&cluster.http, 6);
+    let writers = Writers::start(&cluster.http, short_or_full(2, 6));
     for secrets in [format!("{old}\n{new}\n"), format!("{new}\n{old}\n"), format!("{new}\n")] {
         std::fs::write(&file, secrets).unwrap();
         for id in 1..=NODES {
@@ -100,6 +103,7 @@ fn a_new_secret_comes_by_rolling_restarts_that_no_client_notices() {
             assert_eq!(cluster.wait_end(id), Some(0), "{}", cluster.log(id));
             cluster.launch(id);
             cluster.wait_ready(id);
+            writers.wait_for(1);
         }
     }
     let outcomes = writers.stop();

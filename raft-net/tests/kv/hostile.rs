@@ -14,36 +14,47 @@ use raft_net::secure::{
 };
 
 use crate::support::cluster::{Cluster, Lines, eventually};
+use crate::support::common::form::short_or_full;
 use crate::support::dice::Dice;
+use crate::support::gate;
 use crate::support::relay::{Captured, Relay};
 
 const NODES: usize = 3;
-const RANDOM: u64 = 100_000;
-const MUTATED: u64 = 100_000;
+/// Random datagrams in the full form, and as many altered copies. The short form sends a tenth.
+const DATAGRAMS: u64 = 100_000;
+/// With fewer operations of clients, or fewer datagrams between the nodes, a run proves nothing.
+const OPERATIONS_MIN: u64 = 500;
+const OPENED_MIN: u64 = 5_000;
 /// Datagrams kept at a time.
 const CAPTURED: usize = 3_000;
 /// Datagrams sent at once, so that a node's socket has room for all of them.
 const BURST: u64 = 128;
 const PAUSE: Duration = Duration::from_millis(4);
+/// With no more than this in a socket, it has room for a burst.
+const QUEUED_BYTES_MAX: u64 = 64 << 10;
 /// What a node's memory may grow by, in KiB, while all of this arrives: its log and its store grow under the load.
 const GROWTH_KIB_MAX: u64 = 32 << 10;
 
 #[test]
-fn strangers_are_not_heard_and_cost_nothing() {
-    let cluster = Cluster::init(NODES);
-    let (cluster, relay) = start(cluster, 1);
+fn long_strangers_are_not_heard_and_cost_nothing() {
+    gate::alone();
+    let (cluster, relay) = start(Cluster::init(NODES).for_long_test(), 1);
     let load = Load::start(&cluster);
     let captured = captured(&relay);
     nothing_in_clear(&captured);
     let before = Observed::of(&cluster);
 
-    let sent = attack(&cluster, &relay, &captured);
+    let sent = attack(&cluster, &relay, &captured, &load);
 
     let (operations, slowest) = load.stop();
-    let after = Observed::of(&cluster);
+    let after = eventually("nearly all were looked at", || {
+        let after = Observed::of(&cluster);
+        let all = after.dropped.values().sum::<u64>() - before.dropped.values().sum::<u64>();
+        (all >= sent.all() * 99 / 100).then_some(after)
+    });
     println!("sent {sent:?}");
     println!("{operations} operations meanwhile, the slowest after {slowest} ms");
-    assert!(operations > 500, "invalid run: {operations} operations under attack");
+    assert!(operations > OPERATIONS_MIN, "invalid run: {operations} operations under attack");
     for (place, (before, after)) in before.nodes.iter().zip(&after.nodes).enumerate() {
         println!("node {}: {} KiB before, {} KiB after", place + 1, before.memory_kib, after.memory_kib);
         assert_eq!((before.pid, before.boot), (after.pid, after.boot), "no process died");
@@ -54,8 +65,6 @@ fn strangers_are_not_heard_and_cost_nothing() {
     let dropped: BTreeMap<_, _> =
         after.dropped.iter().map(|(reason, count)| (reason, count - before.dropped[reason])).collect();
     println!("dropped {dropped:?}");
-    let all: u64 = dropped.values().sum();
-    assert!(all >= sent.all() * 99 / 100, "nearly all were looked at: {all} of {}", sent.all());
     for reason in [
         "too_short",
         "not_ours",
@@ -97,8 +106,7 @@ fn start(mut cluster: Cluster, seed: u64) -> (Cluster, Relay) {
     let relay = Relay::between(&cluster, seed);
     // Handshakes come first.
     relay.capture(CAPTURED);
-    (1..=NODES).for_each(|id| cluster.launch(id));
-    (1..=NODES).for_each(|id| cluster.wait_ready(id));
+    cluster.launch_all();
     (cluster, relay)
 }
 
@@ -107,7 +115,8 @@ fn captured(relay: &Relay) -> Vec<Captured> {
     eventually("traffic", || Some(relay.captured()).filter(|all| all.len() == CAPTURED))
 }
 
-fn attack(cluster: &Cluster, relay: &Relay, captured: &[Captured]) -> Sent {
+fn attack(cluster: &Cluster, relay: &Relay, captured: &[Captured], load: &Load) -> Sent {
+    let datagrams = short_or_full(DATAGRAMS / 10, DATAGRAMS);
     let (mut sent, mut dice) = (Sent::default(), Dice::of(1, 2));
     let stranger = UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut burst = 0;
@@ -115,6 +124,7 @@ fn attack(cluster: &Cluster, relay: &Relay, captured: &[Captured]) -> Sent {
         burst += 1;
         if burst % BURST == 0 {
             std::thread::sleep(PAUSE);
+            wait_for_room(cluster);
         }
     };
     // From an address of its own, and from those of peers.
@@ -144,7 +154,7 @@ fn attack(cluster: &Cluster, relay: &Relay, captured: &[Captured]) -> Sent {
         send(&mut dice, one.to, &one.bytes);
         sent.replayed += 1;
     }
-    let (elsewhere, other) = start(Cluster::init(NODES), 2);
+    let (elsewhere, other) = start(Cluster::init(NODES).for_long_test(), 2);
     for number in 0..100 {
         elsewhere.command(1 + number % NODES, &format!("SET k{number} v"));
     }
@@ -153,7 +163,7 @@ fn attack(cluster: &Cluster, relay: &Relay, captured: &[Captured]) -> Sent {
         sent.other_cluster += 1;
     }
     drop((elsewhere, other));
-    for _ in 0..RANDOM {
+    for _ in 0..datagrams {
         let length = dice.below(1_400);
         let mut bytes: Vec<u8> = (0..length).map(|_| dice.below(256) as u8).collect();
         // Half of them look like ours at first sight.
@@ -164,7 +174,13 @@ fn attack(cluster: &Cluster, relay: &Relay, captured: &[Captured]) -> Sent {
         sent.random += 1;
     }
     let mut fresh = captured.to_vec();
-    for number in 0..MUTATED {
+    // Where clients are slow, it goes on for longer.
+    let is_enough =
+        || load.operations.load(Ordering::SeqCst) > OPERATIONS_MIN && opened(cluster) > OPENED_MIN;
+    for number in 0..10 * DATAGRAMS {
+        if number >= datagrams && number % 1_000 == 0 && is_enough() {
+            break;
+        }
         // Copies of what was just sent, with counters that are not old yet.
         if number % 5_000 == 2_500 {
             relay.capture(CAPTURED);
@@ -190,9 +206,31 @@ fn attack(cluster: &Cluster, relay: &Relay, captured: &[Captured]) -> Sent {
         send(&mut dice, one.to, &bytes);
         sent.mutated += 1;
     }
-    // What is on its way is looked at.
-    std::thread::sleep(Duration::from_secs(1));
     sent
+}
+
+/// Waits until the nodes have read most of what was sent to them: the system drops what finds no room in a
+/// socket, and no node counts that.
+fn wait_for_room(cluster: &Cluster) {
+    let is_crowded = |line: &str| {
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        let after_colon = |field: &str| u64::from_str_radix(field.rsplit(':').next().unwrap(), 16).unwrap();
+        let (port, queued) = (after_colon(fields[1]), after_colon(fields[4]));
+        cluster.raft.contains(&(port as u16)) && queued > QUEUED_BYTES_MAX
+    };
+    eventually("the nodes read their sockets", || {
+        let sockets = std::fs::read_to_string("/proc/net/udp").unwrap();
+        (!sockets.lines().skip(1).any(is_crowded)).then_some(())
+    });
+}
+
+/// The datagrams that the nodes have accepted from each other.
+fn opened(cluster: &Cluster) -> u64 {
+    let of = |id: usize| -> u64 {
+        let all = cluster.ask(id, "GET", "/connections", "").json();
+        all.as_array().unwrap().iter().map(|one| one["counters"]["datagrams_opened"].as_u64().unwrap()).sum()
+    };
+    (1..=NODES).map(of).sum()
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -275,7 +313,7 @@ fn nothing_was_accepted(cluster: &Cluster) {
             all += opened;
         }
     }
-    assert!(all > 5_000, "invalid run: {all} datagrams opened");
+    assert!(all > OPENED_MIN, "invalid run: {all} datagrams opened");
 }
 
 /// What is seen of a cluster from outside.

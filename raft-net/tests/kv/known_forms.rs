@@ -8,14 +8,15 @@ use crate::support::cluster::{Answer, Cluster, Lines, eventually, http};
 /// Five processes with the configuration files of ORaft. Nobody founds their cluster.
 fn start_with_files_of_oraft() -> Cluster {
     let mut cluster = Cluster::unfounded(5);
+    let election_timeout_ms = cluster.election_timeout_ms.take();
     let nodes: Vec<_> = (0..5)
         .map(|n| json!({"id": n + 1, "host": "localhost", "port": cluster.raft[n], "app_port": cluster.http[n]}))
         .collect();
     for id in 1..=5 {
         let config = json!({
             "node_id": id, "nodes": nodes, "log_file": format!("oraft-{id}.log"), "log_level": "INFO",
-            "state_dir": format!("state-{id}"), "election_timeout_millis": 200, "heartbeat_interval_millis": 50,
-            "request_timeout_millis": 100,
+            "state_dir": format!("state-{id}"), "election_timeout_millis": election_timeout_ms,
+            "heartbeat_interval_millis": 50, "request_timeout_millis": 100,
         });
         let file = cluster.directory.write(&format!("conf-{id}.json"), &config.to_string());
         cluster.launch_with(id, &["--config", file.to_str().unwrap()]);

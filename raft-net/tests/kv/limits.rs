@@ -5,7 +5,9 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 
-use crate::support::cluster::{Cluster, Lines, PROGRAM, allow_many_files};
+use crate::support::cluster::{Cluster, Lines, PROGRAM, allow_many_files, eventually};
+use crate::support::common::form::short_or_full;
+use crate::support::gate;
 
 /// Processor time that a process has used, in hundredths of a second.
 #[cfg(target_os = "linux")]
@@ -36,12 +38,16 @@ fn idle_connections_cost_no_file_of_the_journal() {
         assert!(lines.say(&format!("put k{number} {value}")).starts_with("Ok"), "{}", cluster.log(1));
     }
     drop(idle);
-    let state = cluster.ask(1, "GET", "/state", "").json();
-    assert!(state["disk"]["snapshots"].as_u64().unwrap() >= 2 && state["stopped"].is_null(), "{state}");
+    eventually("two snapshots are written", || {
+        let state = cluster.ask(1, "GET", "/state", "").json();
+        assert!(state["stopped"].is_null(), "{state}");
+        (state["disk"]["snapshots"].as_u64().unwrap() >= 2).then_some(())
+    });
 }
 
 #[test]
 fn silent_connections_keep_nobody_out() {
+    gate::alone();
     allow_many_files();
     let cluster = Cluster::start(1);
     let flood = |port: u16, said: &[u8]| -> Vec<TcpStream> {
@@ -75,7 +81,7 @@ fn memory(pid: u32) -> u64 {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn half_requests_cost_little_memory_and_have_no_effect() {
+fn long_half_requests_cost_little_memory_and_have_no_effect() {
     let cluster = Cluster::start(1);
     let before = memory(cluster.pid(1));
     let half = "x".repeat(1_900_000);
@@ -87,10 +93,12 @@ fn half_requests_cost_little_memory_and_have_no_effect() {
         stream
     };
     let head = "POST /command HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2000000\r\n\r\n";
+    // If the node kept them all, even the short form would cost 570 MB.
+    let count = short_or_full(150, 300);
     let halves: Vec<TcpStream> =
-        (0..300).flat_map(|_| [send(cluster.line[0], "put k "), send(cluster.http[0], head)]).collect();
+        (0..count).flat_map(|_| [send(cluster.line[0], "put k "), send(cluster.http[0], head)]).collect();
     let grown = memory(cluster.pid(1)).saturating_sub(before);
-    assert!(grown < 256, "300 half lines and 300 half bodies of 1.9 MB cost {grown} MiB");
+    assert!(grown < 256, "{count} half lines and as many half bodies of 1.9 MB cost {grown} MiB");
     assert_eq!(cluster.ask(1, "GET", "/readyz", "").status, 200);
     assert_eq!(cluster.command(1, "SET short v").status, 200);
     drop(halves);
@@ -128,9 +136,7 @@ fn clients_that_never_read_do_not_hold_up_an_orderly_stop() {
 fn a_request_that_waits_for_a_leader_uses_no_processor() {
     let mut cluster = Cluster::init(3);
     cluster.launch(1);
-    while cluster.try_ask(1, "GET", "/livez").is_none() {
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    eventually("it listens", || cluster.try_ask(1, "GET", "/livez"));
     let before = processor_time(cluster.pid(1));
     std::thread::scope(|scope| {
         for _ in 0..8 {

@@ -1,4 +1,7 @@
 //! `raft-kv` from the outside: real processes, sockets and files, used as a person would use them.
+//!
+//! Tests run side by side (`support/gate.rs`), each on ports of its own. A test with `long_` in its name runs
+//! in a short form; `RAFT_TESTS=full cargo test -p raft-net long_` runs the full forms.
 #![cfg(feature = "kv")]
 #![allow(clippy::unwrap_used, clippy::disallowed_types, reason = "tests of real processes, in real time")]
 
@@ -15,7 +18,6 @@ mod http_forms;
 mod http_refusals;
 mod impostor;
 mod known_forms;
-mod last_release;
 mod limits;
 mod lines;
 mod members;

@@ -47,6 +47,7 @@ impl Named {
             "mount --bind \"$0\" /etc/hosts && mount --bind /dev/null /etc/resolv.conf && exec \"$@\"";
         command.args(&self.unshare[1..]).args(["sh", "-c", script]).arg(self.hosts(id));
         command.args([PROGRAM, "serve", "--config"]).arg(self.cluster.config(id));
+        command.args(self.cluster.election_timeout_ms.map(|ms| format!("--election-timeout-ms={ms}")));
         self.cluster.launch_command(id, command);
     }
 }
@@ -76,6 +77,7 @@ fn a_member_is_found_again_when_its_name_has_another_address() {
     named.cluster.wait_ready(3);
 
     named.cluster.kill(3);
+    named.cluster.settled();
     assert_eq!(named.cluster.command(1, "SET k moved").status, 200);
     named.set_hosts(3, &[&nowhere[..], &[("node3", "127.0.0.4")]].concat());
     named.launch(3);

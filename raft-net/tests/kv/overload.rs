@@ -6,11 +6,14 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use crate::support::cluster::{Cluster, allow_many_files, eventually};
+use crate::support::common::form::short_or_full;
 use crate::support::connection::Connection;
+use crate::support::gate;
 
 /// Clients of each node, each with one command under way all the time. The cluster is busy with a tenth of them.
 const CLIENTS: usize = 400;
-const SECONDS: u64 = 6;
+/// With fewer commands done, a run proves nothing.
+const DONE_MIN: usize = 1_000;
 /// The longest time for an answer, whatever it is.
 const LONGEST: Duration = Duration::from_secs(10);
 
@@ -21,10 +24,14 @@ fn memory_kib(pid: u32) -> u64 {
 }
 
 #[test]
-fn too_many_clients_cost_neither_the_leader_nor_the_memory() {
+fn long_too_many_clients_cost_neither_the_leader_nor_the_memory() {
     allow_many_files();
-    let cluster = Cluster::start(3);
+    gate::alone();
+    let mut cluster = Cluster::init(3).for_long_test();
+    cluster.launch_all();
     assert_eq!(cluster.command(1, "SET k v").status, 200);
+    let commit = || cluster.ask(1, "GET", "/state", "").json()["commit"].as_u64().unwrap();
+    let (half, first) = (Duration::from_secs(short_or_full(1, 3)), commit());
     let term = || cluster.ask(1, "GET", "/state", "").json()["term"].clone();
     let before = term();
     let is_over = Arc::new(AtomicBool::new(false));
@@ -46,9 +53,10 @@ fn too_many_clients_cost_neither_the_leader_nor_the_memory() {
             std::thread::Builder::new().stack_size(256 << 10).spawn(work).unwrap()
         })
         .collect();
-    std::thread::sleep(Duration::from_secs(SECONDS / 2));
+    std::thread::sleep(half);
     let early: Vec<u64> = (1..=3).map(|id| memory_kib(cluster.pid(id))).collect();
-    std::thread::sleep(Duration::from_secs(SECONDS / 2));
+    std::thread::sleep(half);
+    eventually("enough is done", || (commit() > first + DONE_MIN as u64).then_some(()));
     let late: Vec<u64> = (1..=3).map(|id| memory_kib(cluster.pid(id))).collect();
     is_over.store(true, Ordering::SeqCst);
     threads.into_iter().for_each(|thread| thread.join().unwrap());
@@ -66,7 +74,7 @@ fn too_many_clients_cost_neither_the_leader_nor_the_memory() {
     );
     println!("memory in KiB after half the time {early:?}, at the end {late:?}");
     assert_eq!(done + refused, answers.len(), "nothing else is answered");
-    assert!(done > 1_000 && at(100) < LONGEST);
+    assert!(done > DONE_MIN && at(100) < LONGEST);
     assert_eq!(term(), before, "the leader stays");
     for (early, late) in early.iter().zip(&late) {
         assert!(*late < early + 64 * 1_024, "memory grows: {early} KiB, then {late}");

@@ -30,12 +30,9 @@ fn the_status_page_shows_live_roles() {
     for outside in ["src=\"http", "href=\"http", "@import", "url(http"] {
         assert!(!page.body.contains(outside), "the page needs nothing from elsewhere: {outside}");
     }
-    let Some(browser) = browser() else {
-        skipped("the status page was fetched, and not rendered: there is no chromium here");
-        return;
-    };
+    let Some(browser) = browser() else { return };
     cluster.kill(3);
-    let leader = cluster.leader();
+    let leader = cluster.settled();
     let url = format!("http://127.0.0.1:{}/", cluster.http[0]);
     let dom = dump(browser, &url);
     let card = |id: usize| {
@@ -80,11 +77,15 @@ fn with_a_token_the_page_asks_for_it() {
 }
 
 fn browser() -> Option<&'static str> {
-    ["chromium", "chromium-browser", "google-chrome"].into_iter().find(|name| {
+    let found = ["chromium", "chromium-browser", "google-chrome"].into_iter().find(|name| {
         let version =
             Command::new(name).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
         version.is_ok_and(|status| status.success())
-    })
+    });
+    if found.is_none() {
+        skipped("the status page is not rendered: there is no chromium here");
+    }
+    found
 }
 
 /// The page after its scripts have run for a while.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 
 use crate::support::cluster::{Cluster, eventually, run};
+use crate::support::common::form::short_or_full;
 
 const NODES: usize = 3;
 
@@ -46,9 +47,10 @@ fn write(cluster: &Cluster, count: usize, round: usize) {
 }
 
 #[test]
-fn every_node_runs_again_after_kills_elections_and_snapshots() {
+fn long_every_node_runs_again_after_kills_elections_and_snapshots() {
     let mut cluster = recorded();
-    for round in 0..3 {
+    let rounds = short_or_full(1, 3);
+    for round in 0..rounds {
         write(&cluster, 150, round);
         let leader = cluster.leader();
         cluster.kill(leader);
@@ -67,7 +69,7 @@ fn every_node_runs_again_after_kills_elections_and_snapshots() {
     }
     // A recording gets a checkpoint once a second, and a node that was killed in each round may not have lived that long.
     std::thread::sleep(std::time::Duration::from_secs(1));
-    write(&cluster, NODES, 3);
+    write(&cluster, NODES, rounds);
     for id in 1..=NODES {
         cluster.terminate(id);
         assert_eq!(cluster.wait_end(id), Some(0), "{}", cluster.log(id));
@@ -88,7 +90,7 @@ fn every_node_runs_again_after_kills_elections_and_snapshots() {
         let events = run(&["replay", "--text", &file.display().to_string()]);
         restored += String::from_utf8_lossy(&events.stdout).matches(" Restored(").count();
     }
-    assert!(parts >= NODES + 3, "each start has a recording, and three nodes were killed: {parts}");
+    assert!(parts >= NODES + rounds, "each start has a recording, and each round kills a node: {parts}");
     assert!(restored > 0, "no node restored a snapshot, so this run does not show that it can be replayed");
 }
 
@@ -96,6 +98,9 @@ fn every_node_runs_again_after_kills_elections_and_snapshots() {
 fn a_damaged_recording_is_replayed_as_far_as_it_goes_and_other_files_are_refused() {
     let mut cluster = recorded();
     write(&cluster, 30, 0);
+    eventually("the recorder has written most of the commands", || {
+        (fs::metadata(recording(&cluster, 1)).unwrap().len() > 100_000).then_some(())
+    });
     (1..=NODES).for_each(|id| cluster.kill(id));
     let file = recording(&cluster, 1);
     let mut bytes = fs::read(&file).unwrap();
@@ -134,6 +139,6 @@ fn another_file_in_the_way_is_left_alone_and_the_node_runs_without_a_recording()
     cluster.launch_with(1, &["--config", &config, "--record", &name]);
     cluster.wait_ready(1);
     assert_eq!(cluster.command(1, "SET a 1").status, 200);
+    eventually("the log tells of it", || cluster.log(1).contains("is in the way").then_some(()));
     assert_eq!(fs::read_to_string(&file).unwrap(), "not a recording");
-    assert!(cluster.log(1).contains("is in the way"), "{}", cluster.log(1));
 }

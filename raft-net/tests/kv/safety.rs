@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::impostor::Impostor;
 use crate::support::cluster::{Cluster, eventually, run};
+use crate::support::common::form::short_or_full;
 use crate::support::writers::Writers;
 
 /// What a node says of the cluster's safety.
@@ -84,6 +85,8 @@ fn a_restored_data_directory_is_noticed() {
 #[test]
 fn two_leaders_of_a_term_are_loud_and_a_misaddressed_message_is_not() {
     let mut cluster = Cluster::init(3);
+    // Node 1 must not forget its first leader before the second one speaks.
+    cluster.election_timeout_ms = Some(60_000);
     cluster.launch(1);
     eventually("node 1 answers", || {
         std::net::TcpStream::connect(("127.0.0.1", cluster.http[0])).ok().map(drop)
@@ -93,7 +96,7 @@ fn two_leaders_of_a_term_are_loud_and_a_misaddressed_message_is_not() {
 
     eventually("a message for somebody else is counted", || {
         second.lead(third.own, Term(5));
-        metric(&cluster, 1, "kind=\"misaddressed\"")
+        metric(&cluster, 1, "kind=\"misaddressed\"").filter(|count| *count > 0)
     });
     assert_eq!(safety(&cluster, 1), [] as [Value; 0]);
     assert_eq!(metric(&cluster, 1, "safety_broken"), Some(0));
@@ -119,11 +122,15 @@ fn two_leaders_of_a_term_are_loud_and_a_misaddressed_message_is_not() {
 
 /// People compare the digests of nodes that have applied the same, also while clients write.
 #[test]
-fn a_digest_belongs_to_the_applied_index_beside_it() {
+fn long_a_digest_belongs_to_the_applied_index_beside_it() {
     let cluster = Cluster::start(3);
     let writers = Writers::start(&cluster.http, 2);
     let (mut digests, mut compared) = (BTreeMap::new(), 0);
-    for id in (1..=3).cycle().take(6_000) {
+    for (asked, id) in (1..=3).cycle().take(100_000).enumerate() {
+        // How often the nodes agree, and how often they have moved on, depends on the machine.
+        if asked >= short_or_full(600, 6_000) && digests.len() > 100 && compared > 100 {
+            break;
+        }
         let state = cluster.ask(id, "GET", "/state", "").json();
         let (applied, digest) = (state["applied"].as_u64().unwrap(), state["digest"].to_string());
         if let Some(other) = digests.insert(applied, digest.clone()) {

@@ -128,18 +128,17 @@ fn a_directory_is_served_by_its_own_node_only() {
 
 #[test]
 fn a_port_in_use_is_told_before_anything_else() {
-    let cluster = Cluster::init(1);
+    // A cluster for each port: a child that another test spawns may hold a closed socket a little longer.
+    let [http, line, raft] = [1; 3].map(Cluster::init);
     let address = |port: u16| format!("127.0.0.1:{port}");
-    for (port, what) in [(cluster.http[0], "HTTP"), (cluster.line[0], "line protocol")] {
-        let kept = TcpListener::bind(address(port)).unwrap();
+    for (cluster, port, what) in [(&http, http.http[0], "HTTP"), (&line, line.line[0], "line protocol")] {
+        let _kept = TcpListener::bind(address(port)).unwrap();
         let (code, said) = serve(&cluster.config(1));
         assert!(code == 5 && said.contains(&address(port)) && said.contains(what), "{said}");
-        drop(kept);
     }
-    let kept = UdpSocket::bind(address(cluster.raft[0])).unwrap();
-    let (code, said) = serve(&cluster.config(1));
-    assert!(code == 5 && said.contains(&address(cluster.raft[0])), "{said}");
-    drop(kept);
+    let _kept = UdpSocket::bind(address(raft.raft[0])).unwrap();
+    let (code, said) = serve(&raft.config(1));
+    assert!(code == 5 && said.contains(&address(raft.raft[0])), "{said}");
 }
 
 #[test]
@@ -292,13 +291,12 @@ fn a_node_with_another_secret_is_not_heard_until_it_has_the_right_one() {
     cluster.launch_with(3, &["--config", &config, "--secret-file", wrong.to_str().unwrap()]);
     cluster.wait_ready(1);
     assert_eq!(cluster.command(1, "SET k v").status, 200);
-    let peer = eventually("its datagrams are dropped and counted", || {
+    eventually("its datagrams are dropped and counted", || {
         let metrics = cluster.ask(1, "GET", "/metrics", "").body;
         let line =
             metrics.lines().find(|line| line.starts_with("raft_dropped_total") && line.contains("bad_mac"));
-        line.map(str::to_owned)
+        line.filter(|line| !line.ends_with(" 0")).map(drop)
     });
-    assert!(!peer.ends_with(" 0"), "{peer}");
     assert_ne!(cluster.ask(3, "GET", "/readyz", "").status, 200);
     let connections = cluster.ask(3, "GET", "/connections", "").json();
     assert!(connections[0]["session"].as_str().unwrap().starts_with("none"), "{connections}");

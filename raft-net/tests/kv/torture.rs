@@ -1,19 +1,20 @@
 //! Five processes, a network that loses, delays, reorders and doubles, nodes that are killed, stopped and cut off, whose disks get full or are
 //! lost, that hand the leadership over; and clients whose history is judged by a checker that knows nothing of Raft.
 //!
-//! Each node has a host of its own, as far as this user may make network namespaces: see `kv_torture/hosts.rs`. Otherwise all are on loopback,
+//! Each node has a host of its own, as far as this user may make network namespaces: see `torture/hosts.rs`. Otherwise all are on loopback,
 //! and the relay does what it can.
 //!
-//! Half a minute by default. For hours:
+//! Six seconds in the short form, half a minute in the full form. For hours:
 //!
 //! ```sh
-//! RAFT_KV_TORTURE_SECONDS=28800 RAFT_KV_KEEP=1 cargo test --release -p raft-net --test kv_torture -- --nocapture
+//! RAFT_KV_TORTURE_SECONDS=28800 RAFT_KV_KEEP=1 cargo test --release -p raft-net --test kv torture -- \
+//!   --nocapture
 //! ```
 //!
 //! `RAFT_KV_KEEP` keeps the data, logs and recordings of the nodes if the run fails.
 //!
 //! `RAFT_KV_TORTURE_OTHER=BINARY` names an earlier version of `raft-kv`: each node that was killed starts again with one version or the
-//! other. `kv_upgrade` builds one. `RAFT_KV_TORTURE_SEED` chooses other numbers; processes and sockets have a timing of their own, so a seed repeats the
+//! other. `.ci/release` builds one. `RAFT_KV_TORTURE_SEED` chooses other numbers; processes and sockets have a timing of their own, so a seed repeats the
 //! plan and not the run. `RAFT_KV_TORTURE_HISTORY=FILE` keeps the history, for `cargo sim check FILE --model kv`.
 
 mod clients;
@@ -29,6 +30,8 @@ use std::time::Duration;
 use raft_sim::check::{self, Budget, kv::KvModel};
 
 use crate::support::cluster::{eventually, http};
+use crate::support::common::form::short_or_full;
+use crate::support::gate;
 use clients::{Clients, Reads};
 use faults::{FaultCounts, Faults};
 use network::{Fates, Network};
@@ -45,13 +48,13 @@ fn number(name: &str, default: u64) -> u64 {
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_and_the_history_is_linearizable() {
-    if let Some(succeeded) =
-        hosts::run_inside("torture::nothing_acknowledged_is_lost_and_the_history_is_linearizable")
-    {
+fn long_nothing_acknowledged_is_lost_and_the_history_is_linearizable() {
+    gate::long();
+    if let Some(succeeded) = hosts::run_inside() {
         return assert!(succeeded, "see above");
     }
-    let (seconds, seed) = (number("RAFT_KV_TORTURE_SECONDS", 30), number("RAFT_KV_TORTURE_SEED", 1));
+    let seconds = number("RAFT_KV_TORTURE_SECONDS", short_or_full(6, 30));
+    let seed = number("RAFT_KV_TORTURE_SEED", 1);
     println!("seed {seed}, {seconds} seconds of faults");
     let (mut network, mut cluster) = Network::with_cluster(NODES, seed);
     // Snapshots all the time: whoever was away for long gets one.
@@ -62,14 +65,13 @@ fn nothing_acknowledged_is_lost_and_the_history_is_linearizable() {
         let flags = ["--record", &recording, "--record-mib", "64", "--disk-reserve-mib", "32"];
         cluster.newer[id - 1] = flags.map(String::from).to_vec();
     }
-    (1..=NODES).for_each(|id| cluster.launch(id));
-    (1..=NODES).for_each(|id| cluster.wait_ready(id));
+    cluster.launch_all();
 
     let nodes: Vec<SocketAddr> = (1..=NODES).map(|id| cluster.address(id)).collect();
     fill_logs(&nodes);
     let clients = Clients::start(&nodes, CLIENTS, seed, Reads::Linearizable);
     let is_enough =
-        |faults: &FaultCounts, fates: &Fates| missing(seconds, clients.answered(), faults, fates).is_none();
+        |faults: &FaultCounts, fates: &Fates| missing(seconds, clients.told(), faults, fates).is_none();
     let (mut faults, mut recoveries) =
         Faults::new(seed).run_for(Duration::from_secs(seconds), is_enough, &mut cluster, &mut network);
     let told = clients.stop();
@@ -112,9 +114,8 @@ fn nothing_acknowledged_is_lost_and_the_history_is_linearizable() {
     assert!(longest < RECOVERY_MAX, "a healed cluster took no writes for {longest:?}");
     print(&told, &faults, &fates, &report);
     assert!(report.verdict.is_linearizable(), "{:?}", report.verdict);
-    let missing = missing(seconds, told.answered(), &faults, &fates);
+    let missing = missing(seconds, &told, &faults, &fates);
     assert_eq!(missing, None, "an invalid run, which proves nothing");
-    assert!(told.unknown() > 0 && told.repeated() > 0, "an invalid run: every answer arrived");
     assert_eq!(compacted, NODES, "an invalid run: a node kept its whole log");
     for id in 1..=NODES {
         cluster.terminate(id);
@@ -136,7 +137,12 @@ fn fill_logs(nodes: &[SocketAddr]) {
             scope.spawn(move || {
                 for count in 0..160 {
                     let text = format!("SET filler-{number} {count}");
-                    assert_eq!(http(node, "POST", "/command", &[], &text).status, 200);
+                    eventually("the filler is written", || {
+                        let answer = http(node, "POST", "/command", &[], &text);
+                        // A busy machine may cause an election.
+                        assert!(matches!(answer.status, 200 | 503 | 504), "{answer:?}");
+                        (answer.status == 200).then_some(())
+                    });
                 }
             });
         }
@@ -145,15 +151,18 @@ fn fill_logs(nodes: &[SocketAddr]) {
 
 /// The checker is no rubber stamp: reads that may be old are noticed.
 #[test]
-fn stale_reads_are_told_from_linearizable_ones() {
+fn long_stale_reads_are_told_from_linearizable_ones() {
+    gate::long();
     let (mut network, mut cluster) = Network::with_cluster(NODES, 3);
-    (1..=NODES).for_each(|id| cluster.launch(id));
-    (1..=NODES).for_each(|id| cluster.wait_ready(id));
+    cluster.launch_all();
     let nodes: Vec<SocketAddr> = (1..=NODES).map(|id| cluster.address(id)).collect();
     let clients = Clients::start(&nodes, CLIENTS, 3, Reads::Stale);
-    Faults::new(3).run_for(Duration::from_secs(6), |_, _| true, &mut cluster, &mut network);
-    let history = clients.stop().history();
-    let report = check::check(KvModel::default(), &history, Budget::default());
+    let judge = |history| check::check(KvModel::default(), &history, Budget::default());
+    // It goes on until a client has met a node that is behind.
+    let is_enough =
+        |_: &FaultCounts, _: &Fates| judge(clients.told().history()).verdict.violation().is_some();
+    Faults::new(3).run_for(Duration::from_secs(short_or_full(1, 6)), is_enough, &mut cluster, &mut network);
+    let report = judge(clients.stop().history());
     let violation = report.verdict.violation().unwrap_or_else(|| panic!("{:?}", report.stats));
     println!("{}", violation.sentence);
 }
@@ -166,10 +175,12 @@ fn print(told: &Arc<clients::Told>, faults: &FaultCounts, fates: &Fates, report:
 }
 
 /// What happened too seldom: such a run proves nothing.
-fn missing(seconds: u64, answered: u64, faults: &FaultCounts, fates: &Fates) -> Option<String> {
+fn missing(seconds: u64, told: &clients::Told, faults: &FaultCounts, fates: &Fates) -> Option<String> {
     let small_disks = u64::from(hosts::is_inside());
     let minima = [
-        ("operations answered", answered, OPERATIONS_A_SECOND * seconds),
+        ("operations answered", told.answered(), OPERATIONS_A_SECOND * seconds),
+        ("operations of unknown outcome", told.unknown(), 1),
+        ("increments repeated", told.repeated(), 1),
         ("kills", faults.kills, seconds / 6),
         ("kills of the leader", faults.leader_kills, 1),
         ("two nodes down at once", faults.two_down, 1),

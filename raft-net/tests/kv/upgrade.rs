@@ -1,34 +1,60 @@
-//! A cluster of the last release is upgraded to this version, node by node, while clients write; and a node goes back for a while.
+//! A cluster of release 0.1.0 is upgraded to this version, node by node, while clients write; and a node goes
+//! back for a while.
 //!
-//! The release is built once, in some minutes, if this is asked for:
+//! `RAFT_KV_RELEASE` is the path of the release's `raft-kv`. `.ci/release` builds it and prints the path:
 //!
 //! ```sh
-//! RAFT_KV_BUILD_RELEASE=1 cargo test -p raft-net --test kv_upgrade -- --nocapture
+//! RAFT_TESTS=full RAFT_KV_RELEASE=$(.ci/release) cargo test -p raft-net --test kv upgrade -- --nocapture
 //! ```
 //!
-//! After that, each run of the tests upgrades. `kv_torture` takes the same program, whose path is printed, as `RAFT_KV_TORTURE_OTHER`.
+//! Without the variable, the short form does the same rolling restart with this build on both sides.
 
-use std::sync::atomic::Ordering;
+use std::path::Path;
 
-use crate::support::cluster::{Cluster, PROGRAM, eventually};
+use raft_core::FeatureLevel;
+use serde_json::Value;
+
+use crate::support::cluster::{Cluster, PROGRAM, eventually, run};
+use crate::support::common::form::{is_full, short_or_full};
 use crate::support::writers::Writers;
 
 const NODES: usize = 3;
-/// Writes while a node is away. Nodes keep fewer entries behind a snapshot, so it gets the snapshot of another version.
+/// The feature level of a cluster that the release founds.
+const RELEASE_LEVEL: u32 = 1;
+/// Writes while a node is away, in the full form. Nodes keep fewer entries behind a snapshot, so it gets the
+/// snapshot of another version.
 const WRITES_MISSED: u64 = 1_500;
 
+/// The program that the cluster starts with.
+fn release() -> String {
+    const CURE: &str = "set it to the path that .ci/release prints, which builds raft-kv 0.1.0 from git";
+    let Some(path) = std::env::var_os("RAFT_KV_RELEASE") else {
+        assert!(!is_full(), "RAFT_TESTS=full needs RAFT_KV_RELEASE: {CURE}");
+        return String::from(PROGRAM);
+    };
+    assert!(Path::new(&path).is_file(), "RAFT_KV_RELEASE is {path:?}, which is no file: {CURE}");
+    path.display().to_string()
+}
+
+/// What `raft-kv feature-level` answers.
+fn feature_level(cluster: &Cluster, id: usize, arguments: &[&str]) -> Value {
+    let node = cluster.address(id).to_string();
+    let output = run(&[&["feature-level", "--node", &node, "-o", "json"], arguments].concat());
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
 #[test]
-fn a_cluster_of_the_last_release_is_upgraded_node_by_node_under_load() {
-    let Some(release) = crate::last_release::raft_kv() else { return };
-    let mut cluster = Cluster::init_by(&release, NODES);
+fn long_a_cluster_of_the_last_release_is_upgraded_node_by_node_under_load() {
+    let release = release();
+    let mut cluster = Cluster::init_by(&release, NODES).for_long_test();
+    let founded_at = if release == PROGRAM { FeatureLevel::LATEST.0 } else { RELEASE_LEVEL };
     for id in 1..=NODES {
         let text = std::fs::read_to_string(cluster.config(id)).unwrap();
         std::fs::write(cluster.config(id), format!("snapshot_after_kib = 16\n{text}")).unwrap();
-        cluster.launch(id);
     }
-    (1..=NODES).for_each(|id| cluster.wait_ready(id));
-    let writers = Writers::start(&cluster.http, 6);
-    let written = || writers.outcomes.written.load(Ordering::SeqCst);
+    cluster.launch_all();
+    let writers = Writers::start(&cluster.http, short_or_full(2, 6));
 
     // The leader last: until then, the release sends snapshots to this version. Then a node goes back, and gets one of this version.
     let leader = cluster.leader();
@@ -38,13 +64,20 @@ fn a_cluster_of_the_last_release_is_upgraded_node_by_node_under_load() {
     for (id, program) in upgrades.chain(there_and_back) {
         cluster.terminate(id);
         assert_eq!(cluster.wait_end(id), Some(0), "{}", cluster.log(id));
-        let before = written();
-        eventually("the others go on", || (written() > before + WRITES_MISSED).then_some(()));
+        writers.wait_for(short_or_full(50, WRITES_MISSED));
         cluster.program = String::from(program);
         cluster.launch(id);
         cluster.wait_ready(id);
-        println!("node {id} runs {program}; {} writes so far", written());
+        println!("node {id} runs {program}");
     }
+
+    // The upgrade leaves the level as it was, until an operator raises it.
+    for id in 1..=NODES {
+        assert_eq!(feature_level(&cluster, id, &[])["level"], founded_at, "at node {id}");
+    }
+    let raised = feature_level(&cluster, 1, &["latest"]);
+    assert_eq!(raised["level"], FeatureLevel::LATEST.0, "{raised}");
+    writers.wait_for(10);
 
     let outcomes = writers.stop();
     assert_eq!(*outcomes.failed.lock().unwrap(), Vec::<String>::new(), "a retry at another node cures all");

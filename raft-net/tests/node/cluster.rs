@@ -119,7 +119,7 @@ async fn without_a_majority_a_write_is_unknown_and_a_stale_read_goes_on() {
     let mut cluster = Cluster::initialised(3);
     for id in [1, 2, 3].map(NodeId) {
         let mut config = cluster.config(id);
-        config.replica.raft.proposal_timeout = raft_core::Span::from_millis(500);
+        config.replica.raft.proposal_timeout = raft_core::Span::from_millis(3_000);
         config.replica.raft.read_timeout = raft_core::Span::from_millis(500);
         cluster.nodes.insert(id, Node::start(config, List::default()).await.unwrap());
     }

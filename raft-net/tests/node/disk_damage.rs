@@ -5,6 +5,7 @@
 //! cases, a few are started for real. Every sector and every file is tried. Of bytes and lengths, all in the small files;
 //! in segments, hard states and snapshots one written byte in 11, one unwritten byte in 173, one length in 23 (hard states: in
 //! 97).
+//! That is the full form. The short form tries a fifth of these bytes and lengths, and starts fewer cases.
 //! `RAFT_NET_DAMAGE=full` tries every written byte and every length of a segment: two minutes more.
 
 use std::collections::BTreeMap;
@@ -12,10 +13,11 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use crate::support::common::form::short_or_full;
 use crate::support::{Cluster, List};
 use raft_core::journal::{JournalConfig, OnDamage};
 use raft_core::snapshot::SnapshotMeta;
-use raft_core::{Entry, HardState, NodeId, RestoreError};
+use raft_core::{Entry, HardState, NodeId, RestoreError, Span};
 use raft_net::{Consistency, DirectoryError, Node, NodeConfig, StartError, directory};
 
 const SECTOR: usize = 512;
@@ -142,7 +144,11 @@ impl Subject {
 
 fn config(cluster: &Cluster, directory: PathBuf) -> NodeConfig {
     let on_damage = OnDamage::Refuse;
-    NodeConfig { directory, journal: journal(), on_damage, ..cluster.config(NodeId(1)) }
+    let mut config = NodeConfig { directory, journal: journal(), on_damage, ..cluster.config(NodeId(1)) };
+    // Each start waits for an election.
+    config.replica.raft.election_timeout = Span::from_millis(20);
+    config.replica.raft.heartbeat_interval = Span::from_millis(5);
+    config
 }
 
 /// Every refusal has a name, and says which file or directory.
@@ -188,16 +194,17 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Whether this case is started for real: about twenty of each kind.
+/// Whether this case is started for real: about twenty of each kind, in the short form five.
 fn is_sample(ordinal: usize, of: usize) -> bool {
-    ordinal.is_multiple_of((of / 20).max(1))
+    ordinal.is_multiple_of((of / short_or_full(5, 20)).max(1))
 }
 
 /// One in how many of a file's bytes or lengths is tried.
 fn thinned(name: &str, step: usize) -> usize {
     let is_large = ["segment", "hard-state", "snapshot"].iter().any(|prefix| name.starts_with(prefix));
     let is_full = std::env::var_os("RAFT_NET_DAMAGE").is_some_and(|how| how == "full");
-    if is_large && !is_full { step } else { 1 }
+    let step = if is_large { step } else { 1 };
+    if is_full { 1 } else { step * short_or_full(5, 1) }
 }
 
 async fn flips(subject: &Subject, score: &mut Score) {
@@ -284,7 +291,7 @@ fn print(kind: &str, score: &Score) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_sealed_directory_loses_nothing() {
+async fn long_a_sealed_directory_loses_nothing() {
     let subject = Subject::lived_in(true).await;
     let [mut flipped, mut zeroed, mut cut, mut missing] = std::array::from_fn(|_| Score::default());
     flips(&subject, &mut flipped).await;

@@ -1,6 +1,9 @@
 //! A disk that fails at the first operation, at the second one, and so on through a node's life: start, writes, snapshots, compaction,
 //! shutdown. Whatever fails, the node stops with the reason or does not start, and nothing that was acknowledged is lost.
+//!
+//! The short form tries every fifth operation.
 
+use crate::support::common::form::short_or_full;
 use crate::support::{Cluster, List};
 use raft_core::{NodeId, Span};
 use raft_net::{Consistency, Faults, Node, NodeConfig, NodeStatus, StopReason};
@@ -39,9 +42,11 @@ async fn live(cluster: &Cluster) -> (u64, bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_error_at_any_operation_of_the_disk_loses_nothing() {
+async fn long_an_error_at_any_operation_of_the_disk_loses_nothing() {
     let (mut stopped, mut went_on) = (0, 0);
-    for number in 1.. {
+    // Odd, so that both kinds of error take turns.
+    let step = short_or_full(5, 1);
+    for number in (1..).step_by(step) {
         let mut cluster = Cluster::initialised(1);
         let faults = Faults::default();
         faults.fail_at(number, number.is_multiple_of(2));
@@ -79,5 +84,5 @@ async fn an_error_at_any_operation_of_the_disk_loses_nothing() {
         }
     }
     println!("{stopped} errors stopped the node, {went_on} did not");
-    assert!(stopped > 60);
+    assert!(stopped > 60 / step);
 }

@@ -16,8 +16,12 @@ async fn a_failed_sync_silences_the_node_for_good_and_the_others_go_on() {
     cluster.nodes[&leader].propose(String::from("before")).await.unwrap();
     let faults = &cluster.faults[&leader];
     faults.fail_syncs();
-    let failed = cluster.nodes[&leader].propose(String::from("during")).await;
-    assert!(matches!(failed, Err(ProposeError::UnknownOutcome | ProposeError::Stopped)), "{failed:?}");
+    // The two followers are a majority: they may commit it before the leader's disk gets to its sync.
+    let during = cluster.nodes[&leader].propose(String::from("during")).await;
+    assert!(
+        matches!(during, Ok(2) | Err(ProposeError::UnknownOutcome | ProposeError::Stopped)),
+        "{during:?}"
+    );
     let reason = cluster.nodes[&leader].stopped().await;
     assert!(matches!(&reason, StopReason::DiskFailed(what) if what.contains("can't sync")), "{reason}");
     assert_eq!(
@@ -40,6 +44,7 @@ async fn a_failed_sync_silences_the_node_for_good_and_the_others_go_on() {
     let after = after.await.expect("the others go on");
     assert_eq!(after.first().map(String::as_str), Some("before"));
     assert_eq!(after.last().map(String::as_str), Some("after"));
+    assert!(during.is_err() || after[1] == "during", "it was acknowledged: {after:?}");
     // Silent: what its peers hear of it has ended, sessions' signs of life included.
     let heard = async || {
         let connections = node.connections().await;
@@ -74,19 +79,22 @@ async fn a_disk_that_stalls_stops_the_node() {
     let mut cluster = Cluster::initialised(1);
     let mut config = cluster.config(NodeId(1));
     config.disk.warn_after = Duration::from_millis(50);
-    config.disk.stop_after = Duration::from_millis(300);
+    // Long enough for the syncs of the start, on a busy disk too.
+    let stop_after = Duration::from_secs(2);
+    config.disk.stop_after = stop_after;
     let node = Node::start(config, List::default()).await.unwrap();
     cluster.nodes.insert(NodeId(1), node.clone());
     cluster.settled().await;
-    cluster.faults[&NodeId(1)].delay_syncs(Duration::from_secs(2));
+    cluster.faults[&NodeId(1)].delay_syncs(2 * stop_after);
     let result = node.propose(String::from("x")).await;
     assert!(matches!(result, Err(ProposeError::UnknownOutcome | ProposeError::Stopped)), "{result:?}");
-    assert_eq!(node.stopped().await, StopReason::DiskStalled(Duration::from_millis(300)));
+    assert_eq!(node.stopped().await, StopReason::DiskStalled(stop_after));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_with_a_slow_disk_hands_over() {
-    let cluster = Cluster::started(3).await;
+    let mut cluster = Cluster { election_timeout: None, ..Cluster::initialised(3) };
+    cluster.start_all().await;
     let leader = cluster.settled().await;
     let term = cluster.nodes[&leader].status().raft.term;
     cluster.faults[&leader].delay_syncs(Duration::from_millis(1_500));

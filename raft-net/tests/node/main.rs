@@ -1,4 +1,7 @@
 //! The library as its users see it: nodes in this process, on real sockets and files.
+//!
+//! No test here may spawn a process. Until its `exec`, the child would hold the sockets and the directory
+//! locks of the other tests' nodes, and a node that restarts just then would be refused.
 #![allow(clippy::unwrap_used, reason = "a test that can't go on fails there")]
 
 mod cluster;
@@ -6,8 +9,6 @@ mod disk_damage;
 mod disk_every_operation;
 mod faults;
 mod membership;
-mod memory;
-mod own_process;
 mod recording;
 mod secure_hostile;
 mod secure_recovery;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::support::{Cluster, List, free_addresses};
+use crate::support::{Cluster, List, STEADY_ELECTION_TIMEOUT, free_addresses};
 use raft_core::{ChangeOutcome, Configuration, Member, MembershipRefused, NodeId, Refused, RoleName, Target};
 use raft_net::directory::{self, MemberRecord};
 use raft_net::{ChangeError, Consistency, Contact, Node, NodeConfig};
@@ -29,7 +29,8 @@ async fn newcomer(cluster: &mut Cluster, of: NodeId, id: NodeId) -> Member {
 
 /// Starts a node that is told nobody's address.
 async fn start(cluster: &mut Cluster, id: NodeId, address: SocketAddr) {
-    let config = NodeConfig::new(cluster.directory(id), id, address, cluster.secrets.clone());
+    let mut config = NodeConfig::new(cluster.directory(id), id, address, cluster.secrets.clone());
+    config.replica.raft.election_timeout = STEADY_ELECTION_TIMEOUT;
     let node = Node::start(config, List::default()).await.unwrap();
     cluster.nodes.insert(id, node);
 }
@@ -80,7 +81,8 @@ async fn has(cluster: &Cluster, id: NodeId, expected: &[&str]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_of_one_grows_replaces_a_dead_node_and_removes_its_leader() {
     let [one, two, three, four] = [1, 2, 3, 4].map(NodeId);
-    let mut cluster = Cluster::started(1).await;
+    let mut cluster = Cluster { election_timeout: Some(STEADY_ELECTION_TIMEOUT), ..Cluster::initialised(1) };
+    cluster.start_all().await;
     assert_eq!(cluster.settled().await, one);
     cluster.nodes[&one].propose(String::from("first")).await.unwrap();
 

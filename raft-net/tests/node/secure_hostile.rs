@@ -1,6 +1,7 @@
 //! Datagrams from those who mean no good: nothing is accepted, nobody is answered, each is counted by its reason.
 
 use crate::secure_world::*;
+use crate::support::common::form::short_or_full;
 use proptest::prelude::*;
 use raft_core::{ClusterId, Epoch};
 use raft_net::secure::*;
@@ -86,10 +87,14 @@ fn a_flood_of_initiations_is_limited() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: short_or_full(400, 2_000),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
-    fn random_and_mutated_datagrams_change_nothing(
+    fn long_random_and_mutated_datagrams_change_nothing(
         random in prop::collection::vec(any::<u8>(), 0..300),
         kind in 0_u8..4,
         which in any::<usize>(),

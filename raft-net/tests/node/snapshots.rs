@@ -2,14 +2,14 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
-use crate::support::{Cluster, List};
+use crate::support::{Cluster, List, STEADY_ELECTION_TIMEOUT};
 use raft_core::replica::StateMachine;
 use raft_core::snapshot::{Sink, Source, SourceError};
 use raft_core::{Index, NodeId, RoleName};
 use raft_net::{Consistency, Node, NodeConfig, NodeStatus, StopReason, directory};
+use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 /// How long a disk may take for one operation.
 const STOP_AFTER: Duration = Duration::from_secs(3);
@@ -74,8 +74,8 @@ async fn a_member_that_was_away_gets_the_state_and_a_restart_keeps_it() {
     cluster.nodes.remove(&away).unwrap().shutdown().await;
 
     write(&cluster.nodes[&leader], 5, 200).await;
-    let compacted = wait(&cluster.nodes[&leader], "snapshots", |status| status.raft.log_start.0 > 100).await;
-    assert!(compacted.disk.snapshots > 1, "{:?}", compacted.disk);
+    let is_compacted = |status: &NodeStatus| status.raft.log_start.0 > 100 && status.disk.snapshots > 1;
+    wait(&cluster.nodes[&leader], "snapshots", is_compacted).await;
     covered_files_are_removed(&cluster.directory(leader)).await;
     removed_files_are_closed(&cluster.directory(leader)).await;
 
@@ -115,7 +115,7 @@ async fn a_member_without_room_for_a_snapshot_goes_on_and_gets_it_later() {
     // With the other one gone, the leader's quorum is the node without room.
     let term = cluster.nodes[&leader].status().raft.term;
     cluster.nodes.remove(&other).unwrap().shutdown().await;
-    tokio::time::sleep(Duration::from_millis(1_500)).await;
+    tokio::time::sleep(3 * Duration::from_micros(STEADY_ELECTION_TIMEOUT.0)).await;
     let status = cluster.nodes[&leader].status();
     assert_eq!((status.raft.term, status.raft.role), (term, RoleName::Leader), "it is heard");
     let refusals = faults.refusals();
@@ -158,9 +158,14 @@ async fn a_disk_that_never_answers_for_an_incoming_snapshot_stops_the_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_never_answers_a_read_stops_the_node() {
     let (mut cluster, [leader, away, _]) = one_away().await;
+    // With less than a snapshot's worth of commands after the last snapshot, no other one is under way.
+    let is_last = |status: &NodeStatus| {
+        status.raft.applied.0 > 205 && status.raft.applied.0 - status.raft.snapshot.index.0 < 16
+    };
+    wait(&cluster.nodes[&leader], "the last snapshot", is_last).await;
     let snapshot = snapshots(&cluster, leader).pop().unwrap();
     let pipe = cluster.root.path().join("pipe");
-    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    mknodat(CWD, &pipe, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).unwrap();
     fs::rename(&pipe, &snapshot).unwrap();
 
     start_frugal(&mut cluster, away).await;
@@ -221,7 +226,8 @@ async fn a_damaged_member_abstains_until_its_peers_have_repaired_it() {
     let leader = cluster.settled().await;
     write(&cluster.nodes[&leader], 0, 40).await;
     let damaged = cluster.followers(leader)[0];
-    wait(&cluster.nodes[&damaged], "the last write", |status| status.raft.applied.0 > 40).await;
+    let is_done = |status: &NodeStatus| status.raft.applied.0 > 40 && status.raft.snapshot.index.0 > 0;
+    wait(&cluster.nodes[&damaged], "the last write and a snapshot", is_done).await;
     cluster.stop_all().await;
 
     for path in snapshots(&cluster, damaged) {

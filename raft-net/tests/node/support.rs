@@ -1,18 +1,25 @@
 //! Clusters in one process: real sockets on loopback, real files in a temporary directory.
 #![allow(unreachable_pub, dead_code, reason = "each test file uses its part of this")]
 
+#[path = "../common/mod.rs"]
+pub(crate) mod common;
+
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use raft_core::journal::JournalConfig;
 use raft_core::replica::StateMachine;
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
-use raft_core::{Index, NodeId, RoleName};
+use raft_core::{Index, NodeId, RoleName, Span};
 use raft_net::secure::{ClusterSecret, ClusterSecrets};
 use raft_net::{Faults, Node, NodeConfig, directory};
 use tempfile::TempDir;
+
+/// The election timeout of a cluster whose test is not about time. With the default, a busy machine causes
+/// elections, and with them answers that the test does not expect.
+pub const STEADY_ELECTION_TIMEOUT: Span = Span::from_millis(1_000);
 
 /// All that was ever added, in order.
 #[derive(Clone, Debug, Default)]
@@ -58,6 +65,8 @@ pub struct Cluster {
     pub secrets: ClusterSecrets,
     pub addresses: BTreeMap<NodeId, SocketAddr>,
     pub faults: BTreeMap<NodeId, Faults>,
+    /// In place of the default, for the nodes that start from now on.
+    pub election_timeout: Option<Span>,
     pub nodes: BTreeMap<NodeId, Node<List>>,
 }
 
@@ -71,7 +80,9 @@ impl Cluster {
         let addresses = ids.iter().copied().zip(free_addresses(ids.len())).collect();
         let faults = ids.iter().map(|id| (*id, Faults::default())).collect();
         let secrets = ClusterSecrets::from(ClusterSecret::generate().unwrap());
-        Cluster { root, secrets, addresses, faults, nodes: BTreeMap::new() }
+        // A node that is the only one loses no election.
+        let election_timeout = (count > 1).then_some(STEADY_ELECTION_TIMEOUT);
+        Cluster { root, secrets, addresses, faults, election_timeout, nodes: BTreeMap::new() }
     }
 
     pub async fn started(count: u64) -> Cluster {
@@ -89,6 +100,9 @@ impl Cluster {
         config.addresses = self.addresses.clone();
         config.journal = JournalConfig { segment_bytes: 1 << 20, ..JournalConfig::default() };
         config.disk.faults = self.faults[&id].clone();
+        if let Some(timeout) = self.election_timeout {
+            config.replica.raft.election_timeout = timeout;
+        }
         config
     }
 
@@ -134,8 +148,8 @@ impl Cluster {
     }
 }
 
-/// Addresses that were free a moment ago.
+/// Addresses that no other test gets.
 pub fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    let sockets: Vec<_> = (0..count).map(|_| UdpSocket::bind("127.0.0.1:0").unwrap()).collect();
-    sockets.iter().map(|socket| socket.local_addr().unwrap()).collect()
+    let ports = common::ports::free_ports(count as u16);
+    ports.into_iter().map(|port| (Ipv4Addr::LOCALHOST, port).into()).collect()
 }

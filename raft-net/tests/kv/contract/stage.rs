@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::facts::{self, Facts};
 use super::pattern::{self, Numbers};
 use crate::support::cluster::{Directory, Lines, eventually, free_ports, try_http_within};
+use crate::support::gate;
 
 const NODES: u16 = 4;
 
@@ -37,6 +38,7 @@ pub(super) struct Stage {
 
 impl Stage {
     pub(super) fn new(program: &Path) -> Stage {
+        gate::share();
         let directory = Directory::new();
         let program = program.canonicalize().unwrap_or_else(|error| panic!("{}: {error}", program.display()));
         std::os::unix::fs::symlink(program, directory.path().join("raft-kv")).unwrap();

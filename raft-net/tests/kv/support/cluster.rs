@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -11,7 +11,10 @@ use std::time::Duration;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::Value;
 
+use super::common::form::is_full;
+pub(crate) use super::common::ports::free_ports;
 pub(crate) use super::disk::SmallDisk;
+use super::gate;
 
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_raft-kv");
 
@@ -23,6 +26,10 @@ pub(crate) const JSON: (&str, &str) = ("Accept", "application/json");
 
 /// Tries of anything that takes a while, 50 ms apart: a minute, on however slow a machine.
 const TRIES: u32 = 1_200;
+
+/// The election timeout of a cluster whose test is not about time. With the program's default, a busy
+/// machine causes elections, and with them answers that the test does not expect.
+const STEADY_ELECTION_TIMEOUT_MS: u64 = 1_000;
 
 /// How long a client waits for a connection to another host.
 const CONNECT_PATIENCE: Duration = Duration::from_millis(300);
@@ -71,22 +78,6 @@ pub(crate) fn allow_many_files() {
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum }).unwrap();
 }
 
-/// So many ports in a row that were free a moment ago, given to no other test of this process. They are below those that
-/// the system gives to clients, so that no client takes one meanwhile.
-pub(crate) fn free_ports(count: u16) -> Vec<u16> {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let (first, room) = (10_000, 20_000);
-    let is_free = |port: &u16| {
-        TcpListener::bind(("127.0.0.1", *port)).is_ok() && UdpSocket::bind(("127.0.0.1", *port)).is_ok()
-    };
-    eventually("there are free ports", || {
-        let next = NEXT.fetch_add(u32::from(count), Ordering::Relaxed);
-        let start = first + ((std::process::id() * 64 + next) % room) as u16;
-        let ports: Vec<u16> = (start..start + count).collect();
-        ports.iter().all(is_free).then_some(ports)
-    })
-}
-
 /// Runs the program to its end; one that goes on for too long is killed, and the test fails.
 pub(crate) fn run(arguments: &[&str]) -> Output {
     run_program(PROGRAM, arguments)
@@ -103,7 +94,7 @@ fn run_program(program: &str, arguments: &[&str]) -> Output {
         .stderr(open(&err))
         .spawn()
         .unwrap();
-    for _ in 0..TRIES {
+    for _ in 0..5 * TRIES {
         if let Some(status) = child.try_wait().unwrap() {
             return Output {
                 status,
@@ -111,7 +102,7 @@ fn run_program(program: &str, arguments: &[&str]) -> Output {
                 stderr: std::fs::read(&err).unwrap(),
             };
         }
-        std::thread::sleep(Duration::from_millis(50));
+        std::thread::sleep(Duration::from_millis(10));
     }
     child.kill().unwrap();
     child.wait().unwrap();
@@ -149,6 +140,8 @@ pub(crate) struct Cluster {
     extra: Vec<String>,
     /// More flags for each node, which an earlier version does not know.
     pub(crate) newer: Vec<Vec<String>>,
+    /// What nodes get as `--election-timeout-ms`, unless they are launched with that flag.
+    pub(crate) election_timeout_ms: Option<u64>,
     /// The binary with which nodes start.
     pub(crate) program: String,
     /// For each node the command that runs the program elsewhere; usually none.
@@ -166,17 +159,28 @@ impl Cluster {
     pub(crate) fn start_with(count: usize, extra: &[&str]) -> Cluster {
         let mut cluster = Cluster::init(count);
         cluster.extra = extra.iter().map(|flag| String::from(*flag)).collect();
-        for id in 1..=count {
-            cluster.launch(id);
-        }
-        for id in 1..=count {
-            cluster.wait_ready(id);
-        }
+        cluster.launch_all();
         cluster
+    }
+
+    /// Starts every node, and waits until all are ready.
+    pub(crate) fn launch_all(&mut self) {
+        (1..=self.http.len()).for_each(|id| self.launch(id));
+        (1..=self.http.len()).for_each(|id| self.wait_ready(id));
+    }
+
+    /// For a long test, before its nodes start. The full form runs alone, with the program's own timeouts.
+    pub(crate) fn for_long_test(mut self) -> Cluster {
+        if is_full() {
+            gate::alone();
+            self.election_timeout_ms = None;
+        }
+        self
     }
 
     /// Ports and a directory, and nothing in it.
     pub(crate) fn unfounded(count: usize) -> Cluster {
+        gate::share();
         let ports = free_ports(3 * count as u16);
         let (http, rest) = ports.split_at(count);
         let (line, raft) = rest.split_at(count);
@@ -187,6 +191,8 @@ impl Cluster {
             raft: raft.to_vec(),
             extra: Vec::new(),
             newer: vec![Vec::new(); count],
+            // A node that is the only one loses no election.
+            election_timeout_ms: (count > 1).then_some(STEADY_ELECTION_TIMEOUT_MS),
             program: String::from(PROGRAM),
             elsewhere: vec![Vec::new(); count],
             hosts: vec![Ipv4Addr::LOCALHOST; count],
@@ -271,6 +277,9 @@ impl Cluster {
         let words: Vec<&String> = self.elsewhere[id - 1].iter().chain([&self.program]).collect();
         let mut command = Command::new(words[0]);
         command.args(&words[1..]).arg("serve").args(flags);
+        if let Some(ms) = self.election_timeout_ms.filter(|_| !flags.contains(&"--election-timeout-ms")) {
+            command.args(["--election-timeout-ms", &ms.to_string()]);
+        }
         self.launch_command(id, command);
     }
 
@@ -360,6 +369,17 @@ impl Cluster {
                 let state = try_http(self.address(*id), "GET", "/state", &[], "");
                 state.is_ok_and(|state| state.json()["role"] == "leader")
             })
+        })
+    }
+
+    /// Waits until all nodes that run follow one of them, and returns that one.
+    pub(crate) fn settled(&self) -> usize {
+        eventually("all nodes follow one leader", || {
+            let leader = self.leader();
+            let mut running = (1..=self.http.len()).filter(|id| self.processes[id - 1].is_some());
+            let follows =
+                |id| self.try_ask(id, "GET", "/state").is_some_and(|state| state.json()["leader"] == leader);
+            running.all(follows).then_some(leader)
         })
     }
 

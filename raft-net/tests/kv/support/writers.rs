@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use super::cluster::try_http_within;
+use super::cluster::{eventually, try_http_within};
 
 /// A client gives a write up after this time.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -34,11 +34,6 @@ impl Outcomes {
         let Some((last, longest)) = *pace else { return Duration::ZERO };
         *pace = Some((last, Duration::ZERO));
         longest.max(last.elapsed())
-    }
-
-    /// Whether writes succeed now.
-    pub(crate) fn is_flowing(&self) -> bool {
-        self.pace.lock().unwrap().is_some_and(|(last, _)| last.elapsed() < Duration::from_millis(20))
     }
 
     fn succeeded(&self) {
@@ -71,10 +66,25 @@ impl Writers {
         Writers { threads: threads.collect(), outcomes }
     }
 
-    pub(crate) fn stop(self) -> Arc<Outcomes> {
+    /// Waits until so many writes have succeeded that began after this call.
+    pub(crate) fn wait_for(&self, writes: u64) {
+        let written = || self.outcomes.written.load(Ordering::SeqCst);
+        // Each client may have one write under way.
+        let wanted = written() + self.threads.len() as u64 + writes;
+        eventually("writes go on", || (written() >= wanted).then_some(()));
+    }
+
+    pub(crate) fn stop(mut self) -> Arc<Outcomes> {
         self.outcomes.is_over.store(true, Ordering::SeqCst);
-        self.threads.into_iter().for_each(|thread| thread.join().unwrap());
-        self.outcomes
+        self.threads.drain(..).for_each(|thread| thread.join().unwrap());
+        Arc::clone(&self.outcomes)
+    }
+}
+
+/// The clients of a test that failed must not load the machine for the other tests.
+impl Drop for Writers {
+    fn drop(&mut self) {
+        self.outcomes.is_over.store(true, Ordering::SeqCst);
     }
 }
 

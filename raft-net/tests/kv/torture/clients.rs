@@ -74,18 +74,25 @@ impl Clients {
         Clients { threads: threads.collect(), told }
     }
 
-    /// Operations that were answered so far.
-    pub(crate) fn answered(&self) -> u64 {
-        self.told.answered()
+    /// What they were told so far.
+    pub(crate) fn told(&self) -> &Told {
+        &self.told
     }
 
     /// Lets them finish what they are at.
-    pub(crate) fn stop(self) -> Arc<Told> {
+    pub(crate) fn stop(mut self) -> Arc<Told> {
         self.told.is_over.store(true, Ordering::SeqCst);
-        for thread in self.threads {
+        for thread in self.threads.drain(..) {
             thread.join().unwrap();
         }
-        self.told
+        Arc::clone(&self.told)
+    }
+}
+
+/// The clients of a test that failed must not load the machine for the other tests.
+impl Drop for Clients {
+    fn drop(&mut self) {
+        self.told.is_over.store(true, Ordering::SeqCst);
     }
 }
 
@@ -118,7 +125,7 @@ impl Told {
     }
 
     pub(crate) fn history(&self) -> KvHistory {
-        std::mem::take(&mut self.history.lock().unwrap())
+        self.history.lock().unwrap().clone()
     }
 
     /// Reads every register, by way of one node after the other; part of the history.

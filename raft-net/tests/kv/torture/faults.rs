@@ -12,6 +12,8 @@ use crate::support::relay::Weather;
 
 /// How often all is healed.
 const HEAL_EVERY: Duration = Duration::from_secs(12);
+/// How long even a short run may go on if too little has happened.
+const EXTENDED_MIN: Duration = Duration::from_secs(90);
 /// How long a node may take to be replaced when all is well.
 const REPLACEMENT_MAX: Duration = Duration::from_secs(40);
 /// How long a write may take that tries whether a node takes writes.
@@ -125,7 +127,7 @@ impl Faults {
         let (mut recoveries, mut healed, mut is_clear) = (Vec::new(), Instant::now(), true);
         let began = Instant::now();
         while began.elapsed() < time
-            || (began.elapsed() < 3 * time && !is_enough(&self.counts, &network.fates()))
+            || (began.elapsed() < (3 * time).max(EXTENDED_MIN) && !is_enough(&self.counts, &network.fates()))
         {
             if healed.elapsed() > HEAL_EVERY {
                 self.heal(cluster, network);

@@ -1,13 +1,16 @@
 //! Memory while the log grows to a hundred times the cache: while it is written, and while it is applied again at a start.
+//! A program of its own, so that nothing else runs in this process.
 #![cfg(target_os = "linux")]
+#![allow(clippy::unwrap_used, reason = "a test's helpers may")]
 
+use std::path::Path;
 use std::time::Duration;
 
-use crate::support::Cluster;
 use raft_core::replica::StateMachine;
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::{Index, NodeId};
-use raft_net::{Consistency, Node, NodeConfig};
+use raft_net::secure::ClusterSecret;
+use raft_net::{Consistency, Node, NodeConfig, directory};
 
 const CACHE: u64 = 256 << 10;
 const COMMAND: usize = 4 << 10;
@@ -48,8 +51,10 @@ impl StateMachine for Length {
     }
 }
 
-fn config(cluster: &Cluster) -> NodeConfig {
-    let mut config = cluster.config(NodeId(1));
+fn config(data: &Path) -> NodeConfig {
+    let (address, secret) = (([127, 0, 0, 1], 0).into(), ClusterSecret::generate().unwrap());
+    let mut config = NodeConfig::new(data.to_path_buf(), NodeId(1), address, secret.into());
+    config.journal.segment_bytes = 1 << 20;
     config.replica.raft.cache_bytes_max = CACHE;
     config.journal.recovered_bytes_max = CACHE;
     // The log stays.
@@ -65,20 +70,18 @@ fn memory_kib() -> u64 {
     line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 
-#[test]
-fn memory_is_flat_while_the_log_grows_to_a_hundred_times_the_cache() {
-    crate::own_process::run(|| tokio::runtime::Runtime::new().unwrap().block_on(grow_the_log()));
-}
-
-async fn grow_the_log() {
-    let cluster = Cluster::initialised(1);
-    let node = Node::start(config(&cluster), Length::default()).await.unwrap();
+#[tokio::test(flavor = "multi_thread")]
+async fn memory_is_flat_while_the_log_grows_to_a_hundred_times_the_cache() {
+    let root = tempfile::tempdir().unwrap();
+    let data = root.path().join("data");
+    directory::initialise_set(&[(NodeId(1), data.clone())]).unwrap();
+    let node = Node::start(config(&data), Length::default()).await.unwrap();
     let writing = write(&node, 0..COMMANDS / 4).await;
     node.shutdown().await;
-    let (node, starting) = start_again(&cluster, COMMANDS / 4).await;
+    let (node, starting) = start_again(&data, COMMANDS / 4).await;
     let writing_on = write(&node, COMMANDS / 4..COMMANDS).await;
     node.shutdown().await;
-    let (node, starting_again) = start_again(&cluster, COMMANDS).await;
+    let (node, starting_again) = start_again(&data, COMMANDS).await;
     node.shutdown().await;
     let log = (COMMANDS * COMMAND as u64) >> 10;
     println!("log {} KiB, then {log} KiB; writing took {writing} KiB, then {writing_on} KiB", log / 4);
@@ -104,9 +107,9 @@ async fn write(node: &Node<Length>, numbers: std::ops::Range<u64>) -> u64 {
 }
 
 /// A node that has applied so many commands again, and the most memory that the process needed more meanwhile.
-async fn start_again(cluster: &Cluster, commands: u64) -> (Node<Length>, u64) {
+async fn start_again(data: &Path, commands: u64) -> (Node<Length>, u64) {
     let before = memory_kib();
-    let start = tokio::spawn(Node::start(config(cluster), Length::default()));
+    let start = tokio::spawn(Node::start(config(data), Length::default()));
     let mut highest = 0;
     while !start.is_finished() {
         highest = highest.max(memory_kib());
