@@ -8,7 +8,7 @@ use super::Facts;
 use crate::counts::Effect;
 use crate::failure::FailureKind;
 
-/// What happened. Nodes are counted from 1. `docs/formats.md` has the JSON form of each.
+/// What happened. Nodes are counted from 1. `docs/traces.md` has the JSON form of each.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "what", rename_all = "snake_case")]
 pub enum What {

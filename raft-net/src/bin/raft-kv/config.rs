@@ -89,7 +89,7 @@ pub(crate) struct FileConfig {
     /// The number of the cluster, as `init` wrote it. If set, the data directory must have the same one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cluster: Option<String>,
-    /// A field of ORaft that has no meaning here: how long requests wait is in the README.
+    /// A field of ORaft that has no meaning here: raft-net/kv/README.md says how long requests wait.
     #[serde(default, rename = "request_timeout_millis", skip_serializing)]
     pub(crate) _request_timeout: Option<u64>,
     /// All nodes.
@@ -220,13 +220,13 @@ impl Source {
         let text = String::from(text.trim_start_matches('\u{feff}'));
         let config = if file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json")) {
             serde_json::from_str(&text).map_err(|error| {
-                fault(Some(error.line()), error.to_string(), "the README lists all fields")
+                fault(Some(error.line()), error.to_string(), "raft-net/kv/README.md lists all fields")
             })?
         } else {
             toml::from_str(&text).map_err(|error| {
                 let line =
                     error.span().map(|span| text[..span.start.min(text.len())].matches('\n').count() + 1);
-                fault(line, String::from(error.message()), "the README lists all fields")
+                fault(line, String::from(error.message()), "raft-net/kv/README.md lists all fields")
             })?
         };
         let mut source = Source { config, file: Some(file.to_path_buf()), text };

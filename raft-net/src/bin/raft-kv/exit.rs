@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use raft_sim::failure::FailureKind;
 
-/// The exit codes. The README lists them.
+/// The exit codes. raft-net/kv/README.md lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exit {
     /// Success.

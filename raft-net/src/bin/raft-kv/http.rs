@@ -168,7 +168,11 @@ async fn collect(body: Body) -> Result<Bytes, Failure> {
 pub(crate) async fn read_json<T: DeserializeOwned>(request: Request) -> Result<T, Failure> {
     let bytes = body(request.into_body()).await?;
     serde_json::from_slice(&bytes).map_err(|error| {
-        Failure::new(Kind::BadRequest, format!("the body: {error}"), "the README says what the route takes")
+        Failure::new(
+            Kind::BadRequest,
+            format!("the body: {error}"),
+            "raft-net/kv/README.md says what the route takes",
+        )
     })
 }
 

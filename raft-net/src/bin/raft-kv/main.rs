@@ -1,4 +1,5 @@
-//! `raft-kv`: a key-value store on `raft-net`, to run, kill and measure. The README of `raft-net` is its manual.
+//! `raft-kv`: a key-value store on `raft-net`, to run, kill and measure.
+//! Its manual is raft-net/kv/README.md.
 
 mod accept;
 mod args;
