@@ -13,6 +13,8 @@ use std::collections::{BTreeSet, VecDeque};
 use raft_core::message::VoteDecision::{self, Granted, GrantedUnchecked, Refused};
 use raft_core::{Configuration, Incarnation, Member, NodeId};
 
+use crate::length::short_or_full;
+
 /// The most nodes of a model.
 const NODES: usize = 4;
 /// The most terms, and so the longest log.
@@ -259,15 +261,16 @@ fn elects(configuration: &Configuration, decision: &dyn Fn(Member) -> VoteDecisi
 }
 
 #[test]
-fn no_leader_lacks_a_committed_entry_however_many_disks_are_damaged() {
-    for (configuration, terms, damages_max) in [
+fn long_no_leader_lacks_a_committed_entry_however_many_disks_are_damaged() {
+    let models = [
         (voters(2), 3, 3),
-        (voters(3), 3, 1),
         (voters(3), 2, 3),
-        (voters(4), 2, 2),
         (joint(&[0, 1], &[0, 1, 2]), 2, 3),
+        (voters(3), 3, 1),
+        (voters(4), 2, 2),
         (joint(&[0, 1, 2, 3], &[0, 1]), 2, 2),
-    ] {
+    ];
+    for (configuration, terms, damages_max) in models.into_iter().take(short_or_full(3, usize::MAX)) {
         let states = Model::new(configuration.clone(), terms, damages_max, elects).search();
         let states = states.unwrap_or_else(|state| panic!("{configuration:?}: {state:#?}"));
         assert!(states > 1_000, "{configuration:?}: {states} states are no search");

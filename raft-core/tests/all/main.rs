@@ -2,6 +2,8 @@
 
 mod abstaining_votes;
 mod examples;
+#[path = "../../src/raft/tests/length.rs"]
+mod length;
 mod quorum;
 mod readme;
 mod replica;

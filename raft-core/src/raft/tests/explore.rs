@@ -21,6 +21,7 @@ use core::fmt::{self, Write as _};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::cluster::{Disk, identity, member, steady};
+use super::length::short_or_full;
 use crate::action::Action;
 use crate::config::Config;
 use crate::entry::{Entry, Payload};
@@ -35,6 +36,8 @@ use crate::write::{HardState, Identity, Restored, WriteNumber};
 const NOW: Instant = Instant(1_000_000);
 /// A search with more states than this is a mistake of its bounds.
 const STATES_MAX: usize = 1_000_000;
+/// The short form of a search that must find nothing ends after so many states.
+const STATES_SHORT: usize = 5_000;
 
 /// What may still happen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -104,13 +107,14 @@ struct State {
 }
 
 impl Search {
-    fn run(&self) -> Found {
+    /// Searches until there is a violation, no state is left, or so many were seen.
+    fn run(&self, states_max: usize) -> Found {
         let mut seen = BTreeSet::new();
         let mut open = alloc::vec![self.beginning()];
         if let Some(leader) = self.first_leader {
             open[0].elect(leader, self);
         }
-        while let Some(state) = open.pop() {
+        while let Some(state) = open.pop().filter(|_| seen.len() < states_max) {
             if !seen.insert(state.hash()) {
                 continue;
             }
@@ -534,19 +538,21 @@ fn begin_late(after: &mut Raft) {
 
 /// The search finds nothing in so many states at least: with fewer, it would have missed something.
 fn is_safe(search: &Search, states_min: usize) {
-    let found = search.run();
+    let (states_min, states_max) = short_or_full((STATES_SHORT, STATES_SHORT), (states_min, STATES_MAX));
+    let found = search.run(states_max);
     std::println!("{} states", found.states);
     assert_eq!(found.violation, None);
     assert!(found.states >= states_min, "only {} states", found.states);
 }
 
 fn finds_a_violation(search: &Search) {
-    let found = search.run();
+    let found = search.run(STATES_MAX);
+    std::println!("{} states", found.states);
     assert!(found.violation.is_some(), "nothing in {} states", found.states);
 }
 
 #[test]
-fn members_change_safely_in_every_order() {
+fn long_members_change_safely_in_every_order() {
     is_safe(&joint(), 200_000);
 }
 
@@ -556,7 +562,7 @@ fn a_change_in_one_step_is_not_safe() {
 }
 
 #[test]
-fn members_change_safely_while_a_disk_is_damaged() {
+fn long_members_change_safely_while_a_disk_is_damaged() {
     is_safe(&damage(), 180_000);
 }
 
@@ -567,7 +573,7 @@ fn a_damaged_disk_needs_joint_configurations_for_one_voter_too() {
 }
 
 #[test]
-fn a_wiped_member_is_replaced_safely_in_every_order() {
+fn long_a_wiped_member_is_replaced_safely_in_every_order() {
     is_safe(&wipe(), 450_000);
 }
 
@@ -577,7 +583,7 @@ fn a_wiped_disk_must_not_pass_for_the_old_member() {
 }
 
 #[test]
-fn a_disk_that_was_set_back_breaks_no_promise_in_any_order() {
+fn long_a_disk_that_was_set_back_breaks_no_promise_in_any_order() {
     is_safe(&set_back(), 250_000);
 }
 
@@ -587,7 +593,7 @@ fn an_older_disk_must_not_pass_for_the_current_one() {
 }
 
 #[test]
-fn members_change_safely_while_a_server_crashes() {
+fn long_members_change_safely_while_a_server_crashes() {
     is_safe(&crash(), 170_000);
 }
 
@@ -597,7 +603,7 @@ fn a_change_in_one_step_is_not_safe_in_a_crash_either() {
 }
 
 #[test]
-fn no_leader_has_a_lease_once_another_one_is_elected() {
+fn long_no_leader_has_a_lease_once_another_one_is_elected() {
     is_safe(&lease(), 75_000);
 }
 

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::cluster::{Cluster, steady};
+use super::length::short_or_full;
 use crate::config::Config;
 use crate::entry::entries_size;
 use crate::types::{Instant, Span};
@@ -110,8 +111,8 @@ fn a_sole_voter_on_a_slow_disk_commits() {
 /// With a steady load a write waits for the sync before its own, and is older than an election timeout when it is done. The
 /// leader stays all the same, since its disk gets on.
 #[test]
-fn a_leader_stays_though_each_sync_takes_half_an_election_timeout() {
-    for sync in [20, 60, 100, 140, 160, 200, 250] {
+fn long_a_leader_stays_though_each_sync_takes_half_an_election_timeout() {
+    for &sync in short_or_full::<&[u64]>(&[160], &[20, 60, 100, 140, 160, 200, 250]) {
         let takes = Span::from_millis(sync);
         let Outcome { commit, terms, .. } = run(3, steady(), takes, &TRICKLE, Span::from_millis(20_000));
         // 2,000 are proposed. None is refused but what comes before there is a leader: a write that waits for the sync
@@ -123,8 +124,9 @@ fn a_leader_stays_though_each_sync_takes_half_an_election_timeout() {
 /// Every disk takes a little longer than an election timeout, or much longer: whoever leads is the best there is. An election
 /// takes two writes one after the other, the candidate's and the voter's, so both wait for longer than their timers.
 #[test]
-fn three_voters_whose_disks_take_longer_than_an_election_timeout_commit() {
-    for (sync, least) in [(310, 1_000), (400, 1_000), (550, 1_000), (700, 300), (900, 300)] {
+fn long_three_voters_whose_disks_take_longer_than_an_election_timeout_commit() {
+    let disks = [(900, 300), (700, 300), (550, 1_000), (400, 1_000), (310, 1_000)];
+    for (sync, least) in disks.into_iter().take(short_or_full(1, usize::MAX)) {
         let takes = Span::from_millis(sync);
         let Outcome { commit, terms, .. } = run(3, steady(), takes, &TRICKLE, Span::from_millis(30_000));
         assert!(commit > least && terms <= 12, "syncs of {sync} ms: {terms} terms, {commit} committed");
