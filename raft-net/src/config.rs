@@ -21,7 +21,7 @@ pub const COMMAND_BYTES_MAX: u64 = (1 << 20) + 1_024;
 /// The settings of a node. [`NodeConfig::new`] sets the defaults.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// The data directory. [`directory`](crate::directory) initialises it.
+    /// The data directory. The functions of the module [`directory`](crate::directory) initialise it.
     pub directory: PathBuf,
     /// The node's number. The directory must have the same one.
     pub id: NodeId,

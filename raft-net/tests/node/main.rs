@@ -10,6 +10,7 @@ mod disk_every_operation;
 mod faults;
 mod membership;
 mod recording;
+mod references;
 mod secure_hostile;
 mod secure_recovery;
 mod secure_sessions;
