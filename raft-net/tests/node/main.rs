@@ -17,3 +17,4 @@ mod secure_sessions;
 mod secure_world;
 mod snapshots;
 mod support;
+mod tutorial;

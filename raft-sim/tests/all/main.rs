@@ -37,6 +37,7 @@ mod reports;
 mod runs;
 mod shrink;
 mod swarm;
+mod tutorial;
 mod why;
 mod wrong_machines;
 mod your_state_machine;
