@@ -5,13 +5,13 @@
 
 use std::process::Command;
 
-/// Enough for a test of every day.
-const SEEDS: u64 = 60;
+#[path = "all/length.rs"]
+mod length;
 
 #[test]
-fn the_first_seeds_keep_all_rules() {
-    let seeds =
-        std::env::var("RAFT_SIM_SEEDS").map_or(SEEDS, |text| text.parse().expect("a number of seeds"));
+fn long_the_first_seeds_keep_all_rules() {
+    let seeds: u64 = std::env::var("RAFT_SIM_SEEDS")
+        .map_or(length::short_or_full(16, 60), |text| text.parse().expect("a number of seeds"));
     let mut hunt = Command::new(env!("CARGO_BIN_EXE_raft-sim"));
     let result = hunt.args(["run", "--until-caught", "--seeds", &format!("0..{seeds}")]).output();
     let result = result.expect("the simulator runs");

@@ -5,6 +5,7 @@ use raft_sim::check::kv::{Action, Answer, KvHistory, KvModel, Operation, Value};
 use raft_sim::check::{Budget, ProcessId, Stamp, Verdict, check};
 
 use crate::fuzz::checker::oracle::{Plain, audit, brute_force, claimed, honest, items, show};
+use crate::length::short_or_full;
 
 /// A small random generator (xorshift64*): the same numbers everywhere.
 struct Random(u64);
@@ -190,59 +191,60 @@ const RECIPE: Recipe = Recipe {
     lies: 15,
 };
 
-/// Runs a recipe and sees to it that both verdicts came up often.
+/// Runs a recipe and sees to it that both verdicts came up often. The short form has a tenth of the histories.
 fn run(seed: u64, count: u64, recipe: Recipe) {
+    let count = short_or_full(count / 10, count);
     let violations = compare(seed, count, recipe);
     assert!(violations > count / 20, "only {violations} of {count} are violations");
     assert!(violations < count - count / 20, "{violations} of {count} are violations");
 }
 
 #[test]
-fn registers_with_repeated_values() {
+fn long_registers_with_repeated_values() {
     run(1, 150_000, RECIPE);
 }
 
 #[test]
-fn registers_with_unique_values() {
+fn long_registers_with_unique_values() {
     run(2, 150_000, Recipe { unique: true, ..RECIPE });
 }
 
 #[test]
-fn deletes_and_compare_and_sets() {
+fn long_deletes_and_compare_and_sets() {
     run(3, 150_000, Recipe { actions: b"ggppcccd", ..RECIPE });
 }
 
 #[test]
-fn chains_of_unique_compare_and_sets() {
+fn long_chains_of_unique_compare_and_sets() {
     run(4, 150_000, Recipe { actions: b"ggpcccc", unique: true, ..RECIPE });
 }
 
 #[test]
-fn increments_among_everything() {
+fn long_increments_among_everything() {
     run(5, 150_000, Recipe { actions: b"ggpciiid", ..RECIPE });
 }
 
 #[test]
-fn counters() {
+fn long_counters() {
     run(6, 50_000, Recipe { actions: b"giii", lies: 25, ..RECIPE });
 }
 
 #[test]
-fn appends() {
+fn long_appends() {
     run(7, 30_000, Recipe { actions: b"ggaapd", ..RECIPE });
 }
 
 #[test]
-fn versions_of_everything() {
+fn long_versions_of_everything() {
     run(8, 100_000, Recipe { actions: b"gggppcid", versions: true, ..RECIPE });
 }
 
 #[test]
-fn two_keys_and_more_clients() {
+fn long_two_keys_and_more_clients() {
     run(9, 50_000, Recipe { actions: b"gggppcd", keys: 2, processes: 6, operations_max: 9, ..RECIPE });
 }
 
 #[test]
-fn versions_of_unique_values() {
+fn long_versions_of_unique_values() {
     run(10, 100_000, Recipe { actions: b"ggggppcd", versions: true, unique: true, lies: 10, ..RECIPE });
 }

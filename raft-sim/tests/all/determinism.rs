@@ -5,6 +5,8 @@ use std::process::Command;
 
 use raft_sim::run::{RunOptions, run_seed};
 
+use crate::length::short_or_full;
+
 /// Seeds, the hashes of their configurations, and their fingerprints, which debug and release builds must both meet, on
 /// every platform. Another hash means that the swarm draws another run; the same hash and another fingerprint mean that
 /// the same run goes another way.
@@ -71,13 +73,14 @@ fn a_setup_that_was_printed_and_read_again_runs_the_same() {
 }
 
 #[test]
-fn one_job_and_many_find_the_same() {
+fn long_one_job_and_many_find_the_same() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("jobs-{}", std::process::id()));
     std::fs::create_dir_all(&folder).expect("the folder for tests can be written");
+    let seeds = short_or_full(4, 12);
     let run = |jobs: &str| {
         let file = folder.join(format!("{jobs}.jsonl"));
         let status = Command::new(env!("CARGO_BIN_EXE_raft-sim"))
-            .args(["run", "--seeds", "0..12", "--jobs", jobs, "--json"])
+            .args(["run", "--seeds", &format!("0..{seeds}"), "--jobs", jobs, "--json"])
             .arg(&file)
             .output()
             .expect("the simulator starts")
@@ -86,7 +89,7 @@ fn one_job_and_many_find_the_same() {
         std::fs::read(file).expect("the simulator wrote its results")
     };
     let (one, many) = (run("1"), run("4"));
-    assert_eq!(one.iter().filter(|byte| **byte == b'\n').count(), 12);
+    assert_eq!(one.iter().filter(|byte| **byte == b'\n').count(), seeds);
     assert!(one == many, "the number of jobs changes the results");
     std::fs::remove_dir_all(folder).expect("the folder for tests can be removed");
 }

@@ -1,35 +1,42 @@
 //! Searches without gaps: how many states the small worlds have, and how their paths are stored and played.
 
-use std::fmt::Write as _;
-
 use raft_sim::explore::{Bounds, Event, MODELS, Model, Path, Progress, Step, Verdict, explore};
+
+use crate::length::short_or_full;
 
 fn search(bounds: &Bounds) -> (Verdict, Progress) {
     explore(bounds, &mut |_| true).expect("the bounds are possible")
 }
 
-/// A change of these numbers is no mistake in itself. It says that the core does something else than before: find out what.
+/// The small worlds, each with its states, its depth in steps, its states of servers, and its messages.
+///
+/// A change of these numbers is no mistake in itself. It says that the core does something else than before:
+/// find out what.
+const SIZES: [(&str, [usize; 4]); 8] = [
+    ("election", [5_115, 20, 101, 36]),
+    ("log", [26_708, 20, 1_144, 122]),
+    ("vote", [53_106, 23, 808, 103]),
+    ("restart", [120_283, 24, 2_066, 228]),
+    ("read", [25_149, 20, 1_360, 110]),
+    ("member", [21_829, 20, 1_290, 70]),
+    ("damage", [14_722, 21, 530, 56]),
+    ("rivals", [68_058, 20, 384, 90]),
+];
+
+/// The short form leaves out the three largest.
 #[test]
-fn every_order_of_events_in_the_small_worlds_keeps_the_rules() {
-    let mut table = String::new();
-    for Model { name, bounds, .. } in MODELS.iter().filter(|model| model.is_small) {
-        let (verdict, Progress { states, depth, servers, messages, .. }) = search(bounds);
+fn long_every_order_of_events_in_the_small_worlds_keeps_the_rules() {
+    let small = || MODELS.iter().filter(|model| model.is_small);
+    assert_eq!(Vec::from_iter(small().map(|model| model.name)), SIZES.map(|(name, _)| name));
+    let states_max = short_or_full(30_000, usize::MAX);
+    let (mut found, mut expected) = (Vec::new(), Vec::new());
+    for (model, (name, size)) in small().zip(SIZES).filter(|(_, (_, size))| size[0] < states_max) {
+        let (verdict, Progress { states, depth, servers, messages, .. }) = search(&model.bounds);
         assert_eq!(verdict, Verdict::Holds, "{name}");
-        let _ = writeln!(
-            table,
-            "{name}: {states} states, {depth} steps deep, {servers} states of servers, {messages} messages"
-        );
+        found.push((name, [states, depth as usize, servers, messages]));
+        expected.push((name, size));
     }
-    insta::assert_snapshot!(table, @r"
-    election: 5115 states, 20 steps deep, 101 states of servers, 36 messages
-    log: 26708 states, 20 steps deep, 1144 states of servers, 122 messages
-    vote: 53106 states, 23 steps deep, 808 states of servers, 103 messages
-    restart: 120283 states, 24 steps deep, 2066 states of servers, 228 messages
-    read: 25149 states, 20 steps deep, 1360 states of servers, 110 messages
-    member: 21829 states, 20 steps deep, 1290 states of servers, 70 messages
-    damage: 14722 states, 21 steps deep, 530 states of servers, 56 messages
-    rivals: 68058 states, 20 steps deep, 384 states of servers, 90 messages
-    ");
+    assert_eq!(found, expected);
 }
 
 #[test]

@@ -7,34 +7,26 @@ use raft_sim::run::{RunOptions, run_seed};
 use raft_sim::schedule::FaultKind;
 use raft_sim::swarm::{self, CrashSetup, NetworkSetup, Setup};
 
-const SEEDS: u64 = 12;
+use crate::length::short_or_full;
+
+const SEEDS: usize = 12;
 /// Enough for elections, faults and compaction, at a fraction of a run.
 const EVENTS: u64 = 6_000;
 
-/// All marks of the first seeds that have the ingredient, which `without` takes out; with it or not.
-fn marks(without: &dyn Fn(&mut Setup), keeps: bool) -> Marks {
-    let mut marks = Marks::default();
-    let mut seeds = 0;
-    for seed in 0.. {
-        let mut setup = swarm::draw(seed, &mut Choices::seeded(seed));
-        setup.events = EVENTS;
+/// The marks of each seed that has the ingredient, which `without` takes out; with it or not.
+fn marks(without: &dyn Fn(&mut Setup), keeps: bool) -> impl Iterator<Item = Marks> {
+    (0..).filter_map(move |seed| {
+        let setup = Setup { events: EVENTS, ..swarm::draw(seed, &mut Choices::seeded(seed)) };
         let mut changed = setup.clone();
         without(&mut changed);
         if changed == setup {
-            continue;
+            return None;
         }
-        if !keeps {
-            setup = changed;
-        }
-        let report = run_seed(seed, &RunOptions { setup: Some(setup), ..RunOptions::default() });
+        let setup = Some(if keeps { setup } else { changed });
+        let report = run_seed(seed, &RunOptions { setup, ..RunOptions::default() });
         assert_eq!(report.failure_line(), None);
-        marks.add(&report.marks);
-        seeds += 1;
-        if seeds == SEEDS {
-            break;
-        }
-    }
-    marks
+        Some(report.marks)
+    })
 }
 
 /// Takes the operator out, and the nodes that only an operator adds.
@@ -47,18 +39,21 @@ fn keep_members(setup: &mut Setup) {
 
 /// Without the ingredient its marks are at none, and with it some are not; of the other marks some are hit either way.
 fn assert_needed(ingredient: Ingredient, without: &dyn Fn(&mut Setup)) {
-    let (with, without) = (marks(without, true), marks(without, false));
     let of = |marks: &Marks, wanted: bool| -> Vec<(&str, u64)> {
         let chosen = MARKS.iter().filter(|(_, needs, _)| (*needs == ingredient) == wanted);
         chosen.map(|(mark, _, name)| (*name, marks.hits(*mark))).filter(|(_, hits)| *hits > 0).collect()
     };
-    assert_eq!(of(&without, true), [], "hit without {ingredient:?}");
-    assert!(!of(&with, true).is_empty(), "none is hit with {ingredient:?} either");
-    assert!(!of(&without, false).is_empty(), "nothing at all is hit without {ingredient:?}");
+    let mut all = Marks::default();
+    marks(without, false).take(short_or_full(3, SEEDS)).for_each(|marks| all.add(&marks));
+    assert_eq!(of(&all, true), [], "hit without {ingredient:?}");
+    assert!(!of(&all, false).is_empty(), "nothing at all is hit without {ingredient:?}");
+    // The short form ends at the first seed that hits one.
+    let hits = marks(without, true).take(SEEDS).filter(|marks| !of(marks, true).is_empty());
+    assert!(hits.take(short_or_full(1, SEEDS)).count() > 0, "none is hit with {ingredient:?} either");
 }
 
 #[test]
-fn marks_of_snapshots_need_snapshots() {
+fn long_marks_of_snapshots_need_snapshots() {
     assert_needed(Ingredient::Snapshots, &|setup| {
         setup.settings.snapshot_after_bytes = u64::MAX;
         setup.settings.snapshot_after_terms = u64::MAX;
@@ -70,7 +65,7 @@ fn marks_of_snapshots_need_snapshots() {
 }
 
 #[test]
-fn marks_of_rot_need_rot() {
+fn long_marks_of_rot_need_rot() {
     assert_needed(Ingredient::Rot, &|setup| {
         let rots = |what: &FaultKind| {
             matches!(
@@ -115,7 +110,7 @@ fn restarts(what: &FaultKind) -> bool {
 }
 
 #[test]
-fn marks_of_crashes_need_crashes() {
+fn long_marks_of_crashes_need_crashes() {
     assert_needed(Ingredient::Crashes, &|setup| {
         // Where members change, a leader may be restarted at the healing: see `late_news.rs`.
         keep_members(setup);
@@ -126,7 +121,7 @@ fn marks_of_crashes_need_crashes() {
 
 /// Messages of a link arrive in order, each once, and none is lost: neither on the way nor with a process.
 #[test]
-fn marks_of_the_network_need_a_bad_network() {
+fn long_marks_of_the_network_need_a_bad_network() {
     assert_needed(Ingredient::Network, &|setup| {
         // At the end, a quorum is healed and the others are cut off, perhaps with the leader. Of two nodes, both are healed.
         keep_members(setup);
@@ -144,7 +139,7 @@ fn marks_of_the_network_need_a_bad_network() {
 }
 
 #[test]
-fn marks_of_peers_need_peers() {
+fn long_marks_of_peers_need_peers() {
     assert_needed(Ingredient::Peers, &|setup| {
         keep_members(setup);
         setup.voters = 1;
@@ -154,24 +149,24 @@ fn marks_of_peers_need_peers() {
 }
 
 #[test]
-fn marks_of_changes_need_an_operator() {
+fn long_marks_of_changes_need_an_operator() {
     assert_needed(Ingredient::Changes, &keep_members);
 }
 
 #[test]
-fn marks_of_priorities_need_priorities() {
+fn long_marks_of_priorities_need_priorities() {
     assert_needed(Ingredient::Priorities, &|setup| setup.priorities.clear());
 }
 
 #[test]
-fn marks_of_set_backs_need_set_backs() {
+fn long_marks_of_set_backs_need_set_backs() {
     assert_needed(Ingredient::SetBacks, &|setup| {
         setup.faults.retain(|fault| !matches!(fault.what, FaultKind::SetBack(_)));
     });
 }
 
 #[test]
-fn marks_of_versions_need_an_earlier_version() {
+fn long_marks_of_versions_need_an_earlier_version() {
     assert_needed(Ingredient::Versions, &|setup| {
         setup.old_version = false;
         setup.faults.retain(|fault| !matches!(fault.what, FaultKind::Upgrade | FaultKind::Downgrade));
@@ -179,12 +174,12 @@ fn marks_of_versions_need_an_earlier_version() {
 }
 
 #[test]
-fn marks_of_leases_need_leases() {
+fn long_marks_of_leases_need_leases() {
     assert_needed(Ingredient::Leases, &|setup| setup.settings.lease_drift_ppm = None);
 }
 
 #[test]
-fn marks_of_a_sole_voter_need_one() {
+fn long_marks_of_a_sole_voter_need_one() {
     assert_needed(Ingredient::Alone, &|setup| {
         keep_members(setup);
         if setup.voters == 1 {

@@ -1,12 +1,11 @@
 //! Whole runs: the same seed is the same run, and a user's state machine fits in.
 
-use raft_core::Index;
-use raft_core::replica::StateMachine;
-use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_sim::run::{RunOptions, RunReport, run_seed};
 use raft_sim::story::Story;
 use raft_sim::trace::What;
-use raft_sim::{Ask, Check};
+use raft_sim::{Ask, Draw};
+
+use crate::sum::{self, Flaw};
 
 fn short() -> RunOptions {
     RunOptions { events: Some(4_000), ..RunOptions::default() }
@@ -65,12 +64,12 @@ fn a_fuzzers_bytes_decide_a_run() {
 #[test]
 #[should_panic(expected = "deterministic-apply")]
 fn a_state_machine_that_is_not_deterministic_is_caught() {
-    Check::new(Leaky::default(), add).seeds(0..5).events(4_000).run();
+    sum::check(Flaw::CountsItsClones, add).seeds(0..5).events(4_000).run();
 }
 
 #[test]
 fn a_failure_is_told_by_the_two_facts_that_contradict_each_other() {
-    let check = Check::new(Leaky::default(), add).events(4_000);
+    let check = sum::check(Flaw::CountsItsClones, add).events(4_000);
     let reports = (0..5).map(|seed| check.run_one(seed));
     let report = reports.into_iter().find(|report| report.failure.is_some()).expect("it was caught above");
     let story = Story::of(&report).expect("a recorded failure has a story");
@@ -90,41 +89,6 @@ fn a_failure_is_told_by_the_two_facts_that_contradict_each_other() {
     }
 }
 
-/// What it does depends on how often it was cloned, as it would depend on an address or a clock.
-#[derive(Debug, Default)]
-struct Leaky(u64, std::sync::Arc<std::sync::atomic::AtomicU64>);
-impl Clone for Leaky {
-    fn clone(&self) -> Leaky {
-        Leaky(self.1.fetch_add(1, std::sync::atomic::Ordering::Relaxed), self.1.clone())
-    }
-}
-impl StateMachine for Leaky {
-    type Command = u64;
-    type Response = u64;
-    type Query = ();
-    type Answer = u64;
-    type Image = u64;
-    fn apply(&mut self, _: Index, add: u64) -> u64 {
-        self.0 += add;
-        self.0
-    }
-    fn query(&self, (): ()) -> u64 {
-        self.0
-    }
-    fn freeze(&self) -> u64 {
-        self.0
-    }
-    fn write(image: &u64, out: &mut dyn Sink) {
-        write_value(image, out);
-    }
-    fn restore(input: &mut dyn Source) -> Result<Leaky, SourceError> {
-        read_value(input).map(|sum| Leaky(sum, std::sync::Arc::default()))
-    }
-    fn digest(&self) -> Option<u64> {
-        Some(self.0)
-    }
-}
-
-fn add(draw: &mut raft_sim::Draw<'_>, _client: u32) -> Ask<u64, ()> {
+fn add(draw: &mut Draw<'_>, _client: u32) -> Ask<u64, ()> {
     Ask::Command(draw.below(10))
 }
