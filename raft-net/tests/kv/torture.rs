@@ -30,8 +30,9 @@ use std::time::Duration;
 use raft_sim::check::{self, Budget, kv::KvModel};
 
 use crate::support::cluster::{eventually, http};
-use crate::support::common::form::short_or_full;
+use crate::support::common::form::{is_full, short_or_full};
 use crate::support::gate;
+use crate::support::relay::Weather;
 use clients::{Clients, Reads};
 use faults::{FaultCounts, Faults};
 use network::{Fates, Network};
@@ -57,6 +58,7 @@ fn long_nothing_acknowledged_is_lost_and_the_history_is_linearizable() {
     let seed = number("RAFT_KV_TORTURE_SEED", 1);
     println!("seed {seed}, {seconds} seconds of faults");
     let (mut network, mut cluster) = Network::with_cluster(NODES, seed);
+    cluster.election_timeout_ms = None;
     // Snapshots all the time: whoever was away for long gets one.
     for id in 1..=NODES {
         let text = std::fs::read_to_string(cluster.config(id)).unwrap();
@@ -152,16 +154,18 @@ fn fill_logs(nodes: &[SocketAddr]) {
 /// The checker is no rubber stamp: reads that may be old are noticed.
 #[test]
 fn long_stale_reads_are_told_from_linearizable_ones() {
-    gate::long();
-    let (mut network, mut cluster) = Network::with_cluster(NODES, 3);
+    let (mut network, cluster) = Network::with_cluster(NODES, 3);
+    let mut cluster = cluster.for_long_test();
     cluster.launch_all();
     let nodes: Vec<SocketAddr> = (1..=NODES).map(|id| cluster.address(id)).collect();
     let clients = Clients::start(&nodes, CLIENTS, 3, Reads::Stale);
+    if is_full() {
+        Faults::new(3).run_for(Duration::from_secs(6), |_, _| true, &mut cluster, &mut network);
+    }
+    // Delays keep followers behind, and unlike other faults they stop no client.
+    network.set_weather(Weather { delayed: 50, delay_ms: 50, ..Weather::default() });
     let judge = |history| check::check(KvModel::default(), &history, Budget::default());
-    // It goes on until a client has met a node that is behind.
-    let is_enough =
-        |_: &FaultCounts, _: &Fates| judge(clients.told().history()).verdict.violation().is_some();
-    Faults::new(3).run_for(Duration::from_secs(short_or_full(1, 6)), is_enough, &mut cluster, &mut network);
+    eventually("a stale read is noticed", || judge(clients.told().history()).verdict.violation().map(drop));
     let report = judge(clients.stop().history());
     let violation = report.verdict.violation().unwrap_or_else(|| panic!("{:?}", report.stats));
     println!("{}", violation.sentence);

@@ -29,16 +29,14 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// A network with a cluster that is not started yet. Its nodes have the program's own timeouts.
+    /// A network with a cluster that is not started yet.
     pub(crate) fn with_cluster(count: usize, seed: u64) -> (Network, Cluster) {
         if !hosts::is_inside() {
-            let mut cluster = Cluster::init(count);
-            cluster.election_timeout_ms = None;
+            let cluster = Cluster::init(count);
             return (Network { relay: Relay::between(&cluster, seed), hosts: None }, cluster);
         }
         let hosts = Hosts::new(count);
         let mut cluster = Cluster::init_on(&(1..=count).map(hosts::address).collect::<Vec<Ipv4Addr>>());
-        cluster.election_timeout_ms = None;
         cluster.elsewhere = (1..=count).map(|id| hosts.enter(id)).collect();
         // The others write to a disk whose syncs take their time.
         for id in SMALL_DISKS.into_iter().filter(|id| *id <= count) {
