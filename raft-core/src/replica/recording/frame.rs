@@ -7,7 +7,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::MAGIC;
 use crate::snapshot::Sink;
 
-/// The version of the format. Another version's recording is refused.
+/// The version of the format. It changes with the layout of an image or an event. The opening and the frame
+/// of the head never change, so a recording of any format names the build that made it.
 pub(super) const FORMAT: u32 = 1;
 
 /// Magic and format.

@@ -22,6 +22,7 @@ use crate::types::Instant;
 #[derive(Debug)]
 pub struct Reader<'a> {
     file: &'a [u8],
+    format: u32,
     /// The bytes after the last frame.
     rest: &'a [u8],
     head: Head,
@@ -112,7 +113,7 @@ impl fmt::Display for Ending {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads the head.
+    /// Reads the head. That is the same in all formats, so it names the build that can replay the rest.
     ///
     /// # Errors
     /// [`FormatError`].
@@ -129,19 +130,12 @@ impl<'a> Reader<'a> {
             return Err(FormatError::Foreign);
         }
         let format = format.iter().rev().fold(0, |number, byte| number << 8 | u32::from(*byte));
-        if format != FORMAT {
-            return Err(FormatError::Format(format));
-        }
-        let offset = OPENING_BYTES as u64;
-        let (head, rest) = match frame::read(rest) {
-            Frame::Whole(Kind::Head, head, rest) => (head, rest),
-            Frame::Cut => return Err(FormatError::NoImage(Ending::Cut)),
-            Frame::Whole(..) | Frame::Damaged => return Err(FormatError::NoImage(Ending::Damaged(offset))),
-        };
-        let head = decode(head).map_err(|what| FormatError::Unreadable { head: None, what })?;
+        let (head, rest) = read_head(rest)
+            .map_err(|error| if format == FORMAT { error } else { FormatError::Format(format) })?;
         let (events, now) = (&file[..0], Instant(0));
         Ok(Reader {
             file,
+            format,
             rest,
             head,
             events,
@@ -176,6 +170,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// [`FormatError`].
     pub fn player<S: StateMachine<Query = ()>>(&mut self) -> Result<Player<S>, FormatError> {
+        self.check_format()?;
         let mut state = Vec::new();
         let image = loop {
             match self.next_frame() {
@@ -197,6 +192,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// [`FormatError::Unreadable`].
     pub fn next_event<S: StateMachine>(&mut self) -> Result<Option<Told<S>>, FormatError> {
+        self.check_format()?;
         while self.events.is_empty() {
             match self.next_frame() {
                 Ok((Kind::State, piece)) => self.state.extend_from_slice(piece),
@@ -224,6 +220,13 @@ impl<'a> Reader<'a> {
         Ok(Some(Told { now: self.now, event, restored }))
     }
 
+    fn check_format(&self) -> Result<(), FormatError> {
+        if self.format == FORMAT {
+            return Ok(());
+        }
+        Err(self.unreadable(&format!("it has format {}, and this program replays {FORMAT}", self.format)))
+    }
+
     fn next_frame(&mut self) -> Result<(Kind, &'a [u8]), Ending> {
         if self.rest.is_empty() {
             return Err(Ending::Whole);
@@ -245,6 +248,17 @@ impl<'a> Reader<'a> {
 
     fn unreadable(&self, what: &(impl fmt::Display + ?Sized)) -> FormatError {
         FormatError::Unreadable { head: Some(self.head.clone()), what: format!("{what}") }
+    }
+}
+
+/// The head in the first frame, and the bytes after it.
+fn read_head(frames: &[u8]) -> Result<(Head, &[u8]), FormatError> {
+    match frame::read(frames) {
+        Frame::Whole(Kind::Head, head, rest) => {
+            Ok((decode(head).map_err(|what| FormatError::Unreadable { head: None, what })?, rest))
+        }
+        Frame::Cut => Err(FormatError::NoImage(Ending::Cut)),
+        Frame::Whole(..) | Frame::Damaged => Err(FormatError::NoImage(Ending::Damaged(OPENING_BYTES as u64))),
     }
 }
 

@@ -168,7 +168,11 @@ fn other_files_are_refused_with_the_reason() {
     assert_eq!(Reader::open(&file[..9]).unwrap_err(), FormatError::NoImage(Ending::Cut));
     let mut newer = file.clone();
     newer[8] = 9;
-    assert_eq!(Reader::open(&newer).unwrap_err(), FormatError::Format(9));
+    let mut reader = Reader::open(&newer).expect("the head is the same in all formats");
+    let error = reader.player::<Counter>().map(|_| ()).unwrap_err().to_string();
+    assert!(error.contains("format 9") && error.contains("recorded it, build"), "{error}");
+    assert!(reader.next_event::<Counter>().is_err());
+    assert_eq!(Reader::open(&newer[..20]).unwrap_err(), FormatError::Format(9));
     let reader = Reader::open(&file).expect("it is whole");
     assert_eq!((reader.head().program.as_str(), reader.head().boot), ("test", Boot(1)));
     assert!([1, 2, 3].map(member).contains(&reader.head().member));
