@@ -56,16 +56,16 @@ impl Entry {
 }
 
 /// See [`Entry::size`].
-pub(crate) const ENTRY_OVERHEAD_BYTES: u64 = 32;
+pub const ENTRY_OVERHEAD_BYTES: u64 = 32;
 
 /// The total size of many entries; see [`Entry::size`].
 #[must_use]
-pub(crate) fn entries_size(entries: &[Entry]) -> u64 {
+pub fn entries_size(entries: &[Entry]) -> u64 {
     entries.iter().map(Entry::size).sum()
 }
 
 /// The last id of a run of entries that follows `previous`.
 #[must_use]
-pub(crate) fn last_id(previous: LogId, entries: &[Entry]) -> LogId {
+pub fn last_id(previous: LogId, entries: &[Entry]) -> LogId {
     entries.last().map_or(previous, Entry::id)
 }

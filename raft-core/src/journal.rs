@@ -24,7 +24,9 @@ mod found_anew;
 mod hard_state;
 mod identity;
 mod index;
+mod layout;
 mod log_builder;
+mod migration;
 mod queue;
 pub mod read;
 mod record;
@@ -44,6 +46,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::config::ConfigError;
+use crate::error::RestoreError;
 
 pub use directory::{Directory, ReadBytes, ReadFailed, perform};
 pub use found_anew::{FoundAnewError, FoundedAnew, found_anew};
@@ -173,4 +176,12 @@ pub struct ReceiveJob {
 pub struct Batch {
     /// The operations, to be performed in order.
     pub ops: Vec<DiskOp>,
+}
+
+/// The error for an intact file that another version wrote. `what` is the part that this one can't read.
+fn unknown_format(file: &str, what: &str) -> RestoreError {
+    let what = alloc::format!(
+        "{what} is not known to this version; the data is intact: start the version that wrote it, or a later one"
+    );
+    RestoreError::Unsupported { file: file.into(), what }
 }

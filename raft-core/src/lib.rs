@@ -80,25 +80,38 @@
 
 extern crate alloc;
 
-mod action;
-mod config;
+#[doc(hidden)]
+pub mod action;
+#[doc(hidden)]
+pub mod compat;
+#[doc(hidden)]
+pub mod config;
 pub mod diagnosis;
 mod encode;
-mod entry;
-mod error;
+#[doc(hidden)]
+pub mod entry;
+#[doc(hidden)]
+pub mod error;
 mod heard;
 pub mod journal;
-mod load;
-mod membership;
+#[doc(hidden)]
+pub mod load;
+#[doc(hidden)]
+pub mod membership;
 pub mod message;
-mod raft;
+#[doc(hidden)]
+pub mod raft;
 pub mod replica;
 pub mod snapshot;
-mod types;
+#[doc(hidden)]
+pub mod types;
 pub mod wire;
-mod write;
+#[doc(hidden)]
+pub mod write;
 
 pub use action::{Action, ChangeOutcome, PeerProgress, ReadBasis, RoleChange, RoleName, Status, WaitsFor};
+#[doc(hidden)]
+pub use compat::root::*;
 pub use config::{Config, ConfigError};
 pub use entry::{Entries, Entry, Payload};
 pub use error::{Limit, MembershipRefused, Refused, RestoreError, Severity, Violation};

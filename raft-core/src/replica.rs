@@ -12,7 +12,8 @@ mod plain;
 pub mod recording;
 mod request;
 pub mod sessions;
-mod snapshots;
+#[doc(hidden)]
+pub mod snapshots;
 mod state_machine;
 mod stop;
 mod tickets;

@@ -15,6 +15,7 @@
 //! and call it again. A member that comes later gets its directory from [`generate`] and [`join`].
 
 pub(crate) mod lock;
+pub(crate) mod migration;
 mod read;
 mod record;
 
@@ -26,13 +27,15 @@ use std::path::{Path, PathBuf};
 
 use zeroize::Zeroizing;
 
+use raft_core::compat::Translate;
 use raft_core::journal::{
     self, Directory, DiskOp, FoundedAnew, Journal, JournalConfig, OnDamage, ReadFailed, Recovery,
     RecoveryReport,
 };
 use raft_core::replica::{StateMachine, begin_with};
 use raft_core::{
-    ClusterId, Configuration, Epoch, FeatureLevel, Identity, Incarnation, LogId, Member, NodeId, Restored,
+    ClusterId, Configuration, Epoch, FeatureLevel, Identity, Incarnation, LogId, Member, NodeId,
+    RestoreError, Restored,
 };
 
 use crate::config::NodeConfig;
@@ -41,6 +44,8 @@ use crate::disk::{self, DataFiles, DataReader, Faults};
 use crate::error::DirectoryError;
 use crate::secure::{ClusterSecret, KeyError, PrivateKey};
 
+#[doc(hidden)]
+pub use crate::compat::directory::*;
 pub use record::{FoundingRecord, MemberRecord};
 
 const PRIVATE_KEY: &str = "private-key";
@@ -121,7 +126,7 @@ pub fn is_of_cluster(directory: &Path) -> Result<bool, DirectoryError> {
 /// [`DirectoryError`], also if the record does not list this directory's member with its key, or if the directory has a founding
 /// record already.
 pub fn bootstrap(directory: &Path, founding: &FoundingRecord) -> Result<(), DirectoryError> {
-    found(directory, founding, None)
+    found_from(directory, founding, None)
 }
 
 /// As [`bootstrap`], for a cluster that begins with one member. The directory keeps the secret.
@@ -133,10 +138,10 @@ pub fn found_alone(
     founding: &FoundingRecord,
     secret: &ClusterSecret,
 ) -> Result<(), DirectoryError> {
-    found(directory, founding, Some(secret))
+    found_from(directory, founding, Some(secret))
 }
 
-fn found(
+fn found_from(
     directory: &Path,
     founding: &FoundingRecord,
     secret: Option<&ClusterSecret>,
@@ -299,16 +304,18 @@ pub(crate) fn open(config: &NodeConfig) -> Result<Opened, DirectoryError> {
         inspect(directory, &config.journal, config.on_damage, |member, founding| {
             check(config, member, founding)
         })?;
-    if let Ok((member, _)) = read_private_key(directory) {
-        // One whole copy is enough for now.
-        if let Err(error) = mend_copies(directory, (member, &key), &founding) {
-            tracing::warn!(%error, "a second copy of a small file can't be written");
-        }
-    }
     let mut files = DataFiles::new(directory.to_path_buf(), lock, config.disk.faults.clone())
         .map_err(|error| failed(directory, "open", error))?;
     disk::perform(&mut files, recovery.ops())
         .map_err(|what| failed(directory, "recover", io::Error::other(what)))?;
+    let own = (recovery.identity().member, &key);
+    if migration::is_early(directory) {
+        migration::finish(directory, own, &founding)?;
+    }
+    // One whole copy is enough for now.
+    if let Err(error) = mend_copies(directory, own, &founding) {
+        tracing::warn!(%error, "a second copy of a small file can't be written");
+    }
     let report = recovery.report().clone();
     let (journal, restored) = recovery.finish();
     Ok(Opened { files, reader, journal, restored, report, key, founding })
@@ -413,6 +420,14 @@ fn inspect(
     on_damage: OnDamage,
     check: impl FnOnce(Member, &FoundingRecord) -> Result<(), DirectoryError>,
 ) -> Result<Inspected, DirectoryError> {
+    inspect_with(directory, |reader| Recovery::start(config.clone(), reader, on_damage), check)
+}
+
+fn inspect_with(
+    directory: &Path,
+    start: impl FnOnce(&DataReader) -> Result<Recovery, RestoreError>,
+    check: impl FnOnce(Member, &FoundingRecord) -> Result<(), DirectoryError>,
+) -> Result<Inspected, DirectoryError> {
     let (reader, names) = read::journal(directory)?;
     if names.is_empty() {
         return Err(DirectoryError::NotInitialised(directory.to_path_buf()));
@@ -426,7 +441,7 @@ fn inspect(
         return Err(DirectoryError::Mixed { path: directory.join(MEMBERS), what });
     }
     let restore = |error| DirectoryError::Restore { directory: directory.to_path_buf(), error };
-    let recovery = Recovery::start(config.clone(), &reader, on_damage).map_err(restore)?;
+    let recovery = start(&reader).map_err(restore)?;
     check_journal(directory, member, &founding, recovery.identity())?;
     Ok(Inspected { reader, key, founding, recovery })
 }

@@ -94,7 +94,7 @@ pub enum DirectoryError {
         /// The contradiction.
         what: String,
     },
-    /// A text file of this crate is damaged, or has an unknown version.
+    /// A text file of this crate is damaged.
     Damaged {
         /// The file.
         path: PathBuf,

@@ -66,6 +66,8 @@
 #![forbid(unsafe_code)]
 
 mod clock;
+#[doc(hidden)]
+pub mod compat;
 pub mod config;
 pub mod contact;
 mod counters;
@@ -83,5 +85,5 @@ pub use config::{DiskConfig, NodeConfig, RecordConfig};
 pub use contact::Contact;
 pub use disk::Faults;
 pub use error::{ChangeError, DirectoryError, ProposeError, QueryError, StartError, StopReason, Stopped};
-pub use node::{Consistency, Node};
+pub use node::{Consistency, FeatureLevels, Node};
 pub use status::{DiskFigures, LogLine, NetworkFigures, NodeStatus, SafetyProof};

@@ -9,6 +9,9 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use xxhash_rust::xxh3::xxh3_64;
 
+#[doc(hidden)]
+pub use crate::compat::choices::*;
+
 /// Probabilities are in parts per million.
 pub const PPM: u64 = 1_000_000;
 

@@ -42,6 +42,7 @@
 pub mod check;
 pub mod choices;
 mod client;
+mod compat;
 pub mod counts;
 pub mod disk;
 mod disk_ops;

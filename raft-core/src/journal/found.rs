@@ -5,11 +5,12 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::hard_state::{self, HardStateRecord};
+use super::layout::Layout;
 use super::log_builder::Built;
 use super::replay::{self, Damage, Reading, Segments};
 use super::sector::identity_digest;
 use super::snapshot::{self, Home, Unread};
-use super::{Directory, DiskOp, Files, ReadFailed, directory, identity, segment};
+use super::{Directory, DiskOp, Files, ReadFailed, directory, identity, migration, segment};
 use crate::error::RestoreError;
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
@@ -32,7 +33,8 @@ pub(super) struct Found {
     pub(super) snapshot: Option<(u64, SnapshotMeta)>,
     /// The first loss of something that was durable.
     pub(super) damage: Option<Damage>,
-    /// The operations that repair damaged copies of identity, founding set and hard state.
+    /// The operations that come before all others: they repair damaged copies of identity, founding set and
+    /// hard state, or belong to a migration.
     pub(super) repairs: Vec<DiskOp>,
     /// How many copies of identity and founding set were damaged.
     pub(super) copies_damaged: u64,
@@ -47,21 +49,39 @@ impl Found {
     /// Damage that neither a repair nor another member can cure. Damage to the log or to its snapshot is no error: see
     /// [`Found::damage`].
     pub(super) fn read(directory: &dyn Directory, entry_bytes_max: u64) -> Result<Found, RestoreError> {
+        match Found::read_as(Layout::Current, directory, entry_bytes_max) {
+            // Both layouts have the version number 1, so only their content tells them apart.
+            Err(unknown @ RestoreError::Unsupported { .. }) => {
+                Found::read_as(Layout::Early, directory, entry_bytes_max)
+                    .map_err(|error| if is_of_founding(&unknown) { error } else { unknown })
+            }
+            result => result,
+        }
+    }
+
+    fn read_as(
+        layout: Layout,
+        directory: &dyn Directory,
+        entry_bytes_max: u64,
+    ) -> Result<Found, RestoreError> {
         let names =
             directory.names().map_err(|failed| directory::unreadable("the data directory", &failed))?;
-        let small = read_small(directory, &names)?;
+        let mut small = read_small(directory, &names)?;
+        let resumed = migration::resume(&mut small)?;
         let files = directory::view(&small);
         let mut repairs = Vec::new();
 
         let record = identity::read_identity(&files, &mut repairs)?;
-        let founding = identity::read_founding(&files, &record, &mut repairs)?;
+        let founding = identity::read_founding(&files, &record, layout, &mut repairs)?;
         let copies_damaged = repairs.iter().filter(|op| matches!(op, DiskOp::Write { .. })).count() as u64;
+        repairs.splice(..0, resumed);
         let identity = record.identity;
         let both = hard_state::read(&files, identity_digest(identity))?;
         hard_state::repair_ops(&files, &both, &mut repairs);
 
         let segments = replay::segments(directory, &names, identity)?;
-        let mut reading = replay::read(directory, &segments, identity, both.newest.mark, entry_bytes_max)?;
+        let mut reading =
+            replay::read(directory, &segments, identity, both.newest.mark, entry_bytes_max, layout)?;
         let (log, snapshot, hole) = build_log(directory, &reading, identity)?;
         if log.is_overtaken || hole.is_some() {
             // The log begins anew, after the snapshot or at index 1: no segment holds a part of it.
@@ -89,6 +109,10 @@ impl Found {
         let covered = self.snapshot.as_ref().map_or(LogId::default(), |(_, snapshot)| snapshot.last);
         if self.log.last.index >= covered.index { self.log.last } else { covered }
     }
+}
+
+fn is_of_founding(error: &RestoreError) -> bool {
+    matches!(error, RestoreError::Unsupported { file, .. } if file == identity::FOUNDING)
 }
 
 /// Reads the files that are neither segments nor snapshots. Of segments, only the names are kept.
@@ -138,7 +162,7 @@ fn read_current(
         return Ok(Ok(None));
     }
     let damage = |offset, what| Damage { file: snapshot::file_name(serial), offset, what };
-    Ok(match snapshot::verify(Home::new(identity, serial), directory) {
+    Ok(match snapshot::verify(Home::new(identity, serial), directory, reading.layout) {
         Ok(snapshot) if reading.log.agrees_with(&snapshot) => Ok(Some((serial, snapshot))),
         Ok(snapshot) => Err(damage(
             0,
@@ -146,6 +170,7 @@ fn read_current(
         )),
         Err(Unread::Missing) => Err(damage(0, "the file is missing".to_owned())),
         Err(Unread::Damaged(offset, what)) => Err(damage(offset, what)),
+        Err(Unread::Unknown(what)) => return Err(super::unknown_format(&snapshot::file_name(serial), &what)),
         // The disk may be able to read the file another time, so it does not count as damaged.
         Err(Unread::Refused(what)) => {
             return Err(directory::unreadable(&snapshot::file_name(serial), &ReadFailed::Failed(what)));

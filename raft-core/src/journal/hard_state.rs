@@ -194,8 +194,7 @@ pub(super) fn read(files: &View<'_>, identity_digest: u64) -> Result<Both, Resto
                     damaged.push((copy, number));
                 }
                 Slot::Unsupported => {
-                    let what = format!("slot {number} is of a format that this version does not know");
-                    return Err(RestoreError::Unsupported { file: FILES[copy].to_owned(), what });
+                    return Err(super::unknown_format(FILES[copy], &format!("the format of slot {number}")));
                 }
                 Slot::Valid(record) if record.identity_digest != identity_digest => {
                     let what = format!("slot {number} belongs to another data directory");

@@ -2,15 +2,15 @@
 
 use alloc::borrow::ToOwned;
 use alloc::format;
-use alloc::string::ToString;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::hard_state::{self, HardStateRecord, LogMark};
+use super::layout::Layout;
 use super::sector::{self, SECTOR, Sealed, Writer, identity_digest, is_zero};
-use super::{DiskOp, View};
+use super::{DiskOp, View, unknown_format};
 use crate::error::RestoreError;
 use crate::membership::Configuration;
 use crate::types::Boot;
@@ -60,7 +60,12 @@ pub fn initialise(identity: Identity, founding: &Configuration) -> Vec<DiskOp> {
         mark: LogMark::default(),
     };
     first.ops(&mut ops);
+    write_identity(identity, founding, &mut ops);
+    ops
+}
 
+/// The operations that write the founding configuration, and then the identity that vouches for it.
+pub(super) fn write_identity(identity: Identity, founding: &Configuration, ops: &mut Vec<DiskOp>) {
     let founding =
         if *founding == Configuration::default() { Vec::new() } else { encode_configuration(founding) };
     let record = IdentityRecord {
@@ -74,12 +79,11 @@ pub fn initialise(identity: Identity, founding: &Configuration) -> Vec<DiskOp> {
         for start in [0, copy] {
             bytes[start..start + founding.len()].copy_from_slice(&founding);
         }
-        write_new(FOUNDING, bytes, &mut ops);
+        write_new(FOUNDING, bytes, ops);
     }
     ops.push(DiskOp::SyncDirectory);
-    write_new(IDENTITY, record.encode().repeat(COPIES), &mut ops);
+    write_new(IDENTITY, record.encode().repeat(COPIES), ops);
     ops.push(DiskOp::SyncDirectory);
-    ops
 }
 
 fn encode_configuration(configuration: &Configuration) -> Vec<u8> {
@@ -87,7 +91,7 @@ fn encode_configuration(configuration: &Configuration) -> Vec<u8> {
         .expect("a vector grows, and the type has only shapes that postcard knows")
 }
 
-fn write_new(file: &str, bytes: Vec<u8>, ops: &mut Vec<DiskOp>) {
+pub(super) fn write_new(file: &str, bytes: Vec<u8>, ops: &mut Vec<DiskOp>) {
     ops.push(DiskOp::Create { file: file.to_owned(), bytes: bytes.len() as u64 });
     ops.push(DiskOp::Write { file: file.to_owned(), offset: 0, bytes });
     ops.push(DiskOp::Sync { file: file.to_owned() });
@@ -108,8 +112,7 @@ pub(super) fn read_identity(
         match sector::open(bytes, MAGIC) {
             Sealed::Zero | Sealed::Damaged => bad.push(copy),
             Sealed::Unsupported(version) => {
-                let what = format!("format version {version} is not known to this version");
-                return Err(RestoreError::Unsupported { file: IDENTITY.to_owned(), what });
+                return Err(unknown_format(IDENTITY, &format!("format version {version}")));
             }
             Sealed::Good(mut fields) => {
                 let record = IdentityRecord {
@@ -152,6 +155,7 @@ fn lost(file: &str, what: &str) -> RestoreError {
 pub(super) fn read_founding(
     files: &View<'_>,
     record: &IdentityRecord,
+    layout: Layout,
     repairs: &mut Vec<DiskOp>,
 ) -> Result<Configuration, RestoreError> {
     if record.founding_bytes == 0 {
@@ -179,11 +183,5 @@ pub(super) fn read_founding(
             repairs.push(DiskOp::Sync { file: FOUNDING.to_owned() });
         }
     }
-    match postcard::take_from_bytes(&good[..bytes]) {
-        Ok((configuration, [])) => Ok(configuration),
-        Ok(_) | Err(_) => Err(RestoreError::Unsupported {
-            file: FOUNDING.to_owned(),
-            what: "not a configuration that this version knows".to_string(),
-        }),
-    }
+    layout.founding(&good[..bytes]).ok_or_else(|| unknown_format(FOUNDING, "its format"))
 }

@@ -104,7 +104,7 @@ impl LoadPlan {
                 match snapshot::read_content(*home, *offset, length, read) {
                     Ok(content) => Loaded::Chunk(content.into()),
                     Err(Unread::Missing) => Loaded::Gone,
-                    Err(Unread::Damaged(..) | Unread::Refused(_)) => Loaded::Damaged,
+                    Err(Unread::Damaged(..) | Unread::Refused(_) | Unread::Unknown(_)) => Loaded::Damaged,
                 }
             }
             (_, LoadSource::Gone)
@@ -134,7 +134,9 @@ impl LoadPlan {
                     }
                     Ok(None) => break,
                     Err(Unread::Missing) => return Loaded::Gone,
-                    Err(Unread::Damaged(..) | Unread::Refused(_)) => return Loaded::Damaged,
+                    Err(Unread::Damaged(..) | Unread::Refused(_) | Unread::Unknown(_)) => {
+                        return Loaded::Damaged;
+                    }
                 }
                 if found.is_enough {
                     return Loaded::Entries(found.entries);

@@ -9,6 +9,7 @@ use core::fmt::Write as _;
 
 use super::found::Found;
 use super::hard_state::{self, HardStateRecord, Slot};
+use super::layout::Layout;
 use super::replay::Damage;
 use super::sector::{SECTOR, describe, identity_digest, sector};
 use super::segment::{self, HEADER_BYTES, HeaderState, Parsed, Place};
@@ -188,10 +189,12 @@ pub fn contents(files: &View<'_>) -> Result<Contents, RestoreError> {
 /// # Errors
 /// Why it is not a snapshot of this directory, in words.
 pub fn snapshot(directory: &dyn Directory, identity: Identity, file: u64) -> Result<SnapshotMeta, String> {
-    snapshot::verify(Home::new(identity, file), directory).map_err(|unread| match unread {
+    // This layout takes the heads of both.
+    snapshot::verify(Home::new(identity, file), directory, Layout::Early).map_err(|unread| match unread {
         Unread::Missing => "the file is missing".to_string(),
         Unread::Damaged(at, what) => format!("at byte {at}: {what}"),
         Unread::Refused(what) => format!("it can't be read: {what}"),
+        Unread::Unknown(what) => format!("{what} is not known to this version"),
     })
 }
 
@@ -305,7 +308,8 @@ fn dump_segment(out: &mut String, name: &str, file: &[u8]) {
     loop {
         match segment::parse(file, header.bytes, place, offset, number) {
             Parsed::Batch(batch, bytes) => {
-                let records = super::record::decode(segment::payload(batch, bytes, &mut scratch));
+                let payload = segment::payload(batch, bytes, &mut scratch);
+                let records = Layout::Current.records(payload).or_else(|| Layout::Early.records(payload));
                 let records =
                     records.map_or("unknown records".to_string(), |records| describe_records(&records));
                 line(

@@ -5,6 +5,7 @@ use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::mem;
 
 use super::found::Found;
 use super::hard_state::{self, HardStateRecord, LogMark};
@@ -13,7 +14,8 @@ use super::replay::{self, Damage, Segment, Tail};
 use super::sector::{SECTOR, identity_digest};
 use super::segment::{self, Base, HEADER_BYTES, HeaderState, Place, SegmentHeader};
 use super::snapshot_files::SnapshotFiles;
-use super::{Directory, DiskOp, JournalConfig, OnDamage, RecoveryReport, snapshot};
+use super::{Directory, DiskOp, JournalConfig, OnDamage, RecoveryReport, migration, snapshot};
+use crate::compat::Translate;
 use crate::error::RestoreError;
 use crate::types::{Boot, LogId};
 use crate::write::{HardState, Identity, Restored};
@@ -35,6 +37,9 @@ use crate::write::{HardState, Identity, Restored};
 /// Until step 3 the superseded segments are untouched; after it they are not read. A torn batch is not copied, and so is cut off.
 ///
 /// With damage and [`OnDamage::Abstain`], an abstaining hard state is written first.
+///
+/// The operations also migrate a directory of an earlier layout, and survive a crash there too: see
+/// `docs/upgrades.md`.
 #[derive(Clone, Debug)]
 pub struct Recovery {
     ops: Vec<DiskOp>,
@@ -55,9 +60,20 @@ impl Recovery {
         directory: &dyn Directory,
         on_damage: OnDamage,
     ) -> Result<Recovery, RestoreError> {
+        Recovery::start_with(config, directory, on_damage, None)
+    }
+
+    pub(crate) fn start_with(
+        config: JournalConfig,
+        directory: &dyn Directory,
+        on_damage: OnDamage,
+        translate: Option<Translate<'_>>,
+    ) -> Result<Recovery, RestoreError> {
         config.validate().map_err(RestoreError::Config)?;
         let found = Found::read(directory, config.recovered_bytes_max)?;
-        let mut plan = Plan::new(&found)?;
+        let mut found = migration::begin(found, directory, &config, translate)?;
+        let repairs = mem::take(&mut found.repairs);
+        let mut plan = Plan::new(&found, repairs)?;
         if let Some(damage) = &found.damage {
             check_may_abstain(&found, damage, directory, on_damage)?;
             plan.abstain(damage);
@@ -69,6 +85,7 @@ impl Recovery {
 
         let Plan { ops, report, hard_state, .. } = plan;
         let (log, files) = (&found.log, log_files(&found, &position));
+        let ops = migration::finish(&found, ops);
         let knowledge = found.reading.log.knowledge().clone();
         let journal =
             Journal::new(config, found.identity, hard_state, position, log.last.index, files, &knowledge);
@@ -124,10 +141,11 @@ fn check_may_abstain(
         return Err(damage.clone().into());
     }
     let has_others =
-        replay::has_other_voters(directory, &found.segments, found.identity).unwrap_or_else(|| {
-            let snapshot = found.snapshot.as_ref().map(|(_, snapshot)| &snapshot.configuration);
-            !snapshot.unwrap_or(&found.founding).is_quorum(|member| member == found.identity.member)
-        });
+        replay::has_other_voters(directory, &found.segments, found.identity, found.reading.layout)
+            .unwrap_or_else(|| {
+                let snapshot = found.snapshot.as_ref().map(|(_, snapshot)| &snapshot.configuration);
+                !snapshot.unwrap_or(&found.founding).is_quorum(|member| member == found.identity.member)
+            });
     if !has_others {
         return Err(RestoreError::SoleVoterDamaged { file: damage.file.clone(), offset: damage.offset });
     }
@@ -145,7 +163,7 @@ struct Plan<'a> {
 
 impl Plan<'_> {
     /// Begins with the repair of damaged copies.
-    fn new(found: &Found) -> Result<Plan<'_>, RestoreError> {
+    fn new(found: &Found, repairs: Vec<DiskOp>) -> Result<Plan<'_>, RestoreError> {
         let reading = &found.reading;
         let report = RecoveryReport {
             torn: u64::from(reading.is_torn),
@@ -155,7 +173,7 @@ impl Plan<'_> {
             ..RecoveryReport::default()
         };
         let hard_state = next_hard_state(found.hard_state, found.last())?;
-        Ok(Plan { found, ops: found.repairs.clone(), report, hard_state })
+        Ok(Plan { found, ops: repairs, report, hard_state })
     }
 
     /// Writes an abstaining hard state. It is durable before anything is cut: otherwise a crash in between would leave a shorter

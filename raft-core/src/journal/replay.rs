@@ -13,8 +13,9 @@ use alloc::vec::Vec;
 use super::directory::{self, Directory};
 use super::hard_state::LogMark;
 use super::index::Sample;
+use super::layout::Layout;
 use super::log_builder::LogBuilder;
-use super::record::{self, Record};
+use super::record::Record;
 use super::sector::{describe, identity_digest, is_zero};
 use super::segment::{self, HEADER_BYTES, HeaderState, Parsed, Place, SegmentHeader};
 use crate::entry::Payload;
@@ -69,6 +70,7 @@ pub(super) struct Tail {
 
 /// The log, as far as it can be read.
 pub(super) struct Reading {
+    pub(super) layout: Layout,
     pub(super) log: LogBuilder,
     /// The last batch read.
     pub(super) last_batch: u64,
@@ -98,7 +100,7 @@ pub(super) fn segments(
         let state = segment::read_header(&directory::read(directory, name, 0, HEADER_BYTES as u64)?);
         match &state {
             HeaderState::Unsupported(version) => {
-                return Err(unsupported(format!("format version {version} is not known to this version")));
+                return Err(super::unknown_format(name, &format!("format version {version}")));
             }
             HeaderState::Valid { header, .. } if header.identity != identity => {
                 let what = format!("it belongs to {}", describe(header.identity));
@@ -122,6 +124,7 @@ pub(super) fn read(
     identity: Identity,
     mark: LogMark,
     bytes_max: u64,
+    layout: Layout,
 ) -> Result<Reading, RestoreError> {
     const LOST: &str = "the segment's header is lost, or the whole file";
     let begun = segments.iter().rev().find(|(_, segment)| segment.state != HeaderState::Void);
@@ -136,7 +139,7 @@ pub(super) fn read(
     let mut below = u64::MAX;
     loop {
         let (chain, lost) = chain(segments, below);
-        let mut reading = read_chain(directory, &chain, identity, mark, bytes_max)?;
+        let mut reading = read_chain(directory, &chain, identity, mark, bytes_max, layout)?;
         let starts_at = chain.first().map_or(Index(1), |header| header.first_index);
         match lost {
             // The segments of discarded entries are removed, the oldest first: that is no loss.
@@ -181,10 +184,12 @@ fn read_chain(
     identity: Identity,
     mark: LogMark,
     bytes_max: u64,
+    layout: Layout,
 ) -> Result<Reading, RestoreError> {
     let highest = chain.iter().map(|header| header.synced_to).max().unwrap_or(0);
     let start = chain.first().map_or(Index(0), |header| header.first_index.previous());
     let mut reading = Reading {
+        layout,
         log: LogBuilder::new(start, bytes_max),
         last_batch: chain.first().map_or(0, |header| header.first_batch.saturating_sub(1)),
         synced_to: highest.max(mark.synced_to),
@@ -229,7 +234,8 @@ fn read_segment(
         let number = reading.last_batch + 1;
         match segment::parse(file, header.bytes, place, offset, number) {
             Parsed::Batch(batch, bytes) => {
-                let Some(records) = record::decode(segment::payload(batch, bytes, &mut scratch)) else {
+                let Some(records) = reading.layout.records(segment::payload(batch, bytes, &mut scratch))
+                else {
                     return Err(unknown(header, offset, number));
                 };
                 if let Err(what) = reading.log.check(&records) {
@@ -290,6 +296,7 @@ pub(super) fn has_other_voters(
     directory: &dyn Directory,
     segments: &Segments,
     identity: Identity,
+    layout: Layout,
 ) -> Option<bool> {
     let mut newest: Option<(u64, bool)> = None;
     let mut scratch = Vec::new();
@@ -305,7 +312,7 @@ pub(super) fn has_other_voters(
             else {
                 continue;
             };
-            let records = record::decode(segment::payload(batch, bytes, &mut scratch)).unwrap_or_default();
+            let records = layout.records(segment::payload(batch, bytes, &mut scratch)).unwrap_or_default();
             let told = records.iter().rev().find_map(|record| tells_of_others(record, identity.member));
             if let Some(told) = told
                 && newest.is_none_or(|(number, _)| number <= batch.number)

@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::layout::Layout;
 use super::sector::{FILE_NUMBER_MAX, SECTOR, VERSION, identity_digest, u32_at, u64_at};
 use crate::snapshot::SnapshotMeta;
 use crate::write::Identity;
@@ -102,17 +103,18 @@ impl Home {
     }
 
     /// The metadata in the first block, if the block is intact and of this file.
-    fn read_head(self, block: &[u8]) -> Option<SnapshotMeta> {
-        let body = self.open(0, block)?;
-        let is_ours = body.starts_with(MAGIC)
-            && u32_at(body, 8) == VERSION
-            && u64_at(body, 16) == self.identity_digest
-            && u64_at(body, 24) == self.serial;
-        let meta = body.get(HEAD_BYTES..HEAD_BYTES + u32_at(body, 12) as usize)?;
-        match postcard::take_from_bytes(meta) {
-            Ok((snapshot, [])) if is_ours => Some(snapshot),
-            Ok(_) | Err(_) => None,
+    fn read_head(self, block: &[u8], layout: Layout) -> Result<SnapshotMeta, Unread> {
+        let damaged = || Unread::Damaged(0, String::from(reading::NOT_WRITTEN));
+        let body = self.open(0, block).filter(|body| body.starts_with(MAGIC)).ok_or_else(damaged)?;
+        let version = u32_at(body, 8);
+        if version != VERSION {
+            return Err(Unread::Unknown(format!("format version {version}")));
         }
+        if (u64_at(body, 16), u64_at(body, 24)) != (self.identity_digest, self.serial) {
+            return Err(damaged());
+        }
+        let meta = body[HEAD_BYTES..].get(..u32_at(body, 12) as usize).ok_or_else(damaged)?;
+        layout.snapshot(meta).ok_or_else(|| Unread::Unknown(String::from("the format of its head")))
     }
 }
 

@@ -86,7 +86,8 @@ impl Raft {
     }
 
     /// How many terms the log has. Each takes a little memory until a snapshot replaces its entries.
-    pub(crate) fn term_count(&self) -> usize {
+    #[doc(hidden)]
+    pub fn term_count(&self) -> usize {
         self.node.log.term_count()
     }
 

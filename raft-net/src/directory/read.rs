@@ -16,7 +16,7 @@ pub(super) fn journal(directory: &Path) -> Result<(DataReader, Vec<String>), Dir
 pub(super) fn is_initialised(directory: &Path) -> Result<bool, DirectoryError> {
     let (reader, _) = journal(directory)?;
     match Recovery::start(JournalConfig::default(), &reader, OnDamage::Refuse) {
-        Err(raft_core::RestoreError::NotInitialised) => Ok(false),
+        Err(RestoreError::NotInitialised) => Ok(false),
         Ok(_) | Err(_) => Ok(true),
     }
 }
@@ -31,13 +31,29 @@ pub(super) fn either<T>(
     name: &str,
     parse: impl Fn(&str) -> Result<T, String>,
 ) -> Result<T, DirectoryError> {
-    let read = |path: PathBuf| {
-        let text = Zeroizing::new(text(directory, &path)?);
-        parse(&text).map_err(|what| DirectoryError::Damaged { path, what })
+    // An error comes with whether the file is intact.
+    let read = |file: String| {
+        let path = directory.join(&file);
+        let text = Zeroizing::new(text(directory, &path).map_err(|error| (error, false))?);
+        if let Some(version) = record::unknown_version(&text) {
+            let what = format!(
+                "format version {version} is not known to this version; start the version that wrote it, or a \
+                 later one"
+            );
+            let (directory, error) = (directory.to_path_buf(), RestoreError::Unsupported { file, what });
+            return Err((DirectoryError::Restore { directory, error }, record::is_intact(&text)));
+        }
+        parse(&text).map_err(|what| (DirectoryError::Damaged { path, what }, false))
     };
-    // The first one was written first, so it is never older.
-    read(directory.join(name))
-        .or_else(|error| read(directory.join(name.to_owned() + COPY)).map_err(|_| error))
+    // The first one was written first, so it is never older. What a later version wrote must not give way to a
+    // copy from before it.
+    match read(name.to_owned()) {
+        Ok(content) => Ok(content),
+        Err((error, true)) => Err(error),
+        Err((error, false)) => {
+            read(name.to_owned() + COPY).map_err(|(second, is_intact)| if is_intact { second } else { error })
+        }
+    }
 }
 
 fn text(directory: &Path, path: &Path) -> Result<String, DirectoryError> {

@@ -124,8 +124,10 @@ impl FromStr for FoundingRecord {
         let line = lines.next().unwrap_or_default();
         let wrong = || format!("not \"cluster HEX epoch NUMBER feature-level NUMBER\": {line:?}");
         let words: Vec<&str> = line.split(' ').collect();
-        let ["cluster", cluster, "epoch", epoch, "feature-level", level] = words[..] else {
-            return Err(wrong());
+        let (cluster, epoch, level) = match words[..] {
+            ["cluster", cluster, "epoch", epoch, "feature-level", level] => (cluster, epoch, level),
+            ["cluster", cluster, "epoch", epoch] => (cluster, epoch, "0"), // Early version 1.
+            _ => return Err(wrong()),
         };
         let cluster = ClusterId(hex(cluster).ok_or_else(wrong)?);
         let epoch = Epoch(epoch.parse().map_err(|_| wrong())?);
@@ -134,6 +136,26 @@ impl FromStr for FoundingRecord {
         let record = FoundingRecord { cluster, epoch, feature_level, members };
         record.check().map(|()| record)
     }
+}
+
+/// Whether the text of a founding record is of early version 1, which has no feature level.
+pub(super) fn is_early(text: &str) -> bool {
+    text.lines().nth(1).is_some_and(|line| !line.contains(" feature-level "))
+}
+
+/// The version in the title of a file, if this build does not know it.
+pub(super) fn unknown_version(text: &str) -> Option<u32> {
+    let (name, version) = text.lines().next()?.rsplit_once(", version ")?;
+    version.parse().ok().filter(|version| name.starts_with("raft-net ") && *version != 1)
+}
+
+/// Whether a file ends with the checksum of its text.
+pub(super) fn is_intact(text: &str) -> bool {
+    text.rfind("checksum ").is_some_and(|at| text[at..] == checksum_line(&text[..at]))
+}
+
+fn checksum_line(content: &str) -> String {
+    format!("checksum {:016x}\n", xxh3_64(content.as_bytes()))
 }
 
 /// Reads a random number: exactly 16 hexadecimal digits.
@@ -166,8 +188,8 @@ pub(super) fn parse_private_key(text: &str) -> Result<(Member, PrivateKey), Stri
 }
 
 fn close(text: String) -> String {
-    let checksum = xxh3_64(text.as_bytes());
-    format!("{text}checksum {checksum:016x}\n")
+    let checksum = checksum_line(&text);
+    text + &checksum
 }
 
 /// The lines between the title and the checksum.
@@ -178,7 +200,7 @@ fn body<'a>(text: &'a str, title: &str) -> Result<impl Iterator<Item = &'a str>,
     }
     let at = text.rfind("checksum ").ok_or("the file is cut short: its last line is no checksum")?;
     let (content, last) = text.split_at(at);
-    if last != format!("checksum {:016x}\n", xxh3_64(content.as_bytes())) {
+    if last != checksum_line(content) {
         return Err(String::from("the checksum does not match: the file is damaged, or was edited"));
     }
     Ok(content.lines().skip(1))

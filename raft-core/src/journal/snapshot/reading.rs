@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::{BLOCK, BLOCKS_AT_ONCE, BODY, Home, file_name};
 use crate::journal::directory::{Directory, ReadBytes, ReadFailed};
+use crate::journal::layout::Layout;
 use crate::snapshot::{SnapshotMeta, Source, SourceError};
 
 /// Why content could not be read.
@@ -19,6 +20,8 @@ pub(in crate::journal) enum Unread {
     Damaged(u64, String),
     /// The disk refused to read, with this message. The error may pass, and the content may be intact.
     Refused(String),
+    /// The head is intact, and this version does not know the part that is named.
+    Unknown(String),
 }
 
 /// Reads `length` bytes of content from `offset` on. The snapshot must have as many.
@@ -53,17 +56,21 @@ pub(in crate::journal) fn read_content(
     Ok(content)
 }
 
-const NOT_WRITTEN: &str = "a block of the snapshot is not what was written";
+pub(super) const NOT_WRITTEN: &str = "a block of the snapshot is not what was written";
 
 /// Reads a whole file, a few blocks at a time, and checks its digest.
-pub(in crate::journal) fn verify(home: Home, directory: &dyn Directory) -> Result<SnapshotMeta, Unread> {
+pub(in crate::journal) fn verify(
+    home: Home,
+    directory: &dyn Directory,
+    layout: Layout,
+) -> Result<SnapshotMeta, Unread> {
     let mut read = |file: &str, offset, bytes| directory.read(file, offset, bytes);
     let head = match read(&file_name(home.serial), 0, BLOCK as u64) {
         Ok(bytes) => bytes,
         Err(ReadFailed::Missing) => return Err(Unread::Missing),
         Err(ReadFailed::Failed(what)) => return Err(Unread::Refused(what)),
     };
-    let snapshot = home.read_head(&head).ok_or_else(|| Unread::Damaged(0, NOT_WRITTEN.to_string()))?;
+    let snapshot = home.read_head(&head, layout)?;
     let mut digest = Xxh3::new();
     let mut offset = 0;
     while offset < snapshot.length {
@@ -127,7 +134,7 @@ impl SnapshotSource<'_> {
             Unread::Damaged(at, what) => {
                 SourceError { what: format!("{} at byte {at}: {what}", file_name(self.plan.home.serial)) }
             }
-            Unread::Refused(what) => {
+            Unread::Refused(what) | Unread::Unknown(what) => {
                 SourceError { what: format!("{} can't be read: {what}", file_name(self.plan.home.serial)) }
             }
         })?;

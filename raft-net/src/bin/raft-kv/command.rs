@@ -249,7 +249,9 @@ pub(crate) fn describe(command: &Command) -> String {
         Command::Set { key, value, condition } => {
             with(format!("SET {} {}", word_of(key), short(value)), condition)
         }
-        Command::Delete { key, condition } => with(format!("DEL {}", word_of(key)), condition),
+        Command::Delete { key, condition } | Command::EarlyDelete { key, condition } => {
+            with(format!("DEL {}", word_of(key)), condition)
+        }
         Command::CompareAndSet { key, expected, new } => {
             let expected = expected.as_deref().map_or(String::from("nil"), word_of);
             format!("CAS {} {expected} {}", word_of(key), short(new))

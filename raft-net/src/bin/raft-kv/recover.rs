@@ -7,10 +7,14 @@ use raft_net::{DirectoryError, directory};
 
 use crate::exit::{Exit, Fatal};
 use crate::print::say;
+use crate::store::early;
 
 /// Shows what is kept and what may be lost, and does it only with `is_sure`.
 pub(crate) fn run(path: &Path, is_sure: bool) -> Result<(), Fatal> {
     let refused = |error: DirectoryError| Fatal::new(Exit::Directory, error.to_string());
+    if is_sure {
+        early::migrate(path).map_err(refused)?;
+    }
     let anew = directory::found_anew(path, &JournalConfig::default()).map_err(refused)?;
     say(format!("{}\n\n", anew.report));
     if !is_sure {

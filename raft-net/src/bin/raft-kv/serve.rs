@@ -19,9 +19,9 @@ use crate::exit::{Exit, Fatal};
 use crate::log::{self, LogFile};
 use crate::newcomer::{Newcomer, listed};
 use crate::service::{Service, names};
-use crate::store::Store;
+use crate::store::{self, Store};
 use crate::{http, line, program, upkeep};
-use raft_core::{NodeId, RoleName, Span};
+use raft_core::{NodeId, RestoreError, RoleName, Span};
 use raft_net::secure::ClusterSecrets;
 use raft_net::{DirectoryError, Node, NodeConfig, RecordConfig, StartError, StopReason, directory};
 
@@ -264,13 +264,26 @@ fn settings(arguments: ServeArguments) -> Result<Settings, Fatal> {
 
 async fn start(settings: &Settings) -> Result<(Node<Store>, ClusterSecrets), Fatal> {
     let (config, secrets) = node_config(settings).await?;
-    let node = Node::start(config, Store::default()).await;
+    let node = match store::early::migrate(&settings.data) {
+        Ok(()) => Node::start(config, Store::default()).await,
+        Err(error) => Err(StartError::Directory(error)),
+    };
     let node = node.map_err(|error| {
         let exit = exit_of_start(&error);
-        let cure = if exit == Exit::Directory { replacement(settings) } else { String::new() };
+        let cure = if exit == Exit::Directory && !is_of_later_version(&error) {
+            replacement(settings)
+        } else {
+            String::new()
+        };
         Fatal::new(exit, format!("{error}{cure}"))
     })?;
     Ok((node, secrets))
+}
+
+/// Whether nothing is wrong with the directory, but that this version can't read it.
+fn is_of_later_version(error: &StartError) -> bool {
+    let StartError::Directory(DirectoryError::Restore { error, .. }) = error else { return false };
+    matches!(error, RestoreError::Unsupported { .. } | RestoreError::OldVersion { .. })
 }
 
 /// How a node goes on whose directory can't be used any more.

@@ -228,7 +228,9 @@ impl Service {
 fn reply_to(command: Command, response: Response) -> Result<Reply, Failure> {
     let (key, value, is_conditional) = match command {
         Command::Set { key, value, condition } => (key, Some(value), condition != Condition::Always),
-        Command::Delete { key, condition } => (key, None, condition != Condition::Always),
+        Command::Delete { key, condition } | Command::EarlyDelete { key, condition } => {
+            (key, None, condition != Condition::Always)
+        }
         Command::CompareAndSet { key, new, .. } => (key, Some(new), false),
         Command::Increment { key, .. } => (key, None, false),
     };

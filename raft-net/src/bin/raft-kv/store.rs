@@ -4,6 +4,7 @@
 //! deletion. So `If-Match` never accepts a key that was deleted and set again, and the store needs no data of deleted keys.
 
 mod changes;
+pub(crate) mod early;
 
 use std::ops::Bound;
 
@@ -41,6 +42,8 @@ pub(crate) enum Command {
     CompareAndSet { key: String, expected: Option<String>, new: String },
     /// Adds to a key whose value is a number; an absent key counts as 0.
     Increment { key: String, by: i64 },
+    /// As `Delete`, but answers with the version that the key had. Only a migrated log has it: see [`early`].
+    EarlyDelete { key: String, condition: Condition },
 }
 
 /// The response to a command. Variants are append-only, since snapshots contain the responses for retries.
@@ -249,6 +252,13 @@ impl StateMachine for Store {
                 self.compare_and_set(index, key, expected.as_deref(), new)
             }
             Command::Increment { key, by } => self.increment(index, key, by),
+            Command::EarlyDelete { key, condition } => {
+                let had = self.keys.get(&key).map(|held| held.version);
+                match (self.delete_if(index, &key, &condition), had) {
+                    (Response::Deleted { .. }, Some(version)) => Response::Deleted { version },
+                    (response, _) => response,
+                }
+            }
         }
     }
 

@@ -1,0 +1,56 @@
+//! What is kept only for programs and data of earlier releases. New code uses none of it.
+//!
+//! Commit b2acc02 also had the modules `action`, `config`, `entry`, `error`, `load`, `membership`, `raft`,
+//! `types`, `write` and `replica::snapshots` in its API. An alias can't have the name of a private module, so
+//! they are public and hidden where they are declared.
+
+use alloc::vec::Vec;
+
+use crate::error::RestoreError;
+use crate::journal::{Directory, JournalConfig, OnDamage, Recovery};
+use crate::raft::Raft;
+use crate::types::LogId;
+use crate::write::Restored;
+
+/// The paths at the root of the crate. They name the same items, so a program may import both with `*`.
+pub(crate) mod root {
+    #[deprecated(note = "use the path in `raft_core::message`")]
+    pub use crate::message::{Envelope, Message};
+    #[deprecated(note = "use the path in `raft_core::snapshot`")]
+    pub use crate::snapshot::{Chunk, Discard, SnapshotMeta};
+}
+
+impl Raft {
+    #[doc(hidden)]
+    #[deprecated(note = "use `stopped().is_some()`")]
+    #[must_use]
+    pub fn is_stopped(&self) -> bool {
+        self.stopped().is_some()
+    }
+}
+
+impl Restored {
+    #[doc(hidden)]
+    #[deprecated(note = "use `term_starts`")]
+    #[must_use]
+    pub fn runs(&self) -> &[LogId] {
+        self.term_starts()
+    }
+}
+
+/// Gives a command of an early log other bytes, or leaves it as it is. It must leave its own results alone.
+pub type Translate<'a> = &'a dyn Fn(&[u8]) -> Option<Vec<u8>>;
+
+/// As [`Recovery::start`]. If that migrates a directory of b2acc02, `translate` may give each command of its log
+/// other bytes: `raft-kv` has a command whose answer was another one there.
+///
+/// # Errors
+/// As [`Recovery::start`].
+pub fn recover_translating(
+    config: JournalConfig,
+    directory: &dyn Directory,
+    on_damage: OnDamage,
+    translate: Translate<'_>,
+) -> Result<Recovery, RestoreError> {
+    Recovery::start_with(config, directory, on_damage, Some(translate))
+}

@@ -1,0 +1,57 @@
+//! The layouts of a data directory that this version reads. They differ in how values are encoded, and in
+//! nothing else.
+
+mod early;
+
+use alloc::vec::Vec;
+
+use serde::de::DeserializeOwned;
+
+use super::record::{self, Record};
+use crate::membership::Configuration;
+use crate::snapshot::SnapshotMeta;
+
+/// A layout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Layout {
+    /// Version 1, which this version writes.
+    Current,
+    /// Early version 1, of commit b2acc02. Recovery [migrates](super::migration) it.
+    Early,
+}
+
+impl Layout {
+    /// The founding configuration; none if the bytes hold anything else.
+    pub(super) fn founding(self, bytes: &[u8]) -> Option<Configuration> {
+        match self {
+            Layout::Current => decode_whole(bytes),
+            Layout::Early => early::configuration(bytes),
+        }
+    }
+
+    /// All records of a batch's payload; none if it holds anything else.
+    pub(super) fn records(self, payload: &[u8]) -> Option<Vec<Record>> {
+        match self {
+            Layout::Current => record::decode(payload),
+            Layout::Early => early::records(payload),
+        }
+    }
+
+    /// The metadata in the head of a snapshot; none if the bytes hold anything else.
+    pub(super) fn snapshot(self, bytes: &[u8]) -> Option<SnapshotMeta> {
+        match self {
+            Layout::Current => decode_whole(bytes),
+            // A migration that was interrupted may have replaced the snapshot. The current layout has two
+            // more numbers, so no bytes are whole in both.
+            Layout::Early => early::snapshot(bytes).or_else(|| decode_whole(bytes)),
+        }
+    }
+}
+
+/// A value that takes all of the bytes.
+fn decode_whole<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    match postcard::take_from_bytes(bytes) {
+        Ok((value, [])) => Some(value),
+        Ok(_) | Err(_) => None,
+    }
+}

@@ -1,0 +1,21 @@
+//! What is kept only for programs of earlier releases. New code uses none of it.
+
+/// The names that [`crate::choices`] had in commit b2acc02.
+pub(crate) mod choices {
+    #[doc(hidden)]
+    #[deprecated(note = "a decision's place is the hash of its stream's name, and its number in the stream")]
+    pub type Place = (u64, u64);
+}
+
+/// The names that [`crate::oracle`] had in commit b2acc02.
+pub(crate) mod oracle {
+    #[deprecated(note = "use `Medium`")]
+    pub use crate::oracle::Medium as Platter;
+}
+
+impl crate::marks::Mark {
+    #[doc(hidden)]
+    #[deprecated(note = "use `BufferedJoined`")]
+    #[allow(non_upper_case_globals, reason = "it stands for a variant")]
+    pub const ShelfJoined: Self = Self::BufferedJoined;
+}
