@@ -1,0 +1,176 @@
+//! What earlier releases stored, as an operator opens it: see `tests/released/README.md`.
+
+use raft_core::replica::recording::Reader;
+use serde_json::{Value, json};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::support::cluster::{Cluster, refused, run};
+
+#[path = "../released/archives.rs"]
+mod archives;
+use archives::{expected, path, unpack};
+
+/// A cluster of b2acc02 with its own configuration files, on other ports.
+fn early(name: &str, nodes: usize) -> Cluster {
+    let cluster = Cluster::unfounded(nodes);
+    let root = cluster.directory.path();
+    unpack(&format!("b2acc02/{name}.tar.gz"), root);
+    for file in std::fs::read_dir(root.join("c")).unwrap().map(Result::unwrap) {
+        std::fs::rename(file.path(), root.join(file.file_name())).unwrap();
+    }
+    for id in 1..=nodes {
+        let (mut raft, mut http, mut line) = (cluster.raft.iter(), cluster.http.iter(), cluster.line.iter());
+        let text = std::fs::read_to_string(cluster.config(id)).unwrap();
+        let lines = text.lines().map(|text| match text.split_once(" = ") {
+            Some(("raft", _)) => format!("raft = \"127.0.0.1:{}\"\n", raft.next().unwrap()),
+            Some(("http", _)) => format!("http = \"127.0.0.1:{}\"\n", http.next().unwrap()),
+            Some(("line", _)) => format!("line = \"127.0.0.1:{}\"\n", line.next().unwrap()),
+            _ => format!("{text}\n"),
+        });
+        std::fs::write(cluster.config(id), lines.collect::<String>()).unwrap();
+    }
+    cluster
+}
+
+/// Starts all nodes of directories that have no configuration files.
+fn serve(cluster: &mut Cluster) {
+    let ids = 1..=cluster.http.len();
+    let node =
+        |id: usize| format!("{id}=127.0.0.1:{},127.0.0.1:{}", cluster.raft[id - 1], cluster.http[id - 1]);
+    let nodes: Vec<String> = ids.clone().flat_map(|id| [String::from("--node"), node(id)]).collect();
+    for id in ids.clone() {
+        let (number, data) = (id.to_string(), cluster.data(id).display().to_string());
+        let flags = ["--id", &number, "--data", &data].into_iter().chain(nodes.iter().map(String::as_str));
+        cluster.launch_with(id, &flags.collect::<Vec<_>>());
+    }
+    ids.for_each(|id| cluster.wait_ready(id));
+}
+
+fn listed(cluster: &Cluster, id: usize) -> Value {
+    cluster.ask(id, "GET", "/keys?limit=10000", "").json()["keys"].take()
+}
+
+/// Each node has exactly the expected keys, and gives the retry its old answer.
+fn check_early(cluster: &Cluster, expected: &Value) {
+    let pair = |(key, held): (&String, &Value)| json!({"key": key, "value": held["value"], "version": held["version"]});
+    let mut keys: Vec<Value> = expected["keys"].as_object().unwrap().iter().map(pair).collect();
+    keys.sort_by_key(|pair| pair["key"].as_str().unwrap().to_owned());
+    for id in 1..=cluster.http.len() {
+        let retry = cluster.command(id, expected["retry"]["command"].as_str().unwrap());
+        assert_eq!(retry.json(), expected["retry"]["answer"], "node {id}");
+        assert_eq!(listed(cluster, id), json!(keys), "node {id}");
+    }
+}
+
+#[test]
+fn a_cluster_of_b2acc02_is_served_with_all_keys_versions_and_sessions() {
+    let mut cluster = early("three-nodes", 3);
+    let identity = std::fs::read(cluster.data(1).join("identity")).unwrap();
+    assert!(run(&["journal", "verify", cluster.data(1).to_str().unwrap()]).status.success());
+    assert!(run(&["recover", cluster.data(1).to_str().unwrap()]).status.success());
+    assert_eq!(std::fs::read(cluster.data(1).join("identity")).unwrap(), identity, "both only look");
+    for _ in 0..2 {
+        cluster.launch_all();
+        check_early(&cluster, &expected("b2acc02/expected.json"));
+        (1..=3).for_each(|id| cluster.kill(id));
+    }
+    assert_eq!(cluster.log(1).matches("migrated from early version 1").count(), 1, "{}", cluster.log(1));
+}
+
+#[test]
+fn a_single_node_of_b2acc02_is_served() {
+    let mut cluster = early("one-node", 1);
+    cluster.launch_all();
+    assert_eq!(listed(&cluster, 1)[0]["key"], "colour");
+    assert_eq!(cluster.command(1, "SET size 5").status, 200);
+}
+
+/// Node 1 has the answer in its snapshot, and the others apply the deletion again.
+#[test]
+fn a_deletion_in_a_session_of_b2acc02_keeps_its_answer_on_every_node() {
+    let mut cluster = early("deletion", 3);
+    cluster.launch_all();
+    check_early(&cluster, &expected("b2acc02/deletion.json"));
+}
+
+#[test]
+fn the_last_node_of_a_cluster_of_b2acc02_is_recovered() {
+    let mut cluster = early("deletion", 3);
+    assert!(run(&["recover", cluster.data(2).to_str().unwrap(), "--yes"]).status.success());
+    cluster.launch(2);
+    cluster.wait_ready(2);
+    let retry = &expected("b2acc02/deletion.json")["retry"];
+    assert_eq!(cluster.command(2, retry["command"].as_str().unwrap()).json(), retry["answer"]);
+}
+
+#[test]
+fn a_cluster_of_b0c71e6_is_served_with_all_keys_members_and_sessions() {
+    let mut cluster = Cluster::unfounded(3);
+    (1..=3).for_each(|id| unpack(&format!("b0c71e6/node-{id}.tar.gz"), cluster.directory.path()));
+    serve(&mut cluster);
+    let expected = expected("b0c71e6/expected.json");
+    for id in 1..=3 {
+        for retry in expected["retries"].as_array().unwrap() {
+            let answer = cluster.command(id, retry["command"].as_str().unwrap());
+            assert_eq!(json!(answer.status), retry["status"], "{retry}");
+            // The words of a refusal are for people.
+            assert!(answer.status != 200 || answer.json() == retry["answer"], "{retry}: {}", answer.body);
+        }
+        assert_eq!(listed(&cluster, id), expected["keys"]);
+        assert_eq!(cluster.ask(id, "GET", "/state", "").json()["digest"], expected["digest"]);
+        let members = cluster.ask(id, "GET", "/members", "").json();
+        let ids: Vec<&Value> = members.as_array().unwrap().iter().map(|member| &member["id"]).collect();
+        assert_eq!(json!(ids), expected["members"]);
+    }
+}
+
+#[test]
+fn a_backup_of_b0c71e6_is_restored_with_all_keys_and_versions() {
+    let mut cluster = Cluster::unfounded(1);
+    let (backup, data) = (path("b0c71e6/backup.jsonl"), cluster.data(1));
+    let raft = format!("127.0.0.1:{}", cluster.raft[0]);
+    let restored =
+        run(&["restore", backup.to_str().unwrap(), "--data", data.to_str().unwrap(), "--raft", &raft]);
+    assert!(restored.status.success(), "{restored:?}");
+    serve(&mut cluster);
+    assert_eq!(listed(&cluster, 1), expected("b0c71e6/expected.json")["keys"]);
+}
+
+#[test]
+fn a_recording_of_b0c71e6_is_replayed() {
+    let output = run(&["replay", path("b0c71e6/node-1.recording").to_str().unwrap()]);
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{output:?}");
+    assert!(
+        said.contains("by raft-kv 0.1.0 (another build)") && said.contains("ok: the same actions"),
+        "{said}"
+    );
+}
+
+#[test]
+fn a_recording_that_this_build_cannot_replay_names_the_one_that_can() {
+    let mut bytes = std::fs::read(path("b0c71e6/node-1.recording")).unwrap();
+    let build = Reader::open(&bytes).unwrap().head().build;
+    bytes[8] = 0; // A format that this build does not replay.
+    let directory = crate::support::cluster::Directory::new();
+    let file = directory.path().join("recording");
+    std::fs::write(&file, bytes).unwrap();
+    let (code, said) = refused(&["replay", file.to_str().unwrap()]);
+    assert_eq!(code, 2);
+    assert!(said.contains(&format!("raft-kv 0.1.0 recorded it, build {build:016x}")), "{said}");
+}
+
+#[test]
+fn a_directory_of_a_later_version_is_refused_without_advice_to_give_it_up() {
+    let cluster = Cluster::init(1);
+    let members = cluster.data(1).join("members");
+    let content = "raft-net members, version 2\nanything\n";
+    std::fs::write(members, format!("{content}checksum {:016x}\n", xxh3_64(content.as_bytes()))).unwrap();
+    let (config, data) = (cluster.config(1).display().to_string(), cluster.data(1).display().to_string());
+    for command in [&["serve", "--config", &config][..], &["journal", "verify", &data], &["recover", &data]] {
+        let (code, said) = refused(command);
+        assert_eq!(code, 4, "{said}");
+        assert!(said.contains("format version 2 is not known"), "{said}");
+        assert!(!said.contains("wipe") && !said.contains("replace"), "{said}");
+    }
+}

@@ -1,0 +1,144 @@
+//! Data directories of earlier releases, as a user of the library opens them: see `tests/released/README.md`.
+
+mod crashes;
+mod names;
+mod store;
+mod versions;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use raft_core::journal::{JournalConfig, OnDamage};
+use raft_core::{FeatureLevel, NodeId, Restored, Span};
+use raft_net::secure::{ClusterSecret, ClusterSecrets};
+use raft_net::{Consistency, Faults, Node, NodeConfig, directory};
+use tempfile::TempDir;
+
+use crate::support::free_addresses;
+use store::Store;
+
+#[path = "../released/archives.rs"]
+mod archives;
+use archives::{expected, unpack};
+
+/// The directories of a cluster of b2acc02, unpacked.
+struct Early(TempDir);
+
+impl Early {
+    fn unpack(name: &str) -> Early {
+        let root = TempDir::new().unwrap();
+        unpack(&format!("b2acc02/{name}.tar.gz"), root.path());
+        Early(root)
+    }
+
+    fn node(&self, id: u64) -> PathBuf {
+        self.0.path().join(format!("c/node-{id}"))
+    }
+}
+
+/// The settings of the nodes 1, 2 and so on, on ports of their own.
+fn configs(directories: &[PathBuf]) -> Vec<NodeConfig> {
+    let addresses: BTreeMap<_, _> = (1..).map(NodeId).zip(free_addresses(directories.len())).collect();
+    let secrets = ClusterSecrets::from(ClusterSecret::generate().unwrap());
+    let config = |(directory, (id, address)): (&PathBuf, (&NodeId, &_))| {
+        let mut config = NodeConfig::new(directory.clone(), *id, *address, secrets.clone());
+        config.addresses = addresses.clone();
+        config.journal.segment_bytes = 64 << 10;
+        config.replica.raft.election_timeout = Span::from_millis(1_000);
+        config
+    };
+    directories.iter().zip(&addresses).map(config).collect()
+}
+
+/// Starts the nodes, and returns the keys that each one has.
+async fn keys_of(directories: &[PathBuf]) -> Vec<store::Keys> {
+    let mut nodes = Vec::new();
+    for config in configs(directories) {
+        nodes.push(Node::start(config, Store::default()).await.unwrap());
+    }
+    let mut all = Vec::new();
+    for node in &nodes {
+        let read = async {
+            loop {
+                match node.query((), Consistency::Linearizable).await {
+                    Ok(keys) => return keys,
+                    Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
+                }
+            }
+        };
+        all.push(tokio::time::timeout(Duration::from_secs(60), read).await.expect("a leader"));
+    }
+    for node in nodes {
+        node.shutdown().await;
+    }
+    all
+}
+
+fn verified(directory: &Path) -> Restored {
+    directory::verify(directory, &JournalConfig::default(), OnDamage::Refuse).unwrap().restored
+}
+
+#[tokio::test]
+async fn nodes_of_b2acc02_start_with_all_keys_and_versions_and_start_again() {
+    let early = Early::unpack("three-nodes");
+    let wanted: store::Keys =
+        serde_json::from_value(expected("b2acc02/expected.json")["keys"].take()).unwrap();
+    let directories = [1, 2, 3].map(|id| early.node(id));
+    for _ in 0..2 {
+        assert_eq!(keys_of(&directories).await, [wanted.clone(), wanted.clone(), wanted.clone()]);
+    }
+    assert_eq!(verified(&early.node(1)).configuration().feature_level, FeatureLevel(0));
+}
+
+#[tokio::test]
+async fn a_node_of_b2acc02_without_a_snapshot_starts() {
+    let early = Early::unpack("one-node");
+    let keys = keys_of(&[early.node(1)]).await;
+    assert_eq!(keys[0].keys().collect::<Vec<_>>(), ["colour"]);
+}
+
+#[tokio::test]
+async fn nodes_of_b0c71e6_start_with_all_keys_and_versions() {
+    let root = TempDir::new().unwrap();
+    let directories = [1, 2, 3].map(|id| {
+        unpack(&format!("b0c71e6/node-{id}.tar.gz"), root.path());
+        root.path().join(format!("node-{id}"))
+    });
+    let listed = expected("b0c71e6/expected.json")["keys"].take();
+    let pair = |key: &serde_json::Value| {
+        (key["key"].as_str().unwrap().to_owned(), serde_json::from_value(key.clone()).unwrap())
+    };
+    let wanted: store::Keys = listed.as_array().unwrap().iter().map(pair).collect();
+    assert_eq!(keys_of(&directories).await, [wanted.clone(), wanted.clone(), wanted]);
+}
+
+/// On real files. `crashes` has the losses of power.
+#[tokio::test]
+async fn a_start_whose_disk_fails_at_any_operation_of_the_migration_is_followed_by_one_that_works() {
+    let early = Early::unpack("three-nodes");
+    let before = verified(&early.node(1));
+    let mut failures = 0;
+    loop {
+        let copy = TempDir::new().unwrap();
+        for file in std::fs::read_dir(early.node(1)).unwrap().map(Result::unwrap) {
+            std::fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
+        }
+        let mut config = configs(&[copy.path().to_owned(), PathBuf::new(), PathBuf::new()]).remove(0);
+        config.disk.faults.fail_at(failures + 1, failures % 2 == 0);
+        if let Ok(node) = Node::start(config.clone(), Store::default()).await {
+            node.shutdown().await;
+            break;
+        }
+        assert_eq!((config.disk.faults.failures(), config.disk.faults.tried_after_failure()), (1, 0));
+        failures += 1;
+        config.disk.faults = Faults::default();
+        Node::start(config, Store::default()).await.unwrap().shutdown().await;
+        let after = verified(copy.path());
+        assert_eq!((after.snapshot(), after.entries()), (before.snapshot(), before.entries()), "{failures}");
+        let members = std::fs::read_to_string(copy.path().join("members")).unwrap();
+        assert!(members.contains("feature-level 0") && !copy.path().join("migration").exists(), "{failures}");
+    }
+    println!("{failures} operations failed, one at a time");
+    assert!(failures > 25, "a recovery alone has half as many");
+}
