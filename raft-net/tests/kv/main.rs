@@ -25,6 +25,7 @@ mod names;
 mod overload;
 mod page;
 mod recording;
+mod released;
 mod safety;
 mod starting;
 mod support;

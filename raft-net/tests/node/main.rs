@@ -11,6 +11,7 @@ mod faults;
 mod membership;
 mod recording;
 mod references;
+mod released;
 mod secure_hostile;
 mod secure_recovery;
 mod secure_sessions;

@@ -7,6 +7,7 @@ use raft_net::{DirectoryError, directory};
 
 use crate::exit::{Exit, Fatal};
 use crate::print::say;
+use crate::program::in_hint;
 use crate::store::early;
 
 /// Shows what is kept and what may be lost, and does it only with `is_sure`.
@@ -18,13 +19,13 @@ pub(crate) fn run(path: &Path, is_sure: bool) -> Result<(), Fatal> {
     let anew = directory::found_anew(path, &JournalConfig::default()).map_err(refused)?;
     say(format!("{}\n\n", anew.report));
     if !is_sure {
-        say(
+        say(in_hint(
             "Nothing has changed yet. NODES THAT ARE ONLY OUT OF REACH ARE NOT LOST: bring them back instead. If they are lost for ever,\n\
              do it with --yes, start this node, and bring new ones in: raft-kv serve on each, then raft-kv add.\n",
-        );
+        ));
         return Ok(());
     }
     anew.perform().map_err(refused)?;
-    say("Done. Start this node, and bring new ones in: raft-kv serve on each, then raft-kv add.\n");
+    say(in_hint("Done. Start this node, and bring new ones in: raft-kv serve on each, then raft-kv add.\n"));
     Ok(())
 }
