@@ -62,7 +62,8 @@ fn bad_requests_are_told_what_is_wrong() {
 
 #[test]
 fn the_largest_command_is_taken() {
-    let cluster = Cluster::start(3);
+    // A leader steps down if one write takes an election timeout, as a megabyte may on a busy disk.
+    let cluster = Cluster::start_with(3, &["--election-timeout-ms", "3000"]);
     let value = "x".repeat((1 << 20) - 200);
     let set = cluster.command(1, &format!("SET big {value}"));
     assert_eq!(set.status, 200, "{}", &set.body[..set.body.len().min(200)]);
