@@ -39,7 +39,7 @@ impl Restored {
 }
 
 /// Gives a command of an early log other bytes, or leaves it as it is. It must leave its own results alone.
-pub type Translate<'a> = &'a dyn Fn(&[u8]) -> Option<Vec<u8>>;
+pub type Translate = fn(&[u8]) -> Option<Vec<u8>>;
 
 /// As [`Recovery::start`]. If that migrates a directory of b2acc02, `translate` may give each command of its log
 /// other bytes: `raft-kv` has a command whose answer was another one there.
@@ -50,7 +50,7 @@ pub fn recover_translating(
     config: JournalConfig,
     directory: &dyn Directory,
     on_damage: OnDamage,
-    translate: Translate<'_>,
+    translate: Option<Translate>,
 ) -> Result<Recovery, RestoreError> {
-    Recovery::start_with(config, directory, on_damage, Some(translate))
+    Recovery::start_with(config, directory, on_damage, translate)
 }

@@ -3,8 +3,11 @@
 use std::path::Path;
 
 use raft_core::compat::Translate;
+use raft_core::journal::JournalConfig;
+use raft_core::replica::StateMachine;
 
-use crate::error::DirectoryError;
+use crate::directory::{FoundAnew, found_anew_with};
+use crate::{DirectoryError, Node, NodeConfig, StartError};
 
 /// The names that [`crate::directory`] had in commit b2acc02.
 pub(crate) mod directory {
@@ -28,12 +31,34 @@ pub(crate) mod directory {
     }
 }
 
-/// Migrates a directory of b2acc02 before a node starts from it, and lets `translate` give each command of its
-/// log other bytes. Any other directory stays as it is. [`Node::start`](crate::Node::start) migrates by itself;
-/// only `raft-kv` needs this.
+/// As [`Node::start`]. If that migrates a directory of b2acc02, `translate` may give each command of its log
+/// other bytes: `raft-kv` has a command whose answer was another one there.
 ///
 /// # Errors
-/// As at a start.
-pub fn migrate_translating(directory: &Path, translate: Translate<'_>) -> Result<(), DirectoryError> {
-    crate::directory::migration::translating(directory, translate)
+/// As [`Node::start`].
+pub async fn start_translating<S>(
+    config: NodeConfig,
+    state: S,
+    translate: Translate,
+) -> Result<Node<S>, StartError>
+where
+    S: StateMachine + Send + 'static,
+    S::Command: Send,
+    S::Response: Send,
+    S::Query: Send,
+    S::Answer: Send,
+{
+    Node::start_with(config, state, Some(translate)).await
+}
+
+/// As [`found_anew`](crate::directory::found_anew), and as [`start_translating`].
+///
+/// # Errors
+/// As [`found_anew`](crate::directory::found_anew).
+pub fn found_anew_translating(
+    directory: &Path,
+    config: &JournalConfig,
+    translate: Translate,
+) -> Result<FoundAnew, DirectoryError> {
+    found_anew_with(directory, config, Some(translate))
 }

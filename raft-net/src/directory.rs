@@ -15,7 +15,7 @@
 //! and call it again. A member that comes later gets its directory from [`generate`] and [`join`].
 
 pub(crate) mod lock;
-pub(crate) mod migration;
+mod migration;
 mod read;
 mod record;
 
@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf};
 
 use zeroize::Zeroizing;
 
-use raft_core::compat::Translate;
+use raft_core::compat::{Translate, recover_translating};
 use raft_core::journal::{
     self, Directory, DiskOp, FoundedAnew, Journal, JournalConfig, OnDamage, ReadFailed, Recovery,
     RecoveryReport,
@@ -177,7 +177,7 @@ pub fn found_with<S: StateMachine>(
     found_alone(&part, &founding, secret)?;
     let lock = lock::take(&part)?;
     let Inspected { recovery, .. } =
-        inspect(&part, &JournalConfig::default(), OnDamage::Refuse, |_, _| Ok(()))?;
+        inspect(&part, &JournalConfig::default(), OnDamage::Refuse, None, |_, _| Ok(()))?;
     let mut files = DataFiles::new(part.clone(), lock, Faults::default())
         .map_err(|error| failed(&part, "open", error))?;
     let refused = |what: String| failed(&part, "write the state", io::Error::other(what));
@@ -293,7 +293,7 @@ pub(crate) struct Opened {
 }
 
 /// Locks a directory, checks its node and cluster, and recovers its journal.
-pub(crate) fn open(config: &NodeConfig) -> Result<Opened, DirectoryError> {
+pub(crate) fn open(config: &NodeConfig, translate: Option<Translate>) -> Result<Opened, DirectoryError> {
     let directory = config.directory.as_path();
     if !exists(directory, PRIVATE_KEY) && !exists(directory, MEMBERS) {
         // This is not a data directory, so create no lock file in it.
@@ -301,7 +301,7 @@ pub(crate) fn open(config: &NodeConfig) -> Result<Opened, DirectoryError> {
     }
     let lock = lock::take(directory)?;
     let Inspected { reader, key, founding, recovery } =
-        inspect(directory, &config.journal, config.on_damage, |member, founding| {
+        inspect(directory, &config.journal, config.on_damage, translate, |member, founding| {
             check(config, member, founding)
         })?;
     let mut files = DataFiles::new(directory.to_path_buf(), lock, config.disk.faults.clone())
@@ -341,7 +341,7 @@ pub fn verify(
     config: &JournalConfig,
     on_damage: OnDamage,
 ) -> Result<Verified, DirectoryError> {
-    let Inspected { founding, recovery, .. } = inspect(directory, config, on_damage, |_, _| Ok(()))?;
+    let Inspected { founding, recovery, .. } = inspect(directory, config, on_damage, None, |_, _| Ok(()))?;
     let report = recovery.report().clone();
     Ok(Verified { founding, report, restored: recovery.finish().1 })
 }
@@ -368,12 +368,20 @@ impl std::fmt::Debug for FoundAnew {
 /// # Errors
 /// [`DirectoryError`]: among others, the directory is served, or the member is the only voter already.
 pub fn found_anew(directory: &Path, config: &JournalConfig) -> Result<FoundAnew, DirectoryError> {
+    found_anew_with(directory, config, None)
+}
+
+pub(crate) fn found_anew_with(
+    directory: &Path,
+    config: &JournalConfig,
+    translate: Option<Translate>,
+) -> Result<FoundAnew, DirectoryError> {
     if !exists(directory, PRIVATE_KEY) {
         return Err(DirectoryError::NotInitialised(directory.to_path_buf()));
     }
     let lock = lock::take(directory)?;
     let Inspected { recovery, mut founding, .. } =
-        inspect(directory, config, OnDamage::Abstain, |_, _| Ok(()))?;
+        inspect(directory, config, OnDamage::Abstain, translate, |_, _| Ok(()))?;
     let files = DataFiles::new(directory.to_path_buf(), lock, Faults::default())
         .map_err(|error| failed(directory, "open", error))?;
     let repairs = recovery.ops().to_vec();
@@ -418,14 +426,7 @@ fn inspect(
     directory: &Path,
     config: &JournalConfig,
     on_damage: OnDamage,
-    check: impl FnOnce(Member, &FoundingRecord) -> Result<(), DirectoryError>,
-) -> Result<Inspected, DirectoryError> {
-    inspect_with(directory, |reader| Recovery::start(config.clone(), reader, on_damage), check)
-}
-
-fn inspect_with(
-    directory: &Path,
-    start: impl FnOnce(&DataReader) -> Result<Recovery, RestoreError>,
+    translate: Option<Translate>,
     check: impl FnOnce(Member, &FoundingRecord) -> Result<(), DirectoryError>,
 ) -> Result<Inspected, DirectoryError> {
     let (reader, names) = read::journal(directory)?;
@@ -441,7 +442,7 @@ fn inspect_with(
         return Err(DirectoryError::Mixed { path: directory.join(MEMBERS), what });
     }
     let restore = |error| DirectoryError::Restore { directory: directory.to_path_buf(), error };
-    let recovery = start(&reader).map_err(restore)?;
+    let recovery = recover_translating(config.clone(), &reader, on_damage, translate).map_err(restore)?;
     check_journal(directory, member, &founding, recovery.identity())?;
     Ok(Inspected { reader, key, founding, recovery })
 }

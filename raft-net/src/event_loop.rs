@@ -17,6 +17,7 @@ mod watchdog;
 
 use std::time::Duration;
 
+use raft_core::compat::Translate;
 use raft_core::journal::RecoveryReport;
 use raft_core::replica::{Replica, StateMachine};
 use raft_core::wire::{Decoder, Encoder, WireConfig};
@@ -56,6 +57,7 @@ pub(crate) async fn start<S>(
     config: NodeConfig,
     state: S,
     requests: mpsc::Receiver<Request<S>>,
+    translate: Option<Translate>,
 ) -> Result<watch::Receiver<NodeStatus>, StartError>
 where
     S: StateMachine + Send + 'static,
@@ -65,7 +67,7 @@ where
     S::Answer: Send,
 {
     config.validate().map_err(StartError::Config)?;
-    let (config, opened, build) = open(config).await?;
+    let (config, opened, build) = open(config, translate).await?;
     let Opened { files, reader, journal, restored, report, key, founding } = opened;
     let (identity, boot) = (restored.identity(), restored.boot());
     log_recovery(identity.member, boot, &report);
@@ -162,9 +164,12 @@ fn log_recovery(member: Member, boot: Boot, report: &RecoveryReport) {
 }
 
 /// Recovers the directory on a thread that may block. Returns the digest of the program, too, if there is to be a recording.
-async fn open(config: NodeConfig) -> Result<(NodeConfig, Opened, u64), StartError> {
+async fn open(
+    config: NodeConfig,
+    translate: Option<Translate>,
+) -> Result<(NodeConfig, Opened, u64), StartError> {
     let task = tokio::task::spawn_blocking(move || {
-        let opened = directory::open(&config);
+        let opened = directory::open(&config, translate);
         let build = if config.record.is_some() { RecordConfig::build() } else { 0 };
         opened.map(|opened| (config, opened, build))
     });

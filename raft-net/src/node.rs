@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use raft_core::compat::Translate;
 use raft_core::replica::{SessionId, SessionRequest, StateMachine};
 use raft_core::{ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Target};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -67,8 +68,16 @@ where
     /// # Panics
     /// Outside a tokio runtime with I/O and time.
     pub async fn start(config: NodeConfig, state: S) -> Result<Node<S>, StartError> {
+        Node::start_with(config, state, None).await
+    }
+
+    pub(crate) async fn start_with(
+        config: NodeConfig,
+        state: S,
+        translate: Option<Translate>,
+    ) -> Result<Node<S>, StartError> {
         let (requests, inbox) = mpsc::channel(config.requests_max.max(1));
-        let status = event_loop::start(config, state, inbox).await?;
+        let status = event_loop::start(config, state, inbox, translate).await?;
         Ok(Node { requests, status })
     }
 

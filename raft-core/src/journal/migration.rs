@@ -13,7 +13,7 @@
 //! recovery finds `migration` and repeats step 5.
 
 use alloc::borrow::ToOwned;
-use alloc::string::ToString;
+use alloc::string::{String, ToString};
 use alloc::vec;
 use alloc::vec::Vec;
 use core::cell::RefCell;
@@ -30,7 +30,7 @@ use super::log_builder::LogBuilder;
 use super::record::{self, Record};
 use super::replay::Tail;
 use super::sector::{SECTOR, identity_digest};
-use super::segment::{self, Base, HEADER_BYTES, Place, SegmentHeader};
+use super::segment::{self, Base, HEADER_BYTES, HeaderState, Place, SegmentHeader};
 use super::snapshot::{self, Home, RestorePlan, SnapshotPlan};
 use super::{Directory, DiskOp, Files, JournalConfig, perform};
 use crate::compat::Translate;
@@ -50,12 +50,12 @@ const BATCH_BYTES: u64 = 64 << 10;
 /// Plans steps 1 and 2: returns what recovery would find if the new files were there, with the operations
 /// that write the snapshot among its repairs. A directory of the current layout stays as it is.
 ///
-/// The snapshot and the log after it are in memory then, since operations carry their bytes.
+/// The snapshot and the whole log are in memory then, since operations carry their bytes.
 pub(super) fn begin(
     found: Found,
     directory: &dyn Directory,
     config: &JournalConfig,
-    translate: Option<Translate<'_>>,
+    translate: Option<Translate>,
 ) -> Result<Found, RestoreError> {
     // Only records of snapshots differ. So a log without a snapshot, which may be of any length, can stay.
     if found.reading.layout == Layout::Current || (found.snapshot.is_none() && translate.is_none()) {
@@ -63,6 +63,7 @@ pub(super) fn begin(
     }
     drop(found);
     let mut found = Found::read(directory, u64::MAX)?;
+    remove_leftovers(&mut found);
     let base = copy_snapshot(&mut found, directory)?;
     let mut entries = mem::take(&mut found.log.entries);
     for entry in &mut entries {
@@ -74,6 +75,29 @@ pub(super) fn begin(
     }
     copy_log(&mut found, &entries, base, config);
     Ok(found)
+}
+
+/// Removes the copies of attempts that failed, as on a full disk: each further attempt would add its own.
+///
+/// Older files stay. After a failed sync, the disk may still need those that the cache no longer names.
+fn remove_leftovers(found: &mut Found) {
+    if found.damage.is_some() {
+        return;
+    }
+    let current = found.reading.log.base().file;
+    let is_void = |number| found.segments.get(&number).is_some_and(|file| file.state == HeaderState::Void);
+    let is_leftover = |name: &String| {
+        snapshot::parse_name(name).is_some_and(|serial| serial > current)
+            || segment::parse_name(name).is_some_and(is_void)
+    };
+    let (leftovers, others): (Vec<String>, _) =
+        mem::take(&mut found.names).into_iter().partition(is_leftover);
+    found.names = others;
+    found.segments.retain(|_, file| file.state != HeaderState::Void);
+    if !leftovers.is_empty() {
+        found.repairs.extend(leftovers.into_iter().map(|file| DiskOp::Remove { file }));
+        found.repairs.push(DiskOp::SyncDirectory);
+    }
 }
 
 /// Step 1. Returns where the new log begins.
@@ -150,7 +174,8 @@ fn copy_log(found: &mut Found, entries: &[Entry], base: Base, config: &JournalCo
     (reading.last_batch, reading.synced_to) = (number, number);
     reading.live = vec![place.segment];
     reading.tail = Some(Tail { header, batches });
-    found.log = log.build().expect("the entries follow the base");
+    found.log = log.clone().build().expect("the entries follow the base");
+    reading.log = log;
 }
 
 /// Adds steps 4 and 5 to the operations of a recovery.

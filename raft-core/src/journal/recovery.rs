@@ -67,7 +67,7 @@ impl Recovery {
         config: JournalConfig,
         directory: &dyn Directory,
         on_damage: OnDamage,
-        translate: Option<Translate<'_>>,
+        translate: Option<Translate>,
     ) -> Result<Recovery, RestoreError> {
         config.validate().map_err(RestoreError::Config)?;
         let found = Found::read(directory, config.recovered_bytes_max)?;

@@ -36,12 +36,14 @@ pub(super) fn either<T>(
         let path = directory.join(&file);
         let text = Zeroizing::new(text(directory, &path).map_err(|error| (error, false))?);
         if let Some(version) = record::unknown_version(&text) {
+            let is_intact = record::is_intact(&text);
+            let or_damaged = if is_intact { "" } else { ", or the file is damaged" };
             let what = format!(
-                "format version {version} is not known to this version; start the version that wrote it, or a \
-                 later one"
+                "format version {version} is not known to this version{or_damaged}; start the version that \
+                 wrote it, or a later one"
             );
             let (directory, error) = (directory.to_path_buf(), RestoreError::Unsupported { file, what });
-            return Err((DirectoryError::Restore { directory, error }, record::is_intact(&text)));
+            return Err((DirectoryError::Restore { directory, error }, is_intact));
         }
         parse(&text).map_err(|what| (DirectoryError::Damaged { path, what }, false))
     };

@@ -4,7 +4,7 @@ use raft_core::replica::recording::Reader;
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::support::cluster::{Cluster, refused, run};
+use crate::support::cluster::{Cluster, eventually, refused, run};
 
 #[path = "../released/archives.rs"]
 mod archives;
@@ -91,6 +91,29 @@ fn a_deletion_in_a_session_of_b2acc02_keeps_its_answer_on_every_node() {
     let mut cluster = early("deletion", 3);
     cluster.launch_all();
     check_early(&cluster, &expected("b2acc02/deletion.json"));
+}
+
+/// The journal's own files say whether it is migrated, and `members` does not.
+#[test]
+fn a_deletion_keeps_its_answer_where_members_was_put_back_from_a_migrated_node() {
+    let mut cluster = early("deletion", 3);
+    cluster.launch(1);
+    let members = cluster.data(1).join("members");
+    eventually("node 1 migrates", || std::fs::read_to_string(&members).unwrap().find("feature-level"));
+    std::fs::copy(&members, cluster.data(2).join("members")).unwrap();
+    (2..=3).for_each(|id| cluster.launch(id));
+    (1..=3).for_each(|id| cluster.wait_ready(id));
+    check_early(&cluster, &expected("b2acc02/deletion.json"));
+}
+
+#[test]
+fn a_start_with_another_cluster_in_its_settings_migrates_nothing() {
+    let cluster = early("one-node", 1);
+    let identity = std::fs::read(cluster.data(1).join("identity")).unwrap();
+    let config = cluster.config(1).display().to_string();
+    let (code, said) = refused(&["serve", "--config", &config, "--cluster", "0000000000000001"]);
+    assert_eq!(code, 4, "{said}");
+    assert_eq!(std::fs::read(cluster.data(1).join("identity")).unwrap(), identity);
 }
 
 #[test]

@@ -45,6 +45,8 @@ fn configs(directories: &[PathBuf]) -> Vec<NodeConfig> {
         let mut config = NodeConfig::new(directory.clone(), *id, *address, secrets.clone());
         config.addresses = addresses.clone();
         config.journal.segment_bytes = 64 << 10;
+        // Most entries are read back from the log that the migration wrote.
+        config.journal.recovered_bytes_max = 256;
         config.replica.raft.election_timeout = Span::from_millis(1_000);
         config
     };

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use raft_core::journal::JournalConfig;
-use raft_net::{DirectoryError, directory};
+use raft_net::{DirectoryError, compat};
 
 use crate::exit::{Exit, Fatal};
 use crate::print::say;
@@ -13,10 +13,8 @@ use crate::store::early;
 /// Shows what is kept and what may be lost, and does it only with `is_sure`.
 pub(crate) fn run(path: &Path, is_sure: bool) -> Result<(), Fatal> {
     let refused = |error: DirectoryError| Fatal::new(Exit::Directory, error.to_string());
-    if is_sure {
-        early::migrate(path).map_err(refused)?;
-    }
-    let anew = directory::found_anew(path, &JournalConfig::default()).map_err(refused)?;
+    let anew = compat::found_anew_translating(path, &JournalConfig::default(), early::mark_deletion)
+        .map_err(refused)?;
     say(format!("{}\n\n", anew.report));
     if !is_sure {
         say(in_hint(

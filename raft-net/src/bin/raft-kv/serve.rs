@@ -23,7 +23,7 @@ use crate::store::{self, Store};
 use crate::{http, line, program, upkeep};
 use raft_core::{NodeId, RestoreError, RoleName, Span};
 use raft_net::secure::ClusterSecrets;
-use raft_net::{DirectoryError, Node, NodeConfig, RecordConfig, StartError, StopReason, directory};
+use raft_net::{DirectoryError, Node, NodeConfig, RecordConfig, StartError, StopReason, compat, directory};
 
 /// How often a host name is looked up. A name that is unknown after half a minute is wrong.
 const RESOLVE_TRIES: usize = 30;
@@ -264,10 +264,7 @@ fn settings(arguments: ServeArguments) -> Result<Settings, Fatal> {
 
 async fn start(settings: &Settings) -> Result<(Node<Store>, ClusterSecrets), Fatal> {
     let (config, secrets) = node_config(settings).await?;
-    let node = match store::early::migrate(&settings.data) {
-        Ok(()) => Node::start(config, Store::default()).await,
-        Err(error) => Err(StartError::Directory(error)),
-    };
+    let node = compat::start_translating(config, Store::default(), store::early::mark_deletion).await;
     let node = node.map_err(|error| {
         let exit = exit_of_start(&error);
         let cure = if exit == Exit::Directory && !is_of_later_version(&error) {

@@ -154,6 +154,33 @@ fn check_after_failed_sync(disk: &VirtualDisk) {
     }
 }
 
+/// The journal of a migration knows the new files as well as that of a later start does.
+#[test]
+fn the_next_snapshot_after_a_migration_gets_a_file_of_its_own() {
+    let mut disk = disk_of(&Early::unpack("three-nodes").node(1));
+    let recovery = start(&disk, OnDamage::Refuse).unwrap();
+    perform(&mut disk, recovery.ops());
+    let (mut journal, restored) = recovery.finish();
+    let mut check = |op| {
+        let replaces = matches!(&op, DiskOp::Create { file, .. } if disk.read(file).is_some());
+        if replaces { Err(op) } else { Ok(()) }
+    };
+    journal.plan_snapshot().write(restored.last(), restored.configuration(), &|_| (), &mut check).unwrap();
+}
+
+#[test]
+fn attempts_that_fail_do_not_fill_the_disk() {
+    let mut disk = disk_of(&Early::unpack("three-nodes").node(1));
+    let files = disk.names().count();
+    for _ in 0..3 {
+        let recovery = start(&disk, OnDamage::Refuse).unwrap();
+        let creates_segment =
+            |op: &DiskOp| matches!(op, DiskOp::Create { file, .. } if file.starts_with("segment-"));
+        perform(&mut disk, &recovery.ops()[..=recovery.ops().iter().position(creates_segment).unwrap()]);
+        assert_eq!(disk.names().count(), files + 2);
+    }
+}
+
 #[test]
 fn a_damaged_early_log_is_refused_or_migrated_with_an_abstention() {
     let mut disk = disk_of(&Early::unpack("three-nodes").node(1));

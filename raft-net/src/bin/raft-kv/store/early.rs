@@ -3,19 +3,12 @@
 //! Sessions keep their answers, and the nodes compare them. One node may have such an answer in its snapshot,
 //! while another applies the command again. So the migration marks these commands, and they keep their meaning.
 
-use std::path::Path;
-
 use raft_core::replica::command::ReplicaCommand;
-use raft_net::DirectoryError;
 
 use super::Command;
 
-/// Migrates a data directory of that version. Any other stays as it is.
-pub(crate) fn migrate(directory: &Path) -> Result<(), DirectoryError> {
-    raft_net::compat::migrate_translating(directory, &mark_deletion)
-}
-
-fn mark_deletion(entry: &[u8]) -> Option<Vec<u8>> {
+/// The marked form of an entry, if it needs one.
+pub(crate) fn mark_deletion(entry: &[u8]) -> Option<Vec<u8>> {
     // Without a session, no answer is kept.
     let Ok(ReplicaCommand::Command { session: session @ Some(_), origin, body }) =
         ReplicaCommand::decode(entry)
