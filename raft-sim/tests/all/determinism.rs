@@ -72,6 +72,7 @@ fn a_setup_that_was_printed_and_read_again_runs_the_same() {
     assert_eq!((first.fingerprint, first.configuration_hash), (again.fingerprint, again.configuration_hash));
 }
 
+#[cfg(feature = "cli")]
 #[test]
 fn long_one_job_and_many_find_the_same() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("jobs-{}", std::process::id()));
