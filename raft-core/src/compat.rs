@@ -2,7 +2,8 @@
 //!
 //! Commit b2acc02 also had the modules `action`, `config`, `entry`, `error`, `load`, `membership`, `raft`,
 //! `types`, `write` and `replica::snapshots` in its API. An alias can't have the name of a private module, so
-//! they are public and hidden where they are declared.
+//! they are public where they are declared. For rustdoc they are private: `doc(hidden)` would take their types
+//! out of the description that `.ci/api` compares.
 
 use alloc::vec::Vec;
 

@@ -80,33 +80,53 @@
 
 extern crate alloc;
 
-#[doc(hidden)]
-pub mod action;
+#[cfg(doc)]
+mod action;
 #[doc(hidden)]
 pub mod compat;
-#[doc(hidden)]
-pub mod config;
+#[cfg(doc)]
+mod config;
 pub mod diagnosis;
 mod encode;
-#[doc(hidden)]
-pub mod entry;
-#[doc(hidden)]
-pub mod error;
+#[cfg(doc)]
+mod entry;
+#[cfg(doc)]
+mod error;
 mod heard;
 pub mod journal;
-#[doc(hidden)]
-pub mod load;
-#[doc(hidden)]
-pub mod membership;
+#[cfg(doc)]
+mod load;
+#[cfg(doc)]
+mod membership;
 pub mod message;
-#[doc(hidden)]
-pub mod raft;
+#[cfg(doc)]
+mod raft;
 pub mod replica;
 pub mod snapshot;
-#[doc(hidden)]
-pub mod types;
+#[cfg(doc)]
+mod types;
 pub mod wire;
-#[doc(hidden)]
+#[cfg(doc)]
+mod write;
+
+// Public for programs of b2acc02, and private for rustdoc: see `compat`.
+#[cfg(not(doc))]
+pub mod action;
+#[cfg(not(doc))]
+pub mod config;
+#[cfg(not(doc))]
+pub mod entry;
+#[cfg(not(doc))]
+pub mod error;
+#[cfg(not(doc))]
+pub mod load;
+#[cfg(not(doc))]
+pub mod membership;
+#[cfg(not(doc))]
+pub mod raft;
+#[cfg(not(doc))]
+pub mod types;
+#[cfg(not(doc))]
 pub mod write;
 
 pub use action::{Action, ChangeOutcome, PeerProgress, ReadBasis, RoleChange, RoleName, Status, WaitsFor};

@@ -12,7 +12,9 @@ mod plain;
 pub mod recording;
 mod request;
 pub mod sessions;
-#[doc(hidden)]
+#[cfg(doc)]
+mod snapshots;
+#[cfg(not(doc))] // For programs of b2acc02: see `compat`.
 pub mod snapshots;
 mod state_machine;
 mod stop;
