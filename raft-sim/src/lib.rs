@@ -49,6 +49,9 @@ mod disk_ops;
 pub mod explore;
 pub mod failure;
 pub mod kv;
+#[cfg(test)]
+#[path = "../tests/all/length.rs"]
+mod length;
 mod machine;
 pub mod marks;
 pub mod measures;

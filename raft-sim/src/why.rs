@@ -365,11 +365,12 @@ impl<S: Machine, W: Workload<S>> Search<'_, S, W> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::length::short_or_full;
 
     /// The control: whatever a future leaves away or pauses, a correct core keeps each rule for which futures are disturbed.
     #[test]
-    fn no_future_of_a_healthy_run_fails() {
-        for seed in 0..40 {
+    fn long_no_future_of_a_healthy_run_fails() {
+        for seed in 0..short_or_full(6, 40) {
             let setup = crate::swarm::draw(seed, &mut crate::choices::Choices::seeded(seed));
             let mut moment = Moment::first(&setup, 0, Kv::default(), KvWorkload::new(&setup.load));
             for event in (0..2_000).step_by(250) {

@@ -487,15 +487,18 @@ impl Search {
 mod tests {
     use super::*;
     use crate::explore::{Model, Path};
+    use crate::length::short_or_full;
 
     /// States with the same digest count as one, and answers are given without a step. So the way to each state must be possible, step by
     /// step, and lead to servers with the same digests.
     #[test]
-    fn the_way_to_a_state_leads_to_it() {
+    fn long_the_way_to_a_state_leads_to_it() {
         for name in ["election", "restart", "read", "vote", "member"] {
             let bounds = Model::named(name).expect("it is in the list").bounds;
             let mut search = Search::new(bounds).expect("the servers start");
-            while search.states.len() < 20_000 && search.advance().expect("no rule is broken") {}
+            while search.states.len() < short_or_full(4_000, 20_000)
+                && search.advance().expect("no rule is broken")
+            {}
             for at in (1..search.states.len()).step_by(997) {
                 let Origin { state, server, event } = search.origins[at];
                 search.expanded = state as usize;
@@ -514,15 +517,16 @@ mod tests {
     /// The core may look at the numbers of servers, as long as it treats all alike. So if servers change places, whatever one of them does in
     /// its state, the other one does in its place.
     #[test]
-    fn a_server_does_in_anothers_place_what_that_one_does() {
+    fn long_a_server_does_in_anothers_place_what_that_one_does() {
         let trio = Bounds { voters: 3, terms: 2, timeouts: 2, rounds: 2, ..Bounds::default() };
-        for bounds in [
+        let worlds = [
             Bounds { proposals: 1, reads: 1, ..trio },
             Bounds { restarts: 1, slow_disks: true, ..trio },
             Bounds { damages: 1, ..trio },
             Bounds { terms: 1, changes: 1, ..trio },
             Bounds { voters: 4, terms: 1, ..trio },
-        ] {
+        ];
+        for bounds in worlds.into_iter().take(short_or_full(2, usize::MAX)) {
             let mut search = Search::new(bounds).expect("the servers start");
             while search.states.len() < 5_000 && search.advance().expect("no rule is broken") {}
             let mut compared = 0;

@@ -114,12 +114,13 @@ mod tests {
     use super::*;
     use crate::choices::Choices;
     use crate::failure::Failure;
+    use crate::length::short_or_full;
     use crate::run::{RunOptions, run_seed};
 
     /// Otherwise `shrink` could leave the bug behind, and keep a run that no core can pass.
     #[test]
-    fn a_correct_core_passes_sketches() {
-        for seed in 0..300 {
+    fn long_a_correct_core_passes_sketches() {
+        for seed in 0..short_or_full(40, 300) {
             let mut choices = Choices::seeded(seed);
             let life = crate::swarm::draw(seed, &mut choices).of_life(0);
             let stream = choices.stream("sketch", 0, 0);

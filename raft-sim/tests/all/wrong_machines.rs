@@ -218,8 +218,8 @@ fn a_right_machine_passes_and_says_what_was_run() {
 }
 
 #[test]
-fn a_right_machine_passes_in_clusters_of_every_size_with_all_faults_or_none() {
-    for nodes in 1..=7 {
+fn long_a_right_machine_passes_in_clusters_of_every_size_with_all_faults_or_none() {
+    for nodes in 1..=crate::length::short_or_full(3, 7) {
         for faults in [Faults::None, Faults::All] {
             let check = sum::check(Flaw::None, add_or_ask).nodes(nodes).faults(faults);
             let report = check.events(3_000).run_one(nodes.into());
