@@ -257,10 +257,14 @@ pub fn why(
 pub fn memories(setup: &Setup, events: Range<u64>) -> impl Iterator<Item = (u64, u64)> {
     let mut moment = Moment::first(setup, 0, Kv::default(), KvWorkload::new(&setup.load));
     let step = events.end.saturating_sub(events.start) / LOOKS_MAX + 1;
-    events.step_by(step as usize).map_while(move |event| {
-        let goes_on = moment.go_on(event).is_none() && moment.world.events >= event;
-        goes_on.then(|| (event, moment.world.memory()))
-    })
+    events.step_by(step as usize).map_while(move |event| Some((event, memory_after(&mut moment, event)?)))
+}
+
+/// Not a part of the closure above, which the caller's crate compiles: it would compile the whole world again.
+#[inline(never)]
+fn memory_after(moment: &mut Moment<Kv, KvWorkload>, event: u64) -> Option<u64> {
+    let goes_on = moment.go_on(event).is_none() && moment.world.events >= event;
+    goes_on.then(|| moment.world.memory())
 }
 
 /// Counts those of some futures of a moment that fail, until the time is over.
