@@ -4,15 +4,18 @@ use std::path::{Path, PathBuf};
 
 use raft_sim::check::{FileModel, Verdict, check_file};
 
+use crate::length::short_or_full;
+
 fn data() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/histories")
 }
 
 #[test]
-fn every_recorded_history_gets_its_verdict() {
+fn long_every_recorded_history_gets_its_verdict() {
     let table = std::fs::read_to_string(data().join("verdicts.tsv")).unwrap();
     let mut count = 0;
-    for line in table.lines().skip(1) {
+    let is_taken = |line: &&str| short_or_full(!line.contains("-10k"), true);
+    for line in table.lines().skip(1).filter(is_taken) {
         let fields: Vec<&str> = line.split('\t').collect();
         let [file, model, expected] = fields[..] else { panic!("three columns: {line}") };
         let model: FileModel = model.parse().unwrap();
@@ -25,5 +28,5 @@ fn every_recorded_history_gets_its_verdict() {
         assert_eq!(got, expected, "{line}\n{report}");
         count += 1;
     }
-    assert!(count >= 70, "only {count} histories");
+    assert!(count >= short_or_full(64, 70), "only {count} histories");
 }

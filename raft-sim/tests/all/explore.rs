@@ -28,7 +28,7 @@ const SIZES: [(&str, [usize; 4]); 8] = [
 fn long_every_order_of_events_in_the_small_worlds_keeps_the_rules() {
     let small = || MODELS.iter().filter(|model| model.is_small);
     assert_eq!(Vec::from_iter(small().map(|model| model.name)), SIZES.map(|(name, _)| name));
-    let states_max = short_or_full(30_000, usize::MAX);
+    let states_max = short_or_full(20_000, usize::MAX);
     let (mut found, mut expected) = (Vec::new(), Vec::new());
     for (model, (name, size)) in small().zip(SIZES).filter(|(_, (_, size))| size[0] < states_max) {
         let (verdict, Progress { states, depth, servers, messages, .. }) = search(&model.bounds);

@@ -10,10 +10,9 @@ use raft_sim::swarm::{self, Setup};
 
 /// A leader with a lease answers stale reads if its clock slows down: see `leases.rs`.
 #[test]
-fn long_what_does_not_matter_is_left_away() {
+fn what_does_not_matter_is_left_away() {
     let slows = |what: &FaultKind| matches!(what, FaultKind::StaleLeader(Deception::SlowClock(_)));
-    // The short form begins its search at a seed that is known to fail.
-    let failing = (crate::length::short_or_full(535, 250)..1_000).find_map(|seed| {
+    let failing = (250..1_000).find_map(|seed| {
         let mut setup = swarm::draw(seed, &mut Choices::seeded(seed));
         // Larger runs take longer.
         if setup.nodes() > 3 || !setup.faults.iter().any(|fault| slows(&fault.what)) {

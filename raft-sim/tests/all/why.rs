@@ -10,9 +10,10 @@ use raft_sim::why::{NoAnswer, why};
 
 /// A leader with a lease answers stale reads if its clock slows down: see `leases.rs`. Whether a client asks it then is a matter of chance.
 #[test]
-fn more_futures_fail_after_the_event_than_before() {
+fn long_more_futures_fail_after_the_event_than_before() {
     let slows = |what: &FaultKind| matches!(what, FaultKind::StaleLeader(Deception::SlowClock(_)));
-    let failing = (0..1_000).find_map(|seed| {
+    // The short form begins at the seed that the full form finds.
+    let failing = (crate::length::short_or_full(535, 0)..1_000).find_map(|seed| {
         let mut setup = swarm::draw(seed, &mut Choices::seeded(seed));
         setup.events = setup.events.min(4_000);
         if !setup.faults.iter().any(|fault| slows(&fault.what)) {

@@ -193,9 +193,12 @@ fn long_an_apply_that_panics() {
 }
 
 #[test]
-fn a_state_that_leaks_between_runs() {
-    let message = failure(sum::check(Flaw::CountsInAStatic, add_or_ask));
-    assert!(message.contains("reason: state leaks between runs"), "{message}");
+fn long_a_state_that_leaks_between_runs() {
+    let message = verdict(sum::check(Flaw::CountsInAStatic, add_or_ask));
+    // The short form shows that a run fails. Only a whole check looks for the reason.
+    if short_or_full(false, true) {
+        assert!(message.contains("reason: state leaks between runs"), "{message}");
+    }
 }
 
 #[test]
@@ -219,7 +222,7 @@ fn a_right_machine_passes_and_says_what_was_run() {
 
 #[test]
 fn long_a_right_machine_passes_in_clusters_of_every_size_with_all_faults_or_none() {
-    for nodes in 1..=crate::length::short_or_full(3, 7) {
+    for nodes in 1..=short_or_full(3, 7) {
         for faults in [Faults::None, Faults::All] {
             let check = sum::check(Flaw::None, add_or_ask).nodes(nodes).faults(faults);
             let report = check.events(3_000).run_one(nodes.into());
