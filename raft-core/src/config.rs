@@ -29,11 +29,11 @@ pub struct Config {
     pub retransmit_min: Span,
     /// The time limit of the rollback check. At startup a node asks the other members for the latest term,
     /// vote and acknowledgement that they have seen from it, to detect a disk that was rolled back to an
-    /// older state. It neither votes nor acknowledges until they have replied or this time is over. It never
-    /// waits longer than an election timeout.
+    /// older state. It neither votes nor acknowledges until they have replied or this time is over. On long links
+    /// it waits twice as long as the first answer took, and two election timeouts at most.
     ///
-    /// 0 turns the check off. That is for a whole cluster whose directories were all restored from copies:
-    /// see `docs/membership.md`.
+    /// 0 turns the check off, in a cluster that has never had it on. To go back to a backup, restore one directory
+    /// and found the cluster anew: see `docs/membership.md`.
     pub recall_timeout: Span,
     /// Bytes of entries in one append. At least one entry always fits.
     pub append_bytes_max: u64,
@@ -63,7 +63,8 @@ pub struct Config {
     pub chunks_in_flight_max: usize,
     /// Entries that stay in the log although a snapshot covers them, so that a follower that lags a little needs no snapshot.
     pub trailing_entries: u64,
-    /// While a follower receives a snapshot, no newer one replaces it until this many bytes of later entries are applied.
+    /// While a follower receives a snapshot, or catches up on entries that it covers, no newer one replaces it until this many
+    /// bytes of later entries are applied. It should hold all that clients write during one transfer.
     pub pinned_bytes_max: u64,
     /// Whether a leader sends a new commit index to its followers at once. If not, followers learn it from the next append or
     /// heartbeat. That saves a third of the messages for commands that come one by one. But until the next heartbeat arrives,

@@ -16,7 +16,8 @@ pub struct Heard {
     pub nonce: Nonce,
     /// The highest term in a message that waited until its term was durable.
     pub term: Term,
-    /// The last entry that it acknowledged to this member, as the leader of that term; zero if there is none.
+    /// The last entry of which it said in that term that its disk has it; zero if there is none. A follower says so with an
+    /// acknowledgement, and a leader with its commit index ([`FeatureLevel::DURABLE_COMMITS`](crate::FeatureLevel::DURABLE_COMMITS)).
     pub acknowledged: LogId,
     /// It voted for this member in that term.
     pub voted: bool,
@@ -34,7 +35,7 @@ impl Heard {
         }
     }
 
-    /// Notes an acknowledgement to the leader of this term.
+    /// Notes that its disk has this entry, as it said in this term.
     pub(crate) fn note_acknowledged(&mut self, term: Term, entry: LogId) {
         if term == self.term {
             self.acknowledged = self.acknowledged.max(entry);

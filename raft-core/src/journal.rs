@@ -19,6 +19,7 @@
 //! - A loss is detected by another file than the lost one: a hard-state record names the segment in use.
 
 mod directory;
+mod epoch;
 mod found;
 mod found_anew;
 mod hard_state;

@@ -2,6 +2,7 @@
 
 mod abstention;
 mod admit;
+mod advice;
 mod applying;
 mod budget;
 mod candidate;
@@ -24,6 +25,7 @@ mod memory;
 mod node;
 mod output;
 mod pace;
+mod pin;
 mod progress;
 mod proposals;
 mod queue;
@@ -54,11 +56,13 @@ use crate::action::{Action, RoleChange, RoleName};
 use crate::config::{Config, ConfigError};
 use crate::entry::Payload;
 use crate::error::{Limit, Refused, RestoreError, Violation};
+use crate::membership::Configuration;
 use crate::message::{Envelope, Message, MessageClass};
 use crate::snapshot::Received;
-use crate::types::{Boot, Index, Instant, LogId, Member, ReadId, Round};
+use crate::types::{Boot, Index, Instant, LogId, Member, ReadId, Round, Term};
 use crate::write::{Durable, Identity, Restored};
 
+pub use advice::Advice;
 use applying::Applying;
 use durability::Durability;
 use follower::{Follower, check_entries};
@@ -73,6 +77,7 @@ use queue::Queue;
 use read::LocalReads;
 use receive::check_chunk;
 use role::Role;
+use rtt::Stopwatch;
 pub use stop::{HostError, StopCause};
 use term::TermCheck;
 
@@ -114,6 +119,9 @@ impl Raft {
     ) -> Result<Raft, RestoreError> {
         let config = config.into();
         config.validate().map_err(RestoreError::Config)?;
+        if disk.hard_state.term == Term(0) {
+            check_founding(&disk.founding).map_err(RestoreError::Config)?;
+        }
         let covered = disk.snapshot.as_ref().map_or(Index(0), |snapshot| snapshot.last.index);
         // The log may have lost its end since, and then the node abstains.
         let commit = covered.max(disk.knowledge.commit.min(disk.last.index));
@@ -123,13 +131,15 @@ impl Raft {
             configurations.retain(|_| disk.base.index == Index(0));
             configurations.push((snapshot.last.index, snapshot.configuration.clone()));
         }
+        // Before a configuration that the snapshot covers too, a shortened log has entries whose own one is forgotten.
+        let first = disk.configurations.first().map_or(Index(0), |(index, _)| *index);
+        let level_known_from = if disk.base.index > Index(0) && first <= covered { first } else { Index(0) };
         configurations.extend(disk.configurations);
         // In order of index. If the snapshot repeats a configuration of the log, the log's entry stays.
         configurations.sort_by_key(|(index, _)| *index);
         configurations.dedup_by(|later, earlier| later.1 == earlier.1);
         let newest = configurations.iter().map(|(_, configuration)| configuration.epoch).max();
-        let identity =
-            Identity { epoch: disk.identity.epoch.max(newest.unwrap_or_default()), ..disk.identity };
+        let identity = Identity { epoch: disk.epoch.max(newest.unwrap_or_default()), ..disk.identity };
         let log = Log::new(disk.base, disk.last, disk.term_starts, disk.entries);
         let mut hard_state = disk.hard_state;
         if log.last().term > hard_state.term {
@@ -150,6 +160,8 @@ impl Raft {
             hard_state,
             log,
             configurations,
+            level_known_from,
+            pre_votes: Stopwatch::default(),
             removed_as_of: None,
             leaderships_lost: 0,
             changes: 0,
@@ -445,6 +457,11 @@ impl Raft {
         if config.feature_level < self.node.needed_feature_level().min(present) {
             return Err(ConfigError { setting: "feature_level", rule: "must be at least that of the log" });
         }
+        let old = &self.node.config;
+        if old.lease_drift_ppm.is_some() && config.election_timeout != old.election_timeout {
+            let rule = "must stay while leases are on: turn them off on all members first";
+            return Err(ConfigError { setting: "election_timeout", rule });
+        }
         self.wake(now);
         self.node.config = config;
         if let Role::Leader(leader) = &mut self.role {
@@ -484,15 +501,23 @@ impl Raft {
         }
         let reads = match &self.role {
             Role::Leader(leader) => leader.reads.deadline(),
-            Role::Follower(Follower { leader: Some(_), .. }) => {
-                node.reads.ask_again_at(node.config.retransmit_after)
-            }
+            Role::Follower(Follower { leader: Some(_), .. }) => node.reads.ask_again_at(&node.config),
             Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => None,
         };
         let recall = node.recall_deadline();
         let times = [self.role_deadline(), node.proposals.deadline(), node.reads.deadline(), reads, recall];
         let next = times.into_iter().flatten().min()?;
         Some(node.reading.plus(next.since(node.now)))
+    }
+}
+
+/// A cluster that could never take a snapshot is refused before it has any data.
+fn check_founding(founding: &Configuration) -> Result<(), ConfigError> {
+    let rule = "must fit into a snapshot: initialise the directory with fewer members or shorter addresses";
+    if founding.fits_snapshot() {
+        Ok(())
+    } else {
+        Err(ConfigError { setting: "the founding configuration", rule })
     }
 }
 

@@ -81,8 +81,8 @@ pub struct Replica<S: StateMachine> {
     reading: Instant,
     /// The time of this boot, as the core counts it. It never goes back.
     now: Instant,
-    /// The term in which this boot began. This member may have led it before the restart, and has no record of that.
-    boot_term: Term,
+    /// The first term that this boot led. What this member took as the leader of an earlier one, it does not know.
+    first_led: Option<Term>,
     /// The term in which the open forwards were made.
     term: Term,
     /// A snapshot replaced the entries through this index, so their proposers are not known here.
@@ -93,6 +93,8 @@ pub struct Replica<S: StateMachine> {
     snapshotting: bool,
     /// The host requested a snapshot.
     snapshot_wanted: bool,
+    /// The last snapshot was too long.
+    refused: Option<snapshots::TooLong>,
     /// The host said that the state is damaged. A snapshot of the leader replaces it. Until then, it answers no query.
     is_damaged: bool,
     stopped: Option<StopReason>,
@@ -117,6 +119,7 @@ impl<S: StateMachine> Replica<S> {
         config.validate().map_err(RestoreError::Config)?;
         let raft = Raft::new(config.raft.clone(), disk, now, seed)?;
         let (term, sessions) = (raft.term(), Sessions::new(config.sessions_max, config.session_bytes_max));
+        let digests = Digests::new(raft.snapshot_last().index);
         Ok(Replica {
             state,
             raft,
@@ -124,17 +127,18 @@ impl<S: StateMachine> Replica<S> {
             sessions,
             tickets: Tickets::new(config.tickets_max),
             dedup: ForwardDedup::default(),
-            digests: Digests::default(),
+            digests,
             out: VecDeque::new(),
             applied: Index(0),
             reading: now,
             now,
-            boot_term: term,
+            first_led: None,
             term,
             unseen_through: Index(0),
             restoring: None,
             snapshotting: false,
             snapshot_wanted: false,
+            refused: None,
             is_damaged: false,
             stopped: None,
             config,
@@ -182,6 +186,7 @@ impl<S: StateMachine> Replica<S> {
         self.advance(now);
         self.raft.tick(now);
         self.notice_term();
+        self.notice_stop();
         for ticket in self.tickets.due(self.now) {
             self.handle_timer(ticket, self.now);
         }
@@ -275,6 +280,7 @@ impl<S: StateMachine> Replica<S> {
     /// A retry of one of the session's commands then ends in [`Outcome::Expired`].
     pub fn close_session(&mut self, now: Instant, session: SessionId) -> Ticket {
         let ticket = self.tickets.issue();
+        let session = session.in_log(self.raft.identity().epoch);
         let result = self.submit(now, ticket, &ReplicaCommand::Close { session, origin: None });
         self.refuse_on_error(ticket, result)
     }
@@ -293,6 +299,9 @@ impl<S: StateMachine> Replica<S> {
         body: Result<Bytes, Refused>,
     ) -> Ticket {
         let ticket = self.tickets.issue();
+        let epoch = self.raft.identity().epoch;
+        let request =
+            request.map(|request| SessionRequest { session: request.session.in_log(epoch), ..request });
         let result = body.and_then(|body| {
             self.submit(now, ticket, &ReplicaCommand::Command { session: request, origin: None, body: &body })
         });
@@ -508,6 +517,10 @@ impl<S: StateMachine> Replica<S> {
     fn notice_stop(&mut self) {
         match self.raft.stopped() {
             None => {}
+            Some(StopCause::Damaged) if self.is_damaged && self.raft.is_leader() => {
+                let what = "the state is damaged, and no other voter can send one".into();
+                self.stop(StopReason::Snapshot { what });
+            }
             Some(StopCause::Damaged) => self.stop(StopReason::Damaged),
             Some(StopCause::SetBack { witness }) => self.stop(StopReason::SetBack { witness }),
             Some(StopCause::EpochOver { epoch }) => self.stop(StopReason::EpochOver { epoch }),

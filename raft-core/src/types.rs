@@ -42,9 +42,10 @@ pub struct ClusterId(pub u64);
 pub struct Epoch(pub u32);
 
 impl Epoch {
-    /// One of the next 65,536 epochs.
-    pub(crate) fn after(self, random: u64) -> Epoch {
-        Epoch(self.0.saturating_add(1 + (random & 0xffff) as u32))
+    /// One of the next 65,536 epochs. A member that abstains may have been stopped by one of them, and takes one of the upper
+    /// half. Others take one of the lower half.
+    pub(crate) fn after(self, random: u64, abstains: bool) -> Epoch {
+        Epoch(self.0.saturating_add(1 + (random & 0x7fff) as u32 + (u32::from(abstains) << 15)))
     }
 }
 
@@ -120,11 +121,14 @@ impl Round {
 
 impl FeatureLevel {
     /// The newest level that this version knows.
-    pub const LATEST: FeatureLevel = FeatureLevel(1);
+    pub const LATEST: FeatureLevel = FeatureLevel(2);
     /// From this level on, idle clusters fall quiet: see [`Config::quiescence`](crate::Config::quiescence).
     pub const QUIESCENCE: FeatureLevel = FeatureLevel(1);
     /// From this level on, clients can close their sessions.
     pub const CLOSED_SESSIONS: FeatureLevel = FeatureLevel(1);
+    /// From this level on, a leader commits only what its own disk has too. So its commit index is a promise, and its followers
+    /// can tell it that its disk was set back.
+    pub const DURABLE_COMMITS: FeatureLevel = FeatureLevel(2);
 }
 
 impl Boot {

@@ -18,9 +18,11 @@ use crate::types::Instant;
 pub(crate) mod canonical;
 mod datagram;
 mod joining;
+mod numbers;
 
 use datagram::{Datagram, PREFIX_BYTES, PieceHeader};
 use joining::Joining;
+use numbers::Numbers;
 
 pub use joining::{JOINING_MESSAGES_MAX, JOINING_PEERS_MAX, JOINING_SPAN};
 
@@ -75,7 +77,8 @@ impl WireConfig {
 /// Turns messages into datagrams.
 ///
 /// One encoder serves all peers of a node for a whole boot. It numbers the messages that it splits, and (member, boot,
-/// number) identifies such a message for ever.
+/// number) identifies such a message for ever. The same message gets the same number again, so the receiver joins the datagrams of
+/// all its copies. A megabyte hardly ever crosses a lossy link whole, but each of its datagrams does within a few tries.
 ///
 /// # Example
 /// ```
@@ -98,8 +101,7 @@ impl WireConfig {
 #[derive(Clone, Debug)]
 pub struct Encoder {
     config: WireConfig,
-    /// The number of the next message that must be split.
-    number: u64,
+    numbers: Numbers,
     /// The prefix and the message. Kept between calls for its capacity.
     whole: Vec<u8>,
     /// One piece. Kept between calls for its capacity.
@@ -114,10 +116,10 @@ impl Encoder {
     #[must_use]
     pub fn new(config: WireConfig) -> Encoder {
         assert_eq!(config.validate(), Ok(()));
-        Encoder { config, number: 0, whole: Vec::new(), piece: Vec::new() }
+        Encoder { config, numbers: Numbers::default(), whole: Vec::new(), piece: Vec::new() }
     }
 
-    /// Calls `send` for each datagram of the message, in order.
+    /// Calls `send` for each datagram of the message: in order, but a repeat begins in the middle.
     ///
     /// # Errors
     /// [`WireError::TooLarge`] for a message above `message_bytes_max`. Then nothing is sent.
@@ -144,17 +146,21 @@ impl Encoder {
         let count = message.len().div_ceil(capacity);
         let piece_bytes = message.len().div_ceil(count);
         let narrow = |length: usize| u32::try_from(length).expect("validate() keeps messages below 2^32");
+        let checksum = datagram::checksum(message);
+        let (number, earlier_copies) = self.numbers.of(checksum);
         let header = PieceHeader {
             from: envelope.from,
             from_boot: envelope.from_boot,
-            number: self.number,
+            number,
             ordinal: 0,
             count: narrow(count),
             total_bytes: narrow(message.len()),
-            checksum: datagram::checksum(message),
+            checksum,
         };
-        self.number = self.number.wrapping_add(1);
-        for (ordinal, content) in (0..header.count).zip(message.chunks(piece_bytes)) {
+        // A full queue drops the end of each burst. Steps of the golden ratio spread the beginnings evenly.
+        let first = ((u64::from(earlier_copies.wrapping_mul(0x9e37_79b9)) * count as u64) >> 32) as usize;
+        let pieces = (0..header.count).zip(message.chunks(piece_bytes));
+        for (ordinal, content) in pieces.clone().skip(first).chain(pieces.take(first)) {
             datagram::write_piece(&mut self.piece, &PieceHeader { ordinal, ..header }, content);
             send(&self.piece);
         }
@@ -165,8 +171,8 @@ impl Encoder {
 /// Turns datagrams into messages. Its memory is limited, whatever arrives.
 ///
 /// Half-joined messages are stored per claimed sender: for each of at most [`JOINING_PEERS_MAX`] peers, at most
-/// `joining_bytes_max` bytes and [`JOINING_MESSAGES_MAX`] messages, for at most [`JOINING_SPAN`]. Raft retransmits lost
-/// data in a new message.
+/// `joining_bytes_max` bytes and [`JOINING_MESSAGES_MAX`] messages, for at most [`JOINING_SPAN`]. Raft retransmits
+/// what is lost.
 #[derive(Clone, Debug)]
 pub struct Decoder {
     config: WireConfig,

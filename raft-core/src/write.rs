@@ -113,6 +113,8 @@ pub struct Identity {
 pub struct Restored {
     /// The owner of the disk.
     pub(crate) identity: Identity,
+    /// The identity's epoch, or a later one that was founded on this disk.
+    pub(crate) epoch: Epoch,
     /// This boot's number, already synced.
     pub(crate) boot: Boot,
     /// The last hard state.
@@ -224,6 +226,7 @@ impl Restored {
         let last = crate::entry::last_id(base, &entries);
         Restored {
             identity,
+            epoch: identity.epoch,
             boot,
             hard_state,
             founding,

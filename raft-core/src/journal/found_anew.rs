@@ -84,8 +84,10 @@ impl core::error::Error for FoundAnewError {}
 /// operations that are returned, then start the member as ever. `random` is a random number: two members that are founded anew by mistake
 /// get different epochs.
 ///
+/// All sessions expire. This is also the way back to a backup: restore one directory, and found the cluster anew from it.
+///
 /// Members that come back from the dead stop as soon as they reach a member of the new epoch, **also if they were well and only cut off**.
-/// If that was a mistake, found the cluster anew once more, from the best of them. Those that reach no member of the new epoch may go on as a
+/// If that was a mistake, shut the new cluster down, and found it anew once more from the best of them. Those that reach no member of the new epoch may go on as a
 /// second cluster, if they are a majority of the old one: nobody can prevent that. So wipe their disks.
 ///
 /// # Errors
@@ -104,7 +106,7 @@ pub fn found_anew(
     if before.is_quorum(|voter| voter == me) && !old.abstaining {
         return Err(FoundAnewError::OnlyVoter);
     }
-    let epoch = identity.epoch.max(before.epoch).after(random);
+    let epoch = restored.epoch.max(before.epoch).after(random, old.abstaining);
     let (last, term) = (restored.last(), old.term.max(restored.last().term).next());
     let addresses = before.addresses.iter().filter(|(member, _)| **member == me);
     let configuration = Configuration {
@@ -130,6 +132,7 @@ pub fn found_anew(
         ops.extend(journal.poll_batch().expect("a write is queued, and no batch is under way").ops);
         let _ = journal.handle_batch_done(); // No node waits for the proof.
     }
+    super::epoch::write(epoch, &mut ops);
     let covered = restored.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);
     let known_commit = restored.knowledge().commit.min(last.index).max(covered);
     Ok(FoundedAnew { epoch, before, last, known_commit, abstained: old.abstaining, ops })

@@ -14,10 +14,10 @@ use super::replay::{self, Damage, Segment, Tail};
 use super::sector::{SECTOR, identity_digest};
 use super::segment::{self, Base, HEADER_BYTES, HeaderState, Place, SegmentHeader};
 use super::snapshot_files::SnapshotFiles;
-use super::{Directory, DiskOp, JournalConfig, OnDamage, RecoveryReport, migration, snapshot};
+use super::{Directory, DiskOp, JournalConfig, OnDamage, RecoveryReport, epoch, migration, snapshot};
 use crate::compat::Translate;
 use crate::error::RestoreError;
-use crate::types::{Boot, LogId};
+use crate::types::{Boot, Epoch, LogId};
 use crate::write::{HardState, Identity, Restored};
 
 /// A recovery under way.
@@ -82,6 +82,7 @@ impl Recovery {
         let position = plan.copy_last_segment(&config);
         plan.write_hard_state(&position);
         plan.remove_superseded();
+        let epoch = plan.keep_epoch();
 
         let Plan { ops, report, hard_state, .. } = plan;
         let (log, files) = (&found.log, log_files(&found, &position));
@@ -91,6 +92,7 @@ impl Recovery {
             Journal::new(config, found.identity, hard_state, position, log.last.index, files, &knowledge);
         let restored = Restored {
             identity: found.identity,
+            epoch,
             boot: hard_state.boot,
             hard_state: hard_state.hard_state,
             founding: found.founding,
@@ -255,6 +257,19 @@ impl Plan<'_> {
         self.hard_state.mark =
             LogMark { segment: position.segment, synced_to: self.found.reading.last_batch };
         self.hard_state.ops(&mut self.ops);
+    }
+
+    /// The directory's epoch. If only the log has it, it gets its file.
+    fn keep_epoch(&mut self) -> Epoch {
+        let Found { names, identity, log, snapshot, .. } = self.found;
+        let kept = identity.epoch.max(epoch::read(names));
+        let of_snapshot = snapshot.iter().map(|(_, snapshot)| &snapshot.configuration);
+        let configurations = of_snapshot.chain(log.configurations.iter().map(|(_, logged)| logged));
+        let newest = configurations.map(|configuration| configuration.epoch).fold(kept, Epoch::max);
+        if newest > kept {
+            epoch::write(newest, &mut self.ops);
+        }
+        newest
     }
 
     /// Removes every segment but those that stay, and every snapshot but the current one.

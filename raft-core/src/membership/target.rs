@@ -52,10 +52,7 @@ impl Target {
                 return Err(MembershipRefused::Twice(member.id));
             }
         }
-        let fits = |configuration: Configuration| {
-            let last = LogId { term: Term(u64::MAX), index: Index(u64::MAX) };
-            journal::can_hold(&SnapshotMeta { last, configuration, length: u64::MAX, digest: u64::MAX })
-        };
+        let fits = |configuration: Configuration| configuration == *present || configuration.fits_snapshot();
         let fit = [self.with_newcomers(present), self.joint(present), self.configuration(present)]
             .into_iter()
             .all(fits);
@@ -102,5 +99,13 @@ impl Target {
             }
         }
         with
+    }
+}
+
+impl Configuration {
+    /// Whether the metadata of every snapshot has room for this configuration.
+    pub(crate) fn fits_snapshot(&self) -> bool {
+        let (last, configuration) = (LogId { term: Term(u64::MAX), index: Index(u64::MAX) }, self.clone());
+        journal::can_hold(&SnapshotMeta { last, configuration, length: u64::MAX, digest: u64::MAX })
     }
 }

@@ -7,6 +7,9 @@
 //!    leader's log holds every committed entry that the node ever acknowledged: that index is the target.
 //! 3. Once the log is durable through the target, and a leader has confirmed it that far, a write ends the abstention. Votes wait
 //!    for that write like for any other.
+//!
+//! The node acknowledges nothing before it has a target, and acknowledges the target only after that write. So a leader knows from
+//! acknowledgements who could be elected, and gives the cluster to nobody else.
 
 use alloc::boxed::Box;
 
@@ -17,13 +20,13 @@ use super::leader::Leader;
 use super::{Node, Sender};
 use crate::heard::FORGOTTEN_CANDIDATE;
 use crate::message::{Abstention, AbstentionAnswer, Message};
-use crate::types::{Index, Instant, Member, Round};
+use crate::types::{Index, Instant, Member};
 
 /// The state of a damaged node's repair.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Abstaining {
-    /// The question under way: its round, and when it was sent.
-    asked: Option<(Round, Instant)>,
+    /// When the last question was sent; none if the next one is due.
+    asked: Option<Instant>,
     /// The repair is complete when the log reaches this index.
     target: Option<Index>,
 }
@@ -42,7 +45,7 @@ impl Node {
             return None;
         }
         let round = self.next_question();
-        self.abstaining = Some(Box::new(Abstaining { asked: Some((round, self.now)), target: None }));
+        self.abstaining = Some(Box::new(Abstaining { asked: Some(self.now), target: None }));
         Some((leader, Message::Abstention(Abstention { term: self.hard_state.term, round })))
     }
 
@@ -61,7 +64,12 @@ impl Node {
         if abstaining.target.is_some() {
             return None;
         }
-        abstaining.asked.map(|(_, at)| at.plus(self.config.retransmit_after))
+        abstaining.asked.map(|at| at.plus(self.config.retransmit_after))
+    }
+
+    /// Whether this node abstains, and does not know yet how far its log must reach.
+    pub(super) fn lacks_repair_target(&self) -> bool {
+        self.abstaining.as_ref().is_some_and(|abstaining| abstaining.target.is_none())
     }
 
     /// The log agrees with a leader's through `confirmed`. Ends the abstention if that repairs the log.
@@ -73,15 +81,19 @@ impl Node {
             self.hard_state.abstaining = false;
             // A disk that was set back may lack a vote of this term. The term has its leader, so nobody needs another vote.
             self.hard_state.vote = self.hard_state.vote.or(Some(FORGOTTEN_CANDIDATE));
-            self.durability.hard_state_changed(false);
+            self.durability.hard_state_changed(true); // Answers wait for it as for a new term.
         }
     }
 }
 
 impl Leader {
     /// A damaged node requests the index that its log must reach to be repaired.
-    pub(super) fn handle_abstention(&self, node: &mut Node, from: Sender, m: &Abstention) {
+    pub(super) fn handle_abstention(&mut self, node: &mut Node, from: Sender, m: &Abstention) {
         let last = node.log.last().index;
+        self.note_restart(from);
+        if let Some(peer) = self.peer_mut(from.member) {
+            peer.repaired_at = last;
+        }
         let answer = AbstentionAnswer { term: node.hard_state.term, round: m.round, last };
         node.hold(node.durability.term_write(), &from, Message::AbstentionAnswer(answer));
     }
@@ -92,10 +104,11 @@ impl Follower {
         if self.leader.is_none_or(|leader| leader.member != from.member) {
             return;
         }
+        // Each question of this boot and term came after the damage. On a long link, later ones have left before its answer comes.
         if let Some(abstaining) = &mut node.abstaining
-            && abstaining.asked.is_some_and(|(round, _)| round == m.round)
+            && m.round <= node.questions
         {
-            abstaining.target = Some(m.last);
+            abstaining.target.get_or_insert(m.last);
             node.end_abstention(self.confirmed);
         }
     }

@@ -16,11 +16,14 @@ impl Raft {
     /// The message is for another cluster, epoch or member, or its sender, boot or term is impossible.
     pub fn admit(&mut self, envelope: &Envelope) -> Result<bool, Violation> {
         let Identity { cluster, epoch, member } = self.node.identity;
-        if envelope.cluster != cluster || envelope.to != member || envelope.from == member {
+        if envelope.cluster != cluster || envelope.from == member {
             return Err(Violation::Misaddressed);
         }
         if envelope.epoch != epoch {
             self.handle_other_epoch(envelope);
+            return Err(Violation::Misaddressed);
+        }
+        if envelope.to != member {
             return Err(Violation::Misaddressed);
         }
         self.check_term(envelope.message.term())?;

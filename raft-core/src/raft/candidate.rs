@@ -37,6 +37,8 @@ impl PreCandidate {
 pub(super) struct Candidate {
     /// Set when the first request is sent; none while the requests wait for the disk.
     pub(super) election_deadline: Option<Instant>,
+    /// When the first request was sent.
+    pub(super) asked: Option<Instant>,
     /// The write that must be durable before a request leaves: hard state and log.
     pub(super) needs: WriteNumber,
     pub(super) votes: Votes,
@@ -63,6 +65,7 @@ impl Candidate {
         let voter_takes = node.durability.last_took().min(node.disk_timeout());
         let deadline = node.random_deadline().plus(voter_takes);
         self.election_deadline.get_or_insert(deadline);
+        self.asked.get_or_insert(node.now);
         let (term, last) = (node.hard_state.term, node.log.last());
         Some((member, Message::RequestVote(RequestVote { term, last, transfer: self.is_transfer })))
     }

@@ -13,12 +13,13 @@ use super::votes::Votes;
 use super::{Node, Raft, Sender};
 use crate::error::Violation;
 use crate::message::{Message, PreVote, PreVoteAnswer, RequestVote, VoteAnswer, VoteDecision};
-use crate::types::{Index, Instant, LogId, Member, Term};
+use crate::types::{Index, Instant, LogId, Member, Span, Term};
 
 impl Raft {
     /// Becomes a follower in a higher term, in which it has not voted. The leader of that term is not known yet.
     pub(super) fn adopt_term(&mut self, term: Term) {
         assert!(term > self.node.hard_state.term, "terms only grow");
+        self.node.note_next_term(term);
         self.node.hard_state.term = term;
         self.node.hard_state.vote = None;
         self.node.durability.hard_state_changed(true);
@@ -132,6 +133,7 @@ impl Raft {
             votes: Votes::of_candidate(node.identity.member),
             to_ask: node.other_voters(),
         });
+        node.pre_votes.start(node.questions, node.now);
         self.count_pre_votes();
     }
 
@@ -146,6 +148,7 @@ impl Raft {
     }
 
     pub(super) fn handle_pre_vote_answer(&mut self, from: Sender, m: &PreVoteAnswer) {
+        self.node.pre_votes.stop(m.round, self.node.now);
         if let Role::PreCandidate(candidate) = &mut self.role
             && candidate.round == m.round
         {
@@ -169,11 +172,13 @@ impl Raft {
     pub(super) fn start_election(&mut self, is_transfer: bool) {
         let node = &mut self.node;
         assert!(!node.hard_state.abstaining, "a damaged node does not campaign");
+        node.note_next_term(node.hard_state.term.next());
         node.hard_state.term = node.hard_state.term.next();
         node.hard_state.vote = Some(node.identity.member);
         node.durability.hard_state_changed(true);
         self.role = Role::Candidate(Candidate {
             election_deadline: None,
+            asked: None,
             needs: node.durability.everything(&node.log),
             votes: Votes::default(),
             is_transfer,
@@ -214,7 +219,8 @@ impl Raft {
         {
             candidate.votes.insert(voter, decision);
             if candidate.votes.elect(self.node.configuration()) {
-                self.role = Role::Leader(Leader::take_office(&mut self.node));
+                let round_trip = candidate.asked.map_or(Span(0), |asked| self.node.now.since(asked));
+                self.role = Role::Leader(Leader::take_office(&mut self.node, round_trip));
             }
         }
     }

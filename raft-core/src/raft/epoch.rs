@@ -11,17 +11,18 @@ use crate::raft::StopCause;
 use crate::types::Nonce;
 
 impl Raft {
-    /// A message of this cluster in another epoch.
+    /// A message of this cluster in another epoch. Members of an earlier one know this server by the disk that it had then.
     pub(super) fn handle_other_epoch(&mut self, envelope: &Envelope) {
+        let me = self.node.identity.member;
         let is_answer = matches!(envelope.message, Message::RecallAnswer(_));
         if envelope.epoch < self.node.identity.epoch {
             // A server that waits to be added may have a wrong epoch in its directory. Only a configuration proves that one is over.
             let is_over = envelope.epoch < self.node.configuration().epoch;
-            if !is_answer && is_over {
+            if !is_answer && is_over && envelope.to.id == me.id {
                 let from = Sender { member: envelope.from, boot: envelope.from_boot };
                 self.node.tell_heard(from, Nonce(0));
             }
-        } else if is_answer && envelope.to_boot == self.node.boot {
+        } else if is_answer && (envelope.to, envelope.to_boot) == (me, self.node.boot) {
             self.abstain_and_stop(StopCause::EpochOver { epoch: envelope.epoch }, self.node.boot);
         }
     }

@@ -79,7 +79,11 @@ impl Node {
         let needed = levels.max().unwrap_or_default();
         // A server that joined does not know with which level the log begins.
         let is_known = last == Index(0) || !self.configurations[covered].1.voters.is_empty();
-        if is_known { needed } else { needed.max(self.config.feature_level) }
+        if is_known && start.next() >= self.level_known_from {
+            needed
+        } else {
+            needed.max(self.config.feature_level)
+        }
     }
 
     /// Whether this version can start from its log.

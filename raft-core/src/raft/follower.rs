@@ -177,6 +177,7 @@ impl Follower {
     /// The leader's commit index refers to the leader's log. Here it is valid only as far as the logs are known to agree.
     pub(super) fn advance_commit(&self, node: &mut Node) {
         node.commit = node.commit.max(self.leader_commit.min(self.confirmed));
+        self.note_leaders_promise(node);
     }
 
     /// The leader answers with the index that the reads must see.
@@ -184,6 +185,7 @@ impl Follower {
         if self.leader.is_none_or(|leader| leader.member != from.member) {
             return;
         }
+        node.reads.note_answer(m.round, node.now);
         while let Some(id) = node.reads.take_answered(m.round) {
             node.notices.push_back(Action::ReadReady(id, m.index, ReadBasis::Round));
         }
@@ -193,7 +195,7 @@ impl Follower {
     /// question is too old.
     pub(super) fn poll_read_question(&self, node: &mut Node) -> Option<(Member, Message)> {
         let leader = self.leader?.member;
-        if !node.reads.must_ask(node.now, node.config.retransmit_after) {
+        if !node.reads.must_ask(node.now, &node.config) {
             return None;
         }
         let round = node.next_question();
@@ -217,7 +219,7 @@ impl Follower {
         }
         let matched = self.confirmed.min(node.durability.log_durable());
         let owed = self.repeat_owed || (self.acknowledgement_owed && matched == self.confirmed);
-        if owed || matched > self.acknowledged {
+        if (owed || matched > self.acknowledged) && !node.lacks_repair_target() {
             self.acknowledgement_owed = matched < self.confirmed;
             self.repeat_owed = false;
             self.acknowledged = matched;

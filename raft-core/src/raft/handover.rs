@@ -8,8 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::follower::Follower;
 use super::leader::Leader;
+use super::progress::Progress;
 use super::role::Role;
-use super::{Node, Raft, Sender};
+use super::{Node, Raft, Sender, StopCause};
 use crate::error::{Limit, Refused, Violation};
 use crate::message::{Claim, Message, TimeoutNow};
 use crate::types::{Index, Instant, Member, NodeId, Span};
@@ -25,6 +26,8 @@ pub(super) const CLAIM_DOUBLINGS_MAX: u8 = 8;
 const STALL_QUARTERS: u64 = 3;
 /// A leader whose state machine is damaged tries to hand over this often, in election timeouts. One try takes one of them at most.
 const RELIEF_TIMEOUTS: u64 = 4;
+/// After so many tries it stops: the others may have no state either, and a restart rebuilds its own from its disk.
+const RELIEFS_MAX: u8 = 2;
 
 /// A transfer under way. It ends with the leadership.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -46,7 +49,7 @@ impl Raft {
     ///
     /// # Errors
     /// [`Refused::NotLeader`], [`Refused::Stopped`], or [`Refused::NoSuccessor`] if the server is no other voter, was not heard within an
-    /// election timeout, or waits for a snapshot because its state machine is damaged.
+    /// election timeout, or waits for the repair of its disk or of its state machine.
     pub fn transfer_leadership(&mut self, now: Instant, to: Option<NodeId>) -> Result<(), Refused> {
         let (node, leader) = self.expect_leader(now)?;
         let mut next = leader.plan_handover(node, to).ok_or(Refused::NoSuccessor)?;
@@ -90,10 +93,11 @@ impl Raft {
         }
     }
 
-    /// The leader asks this node to succeed it. A node that may not campaign ignores that.
+    /// The leader asks this node to succeed it. A node that may not campaign ignores that. So does one whose state is damaged: it
+    /// would hand over at once, perhaps back to a leader that has no state either.
     pub(super) fn handle_timeout_now(&mut self, from: Sender) -> Result<(), Violation> {
         self.follow(from)?;
-        if self.node.may_campaign() {
+        if self.node.may_campaign() && !self.node.applying.is_damaged() {
             self.start_election(true);
         }
         Ok(())
@@ -106,6 +110,7 @@ impl Leader {
             to.is_none_or(|to| to == member.id)
                 && *member != node.identity.member
                 && !self.is_requester(*member)
+                && !self.peer(*member).is_some_and(Progress::is_under_repair)
                 && self.is_heard(node, *member)
         };
         let voters = node.configuration().voters.iter().filter(is_wanted);
@@ -131,11 +136,15 @@ impl Leader {
     }
 
     /// Hands over if this node can't do a leader's work, and another can: its disk stands still, or its state machine is damaged.
-    pub(super) fn hand_over_if_unfit(&mut self, node: &Node) {
+    pub(super) fn hand_over_if_unfit(&mut self, node: &mut Node) {
         if self.handover.is_some() {
             return;
         }
         if node.applying.is_damaged() && self.relief_due <= node.now {
+            if self.reliefs == RELIEFS_MAX || node.is_sole_voter() {
+                return node.stop(StopCause::Damaged);
+            }
+            self.reliefs += 1;
             // Between two tries, this leader takes proposals: a successor that does not answer must not stop the cluster.
             self.relief_due = node.now.plus(Span(RELIEF_TIMEOUTS * node.config.election_timeout.0));
             self.handover = self.plan_handover(node, None);

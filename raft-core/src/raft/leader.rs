@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::budget::FLOOR_BYTES;
 use super::handover::Handover;
 use super::lease::Lease;
 use super::membership::{Change, Removal};
@@ -24,7 +25,7 @@ use crate::message::{
     Append, AppendAcknowledgement, AppendRejection, Heartbeat, HeartbeatAnswer, Message, ReadIndex,
     ReadIndexAnswer, SnapshotChunk, SnapshotChunkAnswer,
 };
-use crate::types::{Boot, Index, Instant, LogId, Member, ReadId, Round, Span};
+use crate::types::{Boot, FeatureLevel, Index, Instant, LogId, Member, ReadId, Round, Span};
 
 /// A copy of entries for an append includes all entries that follow, if the copy has at most this many times the bytes of one
 /// append: the next append, the next follower and the disk need the same entries soon.
@@ -47,7 +48,7 @@ pub(super) struct Leader {
     pub(super) heartbeat_due: Instant,
     /// Since this round, the followers are told that there is nothing to do.
     pub(super) quiet_from: Option<Round>,
-    /// A majority of each half of the configuration answered at this time or later.
+    /// A majority of each half of the configuration answered at this time or later, or could not have answered before.
     pub(super) quorum_heard: Instant,
     pub(super) reads: LeaderReads,
     pub(super) lease: Lease,
@@ -61,12 +62,19 @@ pub(super) struct Leader {
     pub(super) requesters: Vec<Requester>,
     /// When this leader may look for a successor again because its own state is damaged.
     pub(super) relief_due: Instant,
+    /// How often it has looked for one.
+    pub(super) reliefs: u8,
+    /// The first round since this node was elected or woke. Answers to earlier ones may be of any age.
+    pub(super) awake_from: Round,
+    /// A follower that had not caught up when the last snapshot replaced what it needs.
+    pub(super) overtaken: Option<Member>,
 }
 
 impl Leader {
     /// Begins the leadership: probes every peer from the end of this node's log, and appends an entry of the new term, because
-    /// only an entry of this term can be committed by counting replicas (Raft §5.4.2, §8).
-    pub(super) fn take_office(node: &mut Node) -> Leader {
+    /// only an entry of this term can be committed by counting replicas (Raft §5.4.2, §8). The votes took `round_trip`, and the first
+    /// answers can't come sooner.
+    pub(super) fn take_office(node: &mut Node, round_trip: Span) -> Leader {
         assert!(node.durability.hard_state_is_durable(), "nobody leads before its own vote is durable");
         let me = node.identity.member;
         let next = node.log.last().index.next();
@@ -81,7 +89,7 @@ impl Leader {
             round: Round(1),
             heartbeat_due: node.now.plus(node.config.heartbeat_interval),
             quiet_from: None,
-            quorum_heard: node.now,
+            quorum_heard: node.now.plus(round_trip.min(node.config.election_timeout)),
             reads: node.reads.become_leader(),
             lease: Lease::default(),
             uncommitted_bytes: inherited,
@@ -90,6 +98,9 @@ impl Leader {
             handover: None,
             requesters: Vec::new(),
             relief_due: node.now,
+            reliefs: 0,
+            awake_from: Round(1),
+            overtaken: None,
         };
         leader.lease.begin(node, leader.round);
         leader.append(node, Payload::Noop);
@@ -163,6 +174,7 @@ impl Leader {
         // An answer to a round that was never sent confirms nothing.
         if round <= asked {
             peer.round = peer.round.max(round);
+            peer.round_trip.heartbeats.stop(round, node.now);
         }
         Some(peer)
     }
@@ -237,7 +249,11 @@ impl Leader {
     /// Raft §5.4.2: an entry of this term is committed once it is durable on a majority of each half, together with all entries
     /// before it. The leader's own log counts only as far as it is durable, like every other log.
     pub(super) fn advance_commit(&mut self, node: &mut Node) {
-        let agreed = self.agreed(node, node.durability.log_durable());
+        let own = node.durability.log_durable();
+        let mut agreed = self.agreed(node, own);
+        if node.live_configurations().any(|live| live.feature_level >= FeatureLevel::DURABLE_COMMITS) {
+            agreed = agreed.min(own);
+        }
         if agreed <= node.commit || node.log.term_at(agreed) != Some(node.hard_state.term) {
             return;
         }
@@ -300,6 +316,14 @@ impl Leader {
         node.configuration().quorum_value(heard).max(self.quorum_heard)
     }
 
+    /// The time in which a majority of each half answers a heartbeat; an election timeout at most.
+    pub(super) fn round_trip(&self, node: &Node) -> Span {
+        let timeout = node.config.election_timeout.0;
+        let spare =
+            |member| timeout.saturating_sub(self.peer(member).map_or(0, |peer| peer.round_trip.link().0));
+        Span(timeout - node.configuration().quorum_value(spare))
+    }
+
     /// When the leader must step down because its disk has stalled. A sole voter never does: no other node could lead.
     fn disk_stalls_at(&self, node: &Node) -> Option<Instant> {
         let since = node.durability.no_progress_since().filter(|_| !node.is_sole_voter())?;
@@ -316,7 +340,7 @@ impl Leader {
         let members = [self.leaves_at(node), self.change_deadline(node), self.handover_deadline(node)];
         // Who is silent for so long counts for less: see `is_silent`, `is_heard` and `Raft::is_snapshot_pinned`.
         let silences = self.receivers().map(|peer| peer.heard.plus(node.config.election_timeout));
-        let silent = silences.filter(|at| *at > node.now).min();
+        let silent = silences.chain(self.catching_up_until(node)).filter(|at| *at > node.now).min();
         let relief = node.applying.is_damaged().then_some(self.relief_due).filter(|at| *at > node.now);
         let times = [Some(self.heartbeat_due), retransmit, stalls, stalled, alone, silent, relief];
         times.into_iter().chain(members).flatten().min()
@@ -345,6 +369,7 @@ impl Leader {
         let (term, commit, round) = (node.hard_state.term, node.commit, self.round);
         let (member, peer) = self.peers.iter_mut().find(|(_, peer)| peer.round_asked < round)?;
         peer.round_asked = round;
+        peer.round_trip.heartbeats.start(round, node.now);
         peer.commit_told = commit;
         let heartbeat = Heartbeat { term, round, commit };
         let is_idle = self.quiet_from.is_some();
@@ -485,9 +510,16 @@ fn append_message(node: &mut Node, peer: &mut Progress, want: Want, round: Round
         (entries, bytes)
     };
     let previous = node.log.id_at(want.first.previous()).expect("the log reaches to before its first entry");
+    let is_again = want.is_repeat || peer.round_trip.has_timed_out();
     peer.sent(want, last_id(previous, &entries).index, bytes, node.now);
+    let term = node.hard_state.term;
+    // One long entry can't be made shorter, and a lossy link hardly ever carries it whole. So its repeats are the same bytes, without
+    // round and commit index: the receiver joins the datagrams of all of them (`wire.rs`).
+    if is_again && entries.len() == 1 && bytes > FLOOR_BYTES {
+        return Some(Message::Append(Append { term, round: Round(0), previous, entries, commit: Index(0) }));
+    }
     peer.commit_told = node.commit;
-    let (term, commit) = (node.hard_state.term, node.commit);
+    let commit = node.commit;
     Some(Message::Append(Append { term, round, previous, entries, commit }))
 }
 
@@ -547,7 +579,7 @@ pub(super) fn chunk_message(node: &Node, peer: &mut Progress, round: Round) -> O
         Fetched::Nothing | Fetched::Chunk(..) | Fetched::Entries(_) if length > 0 => return None,
         Fetched::Nothing | Fetched::Chunk(..) | Fetched::Entries(_) => Bytes::new(),
     };
-    transfer.sent(offset, bytes.len() as u64, node.now);
+    let round = transfer.sent(offset, bytes.len() as u64, round, node.now);
     let snapshot = Box::new(transfer.snapshot.clone());
     let term = node.hard_state.term;
     Some(Message::SnapshotChunk(SnapshotChunk { term, round, snapshot, offset, bytes }))

@@ -23,8 +23,8 @@ use crate::action::{Action, ChangeOutcome};
 use crate::entry::Payload;
 use crate::error::{MembershipRefused, Refused};
 use crate::membership::{Configuration, MemberSet, Target};
-use crate::message::{Message, NotMember, PreVote};
-use crate::types::{ChangeId, FeatureLevel, Index, Instant, LogId, Member, Round};
+use crate::message::{Message, NotMember, PreVote, VoteDecision};
+use crate::types::{ChangeId, FeatureLevel, Index, Instant, LogId, Member, Round, Span};
 
 /// A change that this leader accepted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -39,6 +39,9 @@ pub(super) struct Change {
     newcomers: Vec<Newcomer>,
     /// When the change is given up, unless it has reached its joint configuration.
     deadline: Instant,
+    /// A majority must answer this round before the change is done. It matters if there is nothing to commit: another leader may
+    /// have changed the members long ago.
+    round: Round,
     /// Why the change is given up. The newcomers are removed again.
     given_up: Option<ChangeOutcome>,
 }
@@ -50,7 +53,7 @@ struct Newcomer {
     member: Member,
     through: Index,
     began: Instant,
-    /// The last round took less than an election timeout, so the newcomer soon has all entries.
+    /// The last round took less than an election timeout beside its round trip, so the newcomer soon has all entries.
     is_ready: bool,
 }
 
@@ -78,7 +81,9 @@ impl Raft {
     ///
     /// New voters first receive the log as learners, for [`catch_up_timeout`](crate::Config::catch_up_timeout) at most. The change
     /// ends in exactly one [`Action::ChangeEnded`]. A leader that is not among the new voters completes the change, and then hands
-    /// its leadership over.
+    /// its leadership over. The voters change only once those of the target that answer could elect a leader.
+    ///
+    /// A quiet leader has heard nobody lately, and refuses to take voters away. The call wakes the cluster: repeat it.
     ///
     /// # Errors
     /// [`Refused::NotLeader`], [`Refused::Membership`] with the reason, [`Refused::Busy`] while the leadership is handed over, or
@@ -90,7 +95,11 @@ impl Raft {
         target.complete(present);
         target.check(present).map_err(Refused::Membership)?;
         // New voters were never heard. They are heard while they catch up.
-        let is_heard = |member| !present.names(member) || leader.is_heard(node, member);
+        let removes = present.voters.iter().any(|voter| !target.voters.contains(voter));
+        let is_heard = |member| {
+            !present.names(member)
+                || if removes { leader.has_answered(node, member) } else { leader.is_heard(node, member) }
+        };
         if !target.is_forced && !Configuration::of_voters(&target.voters).is_quorum(is_heard) {
             return Err(Refused::Membership(MembershipRefused::NoQuorum));
         }
@@ -183,8 +192,21 @@ impl Leader {
         node.changes += 1;
         let id = ChangeId(node.changes);
         let (newcomers, given_up) = (Vec::new(), None);
-        self.change =
-            Some(Box::new(Change { id, target, feature_level, before, newcomers, deadline, given_up }));
+        let mut round = Round(0);
+        if (Configuration { feature_level, ..target.configuration(&before) }) == before {
+            self.begin_round(node);
+            round = self.round;
+        }
+        self.change = Some(Box::new(Change {
+            id,
+            target,
+            feature_level,
+            before,
+            newcomers,
+            deadline,
+            round,
+            given_up,
+        }));
         self.advance_membership(node);
         id
     }
@@ -233,6 +255,28 @@ impl Leader {
         member == node.identity.member || self.peer(member).is_some_and(is_recent)
     }
 
+    /// Whether a member has answered this leader within an election timeout of real time. For [`Leader::is_heard`], the time of a
+    /// quiet leader stands still, and a new one has heard everybody.
+    fn has_answered(&self, node: &Node, member: Member) -> bool {
+        self.is_heard(node, member) && self.has_round(node, member, self.awake_from)
+    }
+
+    fn has_round(&self, node: &Node, member: Member, round: Round) -> bool {
+        member == node.identity.member || self.peer(member).map_or(Round(0), |peer| peer.round) >= round
+    }
+
+    /// What a member's vote would be worth now.
+    fn vote_of(&self, node: &Node, member: Member) -> VoteDecision {
+        let may_abstain = |peer: &Progress| peer.matched == Index(0) || peer.is_under_repair();
+        if !self.has_answered(node, member) {
+            VoteDecision::Refused
+        } else if self.peer(member).is_some_and(may_abstain) {
+            VoteDecision::GrantedUnchecked
+        } else {
+            VoteDecision::Granted
+        }
+    }
+
     /// Notes that the commit index has passed a configuration. Members that it removed must learn that.
     pub(super) fn note_committed_configuration(&mut self, node: &Node, before: Index) {
         let (at, _) = node.configurations[node.configurations.len() - 1];
@@ -264,7 +308,8 @@ impl Leader {
     /// When the newcomers must have caught up.
     pub(super) fn change_deadline(&self, node: &Node) -> Option<Instant> {
         let change = self.change.as_deref().filter(|change| change.given_up.is_none())?;
-        let is_waiting = self.handover.is_none() && node.is_configuration_committed();
+        let is_waiting =
+            self.handover.is_none() && node.is_configuration_committed() && change.round == Round(0);
         (is_waiting && node.configuration().voters == change.before.voters).then_some(change.deadline)
     }
 }
@@ -276,7 +321,8 @@ impl Change {
         let members = self.target.configuration(present);
         let target = Configuration { feature_level: self.feature_level, ..members };
         if *present == target {
-            return Step::End(ChangeOutcome::Done);
+            let is_confirmed = present.is_quorum(|member| leader.has_round(node, member, self.round));
+            return if is_confirmed { Step::End(ChangeOutcome::Done) } else { Step::Wait };
         }
         if present.voters == target.voters {
             return Step::Append(target);
@@ -291,8 +337,7 @@ impl Change {
         if !target.voters.iter().all(|member| present.names(member)) {
             return Step::Append(self.target.with_newcomers(present));
         }
-        let is_heard = |member| leader.is_heard(node, member);
-        let can_go_on = self.target.is_forced || Configuration::of_voters(&target.voters).is_quorum(is_heard);
+        let can_go_on = self.target.is_forced || target.elects(|member| leader.vote_of(node, member));
         if self.have_caught_up(node, leader) && can_go_on {
             Step::Append(self.target.joint(present))
         } else {
@@ -317,8 +362,9 @@ impl Change {
             let matched = leader.peer(member).map_or(Index(0), |peer| peer.matched);
             if !newcomer.is_ready && matched >= newcomer.through {
                 // A next round without entries would take no time.
-                newcomer.is_ready =
-                    matched >= last || node.now.since(newcomer.began) < node.config.election_timeout;
+                let link = leader.peer(member).map_or(Span(0), |peer| peer.round_trip.link());
+                let due = newcomer.began.plus(node.config.election_timeout).plus(link);
+                newcomer.is_ready = matched >= last || node.now < due;
                 (newcomer.through, newcomer.began) = (last, node.now);
             }
             all &= newcomer.is_ready;

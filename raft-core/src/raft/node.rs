@@ -19,6 +19,7 @@ use super::queue::Queue;
 use super::read::LocalReads;
 use super::recall::{Recalling, SetBack};
 use super::receive::Receiving;
+use super::rtt::Stopwatch;
 use super::stop::StopCause;
 use crate::action::{Action, RoleChange};
 use crate::config::Config;
@@ -42,6 +43,10 @@ pub(super) struct Node {
     /// Each configuration in the log with the index of its entry; the founding configuration has index 0. The last one is in
     /// force.
     pub(super) configurations: Vec<(Index, Configuration)>,
+    /// The feature level of the entries before this index is not known.
+    pub(super) level_known_from: Index,
+    /// How long a pre-vote takes to be answered.
+    pub(super) pre_votes: Stopwatch,
     /// A committed entry that the log lacks, and as of which this node is no member: see [`Message::NotMember`].
     pub(super) removed_as_of: Option<LogId>,
     /// How many leaderships this node lost in this boot; see [`CLAIM_DOUBLINGS_MAX`](super::handover::CLAIM_DOUBLINGS_MAX).

@@ -56,6 +56,8 @@ pub(crate) struct Sent {
     last: Index,
     bytes: u64,
     at: Instant,
+    /// When its first copy was sent.
+    first_at: Instant,
     /// How often it was sent again. A repeated append does not measure the round trip.
     repeats: u32,
     /// It counts as lost, and must be sent again.
@@ -113,6 +115,10 @@ pub(crate) struct Progress {
     pub(crate) commit_told: Index,
     /// When the peer last answered; before its first answer, when the term started.
     pub(crate) heard: Instant,
+    /// When the match index last grew.
+    pub(crate) advanced: Option<Instant>,
+    /// The peer abstains until it has acknowledged this index: see `abstention.rs`.
+    pub(crate) repaired_at: Index,
 }
 
 impl Window {
@@ -156,16 +162,23 @@ impl Progress {
             feature_level: FeatureLevel::default(),
             commit_told: Index(0),
             heard: now,
+            advanced: None,
+            repaired_at: Index(0),
         }
     }
 
     /// The peer restarted, and may have lost entries.
     pub(crate) fn handle_new_boot(&mut self, boot: Boot) {
         self.boot = boot;
-        self.matched = Index(0);
+        (self.matched, self.advanced, self.repaired_at) = (Index(0), None, Index(0));
         self.probe();
         self.commit_told = Index(0);
         self.feature_level = FeatureLevel::default();
+    }
+
+    /// Whether the peer has said that it abstains, and has not acknowledged what ends that.
+    pub(crate) fn is_under_repair(&self) -> bool {
+        self.matched < self.repaired_at
     }
 
     /// Frees spare capacity.
@@ -210,7 +223,7 @@ impl Progress {
 
     /// Notes an append from `want.first` through `last`.
     pub(crate) fn sent(&mut self, want: Want, last: Index, bytes: u64, at: Instant) {
-        let append = Sent { first: want.first, last, bytes, at, repeats: 0, is_lost: false };
+        let append = Sent { first: want.first, last, bytes, at, first_at: at, repeats: 0, is_lost: false };
         match &mut self.mode {
             Mode::Probe { sent } => *sent = Some(append),
             Mode::Pipeline(window) if want.is_repeat => {
@@ -243,6 +256,9 @@ impl Progress {
     pub(crate) fn acknowledge(&mut self, matched: Index, now: Instant) -> bool {
         let news = matched > self.matched;
         self.matched = self.matched.max(matched);
+        if news {
+            self.advanced = Some(now);
+        }
         let next = self.next.max(self.matched.next());
         match &mut self.mode {
             Mode::Probe { sent } => {
@@ -256,9 +272,12 @@ impl Progress {
                     }
                     Some(_) | None => {}
                 }
-                if let Some(sent) = sent.filter(|sent| sent.last <= matched) {
+                if let Some(sent) =
+                    sent.filter(|sent| sent.last <= matched && !self.round_trip.has_timed_out())
+                {
                     self.round_trip.measure(now.since(sent.at));
                 }
+                self.round_trip.handle_progress();
                 self.mode = Mode::Pipeline(window);
                 self.fetched = Fetched::Nothing;
             }
@@ -267,7 +286,7 @@ impl Progress {
                 // The peer acknowledges an early append late: together with the append that filled the gap, or after it, since
                 // its disk may need several batches for them. So only appends that left after the last repeat measure the round
                 // trip (Karn's rule for a window), and the newest of them counts.
-                let mut newest = None;
+                let (mut newest, mut first_at) = (None, None);
                 let mut is_clean = true;
                 while window.appends.front().is_some_and(|sent| sent.last <= matched) {
                     self.pace.handle_arrival(window.appends.len());
@@ -276,10 +295,13 @@ impl Progress {
                     is_clean &= sent.repeats == 0 && !sent.is_lost;
                     self.budget.handle_arrival(sent.bytes);
                     newest = Some(sent.at);
+                    first_at.get_or_insert(sent.first_at);
                 }
                 window.gap = window.gap.filter(|gap| gap.through > matched);
                 if let Some(at) = newest.filter(|at| is_clean && *at > window.repeated) {
                     self.round_trip.measure(now.since(at));
+                } else if let Some(at) = first_at {
+                    self.round_trip.note_repeated(now.since(at));
                 }
                 if news {
                     self.round_trip.handle_progress();

@@ -49,6 +49,8 @@ impl Raft {
             leader.quiet_from = None;
             leader.heartbeat_due = self.node.now.plus(self.node.config.heartbeat_interval);
             leader.begin_round(&self.node);
+            leader.awake_from = leader.round;
+            leader.quorum_heard = leader.quorum_heard(&self.node).plus(leader.round_trip(&self.node));
         } else if let Some(leader) = self.leader().filter(|_| !is_led) {
             self.node.send_wake(leader);
         }

@@ -14,6 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Sender;
 use super::queue::Queue;
+use super::rtt::Stopwatch;
+use crate::config::Config;
 use crate::message::{Message, ReadIndex};
 use crate::types::{Index, Instant, ReadId, Round, Span, Term};
 
@@ -107,6 +109,8 @@ pub(super) struct LocalReads {
     waiting: Queue<Waiting>,
     /// When the last question was sent.
     asked: Option<Instant>,
+    /// How long the leader takes to answer.
+    answers: Stopwatch,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -139,24 +143,32 @@ impl LocalReads {
         self.waiting.pop_front().map(|read| read.id)
     }
 
-    /// Whether to send the leader a question: a read has none yet, or the last question is older than `retransmit_after`.
-    pub(super) fn must_ask(&self, now: Instant, retransmit_after: Span) -> bool {
+    /// An answer to this question came.
+    pub(super) fn note_answer(&mut self, round: Round, now: Instant) {
+        self.answers.stop(round, now);
+    }
+
+    /// Whether to send the leader a question: a read has none yet, or the last question is overdue.
+    pub(super) fn must_ask(&self, now: Instant, config: &Config) -> bool {
         let Some(newest) = self.waiting.back() else { return false };
-        newest.question.is_none() || self.asked.is_none_or(|asked| now >= asked.plus(retransmit_after))
+        newest.question.is_none() || self.ask_again_at(config).is_none_or(|again| now >= again)
     }
 
     /// A question to the leader for all waiting reads.
     pub(super) fn ask(&mut self, now: Instant, term: Term, round: Round) -> Message {
         self.asked = Some(now);
+        self.answers.start(round, now);
         for read in self.waiting.iter_mut() {
             read.question.get_or_insert(round);
         }
         Message::ReadIndex(ReadIndex { term, round })
     }
 
-    /// When the question to the leader must be repeated.
-    pub(super) fn ask_again_at(&self, retransmit_after: Span) -> Option<Instant> {
-        self.asked.filter(|_| self.len() > 0).map(|asked| asked.plus(retransmit_after))
+    /// When the question to the leader must be repeated: after `retransmit_after`, or later if answers take so long.
+    pub(super) fn ask_again_at(&self, config: &Config) -> Option<Instant> {
+        let usual = self.answers.took().min(config.election_timeout).0;
+        let wait = config.retransmit_after.max(Span(usual + usual / 2));
+        self.asked.filter(|_| self.len() > 0).map(|asked| asked.plus(wait))
     }
 
     /// The leader changed: the questions to the old leader are void, and the new leader gets a new one.

@@ -1,8 +1,8 @@
 //! Notices that this node's disk was set back to an older state: from a backup, a virtual machine's snapshot or a copied directory.
 //! Such a disk looks whole, but it lacks votes and entries that the node has promised to keep.
 //!
-//! 1. A node that starts asks all other members what they have heard of it (`Recall`). Until they have answered, but no longer
-//!    than [`recall_timeout`](crate::Config::recall_timeout), it handles no other message, and so promises nothing.
+//! 1. A node that starts asks all other members what they have heard of it (`Recall`). Until they have answered, or have had their
+//!    time ([`recall_timeout`](crate::Config::recall_timeout)), it handles no other message, and so promises nothing.
 //! 2. Each member remembers the latest promises of the others ([`Heard`]), and writes them with each batch of its log.
 //! 3. An answer also names the members that its sender knows, since the disk may be from before they joined. They are asked too. Before
 //!    anybody has answered, whoever speaks is asked first: that is how a node with an empty disk begins.
@@ -17,19 +17,24 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use super::follower::Follower;
 use super::output::Output;
 use super::role::Role;
 use super::stop::StopCause;
 use super::{Node, Raft, Sender};
+use crate::config::Config;
 use crate::heard::{FORGOTTEN_CANDIDATE, Heard};
 use crate::membership::Configuration;
 use crate::message::{Envelope, Message, Recall, RecallAnswer};
-use crate::types::{Boot, Index, Instant, LogId, Member, Nonce, Span};
+use crate::types::{Boot, FeatureLevel, Index, Instant, LogId, Member, Nonce, Span, Term};
+use crate::write::HardState;
 
 /// While the node waits for answers, it repeats its questions this often.
 const TRIES: u64 = 4;
 /// Later it repeats them after this many election timeouts.
 const LATER_TIMEOUTS: u64 = 8;
+/// Links may be longer than the setting says. So a node waits for the first answer this many election timeouts.
+const FIRST_ANSWER_TIMEOUTS: u64 = 2;
 /// The most members that a node asks because others named them. No cluster has so many.
 const NAMED_MAX: usize = 256;
 
@@ -53,6 +58,21 @@ pub(super) struct Recalling {
     ask_again: Instant,
     /// The node handles no other message before this time. None until there is a member to ask.
     until: Option<Instant>,
+    /// When the present wait began.
+    began: Instant,
+    /// The shortest wait.
+    timeout: Span,
+    /// The term of this start, once it is over: late answers are about that time.
+    left: Option<Left>,
+}
+
+/// What a node had when it left the term in which it had started.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Left {
+    hard_state: HardState,
+    last: Index,
+    /// The first later term of this start.
+    next: Term,
 }
 
 /// The disk was set back, or its epoch is over. The node stops as soon as its disk says that it abstains.
@@ -62,11 +82,6 @@ pub(super) struct SetBack {
     cause: StopCause,
     /// The next start must take a higher boot.
     pub(super) boot: Boot,
-}
-
-/// The time between two questions to the same member, while the node waits.
-fn pause(timeout: Span) -> Span {
-    Span((timeout.0 / TRIES).max(1))
 }
 
 impl Recalling {
@@ -79,6 +94,24 @@ impl Recalling {
             self.to_ask.push(member);
         }
         is_new
+    }
+
+    /// When to repeat the questions, while the node waits.
+    fn next_try(&self, now: Instant) -> Instant {
+        now.plus(Span((self.timeout.max(now.since(self.began)).0 / TRIES).max(1)))
+    }
+
+    /// Begins to wait, for so long at most.
+    fn wait(&mut self, now: Instant, longest: Span) {
+        (self.began, self.until) = (now, Some(now.plus(longest)));
+        self.ask_again = self.next_try(now);
+    }
+
+    /// An answer came. The other members get as long again as it took, and `timeout` at least.
+    fn note_answer(&mut self, now: Instant) {
+        let enough = self.began.plus(self.timeout.max(Span(2 * now.since(self.began).0)));
+        self.until = self.until.map(|until| until.min(enough));
+        self.is_settled = true;
     }
 
     fn is_over(&self, now: Instant) -> bool {
@@ -99,22 +132,56 @@ impl Node {
         others.dedup();
         let is_alone = others.is_empty() && self.live_configurations().any(|live| live.names(me));
         let timeout = self.recall_timeout();
-        if timeout > Span(0) && !is_alone {
-            self.recall = Some(Box::new(Recalling {
-                asked: others.clone(),
-                pending: others.clone(),
-                is_settled: false,
-                known: others.len(),
-                until: (!others.is_empty()).then(|| self.now.plus(timeout)),
-                to_ask: others,
-                ask_again: self.now.plus(pause(timeout)),
-            }));
+        if timeout == Span(0) || is_alone {
+            return;
+        }
+        let mut recall = Recalling {
+            asked: others.clone(),
+            pending: others.clone(),
+            is_settled: false,
+            known: others.len(),
+            until: None,
+            to_ask: others,
+            ask_again: self.now,
+            began: self.now,
+            timeout,
+            left: None,
+        };
+        if recall.known > 0 {
+            recall.wait(self.now, self.longest_recall(timeout));
+        }
+        self.recall = Some(Box::new(recall));
+    }
+
+    /// The node has to be ready when it may have to vote. In a cluster that has used the check, it stays on: otherwise directories
+    /// that were all restored from copies would elect a second leader in one term, and nobody would notice.
+    fn recall_timeout(&self) -> Span {
+        let Config { recall_timeout, election_timeout, .. } = *self.config;
+        let was_used = self.heard.iter().any(|(_, heard)| heard.nonce != Nonce(0));
+        if recall_timeout == Span(0) && was_used {
+            return Span(election_timeout.0 / 3);
+        }
+        recall_timeout.min(election_timeout)
+    }
+
+    /// How long the node waits if nobody answers. Only a sole voter can do anything without the others.
+    fn longest_recall(&self, timeout: Span) -> Span {
+        if self.is_sole_voter() {
+            timeout
+        } else {
+            Span(FIRST_ANSWER_TIMEOUTS * self.config.election_timeout.0)
         }
     }
 
-    /// The node has to be ready when it may have to vote.
-    fn recall_timeout(&self) -> Span {
-        self.config.recall_timeout.min(self.config.election_timeout)
+    /// The term changes to `next`.
+    pub(super) fn note_next_term(&mut self, next: Term) {
+        if let Some(recall) = &mut self.recall {
+            recall.left.get_or_insert(Left {
+                hard_state: self.hard_state,
+                last: self.log.last().index,
+                next,
+            });
+        }
     }
 
     /// Whether the node waits for answers, and must promise nothing.
@@ -129,13 +196,11 @@ impl Node {
 
     /// A message comes. As long as nobody has answered and this node has promised nothing, its sender is asked before it is handled.
     fn meet(&mut self, sender: Member) {
-        let (now, timeout) = (self.now, self.recall_timeout());
-        if let Some(recall) = self.recall.as_mut().filter(|recall| !recall.is_settled)
-            && recall.ask(sender)
-        {
-            recall.until = Some(now.plus(timeout));
-            recall.ask_again = now.plus(pause(timeout));
+        let Some(mut recall) = self.recall.take() else { return };
+        if !recall.is_settled && recall.ask(sender) {
+            recall.wait(self.now, self.longest_recall(recall.timeout));
         }
+        self.recall = Some(recall);
     }
 
     /// Whether the node waits for answers, or a present member has not answered yet. The others may be gone for ever.
@@ -146,20 +211,17 @@ impl Node {
 
     /// Repeats the questions that were not answered.
     pub(super) fn tick_recall(&mut self) {
-        let Some(mut recall) = self.recall.take().filter(|_| self.config.recall_timeout > Span(0)) else {
-            return;
-        };
+        let Some(mut recall) = self.recall.take() else { return };
         if recall.ask_again <= self.now && recall.until.is_some() {
             let is_named = |member| self.configurations.iter().any(|(_, named)| named.names(member));
             let known = &recall.asked[..recall.known];
             recall.pending.retain(|member| is_named(*member) || !known.contains(member));
             recall.to_ask.clone_from(&recall.pending);
-            let wait = if recall.is_over(self.now) {
-                Span(LATER_TIMEOUTS * self.config.election_timeout.0)
+            recall.ask_again = if recall.is_over(self.now) {
+                self.now.plus(Span(LATER_TIMEOUTS * self.config.election_timeout.0))
             } else {
-                pause(self.recall_timeout())
+                recall.next_try(self.now)
             };
-            recall.ask_again = self.now.plus(wait);
         }
         self.recall = Some(recall).filter(|recall| recall.until.is_none() || !recall.pending.is_empty());
     }
@@ -195,7 +257,7 @@ impl Node {
         self.has_heard_news |= is_later || is_vote;
     }
 
-    /// Notes that a member acknowledged this entry to this node, which leads.
+    /// Notes that a member said in this term that its disk has this entry.
     pub(super) fn note_acknowledged(&mut self, member: Member, entry: LogId) {
         let term = self.hard_state.term;
         if let Some(heard) = self.heard_of(member) {
@@ -231,14 +293,34 @@ impl Node {
     }
 
     /// Whether this node lacks a promise that a member has heard. Within a term nothing that was promised is taken back, so this is
-    /// exact. Promises of an earlier term say nothing: a later leader may have released them.
+    /// exact. Promises of a term before this start say nothing: a later leader may have released them.
     fn lacks(&self, witness: Member, heard: &Heard) -> bool {
         let entry = heard.acknowledged;
-        let has_entry = entry.index <= self.commit.max(self.log.base().index) || self.log.holds(entry);
+        let left = self.recall.as_ref().and_then(|recall| recall.left);
+        let (own, has_entry) = match left.filter(|left| heard.term < left.next && !left.hard_state.abstaining)
+        {
+            Some(left) => (left.hard_state, entry.index <= left.last),
+            None => {
+                let has_entry =
+                    entry.index <= self.commit.max(self.log.base().index) || self.log.holds(entry);
+                (self.hard_state, has_entry)
+            }
+        };
         // A node that was set back has marked its vote as used.
-        let keeps_vote = [Some(witness), Some(FORGOTTEN_CANDIDATE)].contains(&self.hard_state.vote);
-        heard.term > self.hard_state.term
-            || heard.term == self.hard_state.term && (!has_entry || (heard.voted && !keeps_vote))
+        let keeps_vote = [Some(witness), Some(FORGOTTEN_CANDIDATE)].contains(&own.vote);
+        heard.term > own.term || heard.term == own.term && (!has_entry || (heard.voted && !keeps_vote))
+    }
+}
+
+impl Follower {
+    /// The leader's own disk counts for its majorities, and only its followers can know how far.
+    pub(super) fn note_leaders_promise(&self, node: &mut Node) {
+        if let Some(leader) = self.leader
+            && node.feature_level() >= FeatureLevel::DURABLE_COMMITS
+            && let Some(entry) = node.log.id_at(self.leader_commit.min(self.confirmed))
+        {
+            node.note_acknowledged(leader.member, entry);
+        }
     }
 }
 
@@ -278,7 +360,7 @@ impl Raft {
     fn handle_recall_answer(&mut self, from: Sender, m: &RecallAnswer) {
         let node = &mut self.node;
         let is_to_this_start = m.nonce == node.nonce || m.nonce == Nonce(0);
-        if !is_to_this_start || node.config.recall_timeout == Span(0) {
+        if !is_to_this_start {
             return;
         }
         let is_same_start = m.heard.nonce == node.nonce || m.heard.nonce == Nonce(0);
@@ -295,9 +377,9 @@ impl Raft {
         if joins && !self.node.knows_level_of(&m.configuration) {
             return;
         }
-        let me = self.node.identity.member;
+        let (me, now) = (self.node.identity.member, self.node.now);
         if let Some(recall) = self.node.recall.as_mut().filter(|_| m.nonce != Nonce(0)) {
-            recall.is_settled = true;
+            recall.note_answer(now);
             for named in m.configuration.members().filter(|named| named.id != me.id) {
                 recall.ask(named);
             }

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::config::Config;
-use crate::types::Span;
+use crate::types::{Instant, Round, Span};
 
 /// How often an append without acknowledgement is sent again before the leader discards the window and probes. An append that is
 /// lost after so many repeats was not lost by chance: more is under way than the path can carry.
@@ -16,6 +16,37 @@ const DOUBLINGS_MAX: u32 = 6;
 /// once would count for long, and a disk that is slower is no longer waited for either.
 const ELECTION_TIMEOUTS_MAX: u64 = 8;
 
+/// So many answers in a row that came only after a timeout show that the timeout is too short. Losses hardly ever do that.
+const LATE_ANSWERS_MAX: u8 = 8;
+
+/// Times one numbered question at a time. An answer names its question, so this works however often others were sent meanwhile.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Stopwatch {
+    running: Option<(Round, Instant)>,
+    /// What the last one took; zero before the first.
+    took: Span,
+}
+
+impl Stopwatch {
+    /// A question leaves. It is timed unless an earlier one is.
+    pub(crate) fn start(&mut self, round: Round, now: Instant) {
+        self.running.get_or_insert((round, now));
+    }
+
+    /// An answer comes. If it is to a later question, the timed one or its answer is lost.
+    pub(crate) fn stop(&mut self, round: Round, now: Instant) {
+        if let Some((timed, at)) = self.running.take_if(|(timed, _)| *timed <= round)
+            && timed == round
+        {
+            self.took = now.since(at);
+        }
+    }
+
+    pub(crate) fn took(&self) -> Span {
+        self.took
+    }
+}
+
 /// Smoothed round trips to one peer, its disk included.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RoundTrip {
@@ -23,11 +54,16 @@ pub(crate) struct RoundTrip {
     smoothed: Span,
     variation: Span,
     timeouts: u32,
+    /// Heartbeats measure the link alone. Appends and pieces can't once they are all repeated too early (Karn's rule).
+    pub(crate) heartbeats: Stopwatch,
+    /// The appends in a row that were acknowledged only after a timeout, and the shortest time that one took from its first copy.
+    late: (u8, Span),
 }
 
 impl RoundTrip {
     /// Takes the time between a message and its answer. The message was sent only once.
     pub(crate) fn measure(&mut self, sample: Span) {
+        self.late = (0, Span(0));
         if self.smoothed == Span(0) {
             self.smoothed = Span(sample.0.max(1));
             self.variation = Span(sample.0 / 2);
@@ -38,9 +74,32 @@ impl RoundTrip {
         self.smoothed = Span(((7 * self.smoothed.0 + sample.0) / 8).max(1));
     }
 
+    /// Takes the time between the first copy of an append that was repeated and its acknowledgement. The peer's disk may have become
+    /// slower than the timeout.
+    pub(crate) fn note_repeated(&mut self, since_first: Span) {
+        if self.timeouts == 0 {
+            return; // The peer reported the loss.
+        }
+        let (count, shortest) = self.late;
+        self.late = (count + 1, if count == 0 { since_first } else { shortest.min(since_first) });
+        if self.late.0 == LATE_ANSWERS_MAX {
+            self.measure(self.late.1);
+        }
+    }
+
+    /// The round trip of the link, without the peer's disk.
+    pub(crate) fn link(&self) -> Span {
+        self.heartbeats.took()
+    }
+
     /// The usual round trip.
     pub(crate) fn usual(&self) -> Option<Span> {
         Some(self.smoothed).filter(|smoothed| *smoothed > Span(0))
+    }
+
+    /// Whether a message was sent again since the last progress, so that an answer may be to either copy.
+    pub(crate) fn has_timed_out(&self) -> bool {
+        self.timeouts > 0
     }
 
     /// An answer made progress.
@@ -56,17 +115,20 @@ impl RoundTrip {
     /// An append in a gap that the peer reports counts as lost once it is so old: the usual round trip.
     pub(crate) fn gap_age(&self, config: &Config) -> Span {
         // Without a shortest age, each of many answers about one gap would cause a retransmission of the whole gap.
-        if self.smoothed == Span(0) { config.retransmit_min.max(Span(1)) } else { self.smoothed }
+        let usual = if self.smoothed == Span(0) { config.retransmit_min.max(Span(1)) } else { self.smoothed };
+        usual.max(self.link().min(config.election_timeout))
     }
 
     /// A message without an answer counts as lost after this time: twice the usual round trip, or more if round trips vary,
-    /// between `retransmit_min` and `retransmit_after`. Before the first measurement, it is `retransmit_after`.
+    /// between `retransmit_min` and `retransmit_after`. Before the first measurement, it is `retransmit_after`. It is always longer
+    /// than the link takes.
     pub(crate) fn timeout(&self, config: &Config) -> Span {
+        let (link, most) =
+            (self.link().0 + self.link().0 / 2, ELECTION_TIMEOUTS_MAX * config.election_timeout.0);
         if self.smoothed == Span(0) {
-            return config.retransmit_after;
+            return config.retransmit_after.max(Span(link.min(most)));
         }
-        let measured = (2 * self.smoothed.0).max(self.smoothed.0 + 4 * self.variation.0);
-        let usual = measured.min(ELECTION_TIMEOUTS_MAX * config.election_timeout.0);
+        let usual = (2 * self.smoothed.0).max(self.smoothed.0 + 4 * self.variation.0).max(link).min(most);
         let longest = config.retransmit_after.0.max(usual);
         Span((usual.max(config.retransmit_min.0) << self.timeouts).min(longest.max(config.retransmit_min.0)))
     }

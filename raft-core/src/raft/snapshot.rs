@@ -3,8 +3,6 @@
 
 use alloc::boxed::Box;
 
-use super::progress::Mode;
-use super::role::Role;
 use super::{Node, Raft};
 use crate::error::Refused;
 use crate::membership::Configuration;
@@ -13,7 +11,7 @@ use crate::types::{Index, LogId};
 
 impl Raft {
     /// Takes a snapshot of the host's state machine. The snapshot is complete, checked and synced, and so is its directory. The
-    /// entries that it covers are discarded, except for `trailing_entries`.
+    /// entries that it covers are discarded, except for `trailing_entries`, and for those that a follower is catching up on.
     ///
     /// # Errors
     /// [`Refused::Stopped`], or [`Refused::Snapshot`] with the reason: the snapshot is not newer than the current one, covers
@@ -26,7 +24,8 @@ impl Raft {
         }
         self.check_offer(&snapshot).map_err(Refused::Snapshot)?;
         self.node.applying.bytes_since_snapshot = self.unsnapshotted_bytes_after(snapshot.last.index);
-        self.node.compact(snapshot);
+        let needed = self.note_replacement();
+        self.node.compact(snapshot, needed);
         self.rouse(false); // The time of a write is measured, and that of a quiet node stands still.
         Ok(())
     }
@@ -63,20 +62,6 @@ impl Raft {
     #[must_use]
     pub fn snapshot_last(&self) -> LogId {
         self.node.snapshot.as_ref().map_or(LogId::default(), |snapshot| snapshot.last)
-    }
-
-    /// Whether the current snapshot is pinned: a live follower is receiving it, and the log after it is not too long yet.
-    /// Meanwhile the node accepts no newer snapshot, which would restart the transfer.
-    #[must_use]
-    pub fn is_snapshot_pinned(&self) -> bool {
-        let Role::Leader(leader) = &self.role else { return false };
-        let current = self.snapshot_last();
-        let receives = |progress: &super::progress::Progress| {
-            let is_live = self.node.now.since(progress.heard) < self.node.config.election_timeout;
-            matches!(&progress.mode, Mode::Snapshot(transfer) if transfer.snapshot.last == current) && is_live
-        };
-        self.node.applying.bytes_since_snapshot <= self.node.config.pinned_bytes_max
-            && leader.receivers().any(receives)
     }
 
     /// Bytes of entries applied since the current snapshot. A restart replays them.
@@ -122,10 +107,10 @@ impl Raft {
 
 impl Node {
     /// Makes a snapshot current whose last entry the log holds. The entries that it covers are discarded, except for
-    /// `trailing_entries`, and for those that the disk does not have yet: they must still be written.
-    pub(super) fn compact(&mut self, snapshot: SnapshotMeta) {
+    /// `trailing_entries`, and for those that the disk does not have yet: they must still be written. Those after `needed` stay too.
+    pub(super) fn compact(&mut self, snapshot: SnapshotMeta, needed: Option<Index>) {
         let kept = Index(snapshot.last.index.0.saturating_sub(self.config.trailing_entries));
-        let kept = kept.min(self.durability.log_durable());
+        let kept = kept.min(self.durability.log_durable()).min(needed.unwrap_or(kept));
         let through = self.log.id_at(kept.max(self.log.base().index)).unwrap_or(self.log.base());
         self.durability.discard(Discard { snapshot: snapshot.clone(), through });
         self.log.discard_through(through);

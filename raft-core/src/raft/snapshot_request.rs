@@ -42,7 +42,8 @@ impl Raft {
     /// already, no other one is requested. The host still confirms what it was handed before, with [`Raft::handle_applied`].
     ///
     /// The request lasts until it is fulfilled or the node restarts, whoever leads meanwhile. If this node becomes the leader, it hands
-    /// the leadership over.
+    /// the leadership over. If nobody takes it, the node stops with [`StopCause::Damaged`](crate::StopCause::Damaged): a restart rebuilds the
+    /// state from the disk.
     ///
     /// # Errors
     /// [`Refused::Leads`], [`Refused::SoleVoter`] or [`Refused::Stopped`]. Then nothing has changed.
@@ -98,8 +99,10 @@ impl Leader {
             self.requesters.retain(|requester| requester.member != from.member);
             return;
         }
+        let heartbeats = self.peer(from.member).map(|peer| peer.round_trip.heartbeats).unwrap_or_default();
         match self.requesters.iter_mut().find(|requester| requester.member == from.member) {
             Some(requester) => {
+                requester.progress.round_trip.heartbeats = heartbeats;
                 (requester.least, requester.boot) = (m.least, from.boot);
                 requester.progress.heard = node.now;
             }
@@ -186,7 +189,7 @@ impl Node {
             self.notices.push_back(Action::Unknown(id));
         }
         self.learn_configuration(&snapshot);
-        self.compact(snapshot.clone());
+        self.compact(snapshot.clone(), None);
         self.applying.install(snapshot, self.durability.everything(&self.log));
     }
 

@@ -13,7 +13,8 @@ use crate::types::{Epoch, FeatureLevel, LogId, Member};
 pub enum StopCause {
     /// The host reported a failed disk.
     DiskFailed,
-    /// Data that was read back is damaged, or is missing although it must be there.
+    /// Data that was read back is damaged, or is missing although it must be there. Or the state machine is damaged
+    /// ([`Raft::request_snapshot`]), this node leads, and no other voter took over.
     Damaged,
     /// The host broke the contract. That is a bug of the host, and no sign of a bad disk.
     Host(HostError),

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::rtt::REPEATS_MAX;
 use crate::config::Config;
 use crate::snapshot::SnapshotMeta;
-use crate::types::{Instant, Span};
+use crate::types::{Instant, Round, Span};
 
 /// After a peer had no room, the leader pauses the transfer for an election timeout. Each further refusal doubles the pause, this
 /// often at most.
@@ -46,6 +46,9 @@ struct Piece {
     start: u64,
     end: u64,
     at: Instant,
+    /// The round in its first copy.
+    round: Round,
+    is_repeat: bool,
     is_lost: bool,
 }
 
@@ -92,13 +95,15 @@ impl Transfer {
         self.began = None;
     }
 
-    /// Notes that a piece left.
-    pub(crate) fn sent(&mut self, start: u64, bytes: u64, at: Instant) {
+    /// Notes that a piece leaves, and returns its round. A repeat has that of the first copy: if both are the same bytes, the
+    /// receiver joins their datagrams (`wire.rs`).
+    pub(crate) fn sent(&mut self, start: u64, bytes: u64, round: Round, at: Instant) -> Round {
         self.began.get_or_insert(at);
-        let piece = Piece { start, end: start + bytes, at, is_lost: false };
+        let mut piece = Piece { start, end: start + bytes, at, round, is_repeat: false, is_lost: false };
         match self.pieces.iter().position(|piece| piece.start == start) {
             Some(place) => {
                 self.repeated = at;
+                (piece.round, piece.is_repeat) = (self.pieces[place].round, true);
                 let known = core::mem::replace(&mut self.pieces[place], piece);
                 // The repeat may carry only the first part of the lost piece. The rest still counts as lost.
                 if piece.end < known.end {
@@ -111,6 +116,7 @@ impl Transfer {
                 self.is_all_sent |= piece.end == self.snapshot.length;
             }
         }
+        piece.round
     }
 
     /// The peer holds all bytes before `received`. A late answer changes nothing. If `received` falls and `is_restart` is set,
@@ -181,7 +187,7 @@ impl Transfer {
     }
 
     /// The oldest piece is lost. If the peer has all pieces, the confirmation of the installation is lost: an empty piece
-    /// requests it again. Returns the number of lost bytes.
+    /// requests it again. Returns the number of bytes that were lost for a second time: the first repeat is worth its whole length.
     ///
     /// A peer that had no room starts again from the beginning. A late answer to the first try may then report more bytes than
     /// the peer has, and the missing bytes would never be sent. So the transfer restarts after some repeats in vain.
@@ -189,7 +195,7 @@ impl Transfer {
         self.paused_until = self.paused_until.filter(|until| *until > now);
         if let Some(piece) = self.pieces.front_mut() {
             piece.is_lost = true;
-            let bytes = piece.end - piece.start;
+            let bytes = if piece.is_repeat { piece.end - piece.start } else { 0 };
             self.vain_repeats += 1;
             if self.vain_repeats > REPEATS_MAX {
                 self.restart(self.snapshot.clone());
@@ -199,7 +205,14 @@ impl Transfer {
         if let Some(since) = &mut self.waiting_since {
             *since = now;
             let end = self.snapshot.length;
-            self.pieces.push_back(Piece { start: end, end, at: now, is_lost: true });
+            self.pieces.push_back(Piece {
+                start: end,
+                end,
+                at: now,
+                round: Round(0),
+                is_repeat: false,
+                is_lost: true,
+            });
         }
         0
     }

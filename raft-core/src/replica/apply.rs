@@ -50,7 +50,9 @@ impl<S: StateMachine> Replica<S> {
 
     fn execute(&mut self, entry: &Entry, command: ReplicaCommand<'_>) -> Result<OutcomeOf<S>, StopReason> {
         match command {
-            ReplicaCommand::Open { .. } => Ok(Outcome::Opened(self.sessions.open(entry.index))),
+            ReplicaCommand::Open { .. } => {
+                Ok(Outcome::Opened(self.sessions.open(entry.index).for_clients(self.raft.identity().epoch)))
+            }
             ReplicaCommand::Close { session, .. } => {
                 self.sessions.close(session);
                 Ok(Outcome::Closed)

@@ -14,6 +14,8 @@
 //! 3. Without a majority for one digest nobody knows who is wrong. Then nobody stops, and the difference is reported.
 //! 4. A restored snapshot replaces the state. The replica forgets the digests of the state before, so no late message about that
 //!    state stops it.
+//! 5. A leader's snapshot is a copy, and no second opinion: with it, one wrong state would outvote the right one. A replica that got
+//!    one sends no digests until it has compared some, and nobody has differed. A restart forgets that the state is a copy.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -29,10 +31,19 @@ use crate::types::{Boot, Index, LogId, Member};
 /// How many digests a replica remembers of each member. A replica that lags further behind is compared once it has caught up.
 const KEPT: usize = 64;
 
+/// A copy of a leader's state is a witness once so many of its digests have met equal ones, and the last so many no other one.
+const AGREEMENTS: usize = 3;
+/// If nobody sends digests, because all states are copies, it is one after so many of its own.
+const UNHEARD_MAX: usize = 16;
+
 /// The last digests of each member, this one included.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Digests {
     members: BTreeMap<Member, Taken>,
+    /// The last index of the snapshot that was on the disk at the start.
+    started_from: Index,
+    /// The state is a copy of a leader's, and no witness yet.
+    is_copy: bool,
 }
 
 /// The digests that a member took in one boot, by index. Invariant: at most [`KEPT`].
@@ -56,6 +67,29 @@ enum Verdict {
 }
 
 impl Digests {
+    pub(super) fn new(started_from: Index) -> Digests {
+        Digests { started_from, ..Digests::default() }
+    }
+
+    /// A snapshot through this index replaces the state.
+    pub(super) fn note_restored(&mut self, last: Index, was_damaged: bool) {
+        self.is_copy = was_damaged || last > self.started_from;
+    }
+
+    /// Whether the digests of member `own` have been compared for long enough, and nobody has other ones.
+    fn is_confirmed(&self, own: Member) -> bool {
+        let Some(taken) = self.members.get(&own) else { return false };
+        let meets = |ours: &StateDigest, is_equal: bool| {
+            let others = self.members.keys().filter(|member| **member != own);
+            others
+                .filter_map(|other| self.get(*other, ours.last.index))
+                .any(|theirs| (theirs == *ours) == is_equal)
+        };
+        let is_disputed = taken.digests.values().rev().take(AGREEMENTS).any(|ours| meets(ours, false));
+        let agreements = taken.digests.values().filter(|ours| meets(ours, true)).count();
+        !is_disputed && (agreements >= AGREEMENTS || taken.digests.len() >= UNHEARD_MAX)
+    }
+
     /// Stores a digest. Returns whether it was unknown.
     fn store(&mut self, member: Member, boot: Boot, digest: StateDigest) -> bool {
         let taken = self.members.entry(member).or_default();
@@ -116,6 +150,7 @@ impl<S: StateMachine> Replica<S> {
         let Some(state) = self.state.digest() else { return Ok(()) };
         let ours = StateDigest { last, state, sessions: self.sessions.digest() };
         let own = self.raft.identity().member;
+        self.digests.is_copy = self.digests.is_copy && !self.digests.is_confirmed(own);
         self.digests.store(own, self.raft.boot(), ours);
         if let Verdict::Outvoted(theirs) = self.judge(ours) {
             return Err(StopReason::Differs { ours, theirs });
@@ -170,6 +205,9 @@ impl<S: StateMachine> Replica<S> {
     }
 
     fn send_digest(&mut self, to: Member, digest: StateDigest) {
+        if self.digests.is_copy {
+            return;
+        }
         let envelope = self.envelope(to, Boot(0), Message::StateDigest(digest));
         self.out.push_back(ReplicaAction::Send(envelope));
     }

@@ -63,6 +63,9 @@ impl<S: StateMachine> Replica<S> {
     /// An accepted forward still waits for its entry.
     pub(super) fn notice_term(&mut self) {
         let term = self.raft.term();
+        if self.raft.is_leader() {
+            self.first_led.get_or_insert(term);
+        }
         if term == self.term {
             return;
         }
@@ -180,8 +183,9 @@ impl<S: StateMachine> Replica<S> {
     /// request in an earlier boot.
     fn decide(&mut self, now: Instant, request: Request, command: &Bytes) -> Option<Decision> {
         if !self.raft.is_leader() || self.raft.term() != request.term {
-            // If this member reached the term in an earlier boot, it may have led the term and accepted the request then.
-            let led_before = request.term <= self.boot_term;
+            // The sender followed this member in that term. If this boot did not lead it, an earlier one did, and may have accepted
+            // the request. The term on the disk does not tell: the disk may have been set back.
+            let led_before = self.first_led.is_none_or(|first| request.term < first);
             return if led_before { None } else { Some(Decision::Refused(ForwardRefusal::NotLeader)) };
         }
         if let Err(refusal) = self.check_forwarded(request, command) {

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::state_machine::StateMachine;
 use crate::action::ReadBasis;
 use crate::error::Refused;
+use crate::types::Epoch;
 
 /// A client's session: the index of the entry that opened it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -50,3 +51,20 @@ pub enum Outcome<R, A> {
 
 /// The outcome of a request to a state machine.
 pub type OutcomeOf<S> = Outcome<<S as StateMachine>::Response, <S as StateMachine>::Answer>;
+
+/// The bits of a session's id below its epoch. Ids stay below 2^53, which every reader of JSON takes.
+const EPOCH_SHIFT: u32 = 32;
+
+/// The log names a session by the index of its entry. A new epoch uses the indexes of lost entries again, and clients may still
+/// have sessions from there. So the id that a client gets includes the epoch, and an id of another epoch names no session.
+impl SessionId {
+    /// The id for clients, of a session that has this one in the log.
+    pub(super) fn for_clients(self, epoch: Epoch) -> SessionId {
+        SessionId(self.0.wrapping_add(u64::from(epoch.0) << EPOCH_SHIFT))
+    }
+
+    /// The reverse of [`SessionId::for_clients`].
+    pub(super) fn in_log(self, epoch: Epoch) -> SessionId {
+        SessionId(self.0.wrapping_sub(u64::from(epoch.0) << EPOCH_SHIFT))
+    }
+}

@@ -9,6 +9,8 @@ use alloc::string::{String, ToString};
 use alloc::vec;
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
+
 use super::sessions::Sessions;
 use super::{ActionOf, Outcome, Replica, ReplicaAction, StateMachine, StopReason};
 use crate::error::Refused;
@@ -17,8 +19,17 @@ use crate::journal::{
 };
 use crate::load::{LoadRequest, Loaded};
 use crate::membership::Configuration;
+use crate::raft::Advice;
 use crate::snapshot::{Sink, Source, SourceError};
 use crate::types::{Instant, LogId};
+
+/// A snapshot that was refused for its length. The next one would be too, until enough entries have changed the state.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct TooLong {
+    bytes: u64,
+    /// The next try is due when so many bytes are applied after the current snapshot.
+    again_at: u64,
+}
 
 /// A snapshot to write, on any thread. Pass the result to `handle_snapshot_written`.
 #[derive(Clone)]
@@ -190,13 +201,28 @@ impl<S: StateMachine> Replica<S> {
         self.is_damaged
     }
 
+    /// What an operator should change, by what this node has met lately. Ask now and then.
+    #[must_use]
+    pub fn advice(&self) -> Option<Advice> {
+        self.too_long()
+            .map(|TooLong { bytes, .. }| Advice::StateTooLong { bytes })
+            .or_else(|| self.raft.advice())
+    }
+
+    /// The last snapshot, if it is longer than the present limit.
+    fn too_long(&self) -> Option<TooLong> {
+        self.refused.filter(|refused| refused.bytes > self.config.raft.snapshot_bytes_max)
+    }
+
     /// The next snapshot to take: one is due or requested, and nothing prevents it.
     pub(super) fn poll_snapshot(&mut self) -> Option<ActionOf<S>> {
         let grown = self.raft.applied_since_snapshot() >= self.config.snapshot_after_bytes
             || self.raft.term_count() > self.config.snapshot_after_terms;
         // A snapshot that covers less than the follower has applied is of no use to it.
         let is_requested = self.raft.requested_snapshot().is_some_and(|least| self.applied >= least);
-        let is_wanted = grown || self.snapshot_wanted || is_requested;
+        let is_futile =
+            self.too_long().is_some_and(|refused| self.raft.applied_since_snapshot() < refused.again_at);
+        let is_wanted = self.snapshot_wanted || ((grown || is_requested) && !is_futile);
         let is_new = self.applied > self.raft.snapshot_last().index;
         if !is_wanted
             || !is_new
@@ -208,7 +234,8 @@ impl<S: StateMachine> Replica<S> {
             return None;
         }
         let last = self.raft.id_at(self.applied)?;
-        let configuration = self.raft.configuration_at(self.applied)?.clone();
+        let configuration =
+            self.raft.configuration_at(self.applied).filter(|then| then.fits_snapshot())?.clone();
         self.snapshot_wanted = false;
         self.snapshotting = true;
         Some(ReplicaAction::TakeSnapshot(SnapshotJob {
@@ -228,6 +255,10 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         self.advance(now);
+        let bytes = written.meta().length;
+        let again_at =
+            self.raft.applied_since_snapshot().saturating_add(bytes.max(self.config.snapshot_after_bytes));
+        self.refused = (bytes > self.config.raft.snapshot_bytes_max).then_some(TooLong { bytes, again_at });
         // Refused if a newer snapshot came from the leader meanwhile, or if a follower still needs the current one.
         if self.raft.offer_snapshot(now, written.meta().clone()).is_ok() {
             self.journal.handle_snapshot_written(written);
@@ -283,7 +314,8 @@ impl<S: StateMachine> Replica<S> {
             Ok(restored) => restored,
             Err(error) => return self.stop(StopReason::Snapshot { what: error.what }),
         };
-        self.restoring = None;
+        self.digests.note_restored(last.index, self.is_damaged);
+        (self.restoring, self.refused) = (None, None);
         self.is_damaged = false;
         self.state = restored.state;
         self.sessions = restored.sessions;

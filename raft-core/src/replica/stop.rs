@@ -83,7 +83,8 @@ impl fmt::Display for StopReason {
                     f,
                     "the data directory was set back to an older state, or another process runs on a copy of it: {witness} has heard \
                      more of this node than the directory holds; make sure that no other process uses a copy, then restart the node \
-                     to have it repaired"
+                     to have it repaired; if most directories were restored from copies, they can't repair each other: keep the newest \
+                     one, and found the cluster anew from it"
                 )
             }
             StopReason::EpochOver { epoch } => write!(

@@ -7,8 +7,8 @@
 //!    gets the same answer, even if the leader has room for it by then.
 //! 3. A request is neither answered nor accepted if its record may be discarded: if it is below the window, of an earlier
 //!    boot of its sender, or of an earlier term.
-//! 4. A member that restarts loses this table, but it can't lead a term again that it had reached before. It accepts no
-//!    request of such a term and answers none, since it may have accepted the first copy.
+//! 4. A member that restarts loses this table, but it can't lead a term again that it had reached before. It neither accepts
+//!    nor answers a request of a term before the first one that it leads in this boot: it may have accepted the first copy.
 
 use alloc::collections::BTreeMap;
 

@@ -11,6 +11,7 @@ use crate::replica::digests::Digests;
 use crate::replica::forward::dedup::ForwardDedup;
 use crate::replica::sessions::Sessions;
 use crate::replica::snapshots::RestoredState;
+use crate::replica::snapshots::TooLong;
 use crate::replica::tickets::Tickets;
 use crate::replica::{Replica, ReplicaConfig, StateMachine};
 use crate::types::{Index, Instant, LogId, Term};
@@ -27,12 +28,13 @@ pub(super) struct Image {
     applied: Index,
     reading: Instant,
     now: Instant,
-    boot_term: Term,
+    first_led: Option<Term>,
     term: Term,
     unseen_through: Index,
     restoring: Option<LogId>,
     snapshotting: bool,
     snapshot_wanted: bool,
+    refused: Option<TooLong>,
     is_damaged: bool,
 }
 
@@ -52,12 +54,13 @@ impl Image {
             applied: replica.applied,
             reading: replica.reading,
             now: replica.now,
-            boot_term: replica.boot_term,
+            first_led: replica.first_led,
             term: replica.term,
             unseen_through: replica.unseen_through,
             restoring: replica.restoring,
             snapshotting: replica.snapshotting,
             snapshot_wanted: replica.snapshot_wanted,
+            refused: replica.refused,
             is_damaged: replica.is_damaged,
         })
     }
@@ -89,12 +92,13 @@ impl Image {
             applied: self.applied,
             reading: self.reading,
             now: self.now,
-            boot_term: self.boot_term,
+            first_led: self.first_led,
             term: self.term,
             unseen_through: self.unseen_through,
             restoring: self.restoring,
             snapshotting: self.snapshotting,
             snapshot_wanted: self.snapshot_wanted,
+            refused: self.refused,
             is_damaged: self.is_damaged,
             stopped: None,
         }

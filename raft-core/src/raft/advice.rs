@@ -1,0 +1,99 @@
+//! Settings that do not fit the deployment. The node goes on as well as it can, and says what to change.
+
+use core::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::Raft;
+use super::role::Role;
+use crate::types::{Member, Span};
+
+/// What an operator should change. Show it to them: the text says what and why.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Advice {
+    /// The voters need more than half of an election timeout to answer. Elections take many tries, and fail for good once an answer
+    /// takes two election timeouts.
+    #[non_exhaustive]
+    LongRoundTrip {
+        /// The last round trip that was measured.
+        round_trip: Span,
+    },
+    /// Clients wrote more than `pinned_bytes_max` while a follower caught up, and it has to begin anew.
+    #[non_exhaustive]
+    FollowerOvertaken {
+        /// The follower.
+        member: Member,
+    },
+    /// The state is longer than `snapshot_bytes_max`. The log grows until a snapshot fits.
+    #[non_exhaustive]
+    StateTooLong {
+        /// The length of the last snapshot that was refused.
+        bytes: u64,
+    },
+    /// No snapshot has room for the members and their addresses. The log grows until one has.
+    TooManyMembers,
+}
+
+impl Advice {
+    /// The field of [`Config`](crate::Config) to raise on all members; none if no setting helps.
+    #[must_use]
+    pub fn setting(&self) -> Option<&'static str> {
+        match self {
+            Advice::LongRoundTrip { .. } => Some("election_timeout"),
+            Advice::FollowerOvertaken { .. } => Some("pinned_bytes_max"),
+            Advice::StateTooLong { .. } => Some("snapshot_bytes_max"),
+            Advice::TooManyMembers => None,
+        }
+    }
+}
+
+impl fmt::Display for Advice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Advice::LongRoundTrip { round_trip } => {
+                let millis = round_trip.0.div_ceil(1_000);
+                write!(
+                    f,
+                    "the other voters answer after {millis} ms; raise election_timeout to {} ms on all members",
+                    4 * millis
+                )
+            }
+            Advice::FollowerOvertaken { member } => {
+                write!(
+                    f,
+                    "{member} had not caught up when a new snapshot was due, and begins anew; raise pinned_bytes_max"
+                )
+            }
+            Advice::StateTooLong { bytes } => write!(
+                f,
+                "a snapshot of {bytes} bytes is too long, and the log grows; raise snapshot_bytes_max on all members"
+            ),
+            Advice::TooManyMembers => {
+                write!(
+                    f,
+                    "no snapshot has room for the members, and the log grows; remove learners or shorten addresses"
+                )
+            }
+        }
+    }
+}
+
+impl Raft {
+    /// What an operator should change, by what this node has met lately. Ask now and then.
+    #[must_use]
+    pub fn advice(&self) -> Option<Advice> {
+        let (round_trip, overtaken) = match &self.role {
+            Role::Leader(leader) => (leader.round_trip(&self.node), leader.overtaken),
+            Role::Follower(follower) if follower.leader.is_some() => (Span(0), None),
+            Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => {
+                (self.node.pre_votes.took(), None)
+            }
+        };
+        if round_trip.0 > self.node.config.election_timeout.0 / 2 {
+            return Some(Advice::LongRoundTrip { round_trip });
+        }
+        let too_many = (!self.configuration().fits_snapshot()).then_some(Advice::TooManyMembers);
+        overtaken.map(|member| Advice::FollowerOvertaken { member }).or(too_many)
+    }
+}

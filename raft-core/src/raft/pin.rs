@@ -1,0 +1,73 @@
+//! A leader keeps what a follower is catching up on. Otherwise, under steady writes, each snapshot would discard the entries that
+//! the follower needs after the one before, and it would get one snapshot after the other.
+//!
+//! ```text
+//!   base        current snapshot      next snapshot
+//!   ─┼────────────────┼────────────────────┼────────>
+//!      the next one waits    the next one keeps the entries
+//!      for a follower here   for a follower here
+//! ```
+//!
+//! [`pinned_bytes_max`](crate::Config::pinned_bytes_max) ends the wait, so the log stays bounded.
+
+use super::leader::Leader;
+use super::progress::{Mode, Progress};
+use super::role::Role;
+use super::{Node, Raft};
+use crate::types::{Index, Instant, LogId, Span};
+
+/// A follower that has acknowledged nothing new for this many election timeouts does not catch up.
+const ADVANCE_TIMEOUTS: u64 = 4;
+
+impl Raft {
+    /// Whether the current snapshot is pinned: a live follower is receiving it or catches up on entries that it covers, and the log
+    /// after it is not too long yet. Meanwhile the node accepts no newer snapshot, which would make the follower begin anew.
+    #[must_use]
+    pub fn is_snapshot_pinned(&self) -> bool {
+        let Role::Leader(leader) = &self.role else { return false };
+        self.node.applying.bytes_since_snapshot <= self.node.config.pinned_bytes_max
+            && leader.receivers().any(|peer| peer.pins(&self.node, self.snapshot_last()))
+    }
+
+    /// A newer snapshot replaces the current one. Returns the index after which followers need the log.
+    pub(super) fn note_replacement(&mut self) -> Option<Index> {
+        let current = self.snapshot_last();
+        let (Role::Leader(leader), node) = (&mut self.role, &self.node) else { return None };
+        let overtaken = leader.peers.iter().find(|(_, peer)| peer.pins(node, current));
+        leader.overtaken = overtaken.map(|(member, _)| *member);
+        let behind = leader.peers.iter().filter(|(_, peer)| peer.catches_up(node));
+        behind.map(|(_, peer)| peer.matched).filter(|matched| *matched >= current.index).min()
+    }
+}
+
+impl Leader {
+    /// When each follower that is behind the current snapshot stops to count, unless it advances.
+    pub(super) fn catching_up_until(&self, node: &Node) -> impl Iterator<Item = Instant> {
+        let covered = node.snapshot.as_ref().map_or(Index(0), |snapshot| snapshot.last.index);
+        let behind = self.peers.iter().filter(move |(_, peer)| peer.matched < covered);
+        behind.filter_map(|(_, peer)| peer.advances_until(node))
+    }
+}
+
+impl Progress {
+    fn advances_until(&self, node: &Node) -> Option<Instant> {
+        Some(self.advanced?.plus(Span(ADVANCE_TIMEOUTS * node.config.election_timeout.0)))
+    }
+
+    fn is_live(&self, node: &Node) -> bool {
+        node.now.since(self.heard) < node.config.election_timeout
+    }
+
+    /// Whether the peer gets on with entries of the log.
+    fn catches_up(&self, node: &Node) -> bool {
+        let advances = self.advances_until(node).is_some_and(|until| node.now < until);
+        advances && self.is_live(node) && self.matched >= node.log.base().index
+    }
+
+    fn pins(&self, node: &Node, current: LogId) -> bool {
+        match &self.mode {
+            Mode::Snapshot(transfer) => transfer.snapshot.last == current && self.is_live(node),
+            Mode::Probe { .. } | Mode::Pipeline(_) => self.matched < current.index && self.catches_up(node),
+        }
+    }
+}
