@@ -15,6 +15,7 @@
 //!
 //! - [`Check`] attacks your own state machine, in a plain `#[test]`.
 //! - [`run::run_seed`] runs one seed of the built-in key-value store, as `cargo sim` does.
+//! - [`Plan`] is what a seed means, or what a file says. [`run::run_plan`] runs it.
 //! - [`check`](mod@check) decides whether a recorded client history is linearizable. It works without the simulator.
 //!
 //! ```
@@ -59,6 +60,7 @@ mod network;
 mod node;
 pub mod oracle;
 pub mod page;
+mod plan;
 pub mod recording;
 pub mod run;
 pub mod schedule;
@@ -75,6 +77,7 @@ mod world;
 
 pub use choices::Draw;
 pub use machine::Machine;
+pub use plan::Plan;
 pub use raft_core::replica::{Plain, PlainMachine};
 pub use user::{Check, Clients, Drawn, Faults, Mixed, Operation, Summary};
 pub use workload::{Answer, Ask};

@@ -14,7 +14,8 @@ use crate::kv::Kv;
 use crate::machine::Machine;
 use crate::marks::Marks;
 use crate::measures::Measures;
-use crate::swarm::{self, Setup};
+use crate::plan::Plan;
+use crate::swarm::{self, Setup, Wishes};
 use crate::trace::{Fingerprint, Trace, counted, plain};
 use crate::workload::Workload;
 use crate::workload::kv::KvWorkload;
@@ -27,7 +28,8 @@ pub struct RunOptions {
     pub trace: bool,
     /// The number of events in the fault phase, instead of the seed's.
     pub events: Option<u64>,
-    /// The setup to run, instead of the seed's.
+    /// The setup to run, instead of the seed's. If it is the setup of its own seed, apart from `events` and `decisions`, it runs with the
+    /// additions of that seed's [`Plan`]. Any other setup runs with the additions off.
     pub setup: Option<Setup>,
     /// The source of decisions, instead of the seed: a recording, or a fuzzer's bytes.
     pub decisions: Option<Choices>,
@@ -49,13 +51,13 @@ impl RunOptions {
 pub struct RunReport {
     /// The seed.
     pub seed: u64,
-    /// The setup that the run started from.
+    /// The setup that the run started from. [`plan`](RunReport::plan) has its additions too.
     pub setup: Setup,
-    /// Whether `setup` was edited, and is not the setup of the seed.
+    /// Whether the plan was edited, and is not the plan of the seed.
     pub is_edited: bool,
     /// Whether this is a path that `explore` found. Then there is no seed, and `setup` has only the number of nodes.
     pub is_explored: bool,
-    /// A hash over all of `setup`. If two versions of the swarm draw different setups for a seed, the hashes differ.
+    /// A hash over all of the plan. If two versions of the swarm draw different plans for a seed, the hashes differ.
     pub configuration_hash: u64,
     /// A hash over every event of the run.
     pub fingerprint: u64,
@@ -116,34 +118,41 @@ impl FailureReport {
 /// Runs a seed with the key-value store and its clients.
 #[must_use]
 pub fn run_seed(seed: u64, options: &RunOptions) -> RunReport {
-    run_with(seed, options, Kv::default(), KvWorkload::new)
+    let plan = options.setup.as_ref().map(Plan::implied_by);
+    run_with(seed, plan.as_ref(), options, Kv::default(), KvWorkload::new)
 }
 
-/// Runs a seed with any state machine.
+/// Runs a plan with the key-value store and its clients. The plan takes the place of [`RunOptions::setup`], which is not read.
+#[must_use]
+pub fn run_plan(plan: &Plan, options: &RunOptions) -> RunReport {
+    run_with(plan.setup.seed, Some(plan), options, Kv::default(), KvWorkload::new)
+}
+
+/// Runs a plan with any state machine. Without a plan, it runs that of the seed.
 pub(crate) fn run_with<S: Machine, W: Workload<S>>(
     seed: u64,
+    other: Option<&Plan>,
     options: &RunOptions,
     prototype: S,
     workload: impl FnOnce(&swarm::LoadSetup) -> W,
 ) -> RunReport {
     let mut choices = options.decisions.clone().unwrap_or_else(|| Choices::seeded(seed));
-    let drawn = swarm::draw(seed, &mut choices);
-    let mut setup = drawn.clone();
-    if let Some(other) = &options.setup {
-        setup = other.clone();
-        choices = options.decisions.clone().unwrap_or_else(|| setup.choices());
+    let drawn = swarm::draw_as(seed, &mut choices, &Wishes::default());
+    let mut plan = other.unwrap_or(&drawn).clone();
+    if other.is_some() {
+        choices = options.decisions.clone().unwrap_or_else(|| plan.setup.choices());
     }
     if options.lists_decisions {
         choices.start_recording();
     }
     if let Some(events) = options.events {
-        setup.events = events;
+        plan.setup.events = events;
     }
-    let is_edited = setup != drawn;
-    let workload = workload(&setup.load);
+    let is_edited = plan != drawn;
+    let workload = workload(&plan.setup.load);
     let mut report = RunReport {
         seed,
-        configuration_hash: hash_of(&setup),
+        configuration_hash: hash_of(&plan),
         fingerprint: Fingerprint::default().0,
         events: 0,
         virtual_time: 0,
@@ -158,15 +167,21 @@ pub(crate) fn run_with<S: Machine, W: Workload<S>>(
         decisions: None,
         is_edited,
         is_explored: false,
-        setup,
+        setup: plan.setup.clone(),
     };
     for life in 0..report.setup.lives.max(1) {
         let Some(events_left) = options.events_max.unwrap_or(u64::MAX).checked_sub(report.events) else {
             break;
         };
         choices.begin_life(life);
-        let setup = report.setup.of_life(life);
-        choices = run_life(setup, choices, prototype.clone(), workload.clone(), events_left, &mut report);
+        choices = run_life(
+            plan.of_life(life),
+            choices,
+            prototype.clone(),
+            workload.clone(),
+            events_left,
+            &mut report,
+        );
         if let Some(failure) = &mut report.failure {
             failure.life = life;
             if report.setup.lives > 1 {
@@ -175,20 +190,21 @@ pub(crate) fn run_with<S: Machine, W: Workload<S>>(
             break;
         }
     }
+    report.trace.deployment = plan.deployment;
     report.decisions = choices.recording().cloned();
     report
 }
 
 /// Runs one cluster from its first start to its end, and adds its results to the report. Returns the source of decisions.
 fn run_life<S: Machine, W: Workload<S>>(
-    setup: Setup,
+    Plan { setup, deployment }: Plan,
     choices: Choices,
     prototype: S,
     workload: W,
     events_max: u64,
     report: &mut RunReport,
 ) -> Choices {
-    let mut world = World::new(setup, choices, prototype, workload, report.trace.anew());
+    let mut world = World::new(setup, deployment, choices, prototype, workload, report.trace.anew());
     world.fingerprint = Fingerprint(report.fingerprint);
     // A panic may leave the world inconsistent. After a panic, only the world's records are read.
     let ended = catch_unwind(AssertUnwindSafe(|| run_world(&mut world, events_max)));
@@ -268,8 +284,9 @@ pub(crate) fn advance<S: Machine, W: Workload<S>>(
     Ok(true)
 }
 
-fn hash_of(setup: &Setup) -> u64 {
-    xxh3_64(&serde_json::to_vec(setup).unwrap_or_default())
+/// A plan without additions has the JSON of its setup, and so the hash that its setup always had.
+fn hash_of(plan: &Plan) -> u64 {
+    xxh3_64(&serde_json::to_vec(plan).unwrap_or_default())
 }
 
 pub(crate) fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
@@ -288,7 +305,7 @@ impl RunReport {
         let failure = failure.map(|failure| FailureReport::of(failure, event, time));
         RunReport {
             seed: 0,
-            configuration_hash: hash_of(&setup),
+            configuration_hash: hash_of(&setup.clone().into()),
             fingerprint: Fingerprint::default().0,
             events: event,
             virtual_time: time,
@@ -305,6 +322,18 @@ impl RunReport {
             is_explored: true,
             setup,
         }
+    }
+
+    /// The plan that the run started from: [`setup`](RunReport::setup), and the additions to it.
+    #[must_use]
+    pub fn plan(&self) -> Plan {
+        Plan { setup: self.setup.clone(), deployment: self.trace.deployment.clone() }
+    }
+
+    /// A line that names the additions that were on; empty if there were none.
+    pub(crate) fn deployment_line(&self) -> String {
+        let parts = self.trace.deployment.parts();
+        if parts.is_empty() { String::new() } else { format!("deployment: {}\n", parts.join(", ")) }
     }
 
     /// Compares the run with a second one of the same seed. If they differ, this is the failure, whatever else was found.
@@ -381,6 +410,7 @@ impl RunReport {
             "mode": self.setup.mode,
             "voters": self.setup.voters,
             "lives": self.setup.lives,
+            "deployment": self.trace.deployment.parts(),
             "events": self.events,
             "virtual_time": self.virtual_time,
             "converged_in": self.converged_in,
@@ -412,6 +442,7 @@ impl fmt::Display for Headline<'_> {
             counted(setup.faults.len() as u64, "fault"),
             setup.settings.election_timeout / 1_000
         )?;
+        f.write_str(&report.deployment_line())?;
         writeln!(
             f,
             "{} events, {}.{:06} s of virtual time, converged in {}.{:02} election timeouts",

@@ -18,7 +18,8 @@ mod size;
 mod sketches;
 
 use crate::failure::FailureKind;
-use crate::run::{RunOptions, RunReport, run_seed};
+use crate::plan::Plan;
+use crate::run::{RunOptions, RunReport, run_plan};
 use crate::swarm::Setup;
 use crate::trace::plain;
 
@@ -39,7 +40,7 @@ const SETTINGS_SHOWN: usize = 12;
 pub struct Shrunk {
     /// The size that it had.
     pub before: Size,
-    /// The smallest run that fails in the same way, with its setup and its trace.
+    /// The smallest run that fails in the same way, with its [plan](RunReport::plan) and its trace.
     pub report: RunReport,
 }
 
@@ -58,31 +59,42 @@ pub(crate) fn without_life(what: &str) -> &str {
     what.strip_prefix("life ").and_then(|rest| rest.split_once(": ")).map_or(what, |(_, rest)| rest)
 }
 
-/// Runs a setup with some options.
-pub(crate) type Run<'a> = &'a (dyn Fn(&Setup, RunOptions) -> RunReport + Sync);
+/// Runs a plan with some options.
+pub(crate) type Run<'a> = &'a (dyn Fn(&Plan, RunOptions) -> RunReport + Sync);
 
 /// Makes a setup smaller until nothing more can be removed, or `is_over` says that it is enough. Passes each
 /// smaller run to `on_progress`, without its trace. Returns the smallest, or None if the setup does not fail.
+///
+/// The setup has the additions that it has as [`RunOptions::setup`]. If the failure needs one of them, only the
+/// [plan](RunReport::plan) of the result repeats it.
 #[must_use]
 pub fn shrink(
     setup: &Setup,
     is_over: &dyn Fn() -> bool,
     on_progress: &mut dyn FnMut(&RunReport),
 ) -> Option<Shrunk> {
-    let run =
-        |setup: &Setup, options| run_seed(setup.seed, &RunOptions { setup: Some(setup.clone()), ..options });
-    shrink_with(&run, setup, is_over, on_progress)
+    shrink_plan(&Plan::implied_by(setup), is_over, on_progress)
+}
+
+/// Like [`shrink`], for a plan.
+#[must_use]
+pub fn shrink_plan(
+    plan: &Plan,
+    is_over: &dyn Fn() -> bool,
+    on_progress: &mut dyn FnMut(&RunReport),
+) -> Option<Shrunk> {
+    shrink_with(&|plan, options| run_plan(plan, &options), plan, is_over, on_progress)
 }
 
 /// The same for runs with any state machine.
 pub(crate) fn shrink_with(
     run: Run<'_>,
-    setup: &Setup,
+    plan: &Plan,
     is_over: &dyn Fn() -> bool,
     on_progress: &mut dyn FnMut(&RunReport),
 ) -> Option<Shrunk> {
-    let traced = |setup: &Setup| run(setup, RunOptions::traced());
-    let first = traced(setup);
+    let traced = |plan: &Plan| run(plan, RunOptions::traced());
+    let first = traced(plan);
     let mut smallest = first.clone();
     let mut keep = |report: &RunReport| {
         let is_readable = decisions::count(&report.setup).is_none_or(|count| count <= DECISIONS_MAX);
@@ -98,9 +110,9 @@ pub(crate) fn shrink_with(
         loop {
             let is_smaller = setups::simplify(&mut search);
             let is_due = !is_smaller || (branched.is_none() && search.best.events <= EVENTS_SHORT);
-            if is_due && branched.as_ref() != Some(search.setup()) {
+            if is_due && branched != Some(search.best.plan()) {
                 // Other seeds help a setup that still leaves much to chance: the search goes on from there.
-                branched = Some(search.setup().clone());
+                branched = Some(search.best.plan());
                 search.branch(decisions::simplify);
             }
             if !is_smaller {
@@ -109,13 +121,13 @@ pub(crate) fn shrink_with(
         }
     }
     // Code that is not deterministic may end otherwise this time.
-    let last =
-        Some(traced(&smallest.setup)).filter(|report| search::wanted_of(report) == search::wanted_of(&first));
+    let last = Some(traced(&smallest.plan()))
+        .filter(|report| search::wanted_of(report) == search::wanted_of(&first));
     Some(Shrunk { before: Size::of(&first), report: last.unwrap_or(first) })
 }
 
 impl Shrunk {
-    /// What was shrunk and what is left of it, in five lines.
+    /// What was shrunk and what is left of it, in five lines, and one more if additions are left.
     #[must_use]
     pub fn paragraph(&self) -> String {
         let setup = &self.report.setup;
@@ -130,9 +142,10 @@ impl Shrunk {
             Some(count) => count.to_string(),
         };
         format!(
-            "before: {}\nnow:    {}\nsettings that are not the standard: {settings}\ndecisions that are not the default: {decisions}\n{}",
+            "before: {}\nnow:    {}\n{}settings that are not the standard: {settings}\ndecisions that are not the default: {decisions}\n{}",
             self.before,
             Size::of(&self.report),
+            self.report.deployment_line(),
             failure_line(&self.report)
         )
     }

@@ -4,6 +4,7 @@
 //! the time finds less than many runs in which some things go wrong. One run in eight has all faults on. One run in sixteen has
 //! latency only, against false alarms.
 
+mod deployment;
 mod faults;
 mod jam;
 mod losses;
@@ -15,8 +16,10 @@ mod text;
 mod versions;
 
 use crate::choices::{Choices, Draw};
+use crate::plan::Plan;
 use crate::schedule::{Deception, Fault, FaultKind};
 
+pub(crate) use deployment::Deployment;
 pub(crate) use losses::Compared;
 pub(crate) use scale::scale_of;
 pub use settings::Settings;
@@ -31,16 +34,18 @@ pub(crate) struct Wishes {
     pub(crate) clients: Option<u32>,
     pub(crate) events: Option<u64>,
     pub(crate) mode: Option<Mode>,
+    /// The run is one of a [`Check`](crate::Check), with the user's own state machine.
+    pub(crate) is_users: bool,
 }
 
-/// Draws the setup of a seed.
+/// Draws the setup of a seed. [`Plan::of_seed`] has its additions too.
 #[must_use]
 pub fn draw(seed: u64, choices: &mut Choices) -> Setup {
-    draw_as(seed, choices, &Wishes::default())
+    draw_as(seed, choices, &Wishes::default()).setup
 }
 
-/// Draws the setup of a seed, as far as it is not decided.
-pub(crate) fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Setup {
+/// Draws the plan of a seed, as far as it is not decided.
+pub(crate) fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
     let stream = choices.stream("swarm", 0, 0);
     let mut d = Draw::new(choices, stream);
     let mode = match d.below(16) {
@@ -113,7 +118,8 @@ pub(crate) fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Setu
         (setup.loses_leader, setup.loses_quorum) = (d.below(2) == 1, d.below(8) == 7);
     }
     setup.load.clients = wishes.clients.unwrap_or(setup.load.clients);
-    setup
+    let deployment = deployment::draw(&mut setup, choices, wishes);
+    Plan { setup, deployment }
 }
 
 /// In one run of four, idle clusters fall quiet. In half of these runs the clients pause so long that this happens often. The draws have a

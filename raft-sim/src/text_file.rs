@@ -7,7 +7,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// The layout of setups and steps. A file without the key `version` has this one.
+use crate::plan::{self, Plan};
+
+/// The layout of steps, and of setups without additions. A file without the key `version` has this one.
 const VERSION: u64 = 1;
 
 /// The text of a file in UTF-8, with or without a byte order mark, or in UTF-16, as `>` of Windows
@@ -41,24 +43,51 @@ pub fn parse<T: DeserializeOwned>(file: &Path, text: &str, what: &str) -> Result
         #[serde(flatten)]
         rest: Value,
     }
-    let file = file.display();
     let parsed = match serde_json::from_str(text) {
         Ok(Versioned { version, rest }) if version == VERSION => serde_json::from_value(rest),
         Ok(Versioned { version, .. }) => {
-            return Err(format!(
-                "{file} has version {version}, and this program reads {what} of version {VERSION}; \
-                 use the release of raft-sim that wrote the file"
-            ));
+            return Err(other_version(file, &version, &format!("{what} of version {VERSION}")));
         }
         Err(_) => serde_json::from_str(text),
     };
-    parsed.map_err(|error| {
-        let place = match error.line() {
-            0 => String::new(),
-            line => format!(":{line}:{}", error.column()),
-        };
-        let is_unknown = error.to_string().starts_with("unknown ");
-        let newer = if is_unknown { " (a misspelling, or a file of a newer release)" } else { "" };
-        format!("{file}{place}: this is not {what}: {error}{newer}")
-    })
+    parsed.map_err(|error| malformed(file, what, &error))
+}
+
+/// Parses the text of `file`, which is a plan or a setup.
+///
+/// # Errors
+/// As for [`parse`].
+pub fn parse_plan(file: &Path, text: &str) -> Result<Plan, String> {
+    #[derive(Deserialize)]
+    struct Versioned {
+        version: Value,
+    }
+    // The version comes first: a later one may have keys that are unknown here.
+    if let Ok(Versioned { version }) = serde_json::from_str(text)
+        && !(VERSION..=plan::VERSION).any(|known| version == known)
+    {
+        return Err(other_version(
+            file,
+            &version,
+            &format!("a setup of version {VERSION} to {}", plan::VERSION),
+        ));
+    }
+    serde_json::from_str(text).map_err(|error| malformed(file, "a setup", &error))
+}
+
+fn other_version(file: &Path, version: &Value, known: &str) -> String {
+    let file = file.display();
+    format!(
+        "{file} has version {version}, and this program reads {known}; use the release of raft-sim that wrote the file"
+    )
+}
+
+fn malformed(file: &Path, what: &str, error: &serde_json::Error) -> String {
+    let place = match error.line() {
+        0 => String::new(),
+        line => format!(":{line}:{}", error.column()),
+    };
+    let is_unknown = error.to_string().starts_with("unknown ");
+    let newer = if is_unknown { " (a misspelling, or a file of a newer release)" } else { "" };
+    format!("{}{place}: this is not {what}: {error}{newer}", file.display())
 }

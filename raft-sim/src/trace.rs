@@ -13,6 +13,8 @@ mod words;
 
 use raft_core::Raft;
 
+use crate::swarm::Deployment;
+
 pub use facts::Facts;
 pub use files::header;
 pub(crate) use files::header_of_history;
@@ -49,6 +51,8 @@ pub struct Trace {
     /// By number of the message: the place of its [`What::Sent`] in `records`.
     sent: Vec<usize>,
     watchers: Vec<Watcher>,
+    /// The deployment of the whole run, recorded or not. It is kept here because a report is frozen, and has no private field.
+    pub(crate) deployment: Deployment,
 }
 
 impl Trace {

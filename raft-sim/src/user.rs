@@ -33,6 +33,7 @@ use raft_core::replica::{Plain, PlainMachine};
 use crate::choices::{Choices, Draw};
 use crate::failure::FailureKind;
 use crate::machine::Machine;
+use crate::plan::Plan;
 use crate::run::{FailureReport, RunOptions, RunReport, run_with};
 use crate::swarm::{Mode, Setup, Wishes, draw_as};
 use crate::why::{self, Moment, Why};
@@ -176,7 +177,8 @@ impl<S: Machine> Check<S, ()> {
 impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// Takes the empty state machine, and a model of its clients.
     pub fn with_clients(prototype: S, clients: C) -> Check<S, C> {
-        Check { prototype, clients, rules: Rules::none(), seeds: 0..20, wishes: Wishes::default() }
+        let wishes = Wishes { is_users: true, ..Wishes::default() };
+        Check { prototype, clients, rules: Rules::none(), seeds: 0..20, wishes }
     }
 
     /// Adds a rule about the states of all replicas that run. It must hold after each command that any of them applies. Replicas lag
@@ -286,12 +288,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// Runs one seed and records it, for a closer look: see [`Story`](crate::story::Story) and [`page`](crate::page).
     #[must_use]
     pub fn run_one(&self, seed: u64) -> RunReport {
-        quietly(|| self.run_setup(&self.setup(seed, self.scale()), RunOptions::traced()))
-    }
-
-    /// The world of a seed.
-    fn setup(&self, seed: u64, scale: u64) -> Setup {
-        draw_as(seed, &mut Choices::seeded(seed), &self.wishes).scaled(scale)
+        quietly(|| self.run_plan(&plan_of(seed, &self.wishes, self.scale()), RunOptions::traced()))
     }
 
     /// How much longer commands and states are than usual. If a rehearsal panics, a run will tell more.
@@ -300,9 +297,9 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         quietly(|| catch_unwind(AssertUnwindSafe(rehearse))).unwrap_or(1)
     }
 
-    fn run_setup(&self, setup: &Setup, options: RunOptions) -> RunReport {
-        let options = RunOptions { setup: Some(setup.clone()), ..options };
-        run_with(setup.seed, &options, Watched::new(self.prototype.clone()), |_| self.kit(setup))
+    fn run_plan(&self, plan: &Plan, options: RunOptions) -> RunReport {
+        let setup = &plan.setup;
+        run_with(setup.seed, Some(plan), &options, Watched::new(self.prototype.clone()), |_| self.kit(setup))
     }
 
     fn kit(&self, setup: &Setup) -> Kit<S, C> {
@@ -315,7 +312,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         let failure =
             report.failure.as_ref().filter(|failure| failure.kind != FailureKind::Nondeterminism)?;
         let first = Moment::first(
-            &report.setup,
+            &report.plan(),
             failure.life,
             Watched::new(self.prototype.clone()),
             self.kit(&report.setup),
@@ -337,34 +334,34 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
         let purpose = process::purpose();
         let number = match (purpose, settings::replay()) {
             (Purpose::Skip, _) => return Summary::default(),
-            (Purpose::Answer, Some((_, setup))) => {
-                let recorded = quietly(|| self.run_setup(&setup, RunOptions::traced()));
+            (Purpose::Answer, Some((_, plan))) => {
+                let recorded = quietly(|| self.run_plan(&plan, RunOptions::traced()));
                 process::answer(process::identity(&self.prototype, &recorded))
             }
-            (Purpose::Check(_), Some((file, setup))) => return self.replay(&file, &setup),
+            (Purpose::Check(_), Some((file, plan))) => return self.replay(&file, &plan),
             (Purpose::Check(number), None) => number,
             (Purpose::Answer, None) => 0,
         };
         let (seeds, scale) = (settings::seeds(&self.seeds), self.scale());
         let (summary, failed) = self.run_seeds(seeds.clone(), scale);
         let shared = Mutex::new(self.clone());
-        let run = |setup: &Setup, options| {
+        let run = |plan: &Plan, options| {
             // The lock is not held while the run may panic.
             let check = shared.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            quietly(|| check.run_setup(setup, options))
+            quietly(|| check.run_plan(plan, options))
         };
         if let Some(report) = failed {
             let is_undetermined = |failure: &FailureReport| failure.kind == FailureKind::Nondeterminism;
             let advice = match report.failure.as_ref().is_some_and(is_undetermined) {
-                true => leaks::depends(&self.prototype, &run, &report.setup, number).advice(),
+                true => leaks::depends(&self.prototype, &run, &report.plan(), number).advice(),
                 false => None,
             };
             panic!("{}", failed::describe(&report, &run, &|small, is_over| self.why(small, is_over), advice));
         }
         // A short run will do. It comes last, when much has run before.
         let wishes = Wishes { events: Some(REPEATED_EVENTS), ..self.wishes.clone() };
-        let setup = draw_as(seeds.start, &mut Choices::seeded(seeds.start), &wishes).scaled(scale);
-        if let Some(failure) = leaks::depends(&self.prototype, &run, &setup, number).failure() {
+        let plan = plan_of(seeds.start, &wishes, scale);
+        if let Some(failure) = leaks::depends(&self.prototype, &run, &plan, number).failure() {
             panic!("[{}] {}: {}", failure.kind.name(), failure.oracle, failure.what);
         }
         let test = failed::test_name().map(|test| format!("{test}: ")).unwrap_or_default();
@@ -373,8 +370,8 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
     }
 
     /// Repeats one run, and writes its page. Its panics are printed, with a backtrace if that is wanted.
-    fn replay(&self, file: &std::path::Path, setup: &Setup) -> Summary {
-        let report = self.run_setup(setup, RunOptions::traced());
+    fn replay(&self, file: &std::path::Path, plan: &Plan) -> Summary {
+        let report = self.run_plan(plan, RunOptions::traced());
         let page = failed::write_page(file, &report, None);
         let page = page.map_or_else(|error| error, |page| format!("page:   {}", page.display()));
         let mut summary = Summary::default();
@@ -402,8 +399,9 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
                         if seed >= seeds.end {
                             return;
                         }
-                        let report =
-                            quietly(|| check.run_setup(&check.setup(seed, scale), RunOptions::default()));
+                        let report = quietly(|| {
+                            check.run_plan(&plan_of(seed, &check.wishes, scale), RunOptions::default())
+                        });
                         let mut results = results.lock().unwrap_or_else(PoisonError::into_inner);
                         let (summary, failed) = &mut *results;
                         summary.add(&report);
@@ -420,4 +418,10 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
         });
         results.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The world of a seed, for commands and states of this scale.
+fn plan_of(seed: u64, wishes: &Wishes, scale: u64) -> Plan {
+    let Plan { setup, deployment } = draw_as(seed, &mut Choices::seeded(seed), wishes);
+    Plan { setup: setup.scaled(scale), deployment }
 }

@@ -17,7 +17,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use crate::failure::{Failure, FailureKind};
 use crate::kv::Kv;
 use crate::machine::Machine;
-use crate::run::{FailureReport, RunOptions, advance, panic_message, run_seed};
+use crate::plan::Plan;
+use crate::run::{FailureReport, RunOptions, advance, panic_message, run_plan};
 use crate::shrink::{wanted, without_life};
 use crate::swarm::Setup;
 use crate::trace::Trace;
@@ -158,11 +159,12 @@ pub(crate) struct Moment<S: Machine, W> {
 
 impl<S: Machine, W: Workload<S>> Moment<S, W> {
     /// A life of a run before its first event.
-    pub(crate) fn first(setup: &Setup, life: u32, prototype: S, workload: W) -> Self {
-        let mut choices = setup.choices();
+    pub(crate) fn first(plan: &Plan, life: u32, prototype: S, workload: W) -> Self {
+        let mut choices = plan.setup.choices();
         choices.begin_life(life);
+        let Plan { setup, deployment } = plan.of_life(life);
         Moment {
-            world: World::new(setup.of_life(life), choices, prototype, workload, Trace::default()),
+            world: World::new(setup, deployment, choices, prototype, workload, Trace::default()),
             steps: 0,
         }
     }
@@ -231,16 +233,28 @@ fn culprit(oracle: &str, what: &str) -> Option<u8> {
 ///
 /// # Errors
 /// There is nothing to find, or there was too little time.
-#[allow(clippy::disallowed_methods, reason = "each run is one thread, and these are several runs")]
 pub fn why(
     setup: &Setup,
     futures: u64,
     jobs: u64,
     is_over: &(dyn Fn() -> bool + Sync),
 ) -> Result<Why, NoAnswer> {
-    let options = RunOptions { setup: Some(setup.clone()), ..RunOptions::default() };
-    let failure = run_seed(setup.seed, &options).failure.ok_or(NoAnswer::Passes)?;
-    let first = Moment::first(setup, failure.life, Kv::default(), KvWorkload::new(&setup.load));
+    why_plan(&Plan::implied_by(setup), futures, jobs, is_over)
+}
+
+/// Like [`why`], for a plan.
+///
+/// # Errors
+/// There is nothing to find, or there was too little time.
+#[allow(clippy::disallowed_methods, reason = "each run is one thread, and these are several runs")]
+pub fn why_plan(
+    plan: &Plan,
+    futures: u64,
+    jobs: u64,
+    is_over: &(dyn Fn() -> bool + Sync),
+) -> Result<Why, NoAnswer> {
+    let failure = run_plan(plan, &RunOptions::default()).failure.ok_or(NoAnswer::Passes)?;
+    let first = Moment::first(plan, failure.life, Kv::default(), KvWorkload::new(&plan.setup.load));
     let (futures, jobs) = (futures.max(1), jobs.max(1));
     search(first, &failure, futures, &|moment, Range { start, end }| {
         let count = |job: u64| moment.failing(&failure, (start + job..end).step_by(jobs as usize), is_over);
@@ -255,7 +269,12 @@ pub fn why(
 /// are taken, at equal distances. Between two versions of the core, the first hash that differs is where the changed code first had another
 /// result, whether or not a trace shows that.
 pub fn memories(setup: &Setup, events: Range<u64>) -> impl Iterator<Item = (u64, u64)> {
-    let mut moment = Moment::first(setup, 0, Kv::default(), KvWorkload::new(&setup.load));
+    memories_of_plan(&Plan::implied_by(setup), events)
+}
+
+/// Like [`memories`], for a plan.
+pub fn memories_of_plan(plan: &Plan, events: Range<u64>) -> impl Iterator<Item = (u64, u64)> + use<> {
+    let mut moment = Moment::first(plan, 0, Kv::default(), KvWorkload::new(&plan.setup.load));
     let step = events.end.saturating_sub(events.start) / LOOKS_MAX + 1;
     events.step_by(step as usize).map_while(move |event| Some((event, memory_after(&mut moment, event)?)))
 }
@@ -375,8 +394,8 @@ mod tests {
     #[test]
     fn long_no_future_of_a_healthy_run_fails() {
         for seed in 0..short_or_full(6, 40) {
-            let setup = crate::swarm::draw(seed, &mut crate::choices::Choices::seeded(seed));
-            let mut moment = Moment::first(&setup, 0, Kv::default(), KvWorkload::new(&setup.load));
+            let plan = Plan::of_seed(seed);
+            let mut moment = Moment::first(&plan, 0, Kv::default(), KvWorkload::new(&plan.setup.load));
             for event in (0..2_000).step_by(250) {
                 assert!(moment.go_on(event).is_none());
                 let mut future = moment.clone();
@@ -396,8 +415,8 @@ mod tests {
     /// A run that was lost at event 4,900 of 5,000, with time for so many shares.
     fn lost_late(shares: u64) -> Why {
         let setup = crate::swarm::draw(7, &mut crate::choices::Choices::seeded(7));
-        let setup = Setup { lives: 1, events: 6_000, ..setup };
-        let first = Moment::first(&setup, 0, Kv::default(), KvWorkload::new(&setup.load));
+        let plan = Plan::from(Setup { lives: 1, events: 6_000, ..setup });
+        let first = Moment::first(&plan, 0, Kv::default(), KvWorkload::new(&plan.setup.load));
         let failure =
             FailureReport::of(Failure::new(FailureKind::Liveness, "standstill", String::new()), 5_000, 0);
         let left = std::cell::Cell::new(shares);

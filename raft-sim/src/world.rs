@@ -71,7 +71,7 @@ use crate::network::Network;
 use crate::node::Node;
 use crate::oracle::Oracles;
 use crate::schedule::FaultKind;
-use crate::swarm::Setup;
+use crate::swarm::{Deployment, Setup};
 use crate::trace::{Fingerprint, Trace};
 use crate::workload::Workload;
 
@@ -100,6 +100,8 @@ const WAKE_SPREAD: u64 = 4;
 #[derive(Clone, Debug)]
 pub(crate) struct World<S: Machine, W> {
     setup: Setup,
+    #[allow(dead_code)]
+    deployment: Deployment,
     /// Virtual time, in microseconds.
     pub(crate) now: u64,
     /// Events so far at this moment.
@@ -194,7 +196,14 @@ fn first_member(id: u64) -> Member {
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A world before its first event.
-    pub(crate) fn new(setup: Setup, mut choices: Choices, prototype: S, workload: W, trace: Trace) -> Self {
+    pub(crate) fn new(
+        setup: Setup,
+        deployment: Deployment,
+        mut choices: Choices,
+        prototype: S,
+        workload: W,
+        trace: Trace,
+    ) -> Self {
         let (voters, count) = (usize::from(setup.voters), usize::from(setup.nodes()));
         let members: Vec<Member> = (1..=count as u64).map(first_member).collect();
         let mut founding = Configuration::of_voters(members[..voters].iter().copied());
@@ -219,6 +228,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             clients.push(one);
         }
         let mut world = World {
+            deployment,
             now: 0,
             steps_at_now: 0,
             events: 0,

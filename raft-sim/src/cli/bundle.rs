@@ -9,11 +9,11 @@ use std::process::Command;
 use std::time::{Duration, Instant as WallClock};
 
 use indicatif::ProgressBar;
+use raft_sim::Plan;
 use raft_sim::page;
 use raft_sim::run::RunReport;
-use raft_sim::shrink::{Shrunk, shrink};
+use raft_sim::shrink::{Shrunk, shrink_plan};
 use raft_sim::story::Story;
-use raft_sim::swarm::Setup;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::hint;
@@ -40,12 +40,12 @@ pub(super) fn write(folder: &Path, what: &str, report: &RunReport) -> Result<(),
         let steps = fs::read_to_string(what).map_err(|error| format!("can't read {what}: {error}"))?;
         files.push(("steps.json", &of_steps, steps));
     } else {
-        files.push(("setup.json", &of_setup, json(&report.setup)?));
+        files.push(("setup.json", &of_setup, json(&report.plan())?));
         let history = report.history.clone().unwrap_or_default();
         files.push(("history.jsonl", &of_history, history));
         if let Some(small) = small(report) {
             let sentence = "what is left of it: a smaller run that fails in the same way";
-            files.push(("shrunk.json", sentence, small.report.setup.to_text()));
+            files.push(("shrunk.json", sentence, small.report.plan().to_text()));
         }
     }
     // An earlier bundle in this folder may have files that this one has not.
@@ -63,9 +63,8 @@ pub(super) fn write(folder: &Path, what: &str, report: &RunReport) -> Result<(),
     files.into_iter().try_for_each(|(name, _, text)| fs::write(folder.join(name), text)).map_err(broken)
 }
 
-fn json(setup: &Setup) -> Result<String, String> {
-    serde_json::to_string_pretty(setup)
-        .map_err(|error| format!("the setup can't be written as JSON: {error}"))
+fn json(plan: &Plan) -> Result<String, String> {
+    serde_json::to_string_pretty(plan).map_err(|error| format!("the setup can't be written as JSON: {error}"))
 }
 
 /// A smaller run with the same failure, if this one fails.
@@ -74,7 +73,7 @@ fn small(report: &RunReport) -> Option<Shrunk> {
     let bar = ProgressBar::new_spinner().with_message("makes the run small, for a minute at most");
     bar.enable_steady_tick(Duration::from_millis(200));
     let began = WallClock::now();
-    let small = shrink(&report.setup, &|| began.elapsed() >= SHRINK, &mut |_| {});
+    let small = shrink_plan(&report.plan(), &|| began.elapsed() >= SHRINK, &mut |_| {});
     bar.finish_and_clear();
     small
 }

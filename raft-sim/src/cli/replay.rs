@@ -11,7 +11,7 @@ use raft_core::replica::recording::Head;
 use raft_sim::check::{export_edn, read_history};
 use raft_sim::page;
 use raft_sim::recording;
-use raft_sim::run::{RunOptions, RunReport, run_seed};
+use raft_sim::run::{RunOptions, RunReport, run_plan, run_seed};
 use raft_sim::trace::{Kind, Record, header};
 
 use super::output::{Output, check_distinct};
@@ -138,17 +138,14 @@ pub(crate) fn run(what: &str, details: bool) -> Result<RunReport, String> {
         return path?.replay().map_err(|error| format!("{what}: {error}"));
     }
     let mut options = RunOptions { trace: true, ..RunOptions::default() };
-    let seed = match what.parse() {
-        Ok(seed) => seed,
+    let report = match what.parse() {
+        Ok(seed) => run_seed(seed, &options),
         Err(_) => {
-            let setup = setup::read(Path::new(what))?;
-            let seed = setup.seed;
-            options.lists_decisions = setup.decisions.is_some();
-            options.setup = Some(setup);
-            seed
+            let plan = setup::read(Path::new(what))?;
+            options.lists_decisions = plan.setup().decisions.is_some();
+            run_plan(&plan, &options)
         }
     };
-    let report = run_seed(seed, &options);
     tell_unused(what, &report, details);
     Ok(report)
 }

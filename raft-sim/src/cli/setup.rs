@@ -3,9 +3,7 @@
 use std::path::Path;
 
 use clap::Args;
-use raft_sim::choices::Choices;
-use raft_sim::swarm::{Setup, draw};
-use raft_sim::{explore, text_file};
+use raft_sim::{Plan, explore, text_file};
 
 use super::{EXIT_OK, hint, out};
 
@@ -17,8 +15,7 @@ pub(crate) struct SetupArguments {
 }
 
 pub(crate) fn main(arguments: &SetupArguments) -> Result<u8, String> {
-    let setup = draw(arguments.seed, &mut Choices::seeded(arguments.seed));
-    let json = serde_json::to_string_pretty(&setup);
+    let json = serde_json::to_string_pretty(&Plan::of_seed(arguments.seed));
     let json = json.map_err(|error| format!("the setup can't be written as JSON: {error}"))?;
     out!("{json}");
     Ok(EXIT_OK)
@@ -36,7 +33,7 @@ pub(crate) fn read_path(path: &Path) -> Option<Result<explore::Path, String>> {
 }
 
 /// Reads a printed setup, which may have been edited.
-pub(crate) fn read(path: &Path) -> Result<Setup, String> {
+pub(crate) fn read(path: &Path) -> Result<Plan, String> {
     let (file, program) = (path.display(), hint::program());
     let compare = format!("`{program} setup SEED` prints a setup to compare with");
     let text = text_file::read(path).map_err(|error| {
@@ -48,10 +45,9 @@ pub(crate) fn read(path: &Path) -> Result<Setup, String> {
             hint::path(path)
         ));
     }
-    let setup: Setup =
-        text_file::parse(path, &text, "a setup").map_err(|error| format!("{error}\n{compare}"))?;
-    match setup.validate() {
-        Ok(()) => Ok(setup),
+    let plan = text_file::parse_plan(path, &text).map_err(|error| format!("{error}\n{compare}"))?;
+    match plan.validate() {
+        Ok(()) => Ok(plan),
         Err(error) => Err(format!("{file}: {} {}; change it and run this again", error.setting, error.rule)),
     }
 }

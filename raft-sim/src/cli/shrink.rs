@@ -8,11 +8,10 @@ use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
 use indicatif::ProgressBar;
-use raft_sim::choices::Choices;
+use raft_sim::Plan;
 use raft_sim::explore::{self, Verdict};
 use raft_sim::run::RunReport;
-use raft_sim::shrink::{Size, shrink};
-use raft_sim::swarm::{Setup, draw};
+use raft_sim::shrink::{Size, shrink_plan};
 
 use super::output::{Output, check_distinct};
 use super::{EXIT_OK, EXIT_USAGE, hint, out, parse_duration, setup};
@@ -46,7 +45,7 @@ pub(crate) fn main(arguments: &ShrinkArguments) -> Result<u8, String> {
     let is_over = || began.elapsed() >= arguments.time;
     let input = Path::new(&arguments.what);
     let left = match (arguments.what.parse(), setup::read_path(input)) {
-        (Ok(seed), _) => shrink_setup(&draw(seed, &mut Choices::seeded(seed)), &is_over, &output)?,
+        (Ok(seed), _) => shrink_setup(&Plan::of_seed(seed), &is_over, &output)?,
         (Err(_), None) => shrink_setup(&setup::read(input)?, &is_over, &output)?,
         (Err(_), Some(path)) => shrink_steps(&path?, &is_over, &output)?,
     };
@@ -72,10 +71,11 @@ pub(crate) fn main(arguments: &ShrinkArguments) -> Result<u8, String> {
 }
 
 /// Writes each smaller setup, and tells what is left. None if the run does not fail.
-fn shrink_setup(start: &Setup, is_over: &dyn Fn() -> bool, output: &Output) -> Result<Option<Size>, String> {
+fn shrink_setup(start: &Plan, is_over: &dyn Fn() -> bool, output: &Output) -> Result<Option<Size>, String> {
     let bar = ProgressBar::new_spinner();
     bar.enable_steady_tick(Duration::from_millis(200));
-    let mut on_progress = |RunReport { setup, events, .. }: &RunReport| {
+    let mut on_progress = |report: &RunReport| {
+        let RunReport { setup, events, .. } = report;
         bar.set_message(format!(
             "nodes: {}, faults: {}, events: {events}",
             setup.nodes(),
@@ -83,13 +83,13 @@ fn shrink_setup(start: &Setup, is_over: &dyn Fn() -> bool, output: &Output) -> R
         ));
         // If the reason lasts, the last write tells it.
         if !output.is_stream() {
-            let _ = output.write(&setup.to_text());
+            let _ = output.write(&report.plan().to_text());
         }
     };
-    let shrunk = shrink(start, is_over, &mut on_progress);
+    let shrunk = shrink_plan(start, is_over, &mut on_progress);
     bar.finish_and_clear();
     let Some(shrunk) = shrunk else { return Ok(None) };
-    output.write(&shrunk.report.setup.to_text())?;
+    output.write(&shrunk.report.plan().to_text())?;
     out!("{}", shrunk.paragraph());
     Ok(Some(Size::of(&shrunk.report)))
 }

@@ -9,13 +9,12 @@ use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
 use indicatif::ProgressBar;
-use raft_sim::choices::Choices;
+use raft_sim::Plan;
 use raft_sim::failure::FailureKind;
 use raft_sim::page;
 use raft_sim::run::RunReport;
-use raft_sim::swarm::draw;
 use raft_sim::trace::plain;
-use raft_sim::why::{Jump, NoAnswer, Why, memories, why};
+use raft_sim::why::{Jump, NoAnswer, Why, memories_of_plan, why_plan};
 
 use super::output::{Output, check_distinct, quoted};
 use super::{EXIT_OK, EXIT_USAGE, hint, out, parse_duration, parse_seeds, replay, setup};
@@ -55,11 +54,11 @@ pub(crate) fn lost_at(line: &str) -> Option<u64> {
 
 pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
     let start = match arguments.what.parse() {
-        Ok(seed) => draw(seed, &mut Choices::seeded(seed)),
+        Ok(seed) => Plan::of_seed(seed),
         Err(_) => setup::read(Path::new(&arguments.what))?,
     };
     if let Some(events) = arguments.memories.clone() {
-        memories(&start, events).for_each(|(event, hash)| out!("{event} {hash:016x}"));
+        memories_of_plan(&start, events).for_each(|(event, hash)| out!("{event} {hash:016x}"));
         return Ok(EXIT_OK);
     }
     check_distinct([arguments.html.as_deref(), Some(Path::new(&arguments.what))])?;
@@ -69,7 +68,7 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
     let jobs = std::thread::available_parallelism().map_or(1, |jobs| jobs.get() as u64);
     let bar = ProgressBar::new_spinner().with_message("trying random continuations");
     bar.enable_steady_tick(Duration::from_millis(200));
-    let found = why(&start, arguments.futures, jobs, &is_over);
+    let found = why_plan(&start, arguments.futures, jobs, &is_over);
     bar.finish_and_clear();
     let found = match found {
         Ok(found) => found,

@@ -185,7 +185,7 @@ function tellVerdict() {
   const facts = [
     header.seed !== undefined && `seed ${header.seed}`, nodeCount && `${nodeCount} nodes`, clientCount && `${clientCount} ${clientCount === 1 ? 'client' : 'clients'}`,
     header.events && `${number(header.events)} events`, header.time && `${seconds(header.time, 1)} of virtual time`,
-    header.lives > 1 && `the last of ${header.lives} lives`,
+    header.lives > 1 && `the last of ${header.lives} lives`, ...(header.deployment ?? []),
   ];
   $('run').textContent = facts.filter(Boolean).join(' · ');
   const count = (outcome) => operations.filter((operation) => operation.outcome === outcome).length;

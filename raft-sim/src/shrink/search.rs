@@ -1,6 +1,6 @@
 //! Runs candidates, and keeps the first one that fails in the same way at a lower cost.
 //!
-//! The cost of a run is its number of events times the weight of its setup. So a simpler setup may take somewhat longer to fail, and since the
+//! The cost of a run is its number of events times the weight of its plan. So a simpler plan may take somewhat longer to fail, and since the
 //! cost only falls, the search ends. A candidate is cut off at the event from which it would cost more.
 
 use std::ops::Range;
@@ -9,8 +9,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use super::{DECISIONS_MAX, Run, Wanted, decisions, setups, wanted};
 use crate::choices::{Choices, Draw};
 use crate::failure::FailureKind;
+use crate::plan::Plan;
 use crate::run::{RunOptions, RunReport};
-use crate::swarm::Setup;
+use crate::swarm::{Deployment, Setup};
 
 /// Candidates with about so many events run between two looks at the time.
 const BATCH_EVENTS: u64 = 20_000;
@@ -33,13 +34,13 @@ pub(super) struct Search<'a> {
 }
 
 /// A seed weighs as much as the longest list of decisions that a person would read.
-fn weight(setup: &Setup) -> u64 {
-    setups::weight(setup) + 3 * decisions::count(setup).unwrap_or(DECISIONS_MAX) as u64
+fn weight(setup: &Setup, deployment: &Deployment) -> u64 {
+    setups::weight(setup, deployment) + 3 * decisions::count(setup).unwrap_or(DECISIONS_MAX) as u64
 }
 
 /// Of two runs with the same cost, the one with the weaker faults counts as smaller.
 pub(super) fn cost(report: &RunReport) -> (u64, u64) {
-    (report.events * weight(&report.setup), setups::strength(&report.setup))
+    (report.events * weight(&report.setup, &report.trace.deployment), setups::strength(&report.setup))
 }
 
 pub(super) fn wanted_of(report: &RunReport) -> Option<Wanted> {
@@ -64,6 +65,11 @@ impl<'a> Search<'a> {
         &self.best.setup
     }
 
+    /// The deployment of the best run.
+    pub(super) fn deployment(&self) -> &Deployment {
+        &self.best.trace.deployment
+    }
+
     /// Whether the failure is a lack of progress.
     pub(super) fn is_liveness(&self) -> bool {
         self.wanted.0 == FailureKind::Liveness
@@ -84,7 +90,7 @@ impl<'a> Search<'a> {
             return;
         }
         let mut listed =
-            (self.run)(self.setup(), RunOptions { lists_decisions: true, ..RunOptions::default() });
+            (self.run)(&self.best.plan(), RunOptions { lists_decisions: true, ..RunOptions::default() });
         if wanted_of(&listed).as_ref() != Some(&self.wanted) {
             return;
         }
@@ -97,12 +103,18 @@ impl<'a> Search<'a> {
 
     /// Tries a change of the setup: first with the same decisions, then with other seeds. Returns whether it was kept.
     pub(super) fn try_change(&mut self, change: impl FnOnce(&mut Setup)) -> bool {
+        self.try_plan(|plan| change(&mut plan.setup))
+    }
+
+    /// The same for a change of the whole plan.
+    pub(super) fn try_plan(&mut self, change: impl FnOnce(&mut Plan)) -> bool {
         if (self.is_over)() {
             return false;
         }
-        let mut setup = self.setup().clone();
-        change(&mut setup);
-        setup != *self.setup() && self.try_seeds(&setup, 0..self.seeds + 1)
+        let mut plan = self.best.plan();
+        change(&mut plan);
+        let is_changed = (&plan.setup, &plan.deployment) != (self.setup(), self.deployment());
+        is_changed && self.try_seeds(&plan, 0..self.seeds + 1)
     }
 
     /// Makes a change again and again, as long as it is kept.
@@ -112,7 +124,7 @@ impl<'a> Search<'a> {
 
     /// Tries the same setup with so many other seeds: they may lead to the failure sooner.
     pub(super) fn try_other_seeds(&mut self, count: u64) -> bool {
-        self.try_seeds(&self.setup().clone(), 1..count + 1)
+        self.try_seeds(&self.best.plan(), 1..count + 1)
     }
 
     /// Tries so many setups that `draw` makes, each with a new seed and with so many events at most. Returns whether one was kept.
@@ -120,6 +132,7 @@ impl<'a> Search<'a> {
         &mut self,
         count: u64,
         events: u64,
+        deployment: &Deployment,
         draw: impl Fn(&mut Draw<'_>) -> Setup,
     ) -> bool {
         let last = self.seed;
@@ -128,9 +141,10 @@ impl<'a> Search<'a> {
             let seed = last.wrapping_add(number);
             let mut choices = Choices::seeded(seed);
             let stream = choices.stream("sketch", 0, 0);
-            Setup { seed, ..draw(&mut Draw::new(&mut choices, stream)) }
+            let setup = Setup { seed, ..draw(&mut Draw::new(&mut choices, stream)) };
+            Plan { setup, deployment: deployment.clone() }
         });
-        self.try_all(candidates.filter(|setup| setup.validate().is_ok()), events)
+        self.try_all(candidates.filter(|plan| plan.validate().is_ok()), events)
     }
 
     /// Leaves parts away: first all together, then fewer and fewer, then each one alone.
@@ -154,23 +168,27 @@ impl<'a> Search<'a> {
         is_smaller
     }
 
-    /// Number 0 is the setup as it is. Each further number gives it a seed that was not tried yet.
-    fn try_seeds(&mut self, setup: &Setup, numbers: Range<u64>) -> bool {
-        if setup.validate().is_err() {
+    /// Number 0 is the plan as it is. Each further number gives it a seed that was not tried yet.
+    fn try_seeds(&mut self, plan: &Plan, numbers: Range<u64>) -> bool {
+        if plan.validate().is_err() {
             return false;
         }
         let last = self.seed;
         self.seed = last.wrapping_add(numbers.end - 1);
-        let candidate = |number: u64| match number {
-            0 => setup.clone(),
-            _ => Setup { seed: last.wrapping_add(number), decisions: None, ..setup.clone() },
+        let candidate = |number: u64| {
+            let mut plan = plan.clone();
+            if number > 0 {
+                (plan.setup.seed, plan.setup.decisions) = (last.wrapping_add(number), None);
+            }
+            plan
         };
-        let events_max = (cost(&self.best).0 / weight(setup)).clamp(1, self.events_max.max(1));
+        let events_max =
+            (cost(&self.best).0 / weight(&plan.setup, &plan.deployment)).clamp(1, self.events_max.max(1));
         self.try_all(numbers.map(candidate), events_max)
     }
 
     /// Keeps the first candidate that is smaller. Returns whether there is one.
-    fn try_all(&mut self, mut candidates: impl Iterator<Item = Setup>, events_max: u64) -> bool {
+    fn try_all(&mut self, mut candidates: impl Iterator<Item = Plan>, events_max: u64) -> bool {
         let size = self.cores.max((BATCH_EVENTS / events_max) as usize);
         let found = std::iter::repeat_with(|| Vec::from_iter(candidates.by_ref().take(size)))
             .take_while(|batch| !batch.is_empty() && !(self.is_over)())
@@ -183,15 +201,15 @@ impl<'a> Search<'a> {
 
     /// The first candidate in their order that is smaller, whichever run ended first.
     #[allow(clippy::disallowed_methods, reason = "each run is one thread, and these are several runs")]
-    fn first_smaller(&self, candidates: &[Setup], events_max: u64) -> Option<RunReport> {
+    fn first_smaller(&self, candidates: &[Plan], events_max: u64) -> Option<RunReport> {
         let (run, wanted, cost_now) = (self.run, &self.wanted, cost(&self.best));
         let next = AtomicUsize::new(0);
         let work = || loop {
             let place = next.fetch_add(1, Ordering::Relaxed);
-            let setup = candidates.get(place)?;
-            let lists_decisions = setup.decisions.is_some();
+            let plan = candidates.get(place)?;
+            let lists_decisions = plan.setup.decisions.is_some();
             let mut report = run(
-                setup,
+                plan,
                 RunOptions { events_max: Some(events_max), lists_decisions, ..RunOptions::default() },
             );
             // Decisions that the run did not ask for are gone.

@@ -7,7 +7,7 @@ use super::search::Search;
 use super::{EVENTS_SHORT, sketches};
 use crate::run::FailureReport;
 use crate::schedule::{Fault, FaultKind, Target};
-use crate::swarm::{CrashSetup, NetworkSetup, Noise, Setup};
+use crate::swarm::{CrashSetup, Deployment, NetworkSetup, Noise, Setup};
 
 /// A search for other seeds alone gets so many times as many of them as a change does.
 const SEEDS_FACTOR: u64 = 4;
@@ -46,15 +46,16 @@ pub(super) const FEATURES: [fn(&mut Setup); 20] = [
     |setup| setup.load.keys = 1,
 ];
 
-/// How much of a setup a reader must keep in mind. A fault counts as much as a node, and a setting counts least.
-pub(super) fn weight(setup: &Setup) -> u64 {
+/// How much of a plan a reader must keep in mind. A fault or an addition counts as much as a node, and a setting counts least.
+pub(super) fn weight(setup: &Setup, deployment: &Deployment) -> u64 {
     let mut plain = Setup { faults: Vec::new(), decisions: None, ..setup.clone() };
     let features = FEATURES.iter().filter(|turn_off| {
         let before = plain.clone();
         turn_off(&mut plain);
         plain != before
     });
-    let large = usize::from(setup.nodes()) + setup.faults.len() + setup.lives as usize;
+    let large =
+        usize::from(setup.nodes()) + setup.faults.len() + setup.lives as usize + deployment.parts().len();
     let small = features.count() + setup.load.clients as usize;
     (20 * large + 3 * small + setup.settings.changed().len()) as u64
 }
@@ -71,10 +72,13 @@ pub(super) fn strength(setup: &Setup) -> u64 {
 /// Tries each way once. Returns whether the run became smaller.
 pub(super) fn simplify(search: &mut Search<'_>) -> bool {
     let ways = [
+        fewer_additions,
         only_chance,
         sketches::simplify,
         shorten,
         isolate_fault,
+        // Again, since shorter runs get further with the same seeds.
+        fewer_additions,
         fewer_participants,
         fewer_faults,
         fewer_features,
@@ -82,6 +86,15 @@ pub(super) fn simplify(search: &mut Search<'_>) -> bool {
         weaker_faults,
     ];
     ways.iter().filter(|way| way(search)).count() > 0
+}
+
+/// Takes the boldest simpler deployment with which the run fails, and goes on from that one.
+fn fewer_additions(search: &mut Search<'_>) -> bool {
+    let mut try_each = || {
+        let candidates = search.deployment().simpler();
+        candidates.into_iter().any(|simpler| search.try_plan(|plan| plan.deployment = simpler))
+    };
+    std::iter::from_fn(|| try_each().then_some(())).count() > 0
 }
 
 /// A long run mostly fails by one of its last faults, and some luck. Any change before that fault loses the luck. So each of these faults
@@ -111,9 +124,9 @@ fn shorten(search: &mut Search<'_>) -> bool {
     let failure = |search: &Search<'_>| search.best.failure.as_ref().map_or((0, 0), |it| (it.life, it.time));
     if search.setup().lives > 1 {
         let (life, _) = failure(search);
-        is_smaller |= search.try_change(|setup| *setup = setup.of_life(life));
+        is_smaller |= search.try_plan(|plan| *plan = plan.of_life(life));
     }
-    let size = |search: &Search<'_>| search.best.events * weight(search.setup());
+    let size = |search: &Search<'_>| search.best.events * weight(search.setup(), search.deployment());
     loop {
         is_smaller |= end_sooner(search);
         let size_before = size(search);

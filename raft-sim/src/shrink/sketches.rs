@@ -7,6 +7,7 @@ use super::search::Search;
 use super::setups::{FEATURES, end_sooner, harsher, remove_nodes};
 use crate::choices::Draw;
 use crate::failure::FailureKind;
+use crate::plan::Plan;
 use crate::run::FailureReport;
 use crate::schedule::{Fault, FaultKind, Target};
 use crate::swarm::Setup;
@@ -32,11 +33,12 @@ pub(super) fn simplify(search: &mut Search<'_>) -> bool {
 fn try_some(search: &mut Search<'_>) -> bool {
     let is_long = search.best.events >= EVENTS_MIN && search.setup().decisions.is_none();
     let Some(failure) = search.best.failure.clone().filter(|_| is_long) else { return false };
-    let (life, shorter) = (search.setup().of_life(failure.life), search.best.events * 3 / 4);
+    let Plan { setup: life, deployment } = search.best.plan().of_life(failure.life);
+    let shorter = search.best.events * 3 / 4;
     let chaos = shorter.min(CHAOS_MAX);
     let events = if needs_healing(&life, &failure) { shorter } else { chaos };
     let count = (RUNS * search.best.events / chaos).clamp(SKETCHES.0, SKETCHES.1) + 4 * search.seeds;
-    search.try_drawn(count, events, |d| draw(&life, &failure, chaos, d))
+    search.try_drawn(count, events, &deployment, |d| draw(&life, &failure, chaos, d))
 }
 
 /// Whether the failure came after the chaos, and could not have been seen at its end.
@@ -115,14 +117,14 @@ mod tests {
     use crate::choices::Choices;
     use crate::failure::Failure;
     use crate::length::short_or_full;
-    use crate::run::{RunOptions, run_seed};
+    use crate::run::{RunOptions, run_plan};
 
     /// Otherwise `shrink` could leave the bug behind, and keep a run that no core can pass.
     #[test]
     fn long_a_correct_core_passes_sketches() {
         for seed in 0..short_or_full(40, 300) {
             let mut choices = Choices::seeded(seed);
-            let life = crate::swarm::draw(seed, &mut choices).of_life(0);
+            let Plan { setup: life, deployment } = Plan::of_seed(seed).of_life(0);
             let stream = choices.stream("sketch", 0, 0);
             for (kind, event, events_max) in [
                 (FailureKind::Invariant, life.events, Some(CHAOS_MAX)),
@@ -133,9 +135,10 @@ mod tests {
                 let failure = FailureReport::of(Failure::new(kind, "", String::new()), event, life.horizon);
                 let setup = draw(&life, &failure, CHAOS_MAX, &mut Draw::new(&mut choices, stream));
                 assert_eq!(setup.validate(), Ok(()), "seed {seed}");
-                let found =
-                    run_seed(seed, &RunOptions { setup: Some(setup), events_max, ..RunOptions::default() })
-                        .failure;
+                let plan = Plan { setup, deployment: deployment.clone() };
+                // The search skips a sketch that does not fit the deployment.
+                let plan = if plan.validate().is_ok() { plan } else { plan.setup.into() };
+                let found = run_plan(&plan, &RunOptions { events_max, ..RunOptions::default() }).failure;
                 let is_excused = |it: &FailureReport| it.kind == FailureKind::Liveness && kind != it.kind;
                 assert!(found.as_ref().is_none_or(is_excused), "seed {seed}: {found:?}");
             }

@@ -13,9 +13,9 @@ use crate::schedule::{Fault, FaultKind};
 /// The longest span in a setup, in microseconds: about 19 hours. Sums and products of a few spans then fit into a number.
 const SPAN_MAX: u64 = 1 << 36;
 
-/// Everything that a run starts from. As JSON it can be printed, edited and run again.
+/// What a run starts from, without the additions of a [`Plan`](crate::Plan). As JSON it can be printed, edited and run again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "crate::Plan")]
 pub struct Setup {
     /// The source of the decisions during the run.
     pub seed: u64,
@@ -23,12 +23,12 @@ pub struct Setup {
     pub mode: Mode,
     /// Commands and states are so many times as long as those of the built-in key-value store. All limits and rates in bytes are as many
     /// times higher.
-    #[serde(default = "one", skip_serializing_if = "is_one")]
+    #[serde(skip_serializing_if = "is_one")]
     pub scale: u64,
     /// The number of members that found the cluster. All of them are voters.
     pub voters: u8,
     /// The number of further nodes. Each has an initialised directory without members, and waits to be added.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub spares: u8,
     /// The run consists of this many clusters, one after the other, each from its first start. They share the events, the horizon
     /// and the faults.
@@ -38,7 +38,7 @@ pub struct Setup {
     /// The chaos ends at this time at the latest, in microseconds.
     pub horizon: u64,
     /// The run ends with the chaos: what the clients saw until then is judged, and progress is not. `shrink` sets this.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_false")]
     pub skips_healing: bool,
     /// After the chaos, no node reaches another one for this many microseconds. Then the nodes are healed.
     pub outage: u64,
@@ -47,19 +47,19 @@ pub struct Setup {
     /// Some of the healed nodes still have a full disk for a while, and some have a clock that was just corrected.
     pub leftovers: bool,
     /// At the end, one voter of the healed nodes does not hear its leader for a while.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_false")]
     pub bad_link: bool,
     /// At the end, the leader is lost for ever.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_false")]
     pub loses_leader: bool,
     /// At the end, all members but one are lost, and the cluster is founded anew. Then the others come back.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_false")]
     pub loses_quorum: bool,
     /// All nodes run an earlier version at first, and the cluster has its feature level.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_false")]
     pub old_version: bool,
     /// Clocks break the bound of the leases, and stale reads under a lease are counted instead of failing the run.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_false")]
     pub excuses_stale_reads: bool,
     /// The limits and times of every node.
     pub settings: Settings,
@@ -74,13 +74,13 @@ pub struct Setup {
     /// By node: how much faster than true time its clock runs, in parts per million.
     pub clock_ppm: Vec<i32>,
     /// By node: its priority as a leader. The nodes after the last one have none.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub priorities: Vec<u8>,
     /// The faults, in order of time.
     pub faults: Vec<Fault>,
     /// If present, the run takes these decisions and the default answer for all others. The seed then decides only the nodes' election
     /// timeouts. `docs/simulator.md` lists the streams.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub decisions: Option<Decisions>,
 }
 
@@ -90,7 +90,7 @@ fn is_zero(spares: &u8) -> bool {
     *spares == 0
 }
 
-/// The scale of a setup without one.
+/// The asymmetry of links without one.
 fn one() -> u64 {
     1
 }

@@ -9,6 +9,11 @@ impl Setup {
     /// standard value are left out, and so are the zeros of links, disks and crashes.
     #[must_use]
     pub fn to_text(&self) -> String {
+        self.to_text_with(Vec::new())
+    }
+
+    /// The same, after the lines of further keys.
+    pub(crate) fn to_text_with(&self, mut lines: Vec<String>) -> String {
         let defaults = json!({
             "settings": Settings::default(),
             "network": NetworkSetup::default(),
@@ -16,7 +21,6 @@ impl Setup {
             "crash": CrashSetup::default(),
         });
         let mut all = json!(self);
-        let mut lines = Vec::new();
         for (name, part) in all.as_object_mut().into_iter().flatten() {
             if let Value::Object(fields) = part {
                 fields.retain(|field, value| defaults[name][field] != *value);

@@ -27,6 +27,8 @@ struct Header {
     time: u64,
     /// How many lives the run has. The records are those of the last one.
     lives: u32,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    deployment: Vec<String>,
     fingerprint: String,
 }
 
@@ -66,6 +68,7 @@ pub fn header(report: &RunReport) -> String {
         events: report.events,
         time: report.virtual_time,
         lives: report.setup.lives.max(1),
+        deployment: report.trace.deployment.parts(),
         fingerprint: format!("{:016x}", report.fingerprint),
     })
 }

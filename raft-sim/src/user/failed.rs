@@ -11,9 +11,9 @@ use std::time::{Duration, Instant as WallClock};
 
 use super::settings::REPLAY;
 use crate::page;
+use crate::plan::Plan;
 use crate::run::{RunOptions, RunReport};
 use crate::shrink::{Run, failure_line, shrink_with};
-use crate::swarm::Setup;
 use crate::why::Why;
 
 /// A failing run is made smaller for so long.
@@ -29,11 +29,11 @@ pub(super) fn describe(report: &RunReport, run: Run<'_>, why: AskWhy<'_>, advice
     let test = test_name();
     let began = WallClock::now();
     let is_over = || began.elapsed() >= SHRINKING;
-    let shrunk = shrink_with(run, &report.setup, &is_over, &mut |_| {});
+    let shrunk = shrink_with(run, &report.plan(), &is_over, &mut |_| {});
     let fails_again = shrunk.is_some();
     let (paragraph, recorded) = match shrunk {
         Some(shrunk) => (shrunk.paragraph(), shrunk.report),
-        None => (failure_line(report), run(&report.setup, RunOptions::traced())),
+        None => (failure_line(report), run(&report.plan(), RunOptions::traced())),
     };
     let mut text =
         format!("{} fails with seed {}\n{paragraph}", test.as_deref().unwrap_or("the check"), report.seed,);
@@ -62,7 +62,7 @@ pub(super) fn describe(report: &RunReport, run: Run<'_>, why: AskWhy<'_>, advice
         );
     }
     let file = file_of(&report.seed.to_string());
-    match write_setup(&file, &recorded.setup).and_then(|()| write_page(&file, &recorded, why.as_ref())) {
+    match write_plan(&file, &recorded.plan()).and_then(|()| write_page(&file, &recorded, why.as_ref())) {
         Ok(page) => {
             add("page:  ", &page.display().to_string());
             add("again: ", &command(&file, test.as_deref()));
@@ -89,11 +89,11 @@ pub(super) fn write_page(file: &Path, recorded: &RunReport, why: Option<&Why>) -
     Ok(page)
 }
 
-/// Writes a setup, to be repeated.
-pub(super) fn write_setup(file: &Path, setup: &Setup) -> Result<(), String> {
+/// Writes a plan, to be repeated.
+pub(super) fn write_plan(file: &Path, plan: &Plan) -> Result<(), String> {
     file.parent()
         .map_or(Ok(()), fs::create_dir_all)
-        .and_then(|()| fs::write(file, setup.to_text()))
+        .and_then(|()| fs::write(file, plan.to_text()))
         .map_err(|error| format!("the setup of the run can't be written to {}: {error}", file.display()))
 }
 

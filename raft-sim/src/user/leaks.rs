@@ -2,12 +2,12 @@
 
 use std::fmt::Debug;
 
-use super::failed::{file_of, write_setup};
+use super::failed::{file_of, write_plan};
 use super::process::{identity, identity_in_new_process};
 use crate::failure::{Failure, FailureKind};
+use crate::plan::Plan;
 use crate::run::RunOptions;
 use crate::shrink::Run;
-use crate::swarm::Setup;
 
 /// What else a run depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,12 +21,12 @@ pub(super) enum Depends {
 }
 
 /// Repeats a run here and in new processes. `check` is the number of the check in its test.
-pub(super) fn depends(prototype: &impl Debug, run: Run<'_>, setup: &Setup, check: u32) -> Depends {
-    let file = file_of(&format!("{}-{}", setup.seed, std::process::id()));
-    if write_setup(&file, setup).is_err() {
+pub(super) fn depends(prototype: &impl Debug, run: Run<'_>, plan: &Plan, check: u32) -> Depends {
+    let file = file_of(&format!("{}-{}", plan.setup.seed, std::process::id()));
+    if write_plan(&file, plan).is_err() {
         return Depends::Nothing;
     }
-    let here = identity(prototype, &run(setup, RunOptions::traced()));
+    let here = identity(prototype, &run(plan, RunOptions::traced()));
     // Another state machine at the beginning: it is not the same check.
     let elsewhere = || identity_in_new_process(&file, check).filter(|there| there.0 == here.0);
     let depends = match elsewhere() {

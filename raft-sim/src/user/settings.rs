@@ -4,7 +4,7 @@ use std::env;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use crate::swarm::Setup;
+use crate::plan::Plan;
 use crate::text_file;
 
 /// The number of seeds, in the place of the number in the code.
@@ -33,12 +33,11 @@ pub(super) fn seeds(in_code: &Range<u64>) -> Range<u64> {
 ///
 /// # Panics
 /// If the file has no setup.
-pub(super) fn replay() -> Option<(PathBuf, Setup)> {
+pub(super) fn replay() -> Option<(PathBuf, Plan)> {
     let file = PathBuf::from(env::var_os(REPLAY)?);
     let bad = |what: String| -> ! { panic!("{REPLAY}={}: {what}", file.display()) };
     let text = text_file::read(&file).unwrap_or_else(|error| bad(error.to_string()));
-    let setup: Setup =
-        text_file::parse(&file, &text, "a setup").unwrap_or_else(|error| panic!("{REPLAY}={error}"));
-    setup.validate().unwrap_or_else(|error| bad(error.to_string()));
-    Some((file, setup))
+    let plan = text_file::parse_plan(&file, &text).unwrap_or_else(|error| panic!("{REPLAY}={error}"));
+    plan.validate().unwrap_or_else(|error| bad(error.to_string()));
+    Some((file, plan))
 }

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use raft_sim::run::{RunOptions, run_seed};
-use raft_sim::swarm::Setup;
+use raft_sim::Plan;
+use raft_sim::run::{RunOptions, run_plan};
 
 #[test]
 fn what_failed_once_does_not_fail_again() {
@@ -16,10 +16,8 @@ fn what_failed_once_does_not_fail_again() {
     schedules.sort();
     assert!(!schedules.is_empty());
     for path in schedules {
-        let text = fs::read_to_string(&path).expect("it can be read");
-        let setup: Setup =
-            serde_json::from_str(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        let report = run_seed(setup.seed, &RunOptions { setup: Some(setup), ..RunOptions::default() });
+        let plan = Plan::read(&path).unwrap_or_else(|error| panic!("{error}"));
+        let report = run_plan(&plan, &RunOptions::default());
         assert_eq!(report.failure_line(), None, "{}", path.display());
     }
 }

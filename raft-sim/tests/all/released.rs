@@ -70,8 +70,8 @@ fn a_history_is_checked_whole() {
 fn a_file_of_a_later_version_is_refused_as_such() {
     let folder = Folder::new("released-later");
     for file in ["shrunk-planted.json", "steps.json"] {
-        let later = released_text(file).replacen('{', "{\"new\": 1, \"version\": 2,", 1);
-        raft_sim(&["replay", &folder.write(file, later)]).assert_refused(&["has version 2", "of version 1"]);
+        let later = released_text(file).replacen('{', "{\"new\": 1, \"version\": 3,", 1);
+        raft_sim(&["replay", &folder.write(file, later)]).assert_refused(&["has version 3", "of version 1"]);
     }
     let same = released_text("shrunk-planted.json").replacen('{', "{\"version\": 1,", 1);
     let [with, without] = [folder.write("same.json", same), released("shrunk-planted.json")]

@@ -35,10 +35,10 @@ fn long_the_check_finds_the_bug_and_its_replay_passes_after_the_fix() {
     let failure = shown.lines().next().unwrap();
     let seed = failure.strip_prefix("the_hall_survives_faults fails with seed ").unwrap().parse().unwrap();
     let report = simulated::run_first_hall(seed);
-    assert_eq!(report.failure.expect("the seed of the page fails").oracle, RULE);
+    assert_eq!(report.failure.as_ref().expect("the seed of the page fails").oracle, RULE);
     assert!(shown.contains(RULE));
     let mut setup = Path::new(env!("CARGO_TARGET_TMPDIR")).join("tutorial.json");
-    fs::write(&setup, report.setup.to_text()).unwrap();
+    fs::write(&setup, report.plan().to_text()).unwrap();
 
     if env::var_os("RAFT_TESTS").is_some_and(|tests| tests == "full") {
         let (has_passed, said) = run_simulated(&[(either::FIRST, "1")]);
