@@ -1,8 +1,15 @@
 //! Effects, counted where they happen. An injected fault that changes nothing does not count.
 
+mod tally;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+
+use crate::exemptions::{EXEMPTIONS, Exemption};
+
+#[doc(hidden)]
+pub use tally::{TALLIES, Tally};
 
 macro_rules! effects {
     ($($variant:ident $name:literal),* $(,)?) => {
@@ -192,13 +199,18 @@ effects! {
     CoreSmallerThanCluster "liveness with a proper subset",
 }
 
+/// The places in [`Counts`]: first the effects, then the tallies, then the exemptions.
+const FIRST_TALLY: usize = EFFECTS.len();
+const FIRST_EXEMPTION: usize = FIRST_TALLY + TALLIES.len();
+const PLACES: usize = FIRST_EXEMPTION + EXEMPTIONS.len();
+
 /// How often each effect happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Counts([u64; EFFECTS.len()]);
+pub struct Counts([u64; PLACES]);
 
 impl Default for Counts {
     fn default() -> Counts {
-        Counts([0; EFFECTS.len()])
+        Counts([0; PLACES])
     }
 }
 
@@ -232,9 +244,72 @@ impl Counts {
         self.0[effect as usize]
     }
 
-    /// All effects by name, including effects that never happened.
+    /// Counts one.
+    #[allow(dead_code)]
+    pub(crate) fn tally(&mut self, tally: Tally) {
+        self.tally_many(tally, 1);
+    }
+
+    /// Counts many.
+    pub(crate) fn tally_many(&mut self, tally: Tally, count: u64) {
+        self.0[FIRST_TALLY + tally as usize] += count;
+    }
+
+    /// How often something happened that is no [`Effect`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn tallied(&self, tally: Tally) -> u64 {
+        self.0[FIRST_TALLY + tally as usize]
+    }
+
+    /// Marks the run as one that needed an exemption. To do so again changes nothing.
+    pub(crate) fn exempt(&mut self, exemption: Exemption) {
+        self.0[FIRST_EXEMPTION + exemption as usize] = 1;
+    }
+
+    /// Whether the run needed an exemption, in any of its lives.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_exempt(&self, exemption: Exemption) -> bool {
+        self.0[FIRST_EXEMPTION + exemption as usize] > 0
+    }
+
+    /// The names of the exemptions that the run needed.
+    pub(crate) fn exemptions(&self) -> Vec<&'static str> {
+        EXEMPTIONS
+            .iter()
+            .filter(|(exemption, ..)| self.is_exempt(*exemption))
+            .map(|(_, name, ..)| *name)
+            .collect()
+    }
+
+    /// All counts by name, including those that are zero. Some of them are no [`Effect`].
     #[must_use]
     pub fn to_map(&self) -> BTreeMap<&'static str, u64> {
-        EFFECTS.iter().map(|(effect, name)| (*name, self.get(*effect))).collect()
+        let effects = EFFECTS.iter().map(|(effect, name)| (*name, self.get(*effect)));
+        effects.chain(TALLIES.iter().map(|(tally, name)| (*name, self.tallied(*tally)))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tallies_and_exemptions_add_up_over_lives_and_are_no_effects() {
+        let (mut life, mut run) = (Counts::default(), Counts::default());
+        life.tally(Tally::FarLinks);
+        life.tally_many(Tally::FarLinks, 2);
+        life.exempt(Exemption::ClocksBeyondBound);
+        assert!(run.exemptions().is_empty());
+        run.add_all(&life);
+        run.add_all(&life);
+        assert_eq!((run.tallied(Tally::FarLinks), run.exemptions()), (6, vec!["clocks-beyond-bound"]));
+        assert_eq!(run.to_map().values().sum::<u64>(), 6);
+    }
+
+    #[test]
+    fn no_two_counts_have_one_name() {
+        assert_eq!(Counts::default().to_map().len(), EFFECTS.len() + TALLIES.len());
     }
 }

@@ -47,6 +47,8 @@ mod compat;
 pub mod counts;
 pub mod disk;
 mod disk_ops;
+#[doc(hidden)]
+pub mod exemptions;
 pub mod explore;
 pub mod failure;
 pub mod kv;

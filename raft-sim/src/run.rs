@@ -9,6 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::choices::{Choices, Decisions};
 use crate::counts::{Counts, Effect};
+use crate::exemptions::Exemption;
 use crate::failure::{Failure, FailureKind};
 use crate::kv::Kv;
 use crate::machine::Machine;
@@ -221,6 +222,9 @@ fn run_life<S: Machine, W: Workload<S>>(
     world.counts.add_many(Effect::TransfersOfTen, transfers.begun);
     world.counts.add_many(Effect::TransfersInterrupted, transfers.interrupted);
     world.counts.add_many(Effect::TransfersFinished, transfers.finished);
+    if world.counts.get(Effect::StaleReads) > 0 {
+        world.counts.exempt(Exemption::ClocksBeyondBound);
+    }
     report.fingerprint = world.fingerprint.0;
     report.events += world.events;
     report.virtual_time += world.now;
@@ -416,6 +420,7 @@ impl RunReport {
             "converged_in": self.converged_in,
             "longest_still": self.longest_still,
             "counts": counts,
+            "exemptions": self.counts.exemptions(),
             "marks": self.marks.to_map(),
             "measures": self.measures.to_map(),
             "failure": failure,

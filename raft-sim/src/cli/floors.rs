@@ -4,11 +4,15 @@
 //! A new effect or mark does not compile without its line here. The shares were measured over 400 seeds or more. `run` prints beside each
 //! one how many of the possible seeds reached it.
 
+mod wider;
+
 use raft_sim::counts::Effect;
 use raft_sim::marks::{Ingredient, Mark};
 use raft_sim::schedule::{Deception, FaultKind, Shape};
 use raft_sim::swarm::Setup;
 use serde::{Deserialize, Serialize};
+
+pub(crate) use wider::of_tally;
 
 /// Seeds in which something was possible, and those that reached it.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -21,6 +25,9 @@ pub(crate) struct Share {
 const EXPECTED_FOR_HALF: u64 = 120;
 /// If this many seeds are expected, chance leaves out all of them once in five hundred million hunts (`exp(-expected)`).
 const EXPECTED_FOR_ONE: u64 = 20;
+/// If at most half of this many seeds are expected, chance gives more than all of them once in three million hunts (Chernoff:
+/// `exp(-expected / 3)`).
+const ALLOWED_MIN: u64 = 90;
 
 impl Share {
     /// Adds a seed in which it was possible.
@@ -43,6 +50,11 @@ impl Share {
             EXPECTED_FOR_ONE.. => 1,
             _ => 0,
         }
+    }
+
+    /// How many seeds may reach it, if its ceiling is `per_mille`. A small hunt may have more than that share, since chance may decide.
+    pub(crate) fn allowed(self, per_mille: u64) -> u64 {
+        (self.possible.saturating_mul(per_mille) / 1_000).max(ALLOWED_MIN)
     }
 }
 

@@ -5,7 +5,8 @@ mod tables;
 
 use std::collections::BTreeMap;
 
-use raft_sim::counts::{EFFECTS, Effect};
+use raft_sim::counts::{EFFECTS, Effect, TALLIES};
+use raft_sim::exemptions::EXEMPTIONS;
 use raft_sim::failure::FailureKind;
 use raft_sim::marks::{MARKS, Mark};
 use raft_sim::measures::{MEASURES, Measure};
@@ -13,7 +14,7 @@ use raft_sim::run::RunReport;
 use serde::{Deserialize, Serialize};
 
 use super::failures::FailedSeed;
-use super::floors::{Share, of_effect, of_mark};
+use super::floors::{Share, of_effect, of_mark, of_tally};
 use super::layout::group;
 use super::spread::Spread;
 
@@ -60,12 +61,17 @@ pub(crate) struct Totals {
     measures: BTreeMap<Measure, Spread>,
     effects: BTreeMap<Effect, EffectTotal>,
     marks: BTreeMap<Mark, MarkTotal>,
+    /// By name, as are the exemptions. Shards of release 0.1.0 have neither.
+    #[serde(default)]
+    tallies: BTreeMap<String, EffectTotal>,
+    #[serde(default)]
+    exemptions: BTreeMap<String, ExemptionTotal>,
     /// In files, each has a line of its own.
     #[serde(skip)]
     pub(crate) failures: Vec<FailedSeed>,
 }
 
-/// An effect in all seeds.
+/// An effect or a tally in all seeds.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 struct EffectTotal {
     times: u64,
@@ -79,6 +85,15 @@ struct MarkTotal {
     /// How often the question came up.
     evaluated: u64,
     seeds: Share,
+}
+
+/// An exemption in all seeds.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+struct ExemptionTotal {
+    /// All runs, and those that needed it.
+    seeds: Share,
+    /// In runs per thousand, for the readers of a shard's file. The gate takes the ceiling of this build.
+    ceiling: u64,
 }
 
 impl Totals {
@@ -107,6 +122,19 @@ impl Totals {
             if of_mark(*mark, *needs).0(&report.setup) {
                 total.seeds.add(hits > 0);
             }
+        }
+        for (tally, name) in TALLIES {
+            let (total, times) =
+                (self.tallies.entry((*name).to_owned()).or_default(), report.counts.tallied(*tally));
+            total.times += times;
+            if of_tally(*tally).0(report) {
+                total.seeds.add(times > 0);
+            }
+        }
+        for (exemption, name, ceiling, _) in EXEMPTIONS {
+            let total = self.exemptions.entry((*name).to_owned()).or_default();
+            total.seeds.add(report.counts.is_exempt(*exemption));
+            total.ceiling = *ceiling;
         }
         self.failures.extend(FailedSeed::of(report));
     }
@@ -143,6 +171,16 @@ impl Totals {
             add(&mut total.evaluated, more.evaluated);
             total.seeds.add_all(more.seeds);
         }
+        for (name, more) in other.tallies {
+            let total = self.tallies.entry(name).or_default();
+            add(&mut total.times, more.times);
+            total.seeds.add_all(more.seeds);
+        }
+        for (name, more) in other.exemptions {
+            let total = self.exemptions.entry(name).or_default();
+            total.seeds.add_all(more.seeds);
+            total.ceiling = more.ceiling;
+        }
         self.failures.extend(other.failures);
     }
 
@@ -153,6 +191,15 @@ impl Totals {
 
     fn effect(&self, effect: Effect) -> EffectTotal {
         self.effects.get(&effect).copied().unwrap_or_default()
+    }
+
+    fn tally(&self, name: &str) -> EffectTotal {
+        self.tallies.get(name).copied().unwrap_or_default()
+    }
+
+    /// The runs that needed an exemption.
+    fn exempt(&self, name: &str) -> Share {
+        self.exemptions.get(name).map(|total| total.seeds).unwrap_or_default()
     }
 
     fn mark(&self, mark: Mark) -> MarkTotal {
@@ -169,7 +216,16 @@ impl Totals {
         let effects = EFFECTS.iter().map(|(it, name)| (*name, self.effect(*it).seeds, of_effect(*it).1));
         let marks =
             MARKS.iter().map(|(it, needs, name)| (*name, self.mark(*it).seeds, of_mark(*it, *needs).1));
-        effects.chain(marks)
+        let tallies = TALLIES.iter().map(|(it, name)| (*name, self.tally(name).seeds, of_tally(*it).1));
+        effects.chain(tallies).chain(marks)
+    }
+
+    /// The exemptions that too many runs needed.
+    fn ceilings(&self) -> Vec<String> {
+        EXEMPTIONS
+            .iter()
+            .filter_map(|(_, name, ceiling, _)| too_many(name, self.exempt(name), *ceiling))
+            .collect()
     }
 
     /// Effects, situations and figures without which the run proves nothing, and which this run missed.
@@ -206,9 +262,41 @@ fn too_few(name: &str, share: Share, per_mille: u64) -> Option<String> {
     (share.reached < floor).then(|| format!("{name}: {}, fewer than {floor}", words(share)))
 }
 
+/// The message of a gate if too many seeds needed an exemption.
+fn too_many(name: &str, share: Share, ceiling: u64) -> Option<String> {
+    (share.reached > share.allowed(ceiling))
+        .then(|| format!("exemption {name}: {}, more than {ceiling} in 1,000", words(share)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A shard in which so many runs needed the first exemption, as `merge` reads it.
+    fn exempt_shard(reached: u64, possible: u64) -> Totals {
+        let (_, name, ceiling, _) = EXEMPTIONS[0];
+        let total = ExemptionTotal { seeds: Share { possible, reached }, ceiling };
+        let totals = Totals { exemptions: [(name.to_owned(), total)].into(), ..Totals::default() };
+        serde_json::from_str(&serde_json::to_string(&totals).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn a_hunt_fails_if_its_shards_together_are_above_a_ceiling() {
+        let (_, name, ceiling, _) = EXEMPTIONS[0];
+        let whole =
+            Occasion { how: String::new(), seeds: Some(0..100_000), other_build: None, details: false };
+        let mut totals = exempt_shard(100 * ceiling, 50_000);
+        totals.add_all(exempt_shard(0, 50_000));
+        assert_eq!(totals.conclude(&whole), 0);
+        totals.add_all(exempt_shard(1, 0));
+        assert!(totals.ceilings()[0].starts_with(&format!("exemption {name}: in ")));
+        assert_eq!(totals.conclude(&whole), FailureKind::Gate.exit_code());
+    }
+
+    #[test]
+    fn chance_breaks_no_ceiling() {
+        assert!(exempt_shard(10, 10).ceilings().is_empty());
+    }
 
     /// A hunt that is just long enough for gates, and answered enough operations.
     fn short_hunt() -> Totals {

@@ -3,7 +3,8 @@
 
 use std::path::Path;
 
-use raft_sim::counts::EFFECTS;
+use raft_sim::counts::{EFFECTS, TALLIES};
+use raft_sim::exemptions::EXEMPTIONS;
 use raft_sim::marks::MARKS;
 use raft_sim::run::RunReport;
 use raft_sim::story::{Fact, Story};
@@ -35,12 +36,16 @@ pub(super) fn print(report: &RunReport, arguments: &ReplayArguments) {
     }
 }
 
-/// A line for each effect that happened in the run.
+/// A line for each effect that happened in the run, and for each exemption that it needed.
 pub(in crate::cli) fn counters(report: &RunReport) -> String {
     let counts = EFFECTS.iter().map(|(effect, _)| (report.counts.get(*effect), labels::of_effect(*effect)));
+    let tallies = TALLIES.iter().map(|(tally, name)| (report.counts.tallied(*tally), *name));
+    let exemptions = EXEMPTIONS.iter().filter(|(exemption, ..)| report.counts.is_exempt(*exemption));
     counts
+        .chain(tallies)
         .filter(|(count, _)| *count > 0)
         .map(|(count, name)| format!("{:>13} {name}\n", group(count)))
+        .chain(exemptions.map(|(_, name, ..)| format!("{:>13} {name}\n", "exemption")))
         .collect()
 }
 

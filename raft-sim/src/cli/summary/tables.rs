@@ -1,11 +1,12 @@
 //! The tables of `--details`: every effect, cost and situation of a hunt.
 
-use raft_sim::counts::{EFFECTS, Effect};
+use raft_sim::counts::{EFFECTS, Effect, TALLIES};
+use raft_sim::exemptions::EXEMPTIONS;
 use raft_sim::marks::MARKS;
 use raft_sim::measures::MEASURES;
 
 use super::Totals;
-use crate::cli::floors::{Share, of_effect, of_mark};
+use crate::cli::floors::{Share, of_effect, of_mark, of_tally};
 use crate::cli::layout::{group, wrap};
 use crate::cli::{labels, out};
 
@@ -29,6 +30,18 @@ impl Totals {
             let total = self.effect(*effect);
             let cells = format!("{:>15} {}", group(total.times), seeds(total.seeds, of_effect(*effect).1));
             row(&cells, labels::of_effect(*effect));
+        }
+        out!("\n{:>15} {:>15} {:>8}  effects: deployments", "times", "in seeds", "minimum");
+        for (tally, name) in TALLIES {
+            let total = self.tally(name);
+            row(&format!("{:>15} {}", group(total.times), seeds(total.seeds, of_tally(*tally).1)), name);
+        }
+        out!("\n{:>15} {:>15} {:>8}  exemptions, see docs/limits.md", "in seeds", "per 1,000", "ceiling");
+        for (_, name, ceiling, _) in EXEMPTIONS {
+            let Share { possible, reached } = self.exempt(name);
+            let share = reached.saturating_mul(1_000).div_ceil(possible.max(1));
+            let reached = format!("{} / {}", group(reached), group(possible));
+            row(&format!("{reached:>15} {share:>15} {ceiling:>8}"), name);
         }
         out!("\n{:>23} {:>15} {:>8}  situations", "hits / evaluations", "in seeds", "minimum");
         for (mark, needs, name) in MARKS {

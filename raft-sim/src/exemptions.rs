@@ -1,0 +1,59 @@
+//! The one list of the cases that no Raft can survive. A run that meets one is exempt from a rule, and a hunt bounds the share of such runs.
+//!
+//! `docs/limits.md` is generated from the list. It is public only for the command line, and is no part of the API.
+
+macro_rules! exemptions {
+    ($($variant:ident $name:literal $ceiling:literal $words:literal),* $(,)?) => {
+        /// A case that no Raft can survive.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[non_exhaustive]
+        pub enum Exemption { $(#[doc = $words] $variant),* }
+
+        /// The exemptions in order: the name in reports, the ceiling in runs per thousand, and the case in words.
+        pub const EXEMPTIONS: &[(Exemption, &str, u64, &str)] = &[$((Exemption::$variant, $name, $ceiling, $words)),*];
+    };
+}
+
+// A ceiling is at least twice the measured share, so that chance does not fail a hunt.
+exemptions! {
+    ClocksBeyondBound "clocks-beyond-bound" 200
+        "Clocks break the bound on drift that the nodes were told, so a read under a lease can be stale. \
+         The run counts the stale read, its client asks again, and all other rules still hold.",
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::{env, fs};
+
+    use super::EXEMPTIONS;
+
+    const REGENERATE: &str = "RAFT_DOCS=write cargo test -p raft-sim limits";
+    const INTRODUCTION: &str = "\
+# Limits
+
+No Raft can survive the cases below. The simulator still runs them, and makes only the exception that the table
+names. A hunt counts the runs that needed each exemption, and `--details` shows their share. The hunt fails if a
+share is above its ceiling: see [Coverage](simulator.md#coverage).
+
+| name | the case, and what the run does | ceiling, in runs per 1,000 |
+|---|---|---|
+";
+
+    #[test]
+    fn the_page_of_limits_is_current() {
+        let rows = EXEMPTIONS
+            .iter()
+            .map(|(_, name, ceiling, words)| format!("| `{name}` | {words} | {ceiling} |\n"));
+        let rows: String = rows.collect();
+        let page = format!(
+            "<!-- Generated from the source. Do not edit; run: {REGENERATE} -->\n\n{INTRODUCTION}{rows}"
+        );
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/limits.md");
+        if env::var_os("RAFT_DOCS").is_some_and(|docs| docs == "write") {
+            fs::write(&path, &page).unwrap();
+        }
+        let stored = fs::read_to_string(&path).unwrap_or_default();
+        assert!(stored == page, "docs/limits.md is out of date. Run: {REGENERATE}");
+    }
+}
