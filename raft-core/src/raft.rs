@@ -60,7 +60,7 @@ use crate::membership::Configuration;
 use crate::message::{Envelope, Message, MessageClass};
 use crate::snapshot::Received;
 use crate::types::{Boot, Index, Instant, LogId, Member, ReadId, Round, Term};
-use crate::write::{Durable, Identity, Restored};
+use crate::write::{Durable, Identity, Restored, WriteNumber};
 
 pub use advice::Advice;
 use applying::Applying;
@@ -161,6 +161,7 @@ impl Raft {
             log,
             configurations,
             level_known_from,
+            repair_write: WriteNumber(0),
             pre_votes: Stopwatch::default(),
             removed_as_of: None,
             leaderships_lost: 0,

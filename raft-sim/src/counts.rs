@@ -245,7 +245,6 @@ impl Counts {
     }
 
     /// Counts one.
-    #[allow(dead_code)]
     pub(crate) fn tally(&mut self, tally: Tally) {
         self.tally_many(tally, 1);
     }

@@ -68,6 +68,11 @@ impl VirtualDisk {
         self.collect();
     }
 
+    /// The bytes of all files that have a name.
+    pub(crate) fn used(&self) -> u64 {
+        self.names.values().filter_map(|file| self.files.get(file)).map(|file| file.cache.len() as u64).sum()
+    }
+
     /// Writes whole sectors inside a file, or right at its end, which grows it.
     ///
     /// # Errors

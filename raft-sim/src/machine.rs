@@ -9,6 +9,8 @@ use raft_core::snapshot::{Sink, Source, SourceError};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::swarm::STATE_BYTES_MAX;
+
 /// A state machine that can be simulated: it can be cloned, its commands and answers can be printed, and its answers can be compared.
 /// `#[derive(Clone, Debug, PartialEq)]` on your types is all that it takes.
 pub trait Machine:
@@ -43,6 +45,10 @@ pub(crate) struct Applied {
     pub(crate) command: u64,
     /// The digest of the state after the command, if the machine has digests.
     pub(crate) state: Option<u64>,
+    /// See [`Padded::attempt`].
+    pub(crate) attempt: u64,
+    pub(crate) padding_bytes: u64,
+    pub(crate) response_bytes: u64,
 }
 
 /// A command as it is in the log. The padding lets batches span sectors, lets messages span datagrams, and fills the limits in
@@ -50,11 +56,13 @@ pub(crate) struct Applied {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Padded<C> {
     pub(crate) command: C,
+    /// Numbers the requests of all clients, so that each answer can be compared with what was applied.
+    pub(crate) attempt: u64,
     pub(crate) padding: Bytes,
 }
 
-/// The content of a snapshot: the image of the machine, and the ballast.
-pub(crate) type ImageOf<S> = (<S as StateMachine>::Image, Bytes);
+/// The content of a snapshot: the image of the machine, the ballast, and by how much the state is wrong.
+pub(crate) type ImageOf<S> = (<S as StateMachine>::Image, Bytes, u64);
 
 /// Wraps a state machine and records its calls.
 #[derive(Clone, Debug)]
@@ -62,8 +70,10 @@ pub(crate) struct Observed<S> {
     inner: S,
     /// The padding of the last command. Snapshots contain it too, so that they come in all sizes.
     ballast: Bytes,
+    /// The ballast of snapshots, if it is the longer one.
+    filler: Bytes,
     applied: Vec<Applied>,
-    /// If it is not zero, the digest is wrong by this.
+    /// If it is not zero, the digest is wrong by this. Snapshots keep that.
     difference: u64,
     /// The oracles get the digest after each entry whose index is a multiple of this.
     digest_every: u64,
@@ -71,12 +81,24 @@ pub(crate) struct Observed<S> {
 
 impl<S> Observed<S> {
     pub(crate) fn new(inner: S) -> Observed<S> {
-        Observed { inner, ballast: Bytes::new(), applied: Vec::new(), difference: 0, digest_every: 1 }
+        Observed {
+            inner,
+            ballast: Bytes::new(),
+            filler: Bytes::new(),
+            applied: Vec::new(),
+            difference: 0,
+            digest_every: 1,
+        }
     }
 
     /// A digest of a long state takes its time, so there are fewer of them.
     pub(crate) fn digest_every(&mut self, entries: u64) {
         self.digest_every = entries;
+    }
+
+    /// Snapshots are at least so long from now on.
+    pub(crate) fn fill(&mut self, filler: Bytes) {
+        self.filler = filler;
     }
 
     /// The digest of the state is wrong from now on.
@@ -120,7 +142,16 @@ impl<S: StateMachine> StateMachine for Observed<S> {
         let response = self.inner.apply(index, padded.command);
         let is_due = index.0.is_multiple_of(self.digest_every);
         let state = if is_due { self.inner.digest() } else { None };
-        self.applied.push(Applied { index, command: xxh3_64(&bytes), state });
+        let (attempt, padding_bytes) = (padded.attempt, self.ballast.len() as u64);
+        let response_bytes = postcard::to_allocvec(&response).map_or(0, |bytes| bytes.len() as u64);
+        self.applied.push(Applied {
+            index,
+            command: xxh3_64(&bytes),
+            state,
+            attempt,
+            padding_bytes,
+            response_bytes,
+        });
         response
     }
 
@@ -129,35 +160,39 @@ impl<S: StateMachine> StateMachine for Observed<S> {
     }
 
     fn freeze(&self) -> ImageOf<S> {
-        (self.inner.freeze(), self.ballast.clone())
+        let ballast = if self.filler.len() > self.ballast.len() { &self.filler } else { &self.ballast };
+        (self.inner.freeze(), ballast.clone(), self.difference)
     }
 
-    fn write((image, ballast): &ImageOf<S>, out: &mut dyn Sink) {
+    fn write((image, ballast, difference): &ImageOf<S>, out: &mut dyn Sink) {
+        out.write(&difference.to_le_bytes());
         out.write(&(ballast.len() as u32).to_le_bytes());
         out.write(ballast);
         S::write(image, out);
     }
 
     fn restore(input: &mut dyn Source) -> Result<Observed<S>, SourceError> {
-        let mut length = [0; 4];
+        let (mut difference, mut length) = ([0; 8], [0; 4]);
+        read_exactly(input, &mut difference)?;
         read_exactly(input, &mut length)?;
         let length = u32::from_le_bytes(length);
-        if length > BALLAST_BYTES_MAX {
+        if u64::from(length) > STATE_BYTES_MAX {
             return Err(SourceError { what: format!("{length} bytes of ballast") });
         }
         let mut ballast = vec![0; length as usize];
         read_exactly(input, &mut ballast)?;
         let inner = S::restore(input)?;
-        Ok(Observed { ballast: ballast.into(), ..Observed::new(inner) })
+        Ok(Observed {
+            ballast: ballast.into(),
+            difference: u64::from_le_bytes(difference),
+            ..Observed::new(inner)
+        })
     }
 
     fn digest(&self) -> Option<u64> {
         self.inner.digest().map(|digest| digest ^ self.difference)
     }
 }
-
-/// The longest ballast. No setup has a longer command.
-const BALLAST_BYTES_MAX: u32 = 1 << 20;
 
 fn read_exactly(input: &mut dyn Source, buffer: &mut [u8]) -> Result<(), SourceError> {
     if input.read(buffer)? == buffer.len() {

@@ -74,6 +74,8 @@ pub(crate) struct Network {
 struct Link {
     stream: Stream,
     factor: u64,
+    /// Every datagram takes so much longer.
+    distance: u64,
     sent: u64,
     /// The highest order that arrived.
     arrived: u64,
@@ -147,6 +149,7 @@ impl Network {
                 links.push(Link {
                     stream,
                     factor,
+                    distance: 0,
                     sent: 0,
                     arrived: 0,
                     clogged_until: 0,
@@ -194,7 +197,7 @@ impl Network {
         let Some(left) = link.leave(setup, counts, now, out.bytes.len() as u64) else {
             return counts.lost(Effect::DroppedQueue);
         };
-        let mut at = left + latency.max(1);
+        let mut at = left + latency.max(1) + link.distance;
         let mut packet = Packet {
             from: out.from as u8,
             to: out.to as u8,
@@ -333,6 +336,15 @@ impl Network {
         let all = (1u16 << self.nodes) - 1;
         let cut = (0..self.nodes).map(|from| if from == node { all & !(1 << node) } else { 0 }).collect();
         self.cuts.push(Cut { fault, since: until, shape: Shape::Unheard, cut, messages: u32::MAX });
+    }
+
+    /// From now on, all links take `distance` longer than their latency, and those between a `far` node and another one
+    /// `far_distance` more.
+    pub(crate) fn route(&mut self, distance: u64, far: u16, far_distance: u64) {
+        for (place, link) in self.links.iter_mut().enumerate() {
+            let is_far = (far >> (place / self.nodes) ^ far >> (place % self.nodes)) & 1 == 1;
+            link.distance = distance + if is_far { far_distance } else { 0 };
+        }
     }
 
     /// From now on, links lose this many datagrams in a million.

@@ -51,6 +51,8 @@ pub(crate) struct Node<S: Machine> {
     pub(crate) repeats_boots: bool,
     /// It runs on an old copy of its disk, and has not noticed.
     pub(crate) set_back: Option<Box<SetBack>>,
+    /// It has stopped because its state differed, and no new fault has struck the state since.
+    pub(crate) has_differed: bool,
     /// The node was started before.
     pub(crate) started: bool,
 }
@@ -60,7 +62,9 @@ pub(crate) struct Node<S: Machine> {
 pub(crate) struct Condition {
     pub(crate) paused_until: u64,
     pub(crate) stalled_until: u64,
+    /// Until then, other files leave the node only `room` bytes.
     pub(crate) full_until: u64,
+    pub(crate) room: u64,
     /// Only the reserve of the disk is left until then.
     pub(crate) low_until: u64,
     /// Reads fail until then, each with this probability in parts per million.
@@ -143,6 +147,14 @@ pub(crate) struct Running<S: Machine> {
     /// The reads under way, by number. If the node led when it requested a read, its term is there too.
     pub(crate) reads: BTreeMap<u32, (Option<Term>, Reading)>,
     pub(crate) last_read: u32,
+    /// How often a leader's snapshot replaced its state, and the last index of the last one.
+    pub(crate) copied: (u64, Index),
+    /// The last index of the snapshot with which it started.
+    pub(crate) started_from: Index,
+    /// The last index of a snapshot that was too long, unless its host has asked for another one since.
+    pub(crate) too_long: Option<Index>,
+    /// Its clock was set back.
+    pub(crate) lost_time: bool,
 }
 
 /// A snapshot that is being written: the disk operations, and the resulting snapshot.
@@ -197,6 +209,7 @@ impl<S: Machine> Node<S> {
             was_set_back: false,
             repeats_boots: false,
             set_back: None,
+            has_differed: false,
             started: false,
         }
     }
@@ -222,6 +235,17 @@ impl<S: Machine> Node<S> {
 
     pub(crate) fn is_down(&self) -> bool {
         matches!(self.process, Process::Down)
+    }
+
+    /// Its disk is whole by definition: it is new, or a cluster was founded on it.
+    pub(crate) fn forget_damage(&mut self) {
+        (self.damaged, self.rot_unread, self.abstained, self.was_full) = (false, false, false, false);
+        (self.set_back, self.was_set_back, self.repeats_boots) = (None, false, false);
+    }
+
+    /// Until then, other files take all of the disk that this node does not use now, but `spare` bytes.
+    pub(crate) fn fill_disk(&mut self, until: u64, spare: u64) {
+        (self.condition.full_until, self.condition.room) = (until, self.disk.used() + spare);
     }
 
     /// How much longer everything takes now, in multiples of the usual time.

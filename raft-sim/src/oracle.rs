@@ -20,6 +20,7 @@ mod commit_quorum;
 mod configuration;
 mod durability;
 mod election_safety;
+mod epoch;
 mod ghost;
 mod image;
 mod in_force;
@@ -35,6 +36,7 @@ mod read_index;
 mod read_state;
 mod reads;
 mod sealed;
+mod sessions;
 mod set_back;
 mod snapshot;
 mod syncs;
@@ -52,6 +54,8 @@ use raft_core::{Configuration, Epoch, Index, LogId, Member, ReadBasis, Term};
 use self::ghost::Ghost;
 use self::member_model::MemberModel;
 use self::paper::Paper;
+pub(crate) use self::quorum::{elects_with, is_quorum, quorum_value};
+use self::sessions::Sessions;
 use self::set_back::Heard;
 
 pub use self::alone::Alone;
@@ -124,6 +128,7 @@ pub struct Oracles {
     /// By node, the place of its present member in `models`.
     places: Vec<usize>,
     heard: Heard,
+    sessions: Sessions,
     /// By node.
     papers: Vec<Paper>,
 }
@@ -138,6 +143,7 @@ impl Oracles {
             models: members.iter().map(|member| MemberModel::new(*member)).collect(),
             places: (0..members.len()).collect(),
             heard: Heard::default(),
+            sessions: Sessions::default(),
             papers: vec![Paper::default(); members.len()],
         }
     }
@@ -227,7 +233,12 @@ impl Oracles {
     }
 
     fn check_append(&mut self, place: usize, append: &Append) -> Result<(), Failure> {
-        self.check_leader(place, append.term, append.commit)?;
+        // The repeat of one long entry says nothing about the commit index.
+        if (append.round.0, append.commit.0, append.entries.len()) == (0, 0, 1) {
+            self.spoke_as_leader(place, append.term)?;
+        } else {
+            self.check_leader(place, append.term, append.commit)?;
+        }
         let (ghost, model) = (&mut self.ghost, &self.models[place]);
         log_matching::check_append(ghost, model.member, append)?;
         append.entries.iter().try_for_each(|entry| configuration::seen(ghost, model, entry))

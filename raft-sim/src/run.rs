@@ -225,6 +225,7 @@ fn run_life<S: Machine, W: Workload<S>>(
     if world.counts.get(Effect::StaleReads) > 0 {
         world.counts.exempt(Exemption::ClocksBeyondBound);
     }
+    swarm::pairs::tally(&mut world.counts);
     report.fingerprint = world.fingerprint.0;
     report.events += world.events;
     report.virtual_time += world.now;
@@ -253,6 +254,17 @@ pub(crate) fn advance<S: Machine, W: Workload<S>>(
     world: &mut World<S, W>,
     steps: &mut u64,
 ) -> Result<bool, Failure> {
+    match take_step(world, steps) {
+        // What the clients saw until then is judged all the same.
+        Err(failure) if world.excuses(&failure) => match world.check_history() {
+            Err(failure) if !world.excuses(&failure) => Err(failure),
+            Ok(()) | Err(_) => Ok(false),
+        },
+        step => step,
+    }
+}
+
+fn take_step<S: Machine, W: Workload<S>>(world: &mut World<S, W>, steps: &mut u64) -> Result<bool, Failure> {
     // A look at every replica costs more than an event.
     const LOOK_EVERY: u64 = 16;
     if world.is_healed() {
@@ -271,6 +283,7 @@ pub(crate) fn advance<S: Machine, W: Workload<S>>(
         if !world.is_chaos_over() && world.step()? {
             *steps += 1;
             if steps.is_multiple_of(4 * LOOK_EVERY) {
+                world.note_advice();
                 world.check_calm()?;
                 world.part_laggard();
                 world.want_late_news()?;

@@ -5,10 +5,12 @@
 //! latency only, against false alarms.
 
 mod deployment;
+mod environment;
 mod faults;
 mod jam;
 mod losses;
 mod membership;
+pub(crate) mod pairs;
 mod scale;
 mod settings;
 mod setup;
@@ -19,7 +21,8 @@ use crate::choices::{Choices, Draw};
 use crate::plan::Plan;
 use crate::schedule::{Deception, Fault, FaultKind};
 
-pub(crate) use deployment::Deployment;
+pub(crate) use deployment::{Deployment, Further, STATE_BYTES_MAX};
+use environment::Origin;
 pub(crate) use losses::Compared;
 pub(crate) use scale::scale_of;
 pub use settings::Settings;
@@ -46,6 +49,7 @@ pub fn draw(seed: u64, choices: &mut Choices) -> Setup {
 
 /// Draws the plan of a seed, as far as it is not decided.
 pub(crate) fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
+    let origin = environment::origin(choices);
     let stream = choices.stream("swarm", 0, 0);
     let mut d = Draw::new(choices, stream);
     let mode = match d.below(16) {
@@ -58,7 +62,8 @@ pub(crate) fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan
     let voters = wishes.voters.unwrap_or(voters);
     let events = if one_in(&mut d, 24) { d.between(80_000, 250_000) } else { d.between(18_000, 36_000) };
     let events = wishes.events.unwrap_or(events);
-    let settings = settings::draw(&mut d);
+    let drawn = settings::draw(&mut d);
+    let settings = if origin == Origin::Defaults { Settings::default() } else { drawn };
     let timeout = settings.election_timeout;
     let mut setup = Setup {
         seed,
@@ -105,7 +110,7 @@ pub(crate) fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan
     draw_priorities(&mut setup, choices);
     setup.faults = faults::draw(&setup, choices);
     // These runs measure how fast clients are served, and have sizes of their own.
-    if (wishes.voters, wishes.clients, wishes.events) == (None, None, None) {
+    if (wishes.voters, wishes.clients, wishes.events) == (None, None, None) && origin != Origin::Defaults {
         losses::draw(&mut setup, choices);
         jam::draw(&mut setup, choices);
     }
@@ -118,7 +123,7 @@ pub(crate) fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan
         (setup.loses_leader, setup.loses_quorum) = (d.below(2) == 1, d.below(8) == 7);
     }
     setup.load.clients = wishes.clients.unwrap_or(setup.load.clients);
-    let deployment = deployment::draw(&mut setup, choices, wishes);
+    let deployment = environment::draw(&mut setup, choices, origin, wishes);
     Plan { setup, deployment }
 }
 

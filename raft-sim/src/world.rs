@@ -10,14 +10,18 @@ mod actions;
 mod aimed;
 pub(crate) mod answers;
 mod bad_link;
+mod changes;
 mod clients;
 mod datagrams;
 mod disks;
 mod divergence;
 mod elections;
 mod events;
+mod excuses;
 mod faults;
 mod foreign;
+mod founding;
+mod further;
 mod futures;
 pub(crate) mod handover;
 pub(crate) mod headway;
@@ -27,10 +31,12 @@ mod late_news;
 mod leases;
 mod lifecycle;
 mod liveness;
+mod load;
 mod lost_quorum;
 mod memory;
 pub(crate) mod office;
 mod operator;
+mod outcomes;
 mod priority;
 pub(crate) mod promises;
 mod quiescence;
@@ -39,6 +45,7 @@ mod records;
 mod refusals;
 mod reserve;
 mod roll;
+mod room;
 mod rot;
 pub(crate) mod rounds;
 pub(crate) mod set_back;
@@ -57,7 +64,7 @@ mod wipe;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use raft_core::{Configuration, Incarnation, Member, NodeId};
+use raft_core::{Configuration, Epoch, Incarnation, Member, NodeId};
 
 use crate::choices::{Choices, Stream};
 use crate::client::Client;
@@ -79,10 +86,13 @@ use aimed::Again;
 use clients::{Reply, Request};
 use elections::Elections;
 use events::{Event, Planned};
+use excuses::Excuses;
 use late_news::LateNews;
 use liveness::Phase;
+use load::Load;
 use lost_quorum::LostQuorum;
 use operator::Operator;
+use outcomes::Outcomes;
 use roll::Roll;
 use set_back::Copy;
 use slab::Slab;
@@ -100,7 +110,6 @@ const WAKE_SPREAD: u64 = 4;
 #[derive(Clone, Debug)]
 pub(crate) struct World<S: Machine, W> {
     setup: Setup,
-    #[allow(dead_code)]
     deployment: Deployment,
     /// Virtual time, in microseconds.
     pub(crate) now: u64,
@@ -174,6 +183,16 @@ pub(crate) struct World<S: Machine, W> {
     late_news: LateNews,
     /// The members that were lost for ever, once the cluster goes on without them.
     lost_quorum: Option<LostQuorum>,
+    /// The epochs of the cluster so far, the present one last.
+    epochs: Vec<Epoch>,
+    /// What has struck that no Raft can survive.
+    excuses: Excuses,
+    outcomes: Outcomes,
+    load: Load<S>,
+    /// Nodes start with `recall_timeout` 0.
+    skips_recall: bool,
+    /// The longest snapshot that a node has written.
+    longest_snapshot: u64,
     /// A link of the healed core was bad.
     had_bad_link: bool,
     /// The state of a node was wrong once.
@@ -194,6 +213,11 @@ fn first_member(id: u64) -> Member {
     Member { id: NodeId(id), incarnation: Incarnation(0x100 + id) }
 }
 
+/// The address of a member, which only the configuration has.
+fn address_of(member: Member, deployment: &Deployment) -> String {
+    format!("{:0>1$}", format!("10.0.0.{}:7000", member.id.0), deployment.address_bytes as usize)
+}
+
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A world before its first event.
     pub(crate) fn new(
@@ -208,6 +232,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let members: Vec<Member> = (1..=count as u64).map(first_member).collect();
         let mut founding = Configuration::of_voters(members[..voters].iter().copied());
         founding.feature_level = Versions::new(setup.old_version).of(0);
+        if deployment.address_bytes > 0 {
+            founding.addresses =
+                founding.voters.iter().map(|voter| (voter, address_of(voter, &deployment))).collect();
+        }
         let mut nodes = Vec::with_capacity(count);
         for (number, member) in (0..).zip(&members) {
             // A node that joins knows of no member.
@@ -227,8 +255,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             }
             clients.push(one);
         }
+        let load = Load::new(&deployment, &mut choices);
         let mut world = World {
             deployment,
+            epochs: vec![Epoch(0)],
+            excuses: Excuses::default(),
+            outcomes: Outcomes::default(),
+            load,
+            skips_recall: false,
+            longest_snapshot: 0,
             now: 0,
             steps_at_now: 0,
             events: 0,
@@ -284,7 +319,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             violation: None,
             setup,
         };
+        world
+            .oracles
+            .limit_sessions(world.setup.settings.sessions_max, world.setup.settings.session_bytes_max);
         world.plan_beginnings();
+        world.deploy();
         world
     }
 
@@ -391,6 +430,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 self.operate(fault)?;
                 self.forget(fault)
             }
+            Event::Further { fault } => {
+                self.count_event(event, 0);
+                self.further_fault(fault)
+            }
+            Event::Load { round } => self.offer_load(round, event),
             Event::Compact { fault } => {
                 self.count_event(event, 0);
                 self.compact(fault)

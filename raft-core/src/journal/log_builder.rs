@@ -1,6 +1,6 @@
 //! Builds the log from its records: all terms and configurations, and the newest entries.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use super::index::{LogIndex, Sample};
@@ -26,6 +26,8 @@ pub(super) struct LogBuilder {
     base: Base,
     /// The snapshot in the newest record that names one.
     snapshot: Option<SnapshotMeta>,
+    /// The files of all snapshots that a header or a record has named. After a power loss, any of them may be the current one.
+    named: BTreeSet<u64>,
     index: LogIndex,
     knowledge: Knowledge,
 }
@@ -55,6 +57,7 @@ impl LogBuilder {
             bytes_max,
             base: Base::default(),
             snapshot: None,
+            named: BTreeSet::new(),
             index: LogIndex::default(),
             knowledge: Knowledge::default(),
         }
@@ -62,6 +65,7 @@ impl LogBuilder {
 
     /// Takes the log's beginning from a segment's header.
     pub(super) fn note_base(&mut self, base: Base) {
+        self.named.insert(base.file);
         if base != self.base {
             self.base = base;
             self.snapshot = None;
@@ -71,6 +75,11 @@ impl LogBuilder {
     /// What the node knew beyond its log when it wrote the last batch.
     pub(super) fn knowledge(&self) -> &Knowledge {
         &self.knowledge
+    }
+
+    /// Whether the log has ever named this snapshot.
+    pub(super) fn has_named(&self, file: u64) -> bool {
+        self.named.contains(&file)
     }
 
     /// Where the log begins.
@@ -137,13 +146,13 @@ impl LogBuilder {
                     entries.into_iter().for_each(|entry| self.append(entry));
                 }
                 Record::Install { file, snapshot } => {
-                    self.base = Base { file, last: snapshot.last, through: snapshot.last };
+                    self.note_base(Base { file, last: snapshot.last, through: snapshot.last });
                     self.reset(snapshot.last.index);
                     self.snapshot = Some(*snapshot);
                     first = None;
                 }
                 Record::Discard { file, discard } => {
-                    self.base = Base { file, last: discard.snapshot.last, through: discard.through };
+                    self.note_base(Base { file, last: discard.snapshot.last, through: discard.through });
                     self.snapshot = Some(discard.snapshot);
                 }
                 Record::Seal => {}

@@ -9,6 +9,7 @@ use core::mem;
 
 use super::found::Found;
 use super::hard_state::{self, HardStateRecord, LogMark};
+use super::layout::Layout;
 use super::queue::{Journal, LiveSegment, LogFiles, Position};
 use super::replay::{self, Damage, Segment, Tail};
 use super::sector::{SECTOR, identity_digest};
@@ -35,6 +36,8 @@ use crate::write::{HardState, Identity, Restored};
 /// 5. Superseded files are removed.
 ///
 /// Until step 3 the superseded segments are untouched; after it they are not read. A torn batch is not copied, and so is cut off.
+///
+/// Files that a crash or a full disk left unfinished are removed before all of that.
 ///
 /// With damage and [`OnDamage::Abstain`], an abstaining hard state is written first.
 ///
@@ -78,6 +81,7 @@ impl Recovery {
             check_may_abstain(&found, damage, directory, on_damage)?;
             plan.abstain(damage);
         }
+        plan.make_room();
         plan.repair_headers();
         let position = plan.copy_last_segment(&config);
         plan.write_hard_state(&position);
@@ -159,6 +163,8 @@ struct Plan<'a> {
     found: &'a Found,
     ops: Vec<DiskOp>,
     report: RecoveryReport,
+    /// The files that were removed to make room.
+    removed: Vec<String>,
     /// The newest record that the operations write.
     hard_state: HardStateRecord,
 }
@@ -175,7 +181,7 @@ impl Plan<'_> {
             ..RecoveryReport::default()
         };
         let hard_state = next_hard_state(found.hard_state, found.last())?;
-        Ok(Plan { found, ops: repairs, report, hard_state })
+        Ok(Plan { found, ops: repairs, report, removed: Vec::new(), hard_state })
     }
 
     /// Writes an abstaining hard state. It is durable before anything is cut: otherwise a crash in between would leave a shorter
@@ -186,6 +192,26 @@ impl Plan<'_> {
         self.hard_state.sequence += 1;
         self.hard_state.mark = LogMark::default();
         self.hard_state.ops(&mut self.ops);
+    }
+
+    /// Removes the files that nothing has ever depended on: void segments, and snapshots that no record names. They may be what
+    /// filled the disk, and the fresh segment needs room.
+    fn make_room(&mut self) {
+        let Found { names, segments, reading, damage, .. } = self.found;
+        if damage.is_some() || reading.layout != Layout::Current {
+            return;
+        }
+        let void = segments.iter().filter(|(_, segment)| matches!(segment.state, HeaderState::Void));
+        self.removed.extend(void.map(|(number, _)| segment::file_name(*number)));
+        self.removed
+            .extend(serials(names).filter(|serial| !reading.log.has_named(*serial)).map(snapshot::file_name));
+        self.ops.extend(self.removed.iter().map(|file| DiskOp::Remove { file: file.clone() }));
+    }
+
+    fn remove(&mut self, file: String) {
+        if !self.removed.contains(&file) {
+            self.ops.push(DiskOp::Remove { file });
+        }
     }
 
     /// Repairs the damaged header copies of the segments that stay.
@@ -277,12 +303,12 @@ impl Plan<'_> {
         let Found { names, segments, snapshot, .. } = self.found;
         let before = self.ops.len();
         for number in segments.keys().filter(|number| !staying(self.found).contains(number)) {
-            self.ops.push(DiskOp::Remove { file: segment::file_name(*number) });
+            self.remove(segment::file_name(*number));
         }
         let current = snapshot.as_ref().map(|(file, _)| *file);
         for serial in serials(names).filter(|serial| Some(*serial) != current) {
             self.report.orphans += 1;
-            self.ops.push(DiskOp::Remove { file: snapshot::file_name(serial) });
+            self.remove(snapshot::file_name(serial));
         }
         if self.ops.len() > before {
             self.ops.push(DiskOp::SyncDirectory);

@@ -67,9 +67,10 @@ impl Node {
         abstaining.asked.map(|at| at.plus(self.config.retransmit_after))
     }
 
-    /// Whether this node abstains, and does not know yet how far its log must reach.
-    pub(super) fn lacks_repair_target(&self) -> bool {
-        self.abstaining.as_ref().is_some_and(|abstaining| abstaining.target.is_none())
+    /// Whether acknowledgements may leave: an abstention has its target, and its end is durable.
+    pub(super) fn may_acknowledge(&self) -> bool {
+        self.abstaining.as_ref().is_none_or(|abstaining| abstaining.target.is_some())
+            && self.durability.is_durable_through(self.repair_write)
     }
 
     /// The log agrees with a leader's through `confirmed`. Ends the abstention if that repairs the log.
@@ -81,7 +82,8 @@ impl Node {
             self.hard_state.abstaining = false;
             // A disk that was set back may lack a vote of this term. The term has its leader, so nobody needs another vote.
             self.hard_state.vote = self.hard_state.vote.or(Some(FORGOTTEN_CANDIDATE));
-            self.durability.hard_state_changed(true); // Answers wait for it as for a new term.
+            self.durability.hard_state_changed(false);
+            self.repair_write = self.durability.hard_state_write();
         }
     }
 }

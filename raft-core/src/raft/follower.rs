@@ -219,7 +219,7 @@ impl Follower {
         }
         let matched = self.confirmed.min(node.durability.log_durable());
         let owed = self.repeat_owed || (self.acknowledgement_owed && matched == self.confirmed);
-        if (owed || matched > self.acknowledged) && !node.lacks_repair_target() {
+        if (owed || matched > self.acknowledged) && node.may_acknowledge() {
             self.acknowledgement_owed = matched < self.confirmed;
             self.repeat_owed = false;
             self.acknowledged = matched;

@@ -78,6 +78,8 @@ pub(super) struct Node {
     pub(super) proposals: Proposals,
     pub(super) reads: LocalReads,
     pub(super) abstaining: Option<Box<Abstaining>>,
+    /// The write that ended the abstention; zero if there was none.
+    pub(super) repair_write: WriteNumber,
     /// The nonce of this boot.
     pub(super) nonce: Nonce,
     /// The latest promises of the other members, which this node remembers for them.

@@ -2,12 +2,13 @@
 //! log is whole again. Otherwise voters that lost a committed entry could elect a leader without it (protocol-aware recovery,
 //! FAST '18). The count of such votes is in `election_safety`.
 
-use raft_core::HardState;
 use raft_core::journal::RecoveryReport;
 use raft_core::message::{AbstentionAnswer, Envelope, Message, VoteDecision};
+use raft_core::{HardState, Index};
 
 use super::durability::Recovered;
 use super::ghost::Ghost;
+use super::image::Log;
 use super::member_model::MemberModel;
 use super::{Failure, holds, words};
 
@@ -39,7 +40,8 @@ pub(crate) fn note_answer(ghost: &mut Ghost, envelope: &Envelope, answer: &Abste
 }
 
 /// A newer hard state is durable. The abstention may end only after a leader answered this boot and the log has reached the
-/// answered length.
+/// answered length. Whatever the leader said, the log must again have the committed entries that it had before the damage, as far as
+/// a leader of the member's term or an earlier one committed them.
 pub(crate) fn replaced(
     ghost: &Ghost,
     model: &MemberModel,
@@ -49,6 +51,20 @@ pub(crate) fn replaced(
     if !old.abstaining || new.abstaining {
         return Ok(());
     }
+    let held = |log: &Log| log.first_lost_in(&ghost.committed).map_or(log.end(), Index::previous);
+    let lost = model
+        .remembered
+        .iter()
+        .map(held)
+        .max()
+        .unwrap_or_default()
+        .min(ghost.committed_before(new.term.next()));
+    holds(held(&model.image.log) >= lost, NAME, || {
+        format!(
+            "{} ends its abstention, and lacks committed entries through {lost} that it had",
+            model.member
+        )
+    })?;
     let target = ghost.repairs.get(&(model.member, model.boot));
     holds(target.is_some_and(|target| *target <= model.longest), NAME, || {
         let (member, longest, target) = (model.member, model.longest, words::or_none(target));

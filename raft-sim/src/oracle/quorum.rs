@@ -1,5 +1,6 @@
 //! Majorities, counted here and not by the core's own code, which is under test (Raft §5, §6).
 
+use raft_core::message::VoteDecision;
 use raft_core::{Configuration, Member};
 
 /// Whether `holds` is true for more than half of the voters, and for more than half of the outgoing voters if there are any.
@@ -35,6 +36,15 @@ pub(crate) fn elects(configuration: &Configuration, vote: impl Fn(Member) -> Opt
         checked >= least
             || (is_even && unchecked > 0 && checked + 1 >= least)
             || (place == 1 && half.is_empty())
+    })
+}
+
+/// [`elects`], for votes as messages have them.
+pub(crate) fn elects_with(configuration: &Configuration, vote: impl Fn(Member) -> VoteDecision) -> bool {
+    elects(configuration, |member| match vote(member) {
+        VoteDecision::Granted => Some(Vote::Checked),
+        VoteDecision::GrantedUnchecked => Some(Vote::Unchecked),
+        VoteDecision::Refused => None,
     })
 }
 

@@ -43,7 +43,8 @@ impl Heard {
 }
 
 impl Oracles {
-    /// A leader took a member's acknowledgement of its term, through this index.
+    /// A member (`leader`) has heard another one say in this term that its disk has the log through this index: a leader in an
+    /// acknowledgement, or a follower in a commit index.
     pub fn took(&mut self, leader: Member, member: Member, acknowledged: LogId) {
         let last = self.heard.acknowledged.entry((leader, member)).or_default();
         *last = (*last).max(acknowledged);
@@ -105,6 +106,15 @@ impl Oracles {
         let Some(heard) = self.heard.acknowledged.get(&(hearer, model.member)) else { return };
         let (term, end) = (model.image.term(), model.image.log.end());
         if term < heard.term || (term == heard.term && end < heard.index) {
+            self.heard.witnesses.insert(place, hearer);
+        }
+    }
+
+    /// The same for a node that has gone on. `own` has the term in which it started, and the index at which its log ends now.
+    pub(crate) fn told_late(&mut self, node: usize, by: usize, own: LogId) {
+        let (place, hearer) = (self.places[node], self.models[self.places[by]].member);
+        let heard = self.heard.acknowledged.get(&(hearer, self.models[place].member));
+        if heard.is_some_and(|heard| heard.term == own.term && heard.index > own.index) {
             self.heard.witnesses.insert(place, hearer);
         }
     }

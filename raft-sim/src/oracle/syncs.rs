@@ -104,6 +104,11 @@ impl Oracles {
         self.models[self.places[node]].rotted = true;
     }
 
+    /// The end of a node's durable log.
+    pub(crate) fn durable_end(&self, node: usize) -> raft_core::Index {
+        self.models[self.places[node]].image.log.end()
+    }
+
     /// Whether a node abstains by its newest durable hard state.
     #[must_use]
     pub fn abstains(&self, node: usize) -> bool {
@@ -254,6 +259,7 @@ impl Oracles {
             // What is durable only now was no reason to append a configuration.
             if let LogChange::Append(entry) = change {
                 configuration::seen(ghost, model, entry)?;
+                self.sessions.seen(entry);
             }
         }
         let bound = model.acknowledged.index.max(ghost.committed.end());

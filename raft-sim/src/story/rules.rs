@@ -40,6 +40,15 @@ pub const RULES: &[Rule] = &[
     rule("election-safety", "Leader elected without a majority, or two in one term",
         "At most one leader is elected in a term, by a majority of votes.",
         "Raft figure 3, §5.2", "oracle/election_safety.rs"),
+    rule("outcome", "An answer that is not true",
+        "A command that is done was applied, one that is refused or lost never is, and no two clients get one session.",
+        OWN, "world/outcomes.rs"),
+    rule("session-table", "A session expired or repeated against the log",
+        "A command of a session is applied, repeated or expired as a model of the session table says.",
+        "thesis §6.3", "oracle/sessions.rs"),
+    rule("membership-change", "A change that should have waited",
+        "The voters change only to voters that answer and could elect, and no replaced leader says that a change is done.",
+        OWN, "world/changes.rs"),
     rule("vote-once", "Two votes in one term",
         "A server votes for at most one candidate in a term.", "Raft §5.2", "oracle/election_safety.rs"),
     rule("vote-durable", "Vote sent before it was durable",
@@ -228,6 +237,12 @@ pub const RULES: &[Rule] = &[
         "Without a fault, nothing is sent or read again.", OWN, "world/waste.rs"),
     rule("memory", "Memory limit exceeded",
         "A replica stays within the limits of its settings.", OWN, "world/memory.rs"),
+    rule("catching-up", "Too slow under steady writes",
+        "Under steady writes, commits and a follower that catches up reach a quarter of what links and disks allow.",
+        OWN, "world/load.rs"),
+    rule("disk-use", "Room on the disk wasted",
+        "A node uses no more room than its state and settings explain, and unfinished files never keep it from starting.",
+        OWN, "world/room.rs"),
 ];
 
 #[cfg(test)]

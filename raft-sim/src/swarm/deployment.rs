@@ -1,45 +1,146 @@
-//! A deployment: what a [`Plan`](crate::Plan) adds to its setup.
+//! A deployment: what a [`Plan`](crate::Plan) adds to its setup. `environment.rs` draws it.
 
 use raft_core::ConfigError;
 use serde::{Deserialize, Serialize};
 
-use super::{Setup, Wishes};
-use crate::choices::Choices;
+use super::Setup;
+use super::setup::SPAN_MAX;
 
-/// The additions to a setup. In the default, all of them are off.
+/// The longest state. Each node has it in memory several times.
+pub(crate) const STATE_BYTES_MAX: u64 = 256 << 20;
+
+/// The additions to a setup. In the default, all of them are off. Times are in microseconds, and sets of nodes are bits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Deployment {
-    /// The nodes that are far from the others, one bit for each.
+    /// Every datagram takes so much longer.
+    pub(crate) distance: u64,
+    /// The nodes that are far from the others.
     pub(crate) far: u16,
+    /// A datagram between one of them and another node takes so much longer.
+    pub(crate) far_distance: u64,
+    /// Only so many commands in a million have the whole padding of the setup. 0: all may have it.
+    pub(crate) long_ppm: u32,
+    /// Each snapshot has at least so many bytes.
+    pub(crate) state_bytes: u64,
+    /// The setting of that name, instead of its default.
+    pub(crate) snapshot_bytes_max: Option<u64>,
+    /// The address of each member has at least so many bytes.
+    pub(crate) address_bytes: u64,
+    /// The nodes that have other settings than the setup, and new ones at each start.
+    pub(crate) varied: u16,
+    /// During the chaos, a command comes this often, whether or not the earlier ones were answered. 0: none does.
+    pub(crate) steady: u64,
+    /// After the healing, a follower must catch up on a state of so many bytes under steady writes. 0: there is no such stage.
+    pub(crate) catch_up_bytes: u64,
+    /// Disks decay, are set back and are wiped even if the others can't repair them.
+    pub(crate) is_reckless: bool,
+    /// Further faults, in order of time.
+    pub(crate) faults: Vec<FurtherFault>,
 }
 
-/// Draws the deployment of a seed, after all of its setup. It may rewrite the setup.
-pub(super) fn draw(_setup: &mut Setup, _choices: &mut Choices, _wishes: &Wishes) -> Deployment {
-    Deployment::default()
+/// A fault that [`FaultKind`](crate::schedule::FaultKind) does not have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FurtherFault {
+    pub(crate) at: u64,
+    pub(crate) what: Further,
+}
+
+/// What a further fault does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Further {
+    /// The routes change for good: this is `distance` from now on.
+    Reroute(u64),
+    /// All disks but that of this node are lost, and the operator founds the cluster anew from it.
+    FoundAnew(u8),
+    /// From now on nodes start with `recall_timeout` 0, as if the operator wanted to restore all directories.
+    SkipRecall,
 }
 
 impl Deployment {
     /// Checks that a run can start from this deployment and a valid setup.
-    pub(crate) fn validate(&self, setup: &Setup) -> Result<(), ConfigError> {
-        if self.far >> setup.nodes() != 0 {
-            return Err(ConfigError { setting: "deployment.far", rule: "must name only nodes of the setup" });
-        }
-        Ok(())
+    pub(crate) fn validate(&self, _setup: &Setup) -> Result<(), ConfigError> {
+        let last = self.faults.iter().map(|fault| fault.at).max().unwrap_or(0);
+        let (span, bytes) = ("must be at most 2^36 microseconds", "must be at most 2^28");
+        let rules = [
+            (self.longest_distance() <= SPAN_MAX, "deployment.distance", span),
+            (self.steady <= SPAN_MAX, "deployment.steady", span),
+            (last <= SPAN_MAX, "deployment.faults", span),
+            (self.faults.len() <= 1_000, "deployment.faults", "must be at most 1,000"),
+            (self.long_ppm <= 1_000_000, "deployment.long_ppm", "must be at most 1,000,000"),
+            (self.state_bytes <= STATE_BYTES_MAX, "deployment.state_bytes", bytes),
+            (self.catch_up_bytes <= STATE_BYTES_MAX, "deployment.catch_up_bytes", bytes),
+            (self.snapshot_bytes_max != Some(0), "deployment.snapshot_bytes_max", "must be above zero"),
+            (self.address_bytes <= 4_096, "deployment.address_bytes", "must be at most 4,096"),
+        ];
+        let broken = rules.into_iter().find(|(holds, ..)| !holds);
+        broken.map_or(Ok(()), |(_, setting, rule)| Err(ConfigError { setting, rule }))
+    }
+
+    /// The most time that the deployment ever adds to a datagram.
+    pub(crate) fn longest_distance(&self) -> u64 {
+        let route =
+            |fault: &FurtherFault| if let Further::Reroute(distance) = fault.what { distance } else { 0 };
+        let far = if self.far == 0 { 0 } else { self.far_distance };
+        self.faults.iter().map(route).fold(self.distance, u64::max).saturating_add(far)
     }
 
     /// The deployment of one life. `setup` is that of the whole run.
-    pub(crate) fn of_life(&self, _setup: &Setup, _life: u32) -> Deployment {
-        self.clone()
+    pub(crate) fn of_life(&self, setup: &Setup, life: u32) -> Deployment {
+        let horizon = setup.horizon / u64::from(setup.lives.max(1));
+        let (begin, mut own) = (horizon * u64::from(life), self.clone());
+        own.faults.retain(|fault| (begin..begin + horizon).contains(&fault.at));
+        own.faults.iter_mut().for_each(|fault| fault.at -= begin);
+        if life > 0 {
+            own.catch_up_bytes = 0; // That stage takes longer than all lives together.
+        }
+        own
+    }
+
+    /// Each addition that is on: its words, and the deployment without it.
+    fn additions(&self) -> Vec<(String, Deployment)> {
+        let same = || self.clone();
+        let mut all = vec![
+            (format!("links {} us longer", self.distance), Deployment { distance: 0, ..same() }),
+            ("far nodes".to_owned(), Deployment { far: 0, far_distance: 0, ..same() }),
+            ("rare long commands".to_owned(), Deployment { long_ppm: 0, ..same() }),
+            (format!("a state of {} bytes", self.state_bytes), Deployment { state_bytes: 0, ..same() }),
+            ("a limit for snapshots".to_owned(), Deployment { snapshot_bytes_max: None, ..same() }),
+            ("long addresses".to_owned(), Deployment { address_bytes: 0, ..same() }),
+            ("members with other settings".to_owned(), Deployment { varied: 0, ..same() }),
+            ("steady load".to_owned(), Deployment { steady: 0, ..same() }),
+            ("catching up under load".to_owned(), Deployment { catch_up_bytes: 0, ..same() }),
+            ("damage beyond repair".to_owned(), Deployment { is_reckless: false, ..same() }),
+        ];
+        for (place, fault) in self.faults.iter().enumerate() {
+            let mut without = same();
+            without.faults.remove(place);
+            all.push((fault.what.words().to_owned(), without));
+        }
+        all.retain(|(_, without)| without != self);
+        all
     }
 
     /// Candidates for the shrinker, the boldest first.
     pub(crate) fn simpler(&self) -> Vec<Deployment> {
-        Vec::from_iter((self.far != 0).then(Deployment::default))
+        let none = (self.additions().len() > 1).then(Deployment::default);
+        none.into_iter().chain(self.additions().into_iter().map(|(_, without)| without)).collect()
     }
 
     /// Each addition that is on, in words. The shrinker counts each one like a fault.
     pub(crate) fn parts(&self) -> Vec<String> {
-        Vec::from_iter((self.far != 0).then(|| "far nodes".to_owned()))
+        self.additions().into_iter().map(|(words, _)| words).collect()
+    }
+}
+
+impl Further {
+    pub(crate) fn words(self) -> &'static str {
+        match self {
+            Further::Reroute(_) => "other routes",
+            Further::FoundAnew(_) => "founding anew",
+            Further::SkipRecall => "starts without the rollback check",
+        }
     }
 }

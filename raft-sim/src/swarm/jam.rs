@@ -5,11 +5,11 @@ use super::{Mode, NetworkSetup, Setup, one_in};
 use crate::choices::{Choices, Draw};
 use crate::swarm::{CrashSetup, DiskSetup};
 
-/// Turns one run in 20 into such a run. The draws have a stream of their own.
+/// Turns one in 14 of the runs with drawn settings into such a run. The draws have a stream of their own.
 pub(super) fn draw(setup: &mut Setup, choices: &mut Choices) {
     let stream = choices.stream("jam", 0, 0);
     let mut d = Draw::new(choices, stream);
-    if !one_in(&mut d, 20) || setup.mode != Mode::Swarm {
+    if !one_in(&mut d, 14) || setup.mode != Mode::Swarm {
         return;
     }
     let timeout = setup.settings.election_timeout;

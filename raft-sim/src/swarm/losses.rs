@@ -37,11 +37,11 @@ impl Setup {
     }
 }
 
-/// Turns one run in 24 into such a run. The draws have a stream of their own.
+/// Turns one in 16 of the runs with drawn settings into such a run. The draws have a stream of their own.
 pub(super) fn draw(setup: &mut Setup, choices: &mut Choices) {
     let stream = choices.stream("losses", 0, 0);
     let mut d = Draw::new(choices, stream);
-    if !one_in(&mut d, 24) || setup.mode != Mode::Swarm {
+    if !one_in(&mut d, 16) || setup.mode != Mode::Swarm {
         return;
     }
     let timeout = setup.settings.election_timeout;

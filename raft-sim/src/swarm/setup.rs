@@ -11,7 +11,7 @@ use crate::disk::SECTOR;
 use crate::schedule::{Fault, FaultKind};
 
 /// The longest span in a setup, in microseconds: about 19 hours. Sums and products of a few spans then fit into a number.
-const SPAN_MAX: u64 = 1 << 36;
+pub(super) const SPAN_MAX: u64 = 1 << 36;
 
 /// What a run starts from, without the additions of a [`Plan`](crate::Plan). As JSON it can be printed, edited and run again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -176,8 +176,8 @@ impl Setup {
     }
 
     /// Whether no fault strikes, links only take time, and clocks agree. Also, a message and its answer, the disk operations for
-    /// them and the next heartbeat together take less than an election timeout.
-    pub(crate) fn is_faultless(&self) -> bool {
+    /// them and the next heartbeat together take less than an election timeout. Each datagram takes `distance` longer.
+    pub(crate) fn is_faultless(&self, distance: u64) -> bool {
         let Setup { settings, network, disk, crash, clock_ppm, faults, outage, laggard, leftovers, .. } =
             self;
         let links = NetworkSetup {
@@ -189,7 +189,7 @@ impl Setup {
             ..NetworkSetup::default()
         };
         let crashes = [crash.action_ppm, crash.disk_ppm, crash.recovery_ppm, crash.transfer_ppm];
-        let round_trip = 2 * (network.latency + network.jitter) * network.asymmetry.max(1);
+        let round_trip = 2 * ((network.latency + network.jitter) * network.asymmetry.max(1) + distance);
         let span = round_trip + 8 * (disk.write_latency + disk.sync_latency) + settings.heartbeat_interval;
         faults.is_empty()
             // A spare may be added near the end and cut off, without a fault of the schedule: see `world/late_news.rs`.

@@ -27,9 +27,6 @@ const ACTIONS_AT_ONCE_MAX: u32 = 1_000_000;
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Performs all actions that a replica has ready.
     pub(super) fn drain(&mut self, node: usize) -> Result<(), Failure> {
-        if self.end_recall(node)? {
-            return Ok(());
-        }
         let (mut reported, mut has_told) = (None, false);
         for number in 0.. {
             if number == ACTIONS_AT_ONCE_MAX {
@@ -82,7 +79,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.note_stop(node)?;
         self.check_memory(node)?;
         self.check_handover(node)?;
-        self.note_configurations(node);
+        self.note_configurations(node)?;
         self.note_repair(node);
         if !has_told {
             self.check_silent_waking(node)?;
@@ -95,6 +92,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// Shows a message to all rules, before it leaves.
     fn check_outgoing(&mut self, node: usize, envelope: &Envelope) -> Result<(), Failure> {
+        self.check_going_on(node, &envelope.message)?;
         let checked = self.oracles.sent(node, envelope);
         self.record_objection(node, envelope, checked.is_err());
         checked?;
@@ -150,6 +148,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             let (index, command) = (one.index.0, one.command);
             self.record(Some(node), || What::Applied { index, command: format!("{command:016x}") });
             self.oracles.applied(node, one.index, one.command)?;
+            self.note_applied(node, &one)?;
             if let Some(state) = one.state {
                 self.oracles.state(node, one.index, state)?;
             }
@@ -207,7 +206,6 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             if matches!(change.role, RoleName::Candidate | RoleName::Leader) {
                 running.asked = None;
             }
-            running.campaigns_since = electing.then(|| running.campaigns_since.unwrap_or(now));
         }
         if leads || change.role == RoleName::Candidate {
             self.answer_again(node, leads);
@@ -221,7 +219,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.check_campaign(node)?;
             self.check_stalled_candidate(node)?;
         }
-        self.check_office(node, change)
+        self.check_office(node, change)?;
+        if let Some(running) = self.nodes[node].running_mut() {
+            running.campaigns_since = electing.then(|| running.campaigns_since.unwrap_or(now));
+        }
+        Ok(())
     }
 
     /// A node whose damage is durably repaired may be damaged again, or another node instead.
@@ -251,7 +253,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.watch.overlaps.cancel(Situation::Transfer, node);
         let (at, generation) = (self.now + 1, self.nodes[node].generation);
         let Some(running) = self.nodes[node].running_mut() else { return };
-        running.is_set_back = true;
+        (running.is_set_back, running.lost_time) = (true, true);
         running.recall.end();
         running.office.iter_mut().for_each(Office::note_hidden_time);
         (running.heard_leader, running.handover) = (None, None);

@@ -36,6 +36,8 @@ pub(crate) struct Request<S: Machine> {
     pub(super) body: Body<S>,
     /// The padding of a command.
     padding: Bytes,
+    /// See [`Padded::attempt`]; 0 for other requests than commands.
+    attempt: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -72,6 +74,10 @@ const LEASE_OVERLAPS: [(Situation, Mark); 4] = [
 
 /// The number of a client that does not wait for its answer.
 pub(super) const NOBODY: u32 = u32::MAX;
+/// The number of the clients of a steady load.
+pub(super) const STEADY: u32 = u32::MAX - 1;
+/// The padding of a command that is not one of the rare long ones, at most.
+const USUAL_PADDING: u64 = 256;
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
     fn at(&self) -> At {
@@ -183,7 +189,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let token = self.clients[client].next_token();
         self.clients[client].node = node;
         let padding = self.padding(stream);
-        let id = self.requests.insert(Request { client: client as u32, token, node, body, padding });
+        let attempt = match (&body, &self.clients[client].doing) {
+            (Body::Ask(Ask::Command(_), request), Doing::Asking(asking)) => {
+                self.outcomes.attempt((client as u32, token), asking.operation, *request)
+            }
+            _ => 0,
+        };
+        let id = self.requests.insert(Request { client: client as u32, token, node, body, padding, attempt });
         let latency = 1 + self.choices.below(stream, self.setup.load.latency + 1);
         self.plan(self.now + latency, Event::Request { id });
         // Once the run is closing, a client that gets no answer in time waits longer for the next one. If clients sent requests
@@ -195,10 +207,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// Half of the requests have no padding. The others have up to the limit of the run.
     fn padding(&mut self, stream: Stream) -> Bytes {
-        let length = self.choices.below(stream, 2 * self.setup.load.padding + 1);
+        let (longest, long_ppm) = (self.setup.load.padding, self.deployment.long_ppm);
+        if long_ppm > 0 && self.choices.chance(stream, long_ppm) {
+            return Bytes::from(vec![0xa5; self.choices.between(stream, longest / 2, longest) as usize]);
+        }
+        let most = if long_ppm > 0 { longest.min(USUAL_PADDING) } else { longest };
+        let length = self.choices.below(stream, 2 * most + 1);
         // Zeros look like a sector that was never written. A journal must distinguish the two.
         let byte = if length.is_multiple_of(2) { 0 } else { 0xa5 };
-        Bytes::from(vec![byte; length.saturating_sub(self.setup.load.padding) as usize])
+        Bytes::from(vec![byte; length.saturating_sub(most) as usize])
     }
 
     pub(super) fn request_arrives(&mut self, id: u32, event: Event) -> Result<(), Failure> {
@@ -223,9 +240,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let ticket = match request.body {
             Body::Open => replica.open_session(now),
             Body::Close(session) => replica.close_session(now, session),
-            Body::Ask(Ask::Command(command), session) => {
-                replica.propose(now, session, Padded { command, padding: request.padding })
-            }
+            Body::Ask(Ask::Command(command), session) => replica.propose(
+                now,
+                session,
+                Padded { command, attempt: request.attempt, padding: request.padding },
+            ),
             Body::Ask(Ask::Query(query), _) => {
                 let ticket = replica.query(now, query);
                 let (leads, term) = (replica.raft().is_leader(), replica.raft().term());
@@ -286,8 +305,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let Some(running) = self.nodes[node].running_mut() else { return Ok(()) };
         running.deadlines.remove(&ticket);
         match running.tickets.remove(&ticket) {
-            Some((NOBODY, _)) => {}
-            Some(asker) => self.answer(node, asker, Some(outcome)),
+            Some((NOBODY | STEADY, _)) => {}
+            Some(asker) => {
+                self.check_outcome(node, asker, &outcome)?;
+                self.answer(node, asker, Some(outcome));
+            }
             None => {
                 self.violation.get_or_insert_with(|| format!("n{} ended {ticket:?} twice", node + 1));
             }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use raft_core::message::{Envelope, Message, StateDigest};
 use raft_core::wire::Encoder;
-use raft_core::{Instant, LogId, Violation};
+use raft_core::{Index, Instant, LogId, Term, Violation};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::elections::term_of_leader;
@@ -170,7 +170,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             if self.members[from] == envelope.from {
                 self.note_took(from, to, &envelope);
                 self.note_hello(from, to, &envelope);
-                self.note_told((from, to), now, &envelope);
+                self.note_told((from, to), &envelope);
             }
         }
         let World { nodes, counts, watch, .. } = self;
@@ -189,6 +189,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             running.recall.end();
         }
         let from_boot = envelope.from_boot;
+        let is_promise =
+            envelope.message.promised_term().is_some() && !is_foreign && self.setup.has_set_backs();
+        let commit = commit_index(&envelope.message);
         let result = running.replica.handle_message(now, envelope);
         running.rounds.asked = heartbeat.filter(|_| result.is_ok());
         let raft = running.replica.raft();
@@ -219,6 +222,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             } else {
                 office.note_late_answer(self.now, &answer);
             }
+        }
+        if is_promise && is_present && result.is_ok() {
+            self.note_promise((from, to), commit);
         }
         // A digest that leaves no majority possible is reported, and counts all the same.
         if let (Ok(()) | Err(Violation::StatesDiffer { .. }), Some(digest)) = (&result, told) {
@@ -273,4 +279,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 fn acknowledged(envelope: &Envelope) -> Option<LogId> {
     let Message::AppendAcknowledgement(answer) = &envelope.message else { return None };
     Some(LogId { term: answer.term, index: answer.matched })
+}
+
+/// The term and the commit index that a leader tells.
+fn commit_index(message: &Message) -> Option<(Term, Index)> {
+    if let Message::Append(append) = message {
+        return Some((append.term, append.commit));
+    }
+    let (Message::Heartbeat(heartbeat) | Message::Quiesce(heartbeat)) = message else { return None };
+    Some((heartbeat.term, heartbeat.commit))
 }

@@ -113,16 +113,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// Performs an operation. Returns an effect if the operation failed.
     pub(super) fn end_op(&mut self, node: usize, op: &DiskOp) -> Result<Option<Effect>, Failure> {
-        let full = self.now < self.nodes[node].condition.full_until;
+        let shortfall = self.shortfall(node, op);
+        if shortfall > 0 {
+            self.check_full_start(node, shortfall)?;
+        }
         let World { nodes, choices, .. } = self;
         let Node { disk, condition, disk_stream, .. } = &mut nodes[node];
         let stream = *disk_stream;
         let failed = match op {
-            // An empty file takes no room, but the bytes written to it do.
-            DiskOp::Create { bytes, .. } if full && *bytes > 0 => Some(Effect::DiskFull),
-            DiskOp::Write { file, offset, .. } if full && disk.is_end(file, *offset) => {
-                Some(Effect::DiskFull)
-            }
+            _ if shortfall > 0 => Some(Effect::DiskFull),
             DiskOp::Write { file, offset, bytes } if condition.write_error => {
                 condition.write_error = false;
                 let sectors = choices.below(stream, (bytes.len() / SECTOR) as u64 + 1);
@@ -159,7 +158,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             DiskOp::Remove { file } if file.starts_with(SEGMENTS) && self.nodes[node].running().is_some() => {
                 self.counts.add(Effect::SegmentsRemoved);
             }
-            DiskOp::Create { .. } | DiskOp::Write { .. } | DiskOp::Remove { .. } => {}
+            DiskOp::Create { .. } => self.check_disk_use(node)?,
+            DiskOp::Write { .. } | DiskOp::Remove { .. } => {}
         }
         Ok(None)
     }

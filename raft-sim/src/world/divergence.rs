@@ -1,7 +1,8 @@
 //! Replicas whose state is wrong, and nobody knows it: `apply` was not deterministic, or a bit of the memory flipped.
 //!
-//! Only the digest of the state is wrong here, so clients see nothing, and snapshots are right. Once a majority has compared its digests
-//! with those of the node, the node must stop at once. Its restart builds the right state from the disk.
+//! The difference is in the digest and in each snapshot of the state, so restarts keep it and leaders spread it. It is not in the answers,
+//! which no Raft could make right. Once a majority has compared its digests with those of the node, the node must stop at once, and a
+//! node whose state is right never does. The operator restarts a node that stops, and removes its snapshots if it stops again.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +10,14 @@ use raft_core::message::{Message, StateDigest};
 use raft_core::{Boot, Index, Member};
 
 use super::World;
-use crate::counts::Effect;
+use super::lifecycle::Crash;
+use crate::counts::{Effect, Tally};
+use crate::disk_ops::SNAPSHOTS;
+use crate::exemptions::Exemption;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
+use crate::node::{Node, Running};
+use crate::oracle::is_quorum;
 use crate::schedule::{Target, nodes_of};
 use crate::workload::Workload;
 
@@ -30,20 +36,50 @@ pub(super) struct Comparisons {
 const DIGESTS: u64 = 3;
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
-    /// The state of a node differs from now on, unless that of another one does.
+    /// The state of a node differs from now on.
     pub(super) fn diverge(&mut self, target: Target, number: u64) {
-        if (0..self.nodes.len()).any(|node| self.differs(node)) {
-            return;
-        }
         for node in self.targets(target).into_iter().take(1) {
             if let Some(running) = self.nodes[node].running_mut() {
                 running.replica.state_mut().diverge(number | 1);
                 self.counts.add(Effect::Divergences);
-                self.has_diverged = true;
+                (self.has_diverged, self.nodes[node].has_differed) = (true, false);
                 self.comparisons[node] = Comparisons::default();
                 self.trace(Some(node), "diverged", String::new);
             }
         }
+    }
+
+    /// A node has stopped because its state differs from that of a majority.
+    pub(super) fn stopped_for_difference(&mut self, node: usize) -> Result<(), Failure> {
+        if !self.differs(node) {
+            // A copy has the right to count after it has been compared for a while, or after a restart.
+            let every = self.setup.settings.digest_every;
+            let is_fresh_copy = |running: &Running<S>| {
+                let (copies, at) = running.copied;
+                running.replica.state().differs()
+                    && copies > 0
+                    && running.replica.applied().0 < at.0 + 2 * every
+            };
+            let has_spread = self.counts.tallied(Tally::WrongStatesCopied) > 0;
+            if has_spread && !self.nodes.iter().filter_map(Node::running).any(is_fresh_copy) {
+                self.excuse_all(Exemption::WrongMajority);
+            }
+            let what =
+                format!("n{} has the right state, and stops because others have a wrong one", node + 1);
+            return Err(Failure::new(FailureKind::Invariant, "divergence", what));
+        }
+        self.counts.add(Effect::DivergencesNoticed);
+        self.crash(node, Crash::Kill { down: None })?;
+        let one = &mut self.nodes[node];
+        if std::mem::replace(&mut one.has_differed, true) {
+            let snapshots: Vec<String> =
+                one.disk.names().filter(|name| name.starts_with(SNAPSHOTS)).map(str::to_owned).collect();
+            if snapshots.iter().filter(|name| one.disk.lose(name)).count() > 0 {
+                one.rot_unread = true;
+                self.rotted(node, Effect::FilesGone, "the operator removes its snapshots");
+            }
+        }
+        Ok(())
     }
 
     /// Whether the state of a node is wrong.
@@ -81,7 +117,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         for (index, ours) in own {
             let mut theirs = others.keys().filter_map(|member| of(*member, *index));
             let outvotes = |theirs: &&StateDigest| {
-                *theirs != ours && configuration.is_quorum(|member| of(member, *index) == Some(theirs))
+                *theirs != ours && is_quorum(configuration, |member| of(member, *index) == Some(theirs))
             };
             if let Some(theirs) = theirs.find(outvotes) {
                 let what =
@@ -110,12 +146,20 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let is_lossless = self.setup.network.noise == crate::swarm::Noise::default();
         let is_outvoted = |odd: usize| {
             let configuration = self.configuration_of(core);
-            configuration
-                .is_quorum(|member| nodes_of(members).any(|node| node != odd && self.members[node] == member))
+            let is_witness = |node: usize| {
+                node != odd
+                    && !self.differs(node)
+                    && self.nodes[node].running().is_some_and(|running| running.copied.0 == 0)
+            };
+            is_quorum(configuration, |member| {
+                nodes_of(members).any(|node| is_witness(node) && self.members[node] == member)
+            })
         };
         let is_late = |node: &usize| {
             let before = self.digests_before.get(*node).copied().unwrap_or(u64::MAX);
+            // A state that a snapshot brought has not been wrong since the healing.
             self.differs(*node)
+                && self.counts.tallied(Tally::WrongStatesCopied) == 0
                 && self.digests_taken(*node) >= before.saturating_add(DIGESTS)
                 && is_outvoted(*node)
         };

@@ -101,7 +101,7 @@ impl Elections {
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A node was elected.
     pub(super) fn check_elected(&mut self, node: usize) -> Result<(), Failure> {
-        if !self.setup.is_faultless() {
+        if !self.is_faultless() {
             return Ok(());
         }
         let timeout = self.setup.settings.election_timeout;
@@ -110,7 +110,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.measures.note(Measure::FirstLeader, self.now * 100 / timeout);
             self.measures.note(Measure::VainElections, self.elections.in_vain() * 100);
         }
-        let won = self.elections.note_won(self.now, timeout);
+        let won = self.elections.note_won(self.now, timeout + self.round_trip());
         won.map_err(|what| needless(format!("n{} was elected: {what}", node + 1)))
     }
 
@@ -129,17 +129,17 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Err(Failure::new(FailureKind::Liveness, "outsider", what));
         }
         self.elections.needless += u64::from(self.is_led(node));
-        if self.reachable() >> node & 1 == 0 || !self.setup.is_faultless() {
+        if self.reachable() >> node & 1 == 0 || !self.is_faultless() {
             return Ok(());
         }
-        let campaign = self.elections.note_campaign(self.now, timeout);
+        let campaign = self.elections.note_campaign(self.now, timeout + self.round_trip());
         campaign.map_err(|what| needless(format!("n{} campaigns: {what}", node + 1)))
     }
 
     /// In the healed core, with nothing left to do, a node that is no member may campaign once, when no leader sends it anything any
     /// more. A member then tells it that it was removed. A node that found rot starts anew, and must learn it again.
     pub(super) fn check_outsiders(&self, core: u16, members: u16) -> Result<(), Failure> {
-        let span = OUTSIDER_TIMEOUTS * self.setup.settings.election_timeout;
+        let span = OUTSIDER_TIMEOUTS * self.setup.settings.election_timeout + self.round_trip();
         let campaigns_on = |node: &usize| {
             let since = self.nodes[*node].running().and_then(|running| running.campaigns_since);
             since.is_some_and(|since| self.now - since > span) && !self.nodes[*node].damaged
@@ -202,7 +202,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// The run is over.
     pub(super) fn finish_elections(&mut self) -> Result<(), Failure> {
         self.measures.note(Measure::NeedlessCampaigns, self.elections.needless * 100);
-        if self.setup.is_faultless() { self.elections.finish().map_err(needless) } else { Ok(()) }
+        if self.is_faultless() { self.elections.finish().map_err(needless) } else { Ok(()) }
     }
 }
 

@@ -43,6 +43,10 @@ pub(super) enum Event {
     FaultGoesOn { fault: u32 },
     /// The nodes that overtake a leader take snapshots.
     Compact { fault: u32 },
+    /// A further fault of the deployment strikes.
+    Further { fault: u32 },
+    /// The next commands of a steady load come. `round` counts the loads of the run.
+    Load { round: u32 },
 }
 
 impl Event {
@@ -63,6 +67,8 @@ impl Event {
             | Event::FaultBegins { .. }
             | Event::FaultEnds { .. }
             | Event::FaultGoesOn { .. }
+            | Event::Further { .. }
+            | Event::Load { .. }
             | Event::Compact { .. } => None,
         }
     }
@@ -85,6 +91,8 @@ impl Event {
             Event::Compact { fault } => (13, fault.into()),
             Event::FaultGoesOn { fault } => (14, fault.into()),
             Event::ReceivingDone { node, .. } => (15, node.into()),
+            Event::Further { fault } => (16, fault.into()),
+            Event::Load { round } => (17, round.into()),
         }
     }
 }

@@ -66,7 +66,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             FaultKind::DiskStall(target) => self.each(target, |condition| condition.stalled_until = until),
             FaultKind::SyncError(target) => self.each(target, |condition| condition.sync_error = true),
             FaultKind::WriteError(target) => self.each(target, |condition| condition.write_error = true),
-            FaultKind::DiskFull(target) => self.each(target, |condition| condition.full_until = until),
+            FaultKind::DiskFull(target) => {
+                for node in self.targets(target) {
+                    let spare = self.choices.below(self.fault_stream, 2) * self.setup.settings.segment_bytes;
+                    self.nodes[node].fill_disk(until, spare);
+                }
+            }
             FaultKind::DiskLow(target) => {
                 for node in self.targets(target) {
                     self.nodes[node].condition.low_until = until;
@@ -191,13 +196,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.network.cut(number, Shape::Overtake, cut, u32::MAX);
         if let Some(alone) = alone {
             let (until, disk) = (self.now + 2 * duration, self.choices.below(self.fault_stream, 5));
-            let condition = &mut self.nodes[alone].condition;
+            let one = &mut self.nodes[alone];
             if disk > 2 {
                 // The leader's disk stalls too, so that the tail is not written yet when the snapshot arrives.
-                condition.stalled_until = until;
+                one.condition.stalled_until = until;
             } else if disk > 0 {
                 // The disk has no room for the snapshot.
-                condition.full_until = until;
+                one.fill_disk(until, 0);
             }
             if disk > 0 {
                 self.struck = self.struck.max(until);
@@ -264,6 +269,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         if let Some(running) = self.nodes[node].running_mut() {
             running.replica.take_snapshot();
+            running.too_long = None;
         }
         self.drain(node)?;
         if self.nodes[node].running().is_some_and(is_writing) {

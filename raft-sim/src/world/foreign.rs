@@ -36,7 +36,14 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// Whether a message is of another cluster, or of another epoch of ours.
     pub(super) fn is_foreign(&self, envelope: &Envelope) -> bool {
-        let is_ours = |epoch| epoch == Epoch(0) || self.lost_quorum.is_some_and(|lost| lost.epoch == epoch);
+        // The members that were lost last are in the epoch before the present one.
+        let is_ours = |epoch| {
+            self.epochs
+                .iter()
+                .rev()
+                .take(1 + usize::from(self.lost_quorum.is_some()))
+                .any(|ours| *ours == epoch)
+        };
         envelope.cluster != self.cluster() || !is_ours(envelope.epoch)
     }
 

@@ -85,7 +85,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Draws the core: a quorum of undamaged nodes, perhaps more of them, and perhaps some nodes under repair. In a cluster with
     /// an even number of nodes, one node of the quorum may be under repair, since its vote counts.
     fn draw_core(&mut self, late_voter: Option<usize>) -> u16 {
-        if self.setup.has_changes() {
+        if self.setup.has_changes() || !self.can_elect_among(u16::MAX) {
             return self.draw_core_of_changes(late_voter);
         }
         let stream = self.fault_stream;
@@ -145,7 +145,6 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         if self.nodes[node].clock.recover(self.now) {
             self.excuse_office(node);
         }
-        self.rebuild_alone(node)?;
         let generation = self.nodes[node].generation;
         if self.nodes[node].is_down() {
             self.plan(self.now, Event::Start { node: node as u8, generation });
@@ -166,7 +165,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let (full_timeouts, by) = (d.between(1, FULL_TIMEOUTS_MAX), d.log_uniform(timeout, BACK_MAX));
         if full && self.setup.leftovers {
             let full_until = self.now + full_timeouts * timeout;
-            self.nodes[node].condition.full_until = full_until;
+            self.nodes[node].fill_disk(full_until, 0);
             self.struck = self.struck.max(full_until);
         }
         if back && self.setup.leftovers {

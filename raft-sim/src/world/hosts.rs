@@ -1,6 +1,8 @@
 //! What hosts tell their nodes while they run: that the leader is gone, and other settings. Both may be wrong or useless, and do no harm.
 
+use raft_core::Span;
 use raft_core::replica::ReplicaConfig;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::World;
 use super::lifecycle::Crash;
@@ -16,6 +18,16 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let mut config = self.setup.settings.replica();
         config.raft.priority = self.priority(node);
         config.raft.feature_level = self.versions.of(node);
+        if let Some(bytes) = self.deployment.snapshot_bytes_max {
+            config.raft.snapshot_bytes_max = bytes;
+        }
+        if self.skips_recall {
+            config.raft.recall_timeout = Span(0);
+        }
+        if self.deployment.varied >> node & 1 == 1 {
+            let start = [self.setup.seed, node as u64, self.nodes[node].generation.into()];
+            vary(&mut config, xxh3_64(start.map(u64::to_le_bytes).as_flattened()));
+        }
         config
     }
 
@@ -73,4 +85,24 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         self.drain(node)
     }
+}
+
+/// Divides the settings in which members may differ by 1 to 4, as the bits of a number say. The rules keep the bounds of the setup.
+fn vary(config: &mut ReplicaConfig, mut bits: u64) {
+    let raft = &mut config.raft;
+    for value in [
+        &mut raft.retransmit_after.0,
+        &mut raft.append_bytes_max,
+        &mut raft.chunk_bytes_max,
+        &mut raft.cache_bytes_max,
+        &mut raft.reorder_bytes_max,
+        &mut raft.trailing_entries,
+        &mut raft.apply_bytes_max,
+        &mut config.forward_retry.0,
+        &mut config.snapshot_after_bytes,
+    ] {
+        *value = value.div_ceil(1 + bits % 4);
+        bits /= 4;
+    }
+    raft.commit_notices |= bits & 1 == 1;
 }

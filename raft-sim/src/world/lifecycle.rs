@@ -2,19 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_core::RestoreError;
 use raft_core::journal::{OnDamage, Recovery, RecoveryReport};
-use raft_core::message::VoteDecision;
 use raft_core::replica::Replica;
 use raft_core::wire::{Decoder, Encoder};
+use raft_core::{Index, RestoreError};
 
 use super::office::Batches;
 use super::promises::Recall;
 use super::rounds::Rounds;
 use super::{Event, World};
-use crate::counts::Effect;
+use crate::counts::{Effect, Tally};
 use crate::disk::Loss;
 use crate::disk_ops::{SNAPSHOTS, Unreadable};
+use crate::exemptions::Exemption;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::{Machine, Observed};
 use crate::marks::{Mark, Situation};
@@ -75,6 +75,21 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         Ok(())
     }
 
+    /// A node that was kept down starts.
+    pub(super) fn bring_up(&mut self, node: usize) {
+        self.nodes[node].condition.abandoned = false;
+        let generation = self.nodes[node].generation;
+        self.plan(self.now + 1, Event::Start { node: node as u8, generation });
+    }
+
+    /// Tells a new state what no snapshot has.
+    pub(super) fn prepare_state(&mut self, node: usize) {
+        if let Some(running) = self.nodes[node].running_mut() {
+            running.replica.state_mut().digest_every(self.setup.scale);
+            running.replica.state_mut().fill(self.load.filler.clone());
+        }
+    }
+
     /// How long a process stays down. After the chaos, the time is short.
     pub(super) fn draw_down(&mut self, node: usize) -> u64 {
         let most = if self.is_closing() { self.setup.settings.election_timeout } else { u64::MAX };
@@ -122,11 +137,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             Err(RestoreError::Damaged { .. }) if self.nodes[node].damaged => {
                 self.counts.add(Effect::RotNoticed);
                 match Recovery::start(config, &self.nodes[node].disk, OnDamage::Abstain) {
-                    // The rest of its log ends when it was alone. If the others do without it, it gets a new disk.
+                    // The rest of its log ends when it was alone. The operator does what the error says, and gives it a new disk.
                     Err(RestoreError::SoleVoterDamaged { .. })
-                        if self.setup.has_changes() && self.may_lose(node, VoteDecision::Refused) =>
+                        if self.setup.has_changes() || self.setup.voters == 1 =>
                     {
                         self.replace_disk(node);
+                        self.note_quorum();
                         return self.start(node);
                     }
                     again => again.map_err(|error| refused(node, &error))?,
@@ -176,6 +192,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let Process::Recovering(recovery) = process else { return Ok(()) };
         let report = recovery.report().clone();
         let (journal, restored) = recovery.finish();
+        // A crash may come between the mark of a node that noticed a rollback and its stop.
+        if restored.hard_state().abstaining && self.nodes[node].repeats_boots {
+            self.nodes[node].damaged = true;
+            self.note_quorum();
+        }
         if restored.hard_state().abstaining && !self.nodes[node].damaged {
             let what = format!("n{} abstains, and its disk is whole", node + 1);
             return Err(Failure::new(FailureKind::Invariant, "abstaining", what));
@@ -199,19 +220,24 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.watch.overlaps.begin(Situation::Abstention, node);
             // A crash may come before a node that was set back could stop.
             let was_set_back = self.nodes[node].set_back.take().is_some();
-            self.roll.end_set_back(node, false);
             self.counts.add_many(Effect::SetBacksNoticed, was_set_back.into());
         }
         let now = self.nodes[node].clock.at(self.now);
-        let mut state = Observed::new(self.prototype.clone());
-        state.digest_every(self.setup.scale);
-        let config = self.config(node);
+        let (state, config) = (Observed::new(self.prototype.clone()), self.config(node));
+        self.counts.tally_many(Tally::VariedStarts, (self.deployment.varied >> node & 1).into());
+        self.note_old_start(node, &restored);
+        let started_from = restored.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);
+        let recall = Recall::new(now, &config.raft);
         // Each start has a seed of its own: two of them may have the same boot number.
         let seed = self.setup.seed ^ u64::from(self.nodes[node].generation) << 32;
         let replica = match Replica::new(config, journal, restored, state, now, seed) {
             Err(RestoreError::OldVersion { .. }) if self.is_too_old(node) => {
                 self.start_again(node);
                 return Ok(());
+            }
+            Err(error @ RestoreError::Config(_)) if self.deployment.address_bytes >= 1 << 10 => {
+                self.excuse_all(Exemption::RefusedFounding);
+                return Err(refused(node, &error));
             }
             replica => replica.map_err(|error| refused(node, &error))?,
         };
@@ -223,7 +249,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             tick_at: None,
             is_set_back: false,
             is_tick_overdue: false,
-            recall: Recall::new(now, &self.setup.settings),
+            recall,
             heard_leader: None,
             tickets: BTreeMap::new(),
             deadlines: BTreeMap::new(),
@@ -248,7 +274,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             incoming: BTreeSet::new(),
             reads: BTreeMap::new(),
             last_read: 0,
+            copied: (0, Index(0)),
+            started_from,
+            too_long: None,
+            lost_time: false,
         }));
+        self.prepare_state(node);
         self.note_restored(node);
         self.tell_room(node);
         Ok(())

@@ -54,6 +54,8 @@ pub(crate) enum Stage {
     Resting { deadline: u64 },
     /// Clients go on, and must be done by the deadline.
     Asking { deadline: u64 },
+    /// A follower must catch up under steady writes.
+    Loaded,
     /// Clients are done, and the links lose nothing any more. After `from`, no earlier loss can cost a leader its leadership.
     Calming { from: u64, deadline: u64 },
     /// Clients are done. A voter with a higher priority must take the leadership. It has the time from `from` on.
@@ -185,7 +187,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// The time from one node to another and back, with the jitter and the asymmetry of the links.
     pub(super) fn round_trip(&self) -> u64 {
         let network = &self.setup.network;
-        2 * (network.latency + network.jitter) * network.asymmetry.max(1)
+        2 * ((network.latency + network.jitter) * network.asymmetry.max(1)
+            + self.deployment.longest_distance())
     }
 
     /// The time that one entry takes, or one piece of a snapshot. With the smallest window, a follower that lacks the whole log
@@ -199,11 +202,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let written = disk.read_latency
             + 8 * (disk.sync_latency + disk.sync_steady + disk.write_latency)
             + takes(bytes, disk.bytes_per_second);
-        let sent = takes(settings.append_bytes_max, network.bytes_per_second);
+        let sent = takes(settings.append_bytes_max.max(self.setup.load.padding), network.bytes_per_second);
         // Of three messages one arrives (see `mild_ppm_max`), and of three answers two. A loss costs the longest wait of a
         // leader.
         let noise = &network.noise;
-        let vain = if noise.loss_ppm > 0 { 4 * settings.retransmit_after + noise.spike } else { 0 };
+        let vain = if noise.loss_ppm > 0 {
+            4 * settings.retransmit_after.max(2 * self.round_trip()) + noise.spike
+        } else {
+            0
+        };
         self.round_trip() + written + sent + vain
     }
 
@@ -214,10 +221,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     pub(crate) fn advance_closing(&mut self) -> Result<bool, Failure> {
         let Phase::Closing { core, stage, since, mut converged } = self.phase else { return Ok(false) };
         let members = self.members_of(core);
+        self.note_advice();
         self.check_headway(members, self.struck.clamp(since, self.now))?;
         self.check_waiting(members)?;
         self.note_leader(members, since);
-        nodes_of(members).try_for_each(|node| self.rebuild_alone(node))?;
         let next = match stage {
             Stage::Resting { deadline } => {
                 // A client waits for its whole timeout if its node's process ends. Disks therefore have room before clients send
@@ -233,13 +240,20 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 self.disturb_regrowth(members)?;
                 match self.converged(members).filter(|_| self.all_clients_finished()) {
                     None => return self.still_waits(deadline, core, "with new requests"),
-                    Some(_) => {
+                    Some(Leadership { leader, .. }) => {
                         converged.get_or_insert(self.now);
-                        let from = self.now + CALM_TIMEOUTS * self.setup.settings.election_timeout;
-                        Stage::Calming { from, deadline: from + self.bound() - self.now }
+                        let from = self.now
+                            + CALM_TIMEOUTS * (self.setup.settings.election_timeout + self.round_trip());
+                        if self.begin_catching_up(members, leader)? {
+                            Stage::Loaded
+                        } else {
+                            Stage::Calming { from, deadline: from + self.bound() - self.now }
+                        }
                     }
                 }
             }
+            Stage::Loaded if self.has_caught_up(members)? => Stage::Asking { deadline: self.bound() },
+            Stage::Loaded => return Ok(false),
             Stage::Calming { from, deadline } => match self.converged(members) {
                 None => return self.still_waits(deadline, core, "with calm links"),
                 Some(_) if self.now < from => return Ok(false),
@@ -323,7 +337,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         };
         self.phase = Phase::Closing { core, stage: next, since, converged };
         match next {
-            Stage::Resting { .. } => {}
+            Stage::Resting { .. } | Stage::Loaded => {}
             Stage::Asking { .. } => self.wake_clients(),
             Stage::Preferring { .. } | Stage::Staying { .. } | Stage::BadLink(_) | Stage::HandingOver(_) => {}
             // A higher term from outside of the core could end the leadership, and this would be correct.
@@ -384,7 +398,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             let status = replica.status();
             let is_quiet = status.commit == status.last.index && replica.applied() == status.commit;
             let is_done = replica.pending().is_empty() && replica.is_disk_idle();
-            if status.abstaining || !is_quiet || !is_done {
+            if status.abstaining || replica.is_damaged() || !is_quiet || !is_done {
                 return None;
             }
             if *common.get_or_insert(status.last) != status.last {
@@ -466,8 +480,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// Judges what the clients saw, and what the cores reported. An operation that is still open may or may not have had its effect.
     pub(crate) fn check_history(&mut self) -> Result<(), Failure> {
-        let witnessed = self.workload.verdict(!self.setup.skips_healing)?;
-        self.counts.add_many(Effect::ReadsOfOthers, witnessed.reads_of_others);
+        if !self.excuses.is_history_cut {
+            let witnessed =
+                self.workload.verdict(!self.setup.skips_healing && self.all_clients_finished())?;
+            self.counts.add_many(Effect::ReadsOfOthers, witnessed.reads_of_others);
+        }
         match self.violation.take() {
             Some(what) => Err(Failure::new(FailureKind::Invariant, "violation", what)),
             None => Ok(()),

@@ -6,15 +6,12 @@
 //! crash and machines lose power meanwhile, clients write, and the others come back in the middle of it.
 
 use raft_core::Epoch;
-use raft_core::journal::found_anew;
 use raft_core::replica::StopReason;
 
 use super::World;
-use super::events::Event;
 use super::lifecycle::Crash;
 use super::liveness::{Leadership, STAY_TIMEOUTS, Stage};
-use crate::counts::Effect;
-use crate::disk_ops::perform;
+use crate::counts::{Effect, Tally};
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::schedule::{Change, nodes_of};
@@ -31,6 +28,7 @@ pub(crate) struct LostQuorum {
     pub(super) epoch: Epoch,
     /// As bits.
     pub(super) lost: u16,
+    founder: usize,
     are_back: bool,
 }
 
@@ -44,13 +42,14 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         members: u16,
         leadership: Leadership,
     ) -> Result<Option<Stage>, Failure> {
-        let Some(LostQuorum { epoch, lost, are_back }) = self.lost_quorum else {
+        let Some(known @ LostQuorum { lost, are_back, .. }) = self.lost_quorum else {
             let Some(left) = self.draw_survivor(members) else { return Ok(None) };
             self.found_anew(members, left)?;
             return Ok(Some(Stage::Asking { deadline: self.bound() }));
         };
         if !are_back {
-            self.bring_back(LostQuorum { epoch, lost, are_back });
+            self.hide_founder(members, lost);
+            self.bring_back(known);
             let until = self.now + STAY_TIMEOUTS * self.setup.settings.election_timeout;
             return Ok(Some(Stage::Staying { until, leadership }));
         }
@@ -66,12 +65,21 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     }
 
     /// The lost members start from their old disks.
-    fn bring_back(&mut self, LostQuorum { epoch, lost, .. }: LostQuorum) {
-        self.lost_quorum = Some(LostQuorum { epoch, lost, are_back: true });
+    fn bring_back(&mut self, known: LostQuorum) {
+        self.lost_quorum = Some(LostQuorum { are_back: true, ..known });
+        nodes_of(known.lost).for_each(|node| self.bring_up(node));
+    }
+
+    /// If the new epoch has other members than its founder, only they reach the lost ones. Those know them by their earlier disks.
+    fn hide_founder(&mut self, members: u16, lost: u16) {
+        let Some(founder) = self.lost_quorum.map(|lost| lost.founder).filter(|_| members.count_ones() > 1)
+        else {
+            return;
+        };
+        self.counts.tally(Tally::ReturnsWithoutFounder);
         for node in nodes_of(lost) {
-            self.nodes[node].condition.abandoned = false;
-            let generation = self.nodes[node].generation;
-            self.plan(self.now + 1, Event::Start { node: node as u8, generation });
+            self.network.sever(node, founder);
+            self.network.sever(founder, node);
         }
     }
 
@@ -84,9 +92,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         for node in nodes_of(renewed) {
             self.replace_disk(node);
-            self.nodes[node].condition.abandoned = false;
-            let generation = self.nodes[node].generation;
-            self.plan(self.now + 1, Event::Start { node: node as u8, generation });
+            self.bring_up(node);
         }
         if let Some(known) = self.lost_quorum.as_mut() {
             known.lost &= !renewed;
@@ -118,7 +124,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// anything, or else they might elect a leader first.
     fn draw_survivor(&mut self, members: u16) -> Option<usize> {
         let voters = self.configuration_of(members).voters.len();
-        if !self.setup.loses_quorum || self.setup.settings.recall_timeout == 0 || voters < 2 {
+        if !self.setup.loses_quorum || self.config(0).raft.recall_timeout.0 == 0 || voters < 2 {
             return None;
         }
         let whole: Vec<usize> = nodes_of(members).filter(|node| !self.nodes[*node].damaged).collect();
@@ -134,34 +140,26 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.nodes[node].condition.abandoned = node != left;
             self.crash(node, Crash::Kill { down: None })?;
         }
-        let recovery = self.recovery_of(&self.nodes[left].disk, left)?;
-        let seed = self.choices.below(self.fault_stream, 1 << 32);
-        let disk = &mut self.nodes[left].disk;
-        let mut perform_all = |ops: &[_]| {
-            ops.iter().try_for_each(|op| perform(disk, op)).expect("a healthy disk takes it");
+        let Some(anew) = self.found_on(left) else {
+            let what = format!("no cluster can be founded on the disk of n{}, which is a member", left + 1);
+            return Err(Failure::new(FailureKind::Invariant, "epoch", what));
         };
-        perform_all(recovery.ops());
-        let (journal, restored) = recovery.finish();
-        let anew = found_anew(journal, &restored, seed)
-            .map_err(|error| Failure::new(FailureKind::Invariant, "epoch", error.to_string()))?;
-        perform_all(&anew.ops);
-        self.trace(Some(left), "founded anew", || format!("epoch {}", anew.epoch.0));
         self.oracles.founded_anew(left, anew.epoch);
-        self.counts.add(Effect::FoundedAnew);
-        self.lost_quorum = Some(LostQuorum { epoch: anew.epoch, lost, are_back: false });
+        self.lost_quorum = Some(LostQuorum { epoch: anew.epoch, lost, founder: left, are_back: false });
         let client = &mut self.clients[0];
         (client.finished, client.closing) = (false, 0);
         self.grow_again(left, lost)
     }
 
-    /// Whether a node of the old epoch stopped because it is over. It never starts again.
+    /// Whether a node of the old epoch stopped because it is over. Half of the time its supervisor starts it again.
     pub(super) fn note_end_of_epoch(&mut self, node: usize, reason: &StopReason) -> bool {
         let is_over = |lost: &LostQuorum| *reason == StopReason::EpochOver { epoch: lost.epoch };
         if !self.lost_quorum.as_ref().is_some_and(is_over) {
             return false;
         }
         self.counts.add(Effect::EpochsOver);
-        self.nodes[node].condition.abandoned = true;
+        self.nodes[node].condition.abandoned = self.choices.below(self.fault_stream, 2) == 0;
+        self.nodes[node].damaged = true; // Its disk is marked.
         true
     }
 }

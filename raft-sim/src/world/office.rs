@@ -15,6 +15,7 @@ use super::World;
 use crate::counts::Effect;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
+use crate::oracle::quorum_value;
 use crate::workload::Workload;
 
 /// A batch that begins a segment has six syncs, and most batches have one. A batch may therefore take this many times as long as
@@ -74,6 +75,8 @@ pub(crate) struct Office {
     since: u64,
     /// When the leader had heard a quorum, as of its last tick. Later configurations do not change that.
     had_quorum: u64,
+    /// Its first answers can't come sooner than its votes did.
+    votes_took: u64,
     /// By node: its boot, and when its last answer arrived.
     heard: Vec<Option<(Boot, u64)>>,
     /// When a batch of its log was synced.
@@ -83,7 +86,7 @@ pub(crate) struct Office {
     /// When it was first seen as a leader that the cluster has removed.
     removed: Option<u64>,
     /// The leader's clock jumped ahead or changed its rate, so the time that it counted is not visible.
-    is_excused: bool,
+    pub(super) is_excused: bool,
     /// More time has passed than the leader counted: it was quiet, or its clock was set back.
     hides_time: bool,
 }
@@ -102,6 +105,11 @@ impl Office {
     /// From now on, more time has passed than the leader counted.
     pub(super) fn note_hidden_time(&mut self) {
         self.hides_time = true;
+    }
+
+    /// The boot and the time of a node's last answer.
+    pub(super) fn last_answer(&self, node: usize) -> Option<(Boot, u64)> {
+        self.heard.get(node).copied().flatten()
     }
 
     /// The leader handled a message.
@@ -139,7 +147,7 @@ impl Office {
                 Some((_, None)) | None => 0,
             }
         };
-        configuration.quorum_value(heard).max(self.had_quorum)
+        quorum_value(configuration, heard).max(self.had_quorum)
     }
 }
 
@@ -218,7 +226,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         if index != office.configured.0 {
             office.configured = (index, now);
         }
-        let heard = office.had_quorum.max(office.configured.1);
+        let first = office.since + office.votes_took.min(2 * timeout);
+        let heard = office.had_quorum.max(office.configured.1).max(first.min(now));
         let (rule, reason) = if is_long(heard) {
             ("outstayed", format!("no quorum answered for {} us", now - heard))
         } else if let Some(since) = office.removed.filter(|since| is_long(*since)) {
@@ -241,6 +250,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 term: change.term,
                 since: now,
                 had_quorum: now,
+                votes_took: now - running.campaigns_since.unwrap_or(now),
                 heard: vec![None; nodes],
                 synced: None,
                 configured: (Index(0), now),

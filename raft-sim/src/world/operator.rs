@@ -1,8 +1,8 @@
 //! The operator of the cluster asks for other members and for other leaders, and has wiped nodes replaced.
 //!
 //! It does what a program does that manages a cluster: it asks the node that leads. If no node leads, or if the leader refuses, or
-//! if a change ends without success, the operator asks again after a while, until its patience ends. It never asks for members
-//! whose disks are too damaged: Raft promises nothing to them.
+//! if a change ends without success, the operator asks again after a while, until its patience ends. It knows only what
+//! the nodes tell it: not whose disks are damaged, and not that a node that says that it leads was replaced.
 
 use raft_core::message::{Envelope, VoteDecision};
 use raft_core::{
@@ -13,8 +13,8 @@ use raft_core::{
 use super::lifecycle::Crash;
 use super::lost_quorum::REGROWTH;
 use super::records::decided;
-use super::{Event, World};
-use crate::counts::Effect;
+use super::{Event, World, address_of, changes};
+use crate::counts::{Effect, Tally};
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::marks::{Mark, Situation};
@@ -65,6 +65,9 @@ struct UnderWay {
     id: ChangeId,
     /// The voters to which it leads.
     to: Configuration,
+    is_forced: bool,
+    /// A later leader had committed entries before it began.
+    is_at_old_leader: bool,
 }
 
 /// The operator's open orders.
@@ -92,6 +95,11 @@ impl Operator {
     /// The configurations to which changes under way lead.
     pub(super) fn wanted(&self) -> impl Iterator<Item = &Configuration> {
         self.under_way.iter().map(|change| &change.to)
+    }
+
+    /// Whether this leader has a change that is forced.
+    pub(super) fn forces(&self, leader: usize) -> bool {
+        self.under_way.iter().any(|change| change.leader == leader && change.is_forced)
     }
 
     /// Whether the operator does not have yet what this order is for.
@@ -224,7 +232,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let place = self.operator.orders.iter().position(|order| order.fault == fault);
         let Some(place) = place.filter(|_| !self.is_closing() || fault == REGROWTH) else { return Ok(()) };
         let is_under_way = self.operator.under_way.iter().any(|change| change.fault == fault);
-        let leader = self.leader().filter(|leader| self.now >= self.nodes[*leader].condition.paused_until);
+        let leader =
+            self.any_leader().filter(|leader| self.now >= self.nodes[*leader].condition.paused_until);
         let is_done = match (self.operator.orders[place].goal, leader) {
             (Goal::Leader(to), Some(leader)) => self.ask_for_leader(leader, to),
             (Goal::StepDown, Some(leader)) => self.ask_to_step_down(leader),
@@ -247,6 +256,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.plan(again, Event::FaultGoesOn { fault });
         }
         leader.map_or(Ok(()), |leader| self.drain(leader))
+    }
+
+    /// One of the nodes that say that they lead.
+    fn any_leader(&mut self) -> Option<usize> {
+        let leads = |node: &usize| self.nodes[*node].running().is_some_and(|running| running.leads);
+        let leaders: Vec<usize> = nodes_of(self.reachable()).filter(leads).collect();
+        (!leaders.is_empty()).then(|| self.choices.pick(self.operator_stream, &leaders))
     }
 
     /// Asks a leader to hand over. Returns whether it tries.
@@ -308,13 +324,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         };
         let set = |mask: u16| -> MemberSet { nodes_of(mask).map(|node| self.members[node]).collect() };
         let (voters, learners) = (set(voters), set(learners));
-        let address = |member: Member| (member, format!("10.0.0.{}:7000", member.id.0));
+        let address = |member: Member| (member, address_of(member, &self.deployment));
         let addresses = voters.iter().chain(&learners).map(address).collect();
         let to = Configuration::of_voters(&voters);
-        if !to.elects(|member| self.vote_of(member)) {
-            self.counts.add(Effect::ChangesSkipped);
-            return Ok(());
-        }
         let is_forced = self.choices.below(self.operator_stream, FORCED) == FORCED - 1;
         let target = raft_core::Target { voters, learners, addresses, is_forced };
         let now = self.nodes[leader].clock.at(self.now);
@@ -329,7 +341,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         match answer {
             Ok(id) => {
                 self.counts.add(Effect::ChangesBegun);
-                self.note_change(fault, leader, id, &to);
+                self.note_change(fault, leader, id, &to, is_forced);
             }
             Err(why) => {
                 self.check_refused_change(leader, &why, is_forced)?;
@@ -340,16 +352,20 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     }
 
     /// A leader accepted a change that leads to these voters.
-    pub(super) fn note_change(&mut self, fault: u32, leader: usize, id: ChangeId, to: &Configuration) {
+    pub(super) fn note_change(
+        &mut self,
+        fault: u32,
+        leader: usize,
+        id: ChangeId,
+        to: &Configuration,
+        is_forced: bool,
+    ) {
         let to = Configuration::of_voters(&to.voters);
-        self.operator.under_way.push(UnderWay { fault, leader, id, to });
+        let term = self.nodes[leader].running().map(|running| running.replica.raft().term());
+        let is_at_old_leader = term < Some(self.oracles.committing_term());
+        self.counts.tally_many(Tally::ChangesAtOldLeaders, is_at_old_leader.into());
+        self.operator.under_way.push(UnderWay { fault, leader, id, to, is_forced, is_at_old_leader });
         self.watch.overlaps.begin(Situation::Change, leader);
-    }
-
-    /// The vote of a member, by the state of its disk. Nobody has the disk of an earlier incarnation.
-    fn vote_of(&self, member: Member) -> VoteDecision {
-        let node = self.members.iter().position(|present| *present == member);
-        node.map_or(VoteDecision::Refused, |node| self.vote_of_disk(node))
     }
 
     /// Counts a refusal by its reason.
@@ -420,6 +436,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let has_abstainer = nodes_of(members).any(abstains);
         self.watch.marks.see(Mark::AbstainerInChange, has_abstainer);
         if outcome == ChangeOutcome::Done {
+            if change.is_at_old_leader {
+                return Err(changes::done_by_old_leader(node));
+            }
             self.watch.ended(Situation::Change, node);
         }
         self.watch.overlaps.cancel(Situation::Change, node);

@@ -2,7 +2,7 @@
 
 use raft_core::journal::DiskOp;
 use raft_core::message::Message;
-use raft_core::{Entry, Instant, Span};
+use raft_core::{Config, Entry, Instant};
 
 use crate::disk_ops::{describe, is_sync};
 use crate::failure::{Failure, FailureKind};
@@ -61,16 +61,17 @@ pub(crate) struct Recall {
 
 impl Recall {
     /// A node starts.
-    pub(super) fn new(now: Instant, settings: &Settings) -> Recall {
-        Recall {
-            until: now.plus(Span(settings.recall_timeout.min(settings.election_timeout))),
-            has_asked: false,
-        }
+    pub(super) fn new(now: Instant, config: &Config) -> Recall {
+        Recall { until: now.plus(config.recall_timeout.min(config.election_timeout)), has_asked: false }
     }
 
     /// An answer came, or the node's clock no longer shows how long it has waited.
     pub(super) fn end(&mut self) {
         self.until = Instant(0);
+    }
+
+    pub(super) fn is_over(&self, now: Instant) -> bool {
+        now >= self.until
     }
 
     /// The node sends a message.

@@ -3,17 +3,15 @@
 //!
 //! During the chaos, quiet nodes are woken by clients, by other nodes and by the operator, while everything strikes. After the healing:
 //! 1. A healed core that has all members must fall quiet once nothing is left to do.
-//! 2. Then its leader is lost for ever, and nobody says so. The next requests must find another leader. In some of the other runs a leader
+//! 2. Then its leader is killed or cut off for ever, and nobody says so. The next requests must find another leader. In some of the other runs a leader
 //!    is lost in the same way.
-
-use raft_core::message::VoteDecision;
 
 use super::World;
 use super::events::Event;
 use super::lifecycle::Crash;
 use super::liveness::{Leadership, Phase};
 use super::office::Office;
-use crate::counts::Effect;
+use crate::counts::{Effect, Tally};
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::schedule::nodes_of;
@@ -118,13 +116,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(None);
         }
         let members = self.members_of(core);
-        let can_lose =
-            |lost: u16| {
-                let is_left = |node: usize| (members & !lost) >> node & 1 == 1;
-                self.can_elect_with(|node| {
-                    if is_left(node) { self.vote_of_disk(node) } else { VoteDecision::Refused }
-                })
-            };
+        let can_lose = |lost: u16| self.can_elect_among(members & !lost);
         let mut lost = 1 << leadership.leader;
         if !can_lose(lost) {
             return Ok(None);
@@ -136,9 +128,18 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         self.counts.add(if is_quiet { Effect::QuietLeadersLost } else { Effect::LeadersLost });
         self.note_outside(leadership.leader);
+        let is_cut_off = self.choices.below(self.fault_stream, 2) == 1;
+        self.counts.tally_many(Tally::LeadersCutOff, is_cut_off.into());
         for node in nodes_of(lost) {
             self.nodes[node].condition.abandoned = true;
-            self.crash(node, Crash::Kill { down: None })?;
+            if !is_cut_off {
+                self.crash(node, Crash::Kill { down: None })?;
+                continue;
+            }
+            for other in 0..self.nodes.len() {
+                self.network.sever(node, other);
+                self.network.sever(other, node);
+            }
         }
         let client = &mut self.clients[0];
         (client.finished, client.closing) = (false, 0);

@@ -3,7 +3,6 @@
 //! Raft keeps acknowledged entries as long as a majority of each half of every such configuration keeps its disks. These
 //! configurations are the last committed one, every later one in a node's log, and the one that a change is to lead to.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use raft_core::message::VoteDecision;
@@ -11,8 +10,10 @@ use raft_core::{Configuration, Index, Member};
 
 use super::World;
 use crate::counts::Effect;
+use crate::failure::Failure;
 use crate::machine::Machine;
 use crate::marks::{Mark, Situation};
+use crate::oracle::elects_with;
 use crate::schedule::nodes_of;
 use crate::workload::Workload;
 
@@ -26,8 +27,6 @@ pub(crate) struct Roll {
     committed: Placed,
     /// By node: the last one of its log. For a node that is down, it is the last one that its process had.
     pub(super) latest: Vec<Placed>,
-    /// The last ones in logs that were set back to an older state, and may come back; by node.
-    put_away: BTreeMap<usize, Placed>,
     /// The nodes that were members once, as bits. Clients know them.
     pub(super) known: u16,
 }
@@ -39,12 +38,12 @@ impl Roll {
             if founding.names(*member) { founding.clone() } else { Configuration::default() }
         };
         let latest = members.iter().map(|member| (Index(0), known(member))).collect();
-        Roll {
-            committed: (Index(0), founding.clone()),
-            latest,
-            put_away: BTreeMap::new(),
-            known: named(founding, members),
-        }
+        Roll { committed: (Index(0), founding.clone()), latest, known: named(founding, members) }
+    }
+
+    /// The roll of a cluster that was founded anew with the entry at this index.
+    pub(super) fn founded(index: Index, founding: &Configuration, members: &[Member]) -> Roll {
+        Roll { committed: (index, founding.clone()), ..Roll::new(founding, members) }
     }
 
     /// Notes the configurations of a node's log, of which those through `commit` are committed.
@@ -65,22 +64,9 @@ impl Roll {
         self.latest[node] = Placed::default();
     }
 
-    /// The disk of a node is set back to an older state.
-    pub(super) fn put_away(&mut self, node: usize) {
-        self.put_away.insert(node, self.latest[node].clone());
-    }
-
-    /// The node keeps its old disk, or gets the newest one back.
-    pub(super) fn end_set_back(&mut self, node: usize, is_newest_back: bool) {
-        if let Some(latest) = self.put_away.remove(&node).filter(|_| is_newest_back) {
-            self.latest[node] = latest;
-        }
-    }
-
     /// The configurations that may still decide something.
     fn live(&self) -> impl Iterator<Item = &Configuration> {
-        let all = self.latest.iter().chain(self.put_away.values());
-        let later = all.filter(|(index, _)| *index > self.committed.0);
+        let later = self.latest.iter().filter(|(index, _)| *index > self.committed.0);
         std::iter::once(&self.committed).chain(later).map(|(_, configuration)| configuration)
     }
 }
@@ -115,13 +101,13 @@ fn named(configuration: &Configuration, members: &[Member]) -> u16 {
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Looks at the configurations of a node's log.
-    pub(super) fn note_configurations(&mut self, node: usize) {
+    pub(super) fn note_configurations(&mut self, node: usize) -> Result<(), Failure> {
         let World { nodes, members, roll, counts, struck, now, waste, watch, .. } = self;
-        let Some(running) = nodes[node].running() else { return };
+        let Some(running) = nodes[node].running() else { return Ok(()) };
         let raft = running.replica.raft();
         let log = raft.configurations();
         let is_news = |latest: &Placed| latest.0 > roll.committed.0 || *latest != roll.latest[node];
-        let Some(latest) = log.last().filter(|latest| is_news(latest)) else { return };
+        let Some(latest) = log.last().filter(|latest| is_news(latest)) else { return Ok(()) };
         let before = &roll.latest[node];
         let is_left = before.1.is_joint() && !latest.1.is_joint() && latest.0 > before.0;
         if is_left && raft.is_leader() && raft.id_at(before.0).is_some_and(|entry| entry.term < raft.term()) {
@@ -145,6 +131,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             watch.overlaps.cancel(Situation::Rollback, node);
             watch.overlaps.begin(Situation::Rollback, node);
         }
+        let is_new_joint = raft.is_leader()
+            && is_other
+            && latest.1.is_joint()
+            && raft.id_at(latest.0).is_some_and(|entry| entry.term == raft.term());
         roll.note(node, members, log, running.replica.status().commit);
         for (other, member) in members.iter().enumerate() {
             if roll.committed.1.names(*member) && watch.overlaps.has(Situation::Renewal, other) {
@@ -157,6 +147,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 self.keep_news(node);
             }
         }
+        if is_new_joint { self.check_joint(node) } else { Ok(()) }
     }
 
     /// A process begins with the configurations that its disk kept.
@@ -177,7 +168,22 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             let node = self.members.iter().position(|present| *present == member);
             node.map_or(VoteDecision::Refused, &vote)
         };
-        self.roll.live().chain(self.operator.wanted()).all(|configuration| configuration.elects(vote_of))
+        self.roll
+            .live()
+            .chain(self.operator.wanted())
+            .all(|configuration| elects_with(configuration, vote_of))
+    }
+
+    /// Whether these nodes elect a leader without the others.
+    pub(super) fn can_elect_among(&self, nodes: u16) -> bool {
+        self.can_elect_with(|node| {
+            if nodes >> node & 1 == 1 { self.vote_of_disk(node) } else { VoteDecision::Refused }
+        })
+    }
+
+    /// Whether a fault may strike the disk of a node, so that it votes in this way from now on.
+    pub(super) fn may_strike(&self, node: usize, vote: VoteDecision) -> bool {
+        (self.deployment.is_reckless && !self.is_closing()) || self.may_lose(node, vote)
     }
 
     /// The vote of a node, by the state of its disk: a damaged one can't compare logs.

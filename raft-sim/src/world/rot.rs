@@ -1,4 +1,4 @@
-//! Synced sectors decay, never on more nodes at a time than the others can repair.
+//! Synced sectors decay, on no more nodes at a time than the others can repair, unless the deployment is reckless.
 
 use raft_core::journal::View;
 use raft_core::journal::read::{self, HARD_STATE_FILES};
@@ -60,7 +60,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// one damaged node.
     fn may_rot(&self, node: usize) -> bool {
         let vote = if self.was_alone(node) { VoteDecision::Refused } else { VoteDecision::GrantedUnchecked };
-        !self.nodes[node].damaged && self.may_lose(node, vote)
+        !self.nodes[node].damaged && self.may_strike(node, vote)
     }
 
     /// Whether this node may have been the only voter once. If its log ends at that time after the damage, recovery refuses to start,
@@ -77,8 +77,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 }))
     }
 
-    fn rotted(&mut self, node: usize, effect: Effect, how: &str) {
+    pub(super) fn rotted(&mut self, node: usize, effect: Effect, how: &str) {
         self.nodes[node].damaged = true;
+        self.note_quorum();
         self.counts.add(effect);
         self.oracles.rotted(node);
         self.trace(Some(node), "rot", || how.to_owned());

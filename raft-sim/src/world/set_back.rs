@@ -3,19 +3,19 @@
 //! The other members remember what the node has promised, and it must not promise anything before it has asked them. If one of them
 //! has heard more, the node marks its disk, and starts again like a node with a damaged disk.
 //!
-//! Nobody can notice what only nodes know that are down or cut off. Then Raft promises nothing. So if a node goes on and has not got
-//! an answer from every other member, its newest disk comes back: it has promised nothing with the old one.
+//! Nobody can notice what only nodes know that are down or cut off. Such a node goes on, and so does the run, under an
+//! [exemption](crate::exemptions). But if a member that has heard more has answered, a stop is due.
 
 use raft_core::journal::{OnDamage, Recovery};
 use raft_core::message::{Envelope, Message, VoteDecision};
 use raft_core::replica::StopReason;
-use raft_core::{Boot, Instant, Member, WaitsFor};
+use raft_core::{FeatureLevel, LogId, Member, Nonce, Restored, Term};
 
 use super::lifecycle::Crash;
 use super::{Event, World};
-use crate::counts::Effect;
+use crate::counts::{Effect, Tally};
 use crate::disk::VirtualDisk;
-use crate::disk_ops::perform;
+use crate::exemptions::Exemption;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::marks::Situation;
@@ -35,12 +35,17 @@ pub(crate) struct Copy {
 }
 
 /// A node that runs on an old copy of its disk, until it has noticed.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct SetBack {
-    /// Its newest disk.
-    newest: VirtualDisk,
     /// The nodes that have told it what they have heard, as bits.
     told: u16,
+    /// The nodes that have heard a promise of it since, as bits.
+    promised: u16,
+    /// The term in which its process started.
+    term: Term,
+    /// Its disk remembers that a member has used the rollback check, and its process has asked nobody yet.
+    must_ask: bool,
+    goes_on: bool,
 }
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
@@ -64,11 +69,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.copies = others;
         let ours: Vec<Copy> = ours;
         for Copy { node, member, disk, .. } in ours {
-            // A cluster of one has nobody to ask.
-            let is_alone = self.is_alone(&disk, node)?;
             let one = &self.nodes[node];
-            let is_same = self.members[node] == member && !is_alone;
-            let is_spared = !one.damaged && self.may_lose(node, VoteDecision::GrantedUnchecked);
+            let is_same = self.members[node] == member;
+            let is_spared = !one.damaged && self.may_strike(node, VoteDecision::GrantedUnchecked);
             if self.is_closing() || !is_same || !is_spared || one.condition.abandoned {
                 self.counts.add(Effect::SetBacksSkipped);
                 continue;
@@ -80,8 +83,6 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.trace(Some(node), if is_cloned { "cloned" } else { "set back" }, String::new);
             self.counts.add(Effect::SetBacks);
             self.oracles.set_back(node);
-            self.roll.put_away(node);
-            let newest = self.nodes[node].disk.clone();
             if is_cloned {
                 self.start_twin(node)?;
             } else {
@@ -89,67 +90,108 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             }
             (self.nodes[node].damaged, self.nodes[node].was_set_back) = (true, true);
             self.nodes[node].repeats_boots = true;
-            self.nodes[node].set_back = Some(Box::new(SetBack { newest, told: 0 }));
+            self.nodes[node].set_back = Some(Box::default());
+            self.note_quorum();
             self.watch.overlaps.begin(Situation::SetBack, node);
         }
         Ok(())
     }
 
-    /// A member tells a node what it has heard of it.
-    pub(super) fn note_told(&mut self, (from, to): (usize, usize), now: Instant, envelope: &Envelope) {
-        let Message::RecallAnswer(answer) = &envelope.message else { return };
-        if !self.oracles.is_answer_to(to, answer.nonce) {
-            return; // An earlier start with the same boot number had asked.
+    /// A process starts from this disk, which may be an old one.
+    pub(super) fn note_old_start(&mut self, node: usize, restored: &Restored) {
+        let Some(set_back) = &mut self.nodes[node].set_back else { return };
+        set_back.term = restored.hard_state().term;
+        set_back.must_ask = restored.knowledge().heard.iter().any(|(_, heard)| heard.nonce != Nonce(0));
+        // A sole voter needs nobody, and sends nothing that would show that it goes on.
+        if restored.configuration().voters.iter().eq([self.members[node]]) {
+            set_back.must_ask = false;
+            self.go_on(node);
         }
-        let is_in_time = self.nodes[to].running().and_then(|running| running.replica.next_tick()) > Some(now);
+    }
+
+    /// A node has taken a message. One of a leader says that the leader's disk has the committed entries.
+    pub(super) fn note_promise(
+        &mut self,
+        (from, to): (usize, usize),
+        message: Option<(Term, raft_core::Index)>,
+    ) {
+        if let Some(set_back) = &mut self.nodes[from].set_back {
+            set_back.promised |= 1 << to;
+        }
+        let Some(raft) = self.nodes[to].running().map(|running| running.replica.raft()) else { return };
+        let Some((term, commit)) = message.filter(|(term, _)| *term == raft.term()) else { return };
+        let is_followed =
+            raft.leader() == Some(self.members[from]) && raft.configuration().names(self.members[from]);
+        let is_own = raft.id_at(commit).is_some_and(|entry| entry.term == term);
+        if is_followed
+            && is_own
+            && raft.feature_level() >= FeatureLevel::DURABLE_COMMITS
+            && raft.status().commit >= commit
+        {
+            self.oracles.took(self.members[to], self.members[from], LogId { term, index: commit });
+        }
+    }
+
+    /// A member tells a node what it has heard of it.
+    pub(super) fn note_told(&mut self, (from, to): (usize, usize), envelope: &Envelope) {
+        let Message::RecallAnswer(answer) = &envelope.message else { return };
+        let Some(running) = self.nodes[to].running() else { return };
+        let (boot, last) = (running.replica.raft().boot(), running.replica.status().last.index);
+        if !self.oracles.is_answer_to(to, answer.nonce) || envelope.to_boot != boot {
+            return; // An earlier start had asked.
+        }
         let Some(set_back) = &mut self.nodes[to].set_back else { return };
         set_back.told |= 1 << from;
         // Nobody remembers what a member promised that is removed.
-        if answer.configuration.names(self.members[to]) {
-            let has_heard_twin = self.has_heard_twin(from, to);
-            self.oracles.told(to, from, has_heard_twin);
+        if !answer.configuration.names(self.members[to]) || set_back.promised >> from & 1 == 1 {
+            return;
         }
-        if is_in_time {
+        if set_back.goes_on {
+            return self.oracles.told_late(to, from, LogId { term: set_back.term, index: last });
+        }
+        let has_heard_twin = self.has_heard_twin(from, to);
+        self.oracles.told(to, from, has_heard_twin);
+        if answer.nonce != Nonce(0) && !self.has_waited(to) {
             self.oracles.named(to, &answer.configuration);
         }
     }
 
-    /// A node that was set back no longer waits for answers. Either it has noticed, or its newest disk comes back. Returns whether its
-    /// process has ended.
-    pub(super) fn end_recall(&mut self, node: usize) -> Result<bool, Failure> {
-        let (Some(set_back), Some(running)) = (&self.nodes[node].set_back, self.nodes[node].running()) else {
-            return Ok(false);
-        };
-        let status = running.replica.status();
-        if status.waits_for == WaitsFor::Recall || status.abstaining {
-            return Ok(false);
-        }
-        let others = self.members_of((1u16 << self.nodes.len()) - 1) & !(1 << node);
-        let is_told = others & !set_back.told == 0;
-        self.oracles.goes_on(node)?;
-        self.counts.add(if is_told { Effect::SetBacksWithoutLoss } else { Effect::SetBacksUnnoticed });
-        self.put_back(node)?;
-        Ok(true)
+    /// Whether the time is over in which a node waits for answers at least.
+    fn has_waited(&self, node: usize) -> bool {
+        let now = self.nodes[node].clock.at(self.now);
+        self.nodes[node].running().is_none_or(|running| running.recall.is_over(now))
     }
 
-    /// A node gets its newest disk back.
-    fn put_back(&mut self, node: usize) -> Result<(), Failure> {
-        self.crash(node, Crash::Kill { down: None })?;
-        let Some(set_back) = self.nodes[node].set_back.take() else { return Ok(()) };
-        self.watch.ended(Situation::SetBack, node);
-        let old = std::mem::replace(&mut self.nodes[node].disk, set_back.newest);
-        self.trace(Some(node), "newest disk", String::new);
-        // The boots of the old disk are used up.
-        let used = self.recover_quietly(&old, node)?;
-        while self.recover_quietly(&self.nodes[node].disk.clone(), node)? <= used {
-            let recovery = self.recovery_of(&self.nodes[node].disk, node)?;
-            let disk = &mut self.nodes[node].disk;
-            recovery.ops().iter().try_for_each(|op| perform(disk, op)).expect("a healthy disk takes it");
+    /// A node sends a message. If its disk was set back, anything but the rollback check shows that it goes on.
+    pub(super) fn check_going_on(&mut self, node: usize, message: &Message) -> Result<(), Failure> {
+        let Some(set_back) = &mut self.nodes[node].set_back else { return Ok(()) };
+        if matches!(message, Message::Recall(_) | Message::RecallAnswer(_) | Message::StateDigest(_)) {
+            set_back.must_ask &= !matches!(message, Message::Recall(_));
+            return Ok(());
         }
-        (self.nodes[node].damaged, self.nodes[node].was_set_back) = (false, false);
-        self.oracles.put_back(node);
-        self.roll.end_set_back(node, true);
+        if set_back.must_ask {
+            let what = format!(
+                "the disk of n{} was set back, and it goes on without having asked anybody",
+                node + 1
+            );
+            return Err(Failure::new(FailureKind::Invariant, "set-back", what));
+        }
+        self.oracles.goes_on(node)?;
+        self.go_on(node);
         Ok(())
+    }
+
+    fn go_on(&mut self, node: usize) {
+        let others = self.members_of((1u16 << self.nodes.len()) - 1) & !(1 << node);
+        let Some(set_back) = self.nodes[node].set_back.as_mut().filter(|set_back| !set_back.goes_on) else {
+            return;
+        };
+        set_back.goes_on = true;
+        let is_told = others & !set_back.told == 0;
+        self.counts.add(if is_told { Effect::SetBacksWithoutLoss } else { Effect::SetBacksUnnoticed });
+        self.nodes[node].damaged = false; // It votes like any other.
+        self.watch.ended(Situation::SetBack, node);
+        self.excuse_all(Exemption::UnnoticedRollback);
     }
 
     pub(super) fn recovery_of(&self, disk: &VirtualDisk, node: usize) -> Result<Recovery, Failure> {
@@ -160,22 +202,16 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         })
     }
 
-    /// Whether this disk is from a time when its node was the only voter.
-    fn is_alone(&self, disk: &VirtualDisk, node: usize) -> Result<bool, Failure> {
-        let (_, restored) = self.recovery_of(disk, node)?.finish();
-        let configuration = restored.configuration();
-        Ok(configuration.is_quorum(|voter| voter == self.members[node]))
-    }
-
-    /// The boot that a start from this disk would have.
-    fn recover_quietly(&self, disk: &VirtualDisk, node: usize) -> Result<Boot, Failure> {
-        Ok(self.recovery_of(disk, node)?.finish().1.boot())
-    }
-
     /// A node has stopped itself. That is right if its disk was set back. Faults of disks are other causes, and whoever injects one
     /// expects it.
     pub(super) fn note_stop(&mut self, node: usize) -> Result<(), Failure> {
         let reason = self.nodes[node].running().and_then(|running| running.replica.stopped().cloned());
+        let is_stateless =
+            self.nodes[node].running().is_some_and(|running| running.leads && running.replica.is_damaged());
+        if is_stateless && matches!(reason, Some(StopReason::Snapshot { .. })) {
+            self.counts.tally(Tally::DamagedLeadersStopped);
+            return self.crash(node, Crash::Kill { down: None });
+        }
         let Some(
             reason @ (StopReason::SetBack { .. }
             | StopReason::Differs { .. }
@@ -195,13 +231,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         if is_old || matches!(reason, StopReason::Undecodable { .. }) && self.began_too_old(node) {
             return self.crash(node, Crash::Kill { down: None });
         }
-        if matches!(reason, StopReason::Differs { .. }) && self.differs(node) {
-            self.counts.add(Effect::DivergencesNoticed);
-            return self.crash(node, Crash::Kill { down: None });
+        if matches!(reason, StopReason::Differs { .. }) {
+            return self.stopped_for_difference(node);
         }
         // A member that was down until now may have heard a boot number that the node has taken again since.
         if matches!(reason, StopReason::SetBack { .. }) && self.nodes[node].repeats_boots {
             (self.nodes[node].damaged, self.nodes[node].was_set_back) = (true, true);
+            self.note_quorum();
         }
         // It may stop again: other members may have heard of higher boots.
         if !self.nodes[node].was_set_back || !matches!(reason, StopReason::SetBack { .. }) {
@@ -210,7 +246,6 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         let is_news = self.nodes[node].set_back.take().is_some();
         self.watch.ended(Situation::SetBack, node);
-        self.roll.end_set_back(node, false);
         self.counts.add_many(Effect::SetBacksNoticed, is_news.into());
         self.crash(node, Crash::Kill { down: None })
     }

@@ -1,15 +1,15 @@
 //! Snapshots that are written beside the batches, and reads from the disk.
 
-use raft_core::Loaded;
 use raft_core::journal::{Directory, DiskOp};
 use raft_core::replica::{LoadJob, RestoreJob, SnapshotJob};
+use raft_core::{Advice, Loaded};
 
 use super::lifecycle::Crash;
 use super::promises::check_allocated;
 use super::waste::Reads;
 use super::waste::wasted;
 use super::{Event, World};
-use crate::counts::Effect;
+use crate::counts::{Effect, Tally};
 use crate::disk::SECTOR;
 use crate::disk_ops::{Unreadable, bytes_of, is_sync};
 use crate::failure::{Failure, FailureKind};
@@ -42,6 +42,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let replica = &running.replica;
         let digests = (replica.state().true_digest(), replica.sessions().digest());
         let last = job.last();
+        if running.too_long == Some(last.index) {
+            return Err(wasted(format!(
+                "n{} writes its snapshot of {last} again, which was too long",
+                node + 1
+            )));
+        }
+        self.longest_snapshot = self.longest_snapshot.max(written.meta().length * 9 / 8 + (16 << 10));
         running.writing = Some(Writing { job: Job { ops, next: 0 }, written });
         self.oracles.froze(node, last, digests)?;
         self.trace(Some(node), "snapshot", || format!("of {last}"));
@@ -89,6 +96,17 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let before = running.replica.status().snapshot;
         running.replica.handle_snapshot_written(now, &writing.written);
         let is_taken = running.replica.status().snapshot == writing.written.meta().last;
+        let meta = writing.written.meta();
+        if self.deployment.snapshot_bytes_max.is_some_and(|most| meta.length > most) {
+            self.counts.tally(Tally::SnapshotsTooLong);
+            running.too_long = Some(meta.last.index);
+            if !matches!(running.replica.advice(), Some(Advice::StateTooLong { .. })) {
+                return Err(wasted(format!(
+                    "the snapshot of n{} is too long, and it does not say so",
+                    node + 1
+                )));
+            }
+        }
         self.counts.add(if is_taken { Effect::SnapshotsTaken } else { Effect::SnapshotsRefused });
         if is_taken {
             self.check_replaced(node, before)?;
@@ -200,7 +218,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let (before, was_damaged) = (running.replica.applied(), running.replica.is_damaged());
         let is_whole = restored.is_ok();
         running.replica.handle_restored(now, job, restored);
-        running.replica.state_mut().digest_every(self.setup.scale);
+        self.prepare_state(node);
+        let Some(running) = self.nodes[node].running_mut() else { return Ok(has_failed) };
         let replica = &running.replica;
         let applied = replica.applied();
         // A job that a newer snapshot overtook changes nothing.
@@ -210,6 +229,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         self.counts.add_many(Effect::StatesReplaced, u64::from(is_replaced));
         let digests = (replica.state().true_digest(), replica.sessions().digest());
+        let is_wrong = replica.state().differs();
+        if is_replaced || applied > running.started_from {
+            running.copied = (running.copied.0 + 1, applied);
+        }
+        self.counts.tally_many(Tally::WrongStatesCopied, is_wrong.into());
+        self.comparisons[node] = super::divergence::Comparisons::default();
         self.counts.add(if before.0 == 0 { Effect::RestoredAtStart } else { Effect::RestoredRunning });
         self.oracles.restored(node, applied, digests)?;
         self.fingerprint.add(applied.0);

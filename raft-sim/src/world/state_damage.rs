@@ -1,26 +1,36 @@
-//! State machines that are damaged in memory, while the log on the disk is whole.
+//! State machines that are damaged in memory, while the log on the disk is whole; any number of them at a time.
 //!
 //! The state is lost without a trace: a command that is applied to it, or a query that it answers, shows at once. The host asks for the
-//! leader's state. Where no other node can send one, it restarts the process.
+//! leader's state. If the node refuses that, or stops because nobody sends one, the host restarts the process.
 
 use raft_core::Refused;
 
 use super::World;
 use super::lifecycle::Crash;
 use super::records::decided;
-use crate::counts::Effect;
+use crate::counts::{Effect, Tally};
 use crate::failure::Failure;
 use crate::machine::{Machine, Observed};
+use crate::node::Node;
 use crate::workload::Workload;
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
-    /// The state of a node is damaged, unless another one is: somebody must have a state to send. A restart takes so long.
+    /// The state of a node is damaged; one time in four those of all other followers too, as by a command that they can't apply. A
+    /// restart takes so long.
     pub(super) fn damage_state(&mut self, node: usize, down: u64) -> Result<(), Failure> {
-        let is_damaged =
-            |node: &crate::node::Node<S>| node.running().is_some_and(|running| running.replica.is_damaged());
-        if self.nodes.iter().any(is_damaged) || self.now < self.nodes[node].condition.paused_until {
+        let leader = self.leader();
+        let is_common = self.choices.below(self.fault_stream, 4) == 3;
+        let mut struck =
+            (0..self.nodes.len()).filter(|other| *other == node || (is_common && Some(*other) != leader));
+        struck.try_for_each(|node| self.damage_one_state(node, down))
+    }
+
+    fn damage_one_state(&mut self, node: usize, down: u64) -> Result<(), Failure> {
+        if self.now < self.nodes[node].condition.paused_until {
             return Ok(());
         }
+        let is_second =
+            self.nodes.iter().filter_map(Node::running).any(|running| running.replica.is_damaged());
         let (now, empty) = (self.nodes[node].clock.at(self.now), Observed::new(self.prototype.clone()));
         let Some(running) = self.nodes[node].running_mut() else { return Ok(()) };
         *running.replica.state_mut() = empty;
@@ -29,6 +39,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         match answer {
             Ok(()) => {
                 self.counts.add(Effect::StatesDamaged);
+                self.counts.tally_many(Tally::SecondDamagedStates, is_second.into());
                 self.drain(node)
             }
             Err(Refused::Leads | Refused::SoleVoter) => {
@@ -40,19 +51,5 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 Ok(())
             }
         }
-    }
-
-    /// A node whose state is damaged has become the only voter: nobody can send it a state any more.
-    pub(super) fn rebuild_alone(&mut self, node: usize) -> Result<(), Failure> {
-        let me = self.members[node];
-        let is_alone = self.nodes[node].running().is_some_and(|running| {
-            let configuration = running.replica.raft().configuration();
-            running.replica.is_damaged() && configuration.is_quorum(|member| member == me)
-        });
-        if !is_alone {
-            return Ok(());
-        }
-        self.counts.add(Effect::StatesRebuilt);
-        self.crash(node, Crash::Kill { down: None })
     }
 }

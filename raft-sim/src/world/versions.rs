@@ -140,7 +140,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         match answer {
             Ok(id) => {
                 self.counts.add(if to == EARLIER { Effect::LevelsLowered } else { Effect::LevelsRaised });
-                self.note_change(fault, leader, id, &present);
+                self.note_change(fault, leader, id, &present, false);
                 self.versions.is_raised |= to > EARLIER;
                 let members = self.members.iter().enumerate();
                 let mut named = members.filter(|(_, member)| present.names(**member)).map(|(node, _)| node);

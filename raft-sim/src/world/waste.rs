@@ -355,7 +355,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         if self.waste.transfers > 0 {
             self.measures.note(Measure::Transfers, self.waste.transfers * 100 / installed.max(1));
         }
-        if !self.setup.is_faultless() {
+        if !self.is_faultless() {
             return Ok(());
         }
         let Waste { fresh, again, messages, digests, requests, .. } = self.waste;

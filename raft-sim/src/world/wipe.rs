@@ -1,7 +1,7 @@
 //! Nodes lose their whole disks. Such a node comes back as a new member with an empty directory.
 
 use raft_core::message::VoteDecision;
-use raft_core::{Configuration, Epoch, Incarnation, Member};
+use raft_core::{Configuration, Incarnation, Member};
 
 use super::World;
 use super::lifecycle::Crash;
@@ -21,13 +21,14 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     pub(super) fn wipe(&mut self, target: Target, down: u64) -> Result<bool, Failure> {
         let mut is_lost = false;
         for node in self.targets(target) {
-            if !self.may_lose(node, VoteDecision::Refused) {
+            if !self.may_strike(node, VoteDecision::Refused) {
                 self.counts.add(Effect::WipesSkipped);
                 continue;
             }
             self.watch.marks.see(Mark::WipedInChange, self.operator.is_busy());
             self.crash(node, Crash::Kill { down: Some(down) })?;
             self.replace_disk(node);
+            self.note_quorum();
             is_lost = true;
         }
         Ok(is_lost)
@@ -51,10 +52,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.watch.overlaps.cancel(Situation::Rollback, node);
         self.watch.overlaps.cancel(Situation::SetBack, node);
         self.watch.overlaps.begin(Situation::Renewal, node);
-        let epoch = self.lost_quorum.map_or(Epoch(0), |lost| lost.epoch);
-        let one = &mut self.nodes[node];
+        let (epoch, one) = (self.epochs[self.epochs.len() - 1], &mut self.nodes[node]);
         one.disk = initialised(&self.setup, epoch, member, &Configuration::default());
-        (one.damaged, one.rot_unread, one.abstained, one.was_full) = (false, false, false, false);
-        (one.set_back, one.was_set_back, one.repeats_boots) = (None, false, false);
+        one.forget_damage();
     }
 }

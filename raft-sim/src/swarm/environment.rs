@@ -1,0 +1,208 @@
+//! Environments as deployments have them, drawn without a look at the settings.
+//!
+//! | seeds | settings | links, disks and commands |
+//! |---|---|---|
+//! | 1 of 3 | the defaults | from here |
+//! | 1 of 8 | every limit from its minimum up | from here |
+//! | the others | every limit from its minimum up | as fast and short as such limits need: `swarm.rs` |
+
+use super::deployment::{Deployment, Further, FurtherFault};
+use super::{Mode, Settings, Setup, Wishes, one_in, pairs};
+use crate::choices::{Choices, Draw};
+use crate::schedule::{Fault, FaultKind, Target};
+
+/// The longest round trip, in microseconds: between continents.
+const ROUND_TRIP_MAX: u64 = 300_000;
+
+/// Where the environment of a seed comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// From here, with the default settings.
+    Defaults,
+    /// From here, with drawn settings.
+    Independent,
+    /// It is fitted to the settings.
+    Fitted,
+}
+
+/// Decides that before anything else is drawn.
+pub(super) fn origin(choices: &mut Choices) -> Origin {
+    let stream = choices.stream("environment", 0, 0);
+    match choices.below(stream, 24) {
+        0..13 => Origin::Fitted,
+        13..16 => Origin::Independent,
+        _ => Origin::Defaults,
+    }
+}
+
+/// Draws the deployment of a seed, after all of its setup, and replaces the parts of the setup that were fitted to the settings.
+pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wishes: &Wishes) -> Deployment {
+    let mut deployment = Deployment::default();
+    if matches!(setup.mode, Mode::Losses | Mode::Jam) {
+        return deployment;
+    }
+    let stream = choices.stream("environment", 1, 0);
+    let d = &mut Draw::new(choices, stream);
+    if origin == Origin::Defaults {
+        (setup.settings, setup.excuses_stale_reads) = (Settings::default(), false);
+    }
+    if origin != Origin::Fitted {
+        draw_links(setup, &mut deployment, d);
+        draw_disks(setup, d);
+    }
+    // A user's state machine brings its own sizes, and its answers are compared with its whole log.
+    if origin == Origin::Defaults && !wishes.is_users {
+        draw_sizes(setup, &mut deployment, d);
+    }
+    if setup.mode == Mode::Control {
+        return deployment;
+    }
+    if origin != Origin::Defaults {
+        deployment.varied = if one_in(d, 4) { d.below(1 << setup.nodes()) as u16 } else { 0 };
+    }
+    // A rollback that nobody can notice ends what a run can prove.
+    if d.below(3) > 0 {
+        setup.faults.retain(|fault| !matches!(fault.what, FaultKind::SetBack(_)));
+    }
+    if !wishes.is_users {
+        draw_disasters(setup, &mut deployment, d);
+        if origin != Origin::Defaults {
+            draw_snapshot_limit(&mut deployment, d);
+            pairs::draw(setup, &mut deployment, d);
+        }
+    }
+    setup.faults.sort_by_key(|fault| fault.at);
+    deployment.faults.sort_by_key(|fault| fault.at);
+    deployment
+}
+
+/// From a rack to between continents. Links may have a rate, and lose datagrams for ever.
+fn draw_links(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+    let network = &mut setup.network;
+    network.latency = d.log_uniform(20, 2_000);
+    network.jitter = d.log_uniform(1, 2 * network.latency);
+    let longest = ROUND_TRIP_MAX / 2 - (network.latency + network.jitter) * network.asymmetry;
+    let distance = |d: &mut Draw<'_>| match d.below(4) {
+        0 => 0,
+        1 => d.log_uniform(500, 30_000),
+        _ => d.between(30_000, longest),
+    };
+    let nodes = u64::from(setup.voters + setup.spares);
+    if one_in(d, 4) {
+        deployment.far = (0..nodes.div_ceil(3)).fold(0, |far, _| far | 1 << d.below(nodes));
+        deployment.far_distance = d.between(30_000, longest);
+    } else {
+        deployment.distance = distance(d);
+        if one_in(d, 4) && setup.mode != Mode::Control {
+            let at = d.log_uniform(setup.horizon / 64, setup.horizon / 2);
+            deployment.faults.push(FurtherFault { at, what: Further::Reroute(distance(d)) });
+        }
+    }
+    (network.bytes_per_second, network.queue_bytes) = (0, 0);
+    if setup.mode == Mode::Control {
+        return;
+    }
+    if one_in(d, 3) {
+        // From 10 Mbit/s to 10 Gbit/s, with a queue for 5 to 100 ms.
+        network.bytes_per_second = d.log_uniform(1_250_000, 1_250_000_000);
+        network.queue_bytes = (network.bytes_per_second * d.log_uniform(5, 100) / 1_000).max(64 << 10);
+    }
+    if network.noise.loss_ppm > 0 {
+        network.noise.loss_ppm = d.log_uniform(100, 50_000) as u32;
+        network.noise.spike_ppm = network.noise.spike_ppm.min(d.log_uniform(10, 10_000) as u32);
+        network.noise.spike = d.log_uniform(1_000, 150_000);
+    }
+}
+
+/// From flash to a busy disk in a network.
+fn draw_disks(setup: &mut Setup, d: &mut Draw<'_>) {
+    let disk = &mut setup.disk;
+    disk.sync_latency = d.log_uniform(20, 5_000);
+    let is_slow = setup.mode != Mode::Control;
+    disk.sync_steady = if is_slow && one_in(d, 5) { d.log_uniform(2_000, 40_000) } else { 0 };
+    disk.bytes_per_second = if is_slow && one_in(d, 4) { d.log_uniform(20 << 20, 2 << 30) } else { 0 };
+    disk.read_latency = if is_slow && one_in(d, 4) { d.log_uniform(100, 10_000) } else { 0 };
+}
+
+/// Long commands, large states and much load take their time, so few seeds have each of them.
+fn draw_sizes(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+    if one_in(d, 6) {
+        setup.load.padding = d.log_uniform(16 << 10, setup.settings.command_bytes_max).min(1 << 20);
+        // A few of them in each run.
+        deployment.long_ppm = ((1 << 30) / setup.load.padding) as u32;
+    }
+    if one_in(d, 4) {
+        deployment.steady = d.log_uniform(2_000, 50_000);
+    }
+    if one_in(d, 8) {
+        deployment.state_bytes = d.log_uniform(4 << 10, 256 << 10);
+    }
+    if one_in(d, 4) {
+        deployment.address_bytes = if one_in(d, 8) { 2_000 } else { d.between(30, 120) };
+    }
+    match d.below(8) {
+        6 => {
+            deployment.catch_up_bytes =
+                if one_in(d, 8) { d.between(16 << 20, 32 << 20) } else { d.between(2 << 20, 6 << 20) }
+        }
+        // The same as a state that is many times as large, with the default settings.
+        7 => {
+            deployment.catch_up_bytes = d.between(1 << 20, 2 << 20);
+            setup.settings.snapshot_after_bytes = deployment.catch_up_bytes / 4;
+            setup.settings.trailing_entries = d.below(64);
+        }
+        _ => {}
+    }
+}
+
+/// A limit that the state outgrows, always or now and then.
+fn draw_snapshot_limit(deployment: &mut Deployment, d: &mut Draw<'_>) {
+    if one_in(d, 24) {
+        deployment.snapshot_bytes_max = Some(d.log_uniform(64, 2_048));
+    }
+}
+
+/// What takes a majority, and what operators do then.
+fn draw_disasters(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+    deployment.is_reckless = one_in(d, 24);
+    if one_in(d, 32) && setup.nodes() >= 3 {
+        // Each directory is copied at another time, and all are restored at once.
+        let end = setup.settings.election_timeout * d.between(20, 60);
+        for node in 0..setup.nodes() {
+            let at = d.between(end / 4, end - 1);
+            setup.faults.push(Fault {
+                at,
+                duration: end - at,
+                what: FaultKind::SetBack(Target::Nodes(1 << node)),
+            });
+        }
+        deployment.is_reckless = true;
+        deployment.faults.extend(one_in(d, 2).then_some(FurtherFault { at: end, what: Further::SkipRecall }));
+    }
+    if one_in(d, 16) {
+        found_anew(setup, deployment, d);
+    }
+}
+
+/// The cluster is founded anew, once or twice. The disk that is left is cut off for a while before, and decays afterwards.
+pub(super) fn found_anew(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+    let (timeout, mut at) = (setup.settings.election_timeout, 0);
+    for _ in 0..d.between(1, 2) {
+        let (node, lag) = (d.below(setup.voters.into()) as u8, timeout * d.below(8));
+        let target = Target::Nodes(1 << node);
+        at += lag + timeout * d.between(4, 24);
+        setup.faults.push(Fault { at: at - lag, duration: lag + 1, what: FaultKind::Pause(target) });
+        deployment.faults.push(FurtherFault { at, what: Further::FoundAnew(node) });
+        for _ in 0..d.below(4) {
+            let what = FaultKind::Rot(target, d.below(1 << 62));
+            setup.faults.push(Fault { at: at + timeout * d.between(8, 40), duration: timeout, what });
+        }
+    }
+    // The operator adds members, which a setup must know.
+    setup.faults.push(Fault {
+        at,
+        duration: timeout,
+        what: FaultKind::Change(crate::schedule::Change::AddVoter(0)),
+    });
+    setup.faults.retain(|fault| !matches!(fault.what, FaultKind::Diverge(..)));
+}

@@ -1,0 +1,132 @@
+//! Rare features meet. By chance alone, hardly a run has two of them; so some seeds force a pair, and each pair is counted.
+
+use super::deployment::Deployment;
+use super::{Setup, environment, one_in};
+use crate::choices::Draw;
+use crate::counts::{Counts, Effect, Tally};
+use crate::schedule::{Fault, FaultKind, Target};
+
+/// Clocks of members with leases are off by up to this many parts per million.
+const DRIFT_PPM: u64 = 100_000;
+
+#[derive(Clone, Copy, Debug)]
+enum Feature {
+    Leases,
+    Transfers,
+    Quiescence,
+    Levels,
+    Epochs,
+    Rollback,
+    Forwarding,
+}
+
+#[rustfmt::skip]
+const PAIRS: [(Feature, Feature, Tally); 21] = [
+    (Feature::Leases, Feature::Transfers, Tally::LeasesAndTransfers),
+    (Feature::Leases, Feature::Quiescence, Tally::LeasesAndQuiescence),
+    (Feature::Leases, Feature::Levels, Tally::LeasesAndLevels),
+    (Feature::Leases, Feature::Epochs, Tally::LeasesAndEpochs),
+    (Feature::Leases, Feature::Rollback, Tally::LeasesAndRollback),
+    (Feature::Leases, Feature::Forwarding, Tally::LeasesAndForwarding),
+    (Feature::Transfers, Feature::Quiescence, Tally::TransfersAndQuiescence),
+    (Feature::Transfers, Feature::Levels, Tally::TransfersAndLevels),
+    (Feature::Transfers, Feature::Epochs, Tally::TransfersAndEpochs),
+    (Feature::Transfers, Feature::Rollback, Tally::TransfersAndRollback),
+    (Feature::Transfers, Feature::Forwarding, Tally::TransfersAndForwarding),
+    (Feature::Quiescence, Feature::Levels, Tally::QuiescenceAndLevels),
+    (Feature::Quiescence, Feature::Epochs, Tally::QuiescenceAndEpochs),
+    (Feature::Quiescence, Feature::Rollback, Tally::QuiescenceAndRollback),
+    (Feature::Quiescence, Feature::Forwarding, Tally::QuiescenceAndForwarding),
+    (Feature::Levels, Feature::Epochs, Tally::LevelsAndEpochs),
+    (Feature::Levels, Feature::Rollback, Tally::LevelsAndRollback),
+    (Feature::Levels, Feature::Forwarding, Tally::LevelsAndForwarding),
+    (Feature::Epochs, Feature::Rollback, Tally::EpochsAndRollback),
+    (Feature::Epochs, Feature::Forwarding, Tally::EpochsAndForwarding),
+    (Feature::Rollback, Feature::Forwarding, Tally::RollbackAndForwarding),
+];
+
+/// Turns two features on, in one run of four.
+pub(super) fn draw(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+    if one_in(d, 4) && setup.nodes() >= 3 {
+        let (one, other, _) = PAIRS[d.below(PAIRS.len() as u64) as usize];
+        [one, other].into_iter().for_each(|feature| feature.force(setup, deployment, d));
+    }
+}
+
+/// Counts the pairs that a run has used.
+pub(crate) fn tally(counts: &mut Counts) {
+    for (one, other, tally) in PAIRS {
+        if one.was_used(counts) && other.was_used(counts) {
+            counts.tally(tally);
+        }
+    }
+}
+
+impl Feature {
+    fn force(self, setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+        let timeout = setup.settings.election_timeout;
+        match self {
+            Feature::Leases => {
+                setup.faults.retain(|fault| !fault.what.breaks_leases());
+                setup.clock_ppm.fill_with(|| d.between(0, 2 * DRIFT_PPM) as i32 - DRIFT_PPM as i32);
+                (setup.settings.lease_drift_ppm, setup.excuses_stale_reads) = (setup.drift_ppm(), false);
+            }
+            Feature::Transfers => repeat(setup, d, 8, |_| (timeout, FaultKind::Transfer(None))),
+            Feature::Quiescence => {
+                setup.settings.quiescence = true;
+                setup.load.think = u64::from(setup.load.clients) * d.between(1, 4) * timeout;
+                setup.priorities.clear();
+            }
+            Feature::Levels => {
+                setup.faults.retain(|fault| !matches!(fault.what, FaultKind::Upgrade | FaultKind::Downgrade));
+                setup.old_version = true;
+                setup.faults.push(Fault {
+                    at: timeout * d.between(2, 20),
+                    duration: 100 * timeout,
+                    what: FaultKind::Upgrade,
+                });
+            }
+            Feature::Epochs => {
+                setup.loses_quorum = true;
+                environment::found_anew(setup, deployment, d);
+            }
+            Feature::Rollback => {
+                setup.settings.recall_timeout = timeout / 3;
+                repeat(setup, d, 24, |d| (timeout * d.between(1, 6), FaultKind::SetBack(Target::Leader)));
+            }
+            Feature::Forwarding => {
+                let settings = &mut setup.settings;
+                (settings.forwarding, settings.trailing_entries) = (true, 0);
+                settings.snapshot_after_bytes = 8 * setup.load.padding + d.log_uniform(200, 4_000);
+            }
+        }
+    }
+
+    fn was_used(self, counts: &Counts) -> bool {
+        let has = |effect| counts.get(effect) > 0;
+        match self {
+            Feature::Leases => has(Effect::ReadsByLease),
+            Feature::Transfers => has(Effect::HandoversDone),
+            Feature::Quiescence => has(Effect::FellQuiet),
+            Feature::Levels => has(Effect::LevelsRaised) || has(Effect::LevelsLowered),
+            Feature::Epochs => has(Effect::FoundedAnew),
+            Feature::Rollback => has(Effect::SetBacks),
+            Feature::Forwarding => has(Effect::CommandsOnFollowers) && has(Effect::Installs),
+        }
+    }
+}
+
+/// Adds a fault about every so many election timeouts. `fault` draws its duration and its kind.
+fn repeat(
+    setup: &mut Setup,
+    d: &mut Draw<'_>,
+    timeouts: u64,
+    fault: impl Fn(&mut Draw<'_>) -> (u64, FaultKind),
+) {
+    let mut at = 0;
+    for _ in 0..16 {
+        at += d.exponential(timeouts * setup.settings.election_timeout);
+        let (duration, what) = fault(d);
+        setup.faults.push(Fault { at, duration, what });
+    }
+}

@@ -1,0 +1,271 @@
+//! Steady and open load: commands come at a fixed rate, whether or not the earlier ones were answered. They belong to no session that
+//! exists, so they take the whole way through log, links and disks, change no state, and must end as expired.
+//!
+//! Some runs have such load during the chaos. Others have a stage after the healing that is measured against physics. A follower is
+//! down until only a snapshot can bring it back, and the clients never rest.
+//!
+//! | what | what links and disks allow | what is demanded |
+//! |---|---|---|
+//! | writes | one window in each [cycle](World::entry_span) | a quarter of that is offered, and three quarters of the offer are committed |
+//! | catching up | the pieces in flight in each cycle | a quarter of that speed, from one snapshot for each leader |
+//!
+//! A link carries less in a cycle if its rate or its queue says so, and repairs one lost datagram in each cycle.
+
+use bytes::Bytes;
+use raft_core::Index;
+use raft_core::replica::{SessionId, SessionRequest};
+
+use super::clients::STEADY;
+use super::lifecycle::Crash;
+use super::{Event, World};
+use crate::choices::{Choices, Draw, PPM, Stream};
+use crate::counts::{Effect, Tally};
+use crate::failure::{Failure, FailureKind};
+use crate::machine::{Machine, Padded};
+use crate::schedule::nodes_of;
+use crate::swarm::Deployment;
+use crate::workload::{Ask, Workload};
+
+/// The part of what links and disks allow that is offered and demanded.
+const SHARE: u64 = 4;
+/// Cycles for probes, for the disks at both ends, and to learn what the link carries.
+const SPARE_CYCLES: u64 = 16;
+/// The padding of a command of the stage.
+const COMMAND_BYTES: u64 = 1_000;
+/// The stage offers at most about so many bytes while the snapshot travels, and so many in a second. More would only take longer.
+const OFFER_BYTES_MAX: u64 = 4 << 20;
+
+/// The steady load of a run.
+#[derive(Clone, Debug)]
+pub(super) struct Load<S: Machine> {
+    stream: Stream,
+    /// Any command of the state machine.
+    command: Option<S::Command>,
+    /// Counts the loads. The events of an earlier one are void.
+    round: u32,
+    /// So many commands with this padding come so often.
+    rate: (u64, Bytes, u64),
+    offered: u64,
+    /// The ballast of snapshots.
+    pub(super) filler: Bytes,
+    stage: Option<CatchUp>,
+    is_done: bool,
+}
+
+/// The stage after the healing.
+#[derive(Clone, Copy, Debug)]
+struct CatchUp {
+    follower: usize,
+    step: Step,
+    /// What was committed at its beginning, and how many elections were won.
+    committed: Index,
+    elections: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    /// The follower is down, until the log has grown beyond what is kept behind a snapshot.
+    Writing,
+    /// The others take snapshots.
+    Compacting,
+    /// The follower is back. It has caught up if by `mark.0` it has applied `mark.1`.
+    Back { deadline: u64, mark: (u64, Index) },
+}
+
+impl<S: Machine> Load<S> {
+    pub(super) fn new(deployment: &Deployment, choices: &mut Choices) -> Load<S> {
+        let (stream, filler) = (choices.stream("load", 0, 0), filler(deployment.state_bytes));
+        let rate = (1, Bytes::new(), deployment.steady);
+        Load { stream, command: None, round: 0, rate, offered: 0, filler, stage: None, is_done: false }
+    }
+}
+
+fn filler(bytes: u64) -> Bytes {
+    Bytes::from(vec![0x5a; bytes as usize])
+}
+
+impl<S: Machine, W: Workload<S>> World<S, W> {
+    /// The load of the chaos, if there is one.
+    pub(super) fn begin_steady_load(&mut self) {
+        if self.deployment.steady > 0 {
+            self.plan(self.deployment.steady, Event::Load { round: 0 });
+        }
+    }
+
+    /// The next commands come: to any member in the chaos, and to the leader in the stage.
+    pub(super) fn offer_load(&mut self, round: u32, event: Event) -> Result<(), Failure> {
+        if round != self.load.round || (round == 0 && self.is_closing()) {
+            return Ok(());
+        }
+        self.count_event(event, 0);
+        let (count, padding, interval) = self.load.rate.clone();
+        self.plan(self.now + interval, event);
+        self.load.offered += count;
+        let members: Vec<usize> = nodes_of(self.addressed()).collect();
+        let any = (round == 0 && !members.is_empty()).then(|| self.choices.pick(self.load.stream, &members));
+        let leader = self.leader().filter(|leader| members.contains(leader));
+        let is_awake = |node: &usize| self.now >= self.nodes[*node].condition.paused_until;
+        let (Some(node), Some(command)) = (any.or(leader).filter(is_awake), self.any_command()) else {
+            return Ok(());
+        };
+        let now = self.nodes[node].clock.at(self.now);
+        let Some(running) = self.nodes[node].running_mut() else { return Ok(()) };
+        for _ in 0..count {
+            let request = SessionRequest { session: SessionId(0), sequence: 1, unanswered: 1 };
+            let padded = Padded { command: command.clone(), attempt: 0, padding: padding.clone() };
+            let ticket = running.replica.propose(now, Some(request), padded);
+            running.tickets.insert(ticket, (STEADY, 0));
+        }
+        self.counts.tally_many(Tally::SteadyCommands, count);
+        self.drain(node)
+    }
+
+    fn any_command(&mut self) -> Option<S::Command> {
+        if self.load.command.is_none()
+            && let Ask::Command(command) =
+                self.workload.clone().ask(&mut Draw::new(&mut self.choices, self.load.stream), 0)
+        {
+            self.load.command = Some(command);
+        }
+        self.load.command.clone()
+    }
+
+    /// The bytes that a link carries in a cycle, if a sender has so many under way.
+    fn carried(&self, under_way: u64) -> u64 {
+        let (network, noise) = (&self.setup.network, &self.setup.network.noise);
+        let late = u64::from(noise.loss_ppm + noise.spike_ppm + noise.reorder_ppm);
+        let between_losses = (self.setup.settings.datagram_bytes_max * PPM).checked_div(late);
+        let limited = network.bytes_per_second > 0;
+        let link =
+            limited.then(|| network.queue_bytes.min(network.bytes_per_second * self.entry_span() / PPM));
+        [between_losses, link].into_iter().flatten().fold(under_way, u64::min).max(1)
+    }
+
+    /// The cycles that the snapshot needs.
+    fn transfer_cycles(&self) -> u64 {
+        let settings = &self.setup.settings;
+        let under_way = settings.chunk_bytes_max.saturating_mul(settings.chunks_in_flight_max);
+        self.deployment.catch_up_bytes.div_ceil(self.carried(under_way))
+    }
+
+    /// The core has nothing to do. Begins the stage, if the run has one and the leader can do without a follower.
+    pub(super) fn begin_catching_up(&mut self, members: u16, leader: usize) -> Result<bool, Failure> {
+        let is_spared = |node: &usize| *node != leader && self.can_elect_among(members & !(1 << *node));
+        let is_due = self.deployment.catch_up_bytes > 0 && !self.load.is_done;
+        let Some(follower) = nodes_of(members).find(is_spared).filter(|_| is_due) else { return Ok(false) };
+        let cycle = self.entry_span().max(1);
+        let allowed = self.carried(self.setup.settings.window_bytes_max) / SHARE;
+        let offer = allowed.min(OFFER_BYTES_MAX / self.transfer_cycles()).min(OFFER_BYTES_MAX * cycle / PPM);
+        // Eight arrivals a cycle, or fewer of one command each.
+        let commands = (offer / (COMMAND_BYTES + 64)).max(1);
+        let count = commands.div_ceil(8);
+        let load = &mut self.load;
+        load.rate = (count, filler(COMMAND_BYTES), (cycle * count / commands).max(1));
+        (load.round, load.offered, load.is_done) = (load.round + 1, 0, true);
+        load.filler = filler(self.deployment.catch_up_bytes);
+        let (committed, elections) = (self.oracles.committed(), self.counts.get(Effect::Elections));
+        load.stage = Some(CatchUp { follower, step: Step::Writing, committed, elections });
+        (0..self.nodes.len()).for_each(|node| self.prepare_state(node));
+        self.trace(Some(follower), "steady writes", || format!("{commands} commands in {cycle} us"));
+        self.nodes[follower].condition.abandoned = true;
+        self.crash(follower, Crash::Kill { down: None })?;
+        self.plan(self.now, Event::Load { round: self.load.round });
+        Ok(true)
+    }
+
+    /// Takes the next step of the stage. Returns whether it is over.
+    pub(super) fn has_caught_up(&mut self, members: u16) -> Result<bool, Failure> {
+        let Some(mut stage) = self.load.stage else { return Ok(true) };
+        let (follower, cycle, committed) = (stage.follower, self.entry_span(), self.oracles.committed());
+        let (written, offered) = (committed.0 - stage.committed.0, self.load.offered);
+        let timeout = self.setup.settings.election_timeout;
+        // What is under way, and what comes while a leader is elected, is no shortfall.
+        let elections = self.counts.get(Effect::Elections) - stage.elections;
+        let spare =
+            SPARE_CYCLES * cycle + (elections + 1) * 16 * timeout * u64::from(self.has_reason_to_elect());
+        if 4 * (written + spare * self.load.rate.0 / self.load.rate.2 + self.load.rate.0) < 3 * offered {
+            return Err(
+                self.too_slow(members, &format!("{written} of {offered} steady writes are committed"))
+            );
+        }
+        if elections > 0 && !self.has_reason_to_elect() {
+            return Err(self.too_slow(members, "steady writes have caused an election"));
+        }
+        let others = members & !(1 << follower);
+        match stage.step {
+            Step::Writing if written > self.setup.settings.trailing_entries + 2 * self.load.rate.0 => {
+                stage.step = Step::Compacting;
+            }
+            Step::Writing => {}
+            Step::Compacting => {
+                let has_log = |node: &usize| {
+                    let running = self.nodes[*node].running();
+                    running.is_some_and(|running| running.replica.raft().id_at(stage.committed).is_some())
+                };
+                let behind: Vec<usize> = nodes_of(others).filter(has_log).collect();
+                behind.iter().try_for_each(|node| self.ask_for_snapshot(*node))?;
+                if behind.is_empty() {
+                    let allowed = (SHARE * self.transfer_cycles() + SPARE_CYCLES) * cycle
+                        + 3 * timeout
+                        + self.state_span();
+                    stage.step = Step::Back { deadline: self.now + allowed, mark: (self.now, committed) };
+                    self.bring_up(follower);
+                    self.struck = self.now;
+                }
+            }
+            Step::Back { deadline, mark } => {
+                let replica = self.nodes[follower]
+                    .running()
+                    .map(|running| (running.replica.applied(), running.copied.0));
+                let (applied, snapshots) = replica.unwrap_or_default();
+                if snapshots > 1 + elections && !self.is_under_repair(follower) {
+                    return Err(self.too_slow(
+                        members,
+                        &format!("n{} needs {snapshots} snapshots in a row", follower + 1),
+                    ));
+                }
+                if applied >= mark.1 {
+                    self.counts.tally(Tally::CaughtUp);
+                    (self.load.stage, self.load.round) = (None, self.load.round + 1);
+                    return Ok(true);
+                }
+                if self.now > deadline + elections * (SHARE * self.transfer_cycles() * cycle + spare) {
+                    return Err(self.too_slow(
+                        members,
+                        &format!("n{} has not caught up under steady writes", follower + 1),
+                    ));
+                }
+                if self.now > mark.0 {
+                    stage.step =
+                        Step::Back { deadline, mark: (self.now + 2 * cycle + timeout / 3, committed) };
+                }
+            }
+        }
+        self.load.stage = Some(stage);
+        Ok(false)
+    }
+
+    /// The time that the disks need for the state: it is read, written and read again, with a sync for each piece.
+    fn state_span(&self) -> u64 {
+        let (disk, bytes) = (&self.setup.disk, self.deployment.catch_up_bytes);
+        let piece = 2 * (disk.sync_latency + disk.sync_steady + disk.write_latency) + disk.read_latency;
+        let moved = (4 * bytes * PPM).checked_div(disk.bytes_per_second).unwrap_or(0);
+        SHARE * (moved + piece * bytes.div_ceil(self.setup.settings.chunk_bytes_max))
+    }
+
+    /// Whether links, disks, priorities or earlier damage can end a leadership in the healed core.
+    fn has_reason_to_elect(&self) -> bool {
+        let Self { setup, .. } = self;
+        setup.network.noise != crate::swarm::Noise::default()
+            || setup.network.bytes_per_second > 0
+            || setup.disk.sync_steady > 0
+            || !setup.priorities.is_empty()
+            || self.has_diverged
+            || self.counts.get(Effect::RotUnnoticed) + self.counts.get(Effect::SetBacks) > 0
+    }
+
+    fn too_slow(&self, members: u16, what: &str) -> Failure {
+        let what = format!("{what}; a cycle takes {} us: {}", self.entry_span(), self.state_of(members));
+        Failure::new(FailureKind::Liveness, "catching-up", what)
+    }
+}
