@@ -254,7 +254,7 @@ impl Progress {
 
     /// The peer holds all entries through `matched` durably. Returns whether that is new.
     pub(crate) fn acknowledge(&mut self, matched: Index, now: Instant) -> bool {
-        let news = matched > self.matched;
+        let (news, is_same) = (matched > self.matched, matched == self.matched);
         self.matched = self.matched.max(matched);
         if news {
             self.advanced = Some(now);
@@ -283,6 +283,14 @@ impl Progress {
             }
             Mode::Pipeline(window) => {
                 self.next = next;
+                // A peer answers a repeat without news if it has the entries, and its disk is still writing them. So the repeats
+                // were not lost, and the path is not full.
+                if is_same
+                    && self.round_trip.has_timed_out()
+                    && let Some(oldest) = window.appends.front_mut()
+                {
+                    oldest.repeats = oldest.repeats.min(1);
+                }
                 // The peer acknowledges an early append late: together with the append that filled the gap, or after it, since
                 // its disk may need several batches for them. So only appends that left after the last repeat measure the round
                 // trip (Karn's rule for a window), and the newest of them counts.
