@@ -72,7 +72,9 @@ pub fn situations(input: &[u8]) -> BTreeSet<Situation> {
                     | StopCause::OldVersion { .. }
             )
         );
-        if is_deceived || !perform(&mut host, &mut forge, Step(step)) {
+        // A leader without a state stops if nobody succeeds it.
+        let has_given_up = host.raft.stopped() == Some(StopCause::Damaged) && host.contract.is_damaged();
+        if is_deceived || has_given_up || !perform(&mut host, &mut forge, Step(step)) {
             break;
         }
     }

@@ -175,7 +175,9 @@ fn finish(host: &mut Host, forge: &mut Forge) {
     let Some(heartbeats_max) = restart_all(host, forge, None) else { return };
     let waits_max = host.config.catch_up_timeout.0 / host.config.heartbeat_interval.0;
     for _ in 0..heartbeats_max + waits_max {
-        if !host.contract.members.has_open() {
+        // A leader with a damaged state may stop.
+        if !host.contract.members.has_open() || (host.raft.stopped().is_some() && host.contract.is_damaged())
+        {
             return;
         }
         host.tick(host.config.heartbeat_interval);
