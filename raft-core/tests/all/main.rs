@@ -1,6 +1,7 @@
 //! The tests of raft-core's public interface, in one program: each further program would be linked anew.
 
 mod abstaining_votes;
+mod deployments;
 mod examples;
 #[path = "../../src/raft/tests/length.rs"]
 mod length;

@@ -9,3 +9,5 @@ mod recording;
 mod single;
 mod snapshots;
 mod world;
+
+pub(crate) use world::Dice;

@@ -1,0 +1,12 @@
+//! Clusters as operators run them: long and lossy links, steady writes, restored directories, lost majorities. The settings are the
+//! defaults unless a test names others.
+
+// What is not as the test expects fails the test, wherever it happens.
+#![allow(clippy::unwrap_used)]
+
+mod epochs;
+mod host;
+mod long_links;
+mod members;
+mod rollback;
+mod states;

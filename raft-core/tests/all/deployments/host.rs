@@ -1,0 +1,543 @@
+//! A host for a few replicas, in which messages, syncs and snapshots take time. Its clock moves in steps of a millisecond.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
+
+use raft_core::journal::{
+    Directory, DiskOp, Files, FoundedAnew, Journal, JournalConfig, OnDamage, Recovery, WrittenSnapshot,
+    found_anew, initialise, perform,
+};
+use raft_core::message::Envelope;
+use raft_core::replica::{
+    ActionOf, Outcome, OutcomeOf, Replica, ReplicaAction, ReplicaConfig, SessionRequest, StateMachine, Ticket,
+};
+use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
+use raft_core::wire::{Decoder, Encoder, WireConfig};
+use raft_core::{
+    ChangeOutcome, ClusterId, Config, Configuration, Epoch, Identity, Incarnation, Index, Instant, Member,
+    NodeId, Refused, RestoreError, Restored, Span, Target, Violation,
+};
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::replica::Dice;
+
+/// The time in which a test expects anything to happen, in milliseconds.
+const PATIENCE_MS: u64 = 30_000;
+
+/// The notes in the order of the log, and padding that makes snapshots long.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Notebook {
+    pub(super) notes: Vec<String>,
+    padding_kib: u64,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Command {
+    /// Adds a note. The response repeats it.
+    Note(String),
+    /// Makes the state so many KiB longer.
+    Pad(u64),
+    /// Takes room in the log, and changes nothing.
+    Filler(String),
+}
+
+impl StateMachine for Notebook {
+    type Command = Command;
+    type Response = String;
+    type Query = ();
+    type Answer = Vec<String>;
+    type Image = Notebook;
+
+    fn apply(&mut self, _: Index, command: Command) -> String {
+        match command {
+            Command::Note(note) => {
+                self.notes.push(note.clone());
+                return note;
+            }
+            Command::Pad(kib) => self.padding_kib += kib,
+            Command::Filler(_) => {}
+        }
+        String::new()
+    }
+
+    fn query(&self, (): ()) -> Vec<String> {
+        self.notes.clone()
+    }
+
+    fn freeze(&self) -> Notebook {
+        self.clone()
+    }
+
+    fn write(image: &Notebook, out: &mut dyn Sink) {
+        out.write(&image.padding_kib.to_le_bytes());
+        (0..image.padding_kib).for_each(|_| out.write(&[1; 1_024]));
+        write_value(&image.notes, out);
+    }
+
+    fn restore(input: &mut dyn Source) -> Result<Notebook, SourceError> {
+        let mut head = [0; 8];
+        input.read(&mut head)?;
+        let padding_kib = u64::from_le_bytes(head);
+        (0..padding_kib).try_for_each(|_| input.read(&mut [0; 1_024]).map(|_| ()))?;
+        Ok(Notebook { padding_kib, notes: read_value(input)? })
+    }
+
+    fn digest(&self) -> Option<u64> {
+        Some(xxh3_64(self.notes.join("\n").as_bytes()) ^ self.padding_kib)
+    }
+}
+
+pub(super) fn note(text: &str) -> Command {
+    Command::Note(text.to_string())
+}
+
+pub(super) fn filler(bytes: usize) -> Command {
+    Command::Filler("-".repeat(bytes))
+}
+
+/// A server with its first disk.
+pub(super) fn member(id: u64) -> Member {
+    Member { id: NodeId(id), incarnation: Incarnation(100 + id) }
+}
+
+pub(super) fn settings(raft: Config) -> ReplicaConfig {
+    ReplicaConfig { raft, ..ReplicaConfig::default() }
+}
+
+/// Whether a message is from this server or to it.
+pub(super) fn involves(envelope: &Envelope, id: u64) -> bool {
+    [envelope.from.id, envelope.to.id].contains(&NodeId(id))
+}
+
+/// A new data directory.
+pub(super) fn directory(member: Member, epoch: Epoch, founding: &Configuration) -> Files {
+    let mut files = Files::new();
+    perform(&mut files, &initialise(Identity { cluster: ClusterId(7), epoch, member }, founding));
+    files
+}
+
+pub(super) fn recovery(files: &Files) -> Recovery {
+    let config = JournalConfig { segment_bytes: 256 << 10, ..JournalConfig::default() };
+    Recovery::start(config, files, OnDamage::Abstain).unwrap()
+}
+
+/// All that a crash of a server loses.
+pub(super) struct Process {
+    pub(super) replica: Replica<Notebook>,
+    pub(super) replies: BTreeMap<Ticket, OutcomeOf<Notebook>>,
+    /// How many snapshots it has written.
+    pub(super) snapshots: u64,
+    /// How many snapshots have replaced its state.
+    pub(super) restores: u64,
+    /// The batch under way, and when it is durable.
+    batch: Option<(Instant, Vec<DiskOp>)>,
+    /// The snapshot under way, and when it is durable.
+    snapshot: Option<(Instant, WrittenSnapshot)>,
+    encoder: Encoder,
+    decoder: Decoder,
+}
+
+enum Packet {
+    Whole(Box<Envelope>),
+    Datagram(Vec<u8>),
+}
+
+pub(super) struct Deployment {
+    pub(super) now: Instant,
+    /// The settings of servers that start from now on.
+    pub(super) config: ReplicaConfig,
+    /// The seed of the last start.
+    pub(super) seed: u64,
+    pub(super) disks: BTreeMap<u64, Files>,
+    pub(super) processes: BTreeMap<u64, Process>,
+    /// How long a sync takes, on the servers where it takes any time.
+    pub(super) syncs_take: BTreeMap<u64, Span>,
+    pub(super) snapshots_take: Span,
+    /// Whether a message is lost.
+    pub(super) loses: fn(&Envelope) -> bool,
+    /// If set, messages travel as datagrams, of which so many percent are lost.
+    pub(super) datagram_loss_percent: Option<u64>,
+    /// Bytes of all datagrams, also of the lost ones.
+    pub(super) datagram_bytes: u64,
+    /// How changes of the members have ended, on any server.
+    pub(super) changes: Vec<ChangeOutcome>,
+    one_way: Span,
+    /// In order of arrival: when, and at which server.
+    network: VecDeque<(Instant, u64, Packet)>,
+    dice: Dice,
+}
+
+/// A test that fails shows the servers.
+impl Drop for Deployment {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("at {:?}, one way takes {:?}", self.now, self.one_way);
+            for (id, Process { replica, .. }) in &self.processes {
+                eprintln!("{id}: {:?}, stopped: {:?}", replica.status(), replica.stopped());
+            }
+        }
+    }
+}
+
+/// Servers.
+impl Deployment {
+    /// Voters 1, 2, ... have just started. Any two of them have this round trip.
+    pub(super) fn new(voters: u64, round_trip_ms: u64, config: ReplicaConfig) -> Deployment {
+        let founding = Configuration {
+            feature_level: config.raft.feature_level,
+            ..Configuration::of_voters((1..=voters).map(member))
+        };
+        let mut cluster = Deployment {
+            now: Instant(1_000_000),
+            config,
+            seed: 0,
+            disks: BTreeMap::new(),
+            processes: BTreeMap::new(),
+            syncs_take: BTreeMap::new(),
+            snapshots_take: Span(0),
+            loses: |_| false,
+            datagram_loss_percent: None,
+            datagram_bytes: 0,
+            changes: Vec::new(),
+            one_way: Span::from_millis(round_trip_ms / 2),
+            network: VecDeque::new(),
+            dice: Dice(1),
+        };
+        for id in 1..=voters {
+            cluster.start_from(id, directory(member(id), Epoch(0), &founding));
+        }
+        cluster
+    }
+
+    /// The same, after server 1 has become the leader, and all have applied the note "a".
+    pub(super) fn led(voters: u64, round_trip_ms: u64, config: ReplicaConfig) -> Deployment {
+        let mut cluster = Deployment::new(voters, round_trip_ms, config);
+        cluster.make_leader(1);
+        cluster.write(1, "a");
+        cluster.run(100 + round_trip_ms);
+        cluster
+    }
+
+    /// The same with short links and the default settings.
+    pub(super) fn local(voters: u64) -> Deployment {
+        Deployment::led(voters, 2, ReplicaConfig::default())
+    }
+
+    /// Starts a server. One that runs crashes first.
+    pub(super) fn try_start(&mut self, id: u64) -> Result<(), RestoreError> {
+        let (journal, disk) = self.recover(id);
+        self.seed += 1;
+        let process = Process {
+            replica: Replica::new(
+                self.config.clone(),
+                journal,
+                disk,
+                Notebook::default(),
+                self.now,
+                self.seed,
+            )?,
+            replies: BTreeMap::new(),
+            snapshots: 0,
+            restores: 0,
+            batch: None,
+            snapshot: None,
+            encoder: Encoder::new(WireConfig::default()),
+            decoder: Decoder::new(WireConfig::default()),
+        };
+        self.processes.insert(id, process);
+        Ok(())
+    }
+
+    pub(super) fn start(&mut self, id: u64) {
+        self.try_start(id).unwrap();
+    }
+
+    pub(super) fn start_from(&mut self, id: u64, files: Files) {
+        self.disks.insert(id, files);
+        self.start(id);
+    }
+
+    /// Starts a server with a new disk. It waits to be added.
+    pub(super) fn join(&mut self, id: u64, epoch: Epoch) -> Member {
+        let incarnation = Incarnation(if self.disks.contains_key(&id) { 200 } else { 100 } + id);
+        let member = Member { id: NodeId(id), incarnation };
+        self.start_from(id, directory(member, epoch, &Configuration::default()));
+        member
+    }
+
+    pub(super) fn crash(&mut self, id: u64) {
+        self.processes.remove(&id);
+    }
+
+    fn recover(&mut self, id: u64) -> (Journal, Restored) {
+        self.crash(id);
+        let files = self.disks.get_mut(&id).unwrap();
+        let recovery = recovery(files);
+        perform(files, recovery.ops());
+        recovery.finish()
+    }
+
+    /// Shuts all servers down, and plans a new epoch on the disk of one.
+    pub(super) fn plan_epoch(&mut self, id: u64, random: u64) -> FoundedAnew {
+        self.processes.clear();
+        let (journal, restored) = self.recover(id);
+        found_anew(journal, &restored, random).unwrap()
+    }
+
+    /// Shuts all servers down, and founds the cluster anew from one, which then leads.
+    pub(super) fn found_anew(&mut self, id: u64, random: u64) -> Epoch {
+        let FoundedAnew { epoch, ops, .. } = self.plan_epoch(id, random);
+        perform(self.disks.get_mut(&id).unwrap(), &ops);
+        self.start(id);
+        self.make_leader(id);
+        epoch
+    }
+
+    /// A server takes a snapshot, the file rots, and the server restarts.
+    pub(super) fn damage_disk(&mut self, id: u64) {
+        self.at(id).take_snapshot();
+        self.run(100);
+        let files = self.disks.get_mut(&id).unwrap();
+        for (_, bytes) in files.iter_mut().filter(|(name, _)| name.starts_with("snapshot-")) {
+            bytes.iter_mut().step_by(100).for_each(|byte| *byte ^= 0x10);
+        }
+        self.start(id);
+        assert!(self.at(id).status().abstaining);
+    }
+
+    pub(super) fn at(&mut self, id: u64) -> &mut Replica<Notebook> {
+        &mut self.processes.get_mut(&id).unwrap().replica
+    }
+
+    pub(super) fn ids(&self) -> Vec<u64> {
+        self.processes.keys().copied().collect()
+    }
+}
+
+/// Requests.
+impl Deployment {
+    /// The server that leads the newest term.
+    pub(super) fn leader(&self) -> Option<u64> {
+        let running = self.processes.iter().filter(|(_, process)| process.replica.stopped().is_none());
+        let leaders = running.filter(|(_, process)| process.replica.raft().is_leader());
+        leaders.max_by_key(|(_, process)| process.replica.raft().term()).map(|(id, _)| *id)
+    }
+
+    /// Waits for a leader that has committed its whole log.
+    #[track_caller]
+    pub(super) fn elect(&mut self) -> u64 {
+        self.run_until(|cluster| {
+            let status = cluster.leader().map(|id| cluster.at(id).status());
+            status.is_some_and(|status| status.commit == status.last.index)
+        });
+        self.leader().unwrap()
+    }
+
+    pub(super) fn make_leader(&mut self, id: u64) {
+        let leader = self.elect();
+        self.run(100 + 4 * self.one_way.0 / 1_000);
+        if leader != id {
+            let now = self.now;
+            self.at(leader).transfer_leadership(now, Some(NodeId(id))).unwrap();
+            self.run_until(|cluster| cluster.leader() == Some(id));
+            self.elect();
+        }
+    }
+
+    /// Asks a server for these voters. Each has the disk that it has now.
+    pub(super) fn change_voters(&mut self, id: u64, voters: &[u64]) -> Result<(), Refused> {
+        let present =
+            |id: &u64| self.processes.get(id).map(|process| process.replica.raft().identity().member);
+        let target = Target::of_voters(voters.iter().map(|id| present(id).unwrap_or(member(*id))));
+        let now = self.now;
+        self.at(id).change_membership(now, target).map(|_| ())
+    }
+
+    /// Waits until a change of the members ends.
+    #[track_caller]
+    pub(super) fn change_outcome(&mut self) -> ChangeOutcome {
+        self.run_until(|cluster| !cluster.changes.is_empty());
+        self.changes.remove(0)
+    }
+
+    pub(super) fn propose(&mut self, id: u64, command: Command) -> Ticket {
+        let now = self.now;
+        self.at(id).propose(now, None, command)
+    }
+
+    #[track_caller]
+    pub(super) fn outcome(&mut self, id: u64, ticket: Ticket) -> OutcomeOf<Notebook> {
+        self.run_until(|cluster| cluster.processes[&id].replies.contains_key(&ticket));
+        self.processes.get_mut(&id).unwrap().replies.remove(&ticket).unwrap()
+    }
+
+    pub(super) fn try_write(
+        &mut self,
+        id: u64,
+        request: Option<SessionRequest>,
+        text: &str,
+    ) -> OutcomeOf<Notebook> {
+        let now = self.now;
+        let ticket = self.at(id).propose(now, request, note(text));
+        self.outcome(id, ticket)
+    }
+
+    /// Adds a note, which must succeed.
+    #[track_caller]
+    pub(super) fn write(&mut self, id: u64, text: &str) {
+        assert_eq!(self.try_write(id, None, text), Outcome::Done(text.to_string()));
+    }
+
+    /// A linearizable read, which must succeed.
+    #[track_caller]
+    pub(super) fn read(&mut self, id: u64) -> Vec<String> {
+        let now = self.now;
+        let ticket = self.at(id).query(now, ());
+        let outcome = self.outcome(id, ticket);
+        let Outcome::Answer(notes, _) = outcome else { panic!("the read ends in {outcome:?}") };
+        notes
+    }
+
+    /// The state gets longer, and the running servers discard the beginning of their logs. Server 1 leads.
+    pub(super) fn pad_and_compact(&mut self, kib: u64) {
+        self.run(self.config.raft.election_timeout.0 / 1_000); // Until then, it keeps its log for a server that has crashed.
+        let mut last = self.propose(1, Command::Pad(kib));
+        for _ in 0..=self.config.raft.trailing_entries {
+            last = self.propose(1, filler(0));
+        }
+        assert_eq!(self.outcome(1, last), Outcome::Done(String::new()));
+        self.run(100 + self.one_way.0 / 1_000);
+        for process in self.processes.values_mut() {
+            process.replica.take_snapshot();
+            process.replies.clear();
+        }
+        self.run(10 + self.snapshots_take.0 / 1_000);
+    }
+}
+
+/// The event loop.
+impl Deployment {
+    pub(super) fn run(&mut self, millis: u64) {
+        (0..millis).for_each(|_| self.step());
+    }
+
+    /// Asks once a millisecond whether something has happened. Returns how many milliseconds that took.
+    #[track_caller]
+    pub(super) fn run_until(&mut self, mut has_happened: impl FnMut(&mut Deployment) -> bool) -> u64 {
+        for millis in 0..PATIENCE_MS {
+            if has_happened(self) {
+                return millis;
+            }
+            self.step();
+        }
+        panic!("it has not happened in {PATIENCE_MS} ms");
+    }
+
+    fn step(&mut self) {
+        let ids = self.ids();
+        ids.iter().for_each(|id| self.drain(*id));
+        self.now = self.now.plus(Span::from_millis(1));
+        let now = self.now;
+        while self.network.front().is_some_and(|(at, ..)| *at <= now) {
+            let (_, to, packet) = self.network.pop_front().unwrap();
+            self.deliver(to, packet);
+        }
+        for id in ids {
+            if self.at(id).next_tick().is_some_and(|due| due <= now) {
+                self.at(id).tick(now);
+            }
+            self.drain(id);
+        }
+    }
+
+    fn deliver(&mut self, to: u64, packet: Packet) {
+        let Some(process) = self.processes.get_mut(&to) else { return };
+        let envelope = match packet {
+            Packet::Whole(envelope) => Some(*envelope),
+            Packet::Datagram(bytes) => process.decoder.handle_datagram(self.now, &bytes).unwrap(),
+        };
+        let Some(envelope) = envelope else { return };
+        if let Err(violation) = process.replica.handle_message(self.now, envelope) {
+            // Replaced disks and wrong states cause these.
+            let is_expected = matches!(
+                violation,
+                Violation::Misaddressed | Violation::BootWentBack { .. } | Violation::StatesDiffer { .. }
+            );
+            assert!(is_expected, "server {to}: {violation}");
+        }
+        self.drain(to);
+    }
+
+    /// Performs all that a server asks for, and tells it what is durable by now.
+    fn drain(&mut self, id: u64) {
+        let now = self.now;
+        for _ in 0..10_000 {
+            let process = self.processes.get_mut(&id).unwrap();
+            if let Some(action) = process.replica.poll_action() {
+                self.perform(id, action);
+            } else if let Some((_, ops)) = process.batch.take_if(|(done, _)| *done <= now) {
+                perform(self.disks.get_mut(&id).unwrap(), &ops);
+                process.replica.handle_batch_done(now);
+            } else if let Some((_, written)) = process.snapshot.take_if(|(done, _)| *done <= now) {
+                process.replica.handle_snapshot_written(now, &written);
+            } else {
+                return;
+            }
+        }
+        panic!("server {id} asks for work without end");
+    }
+
+    fn perform(&mut self, id: u64, action: ActionOf<Notebook>) {
+        let now = self.now;
+        let (process, files) = (self.processes.get_mut(&id).unwrap(), self.disks.get_mut(&id).unwrap());
+        match action {
+            ReplicaAction::Send(envelope) => self.send(id, envelope),
+            ReplicaAction::Disk(batch) => {
+                let takes = self.syncs_take.get(&id).copied().unwrap_or_default();
+                process.batch = Some((now.plus(takes), batch.ops));
+            }
+            ReplicaAction::Receive(job) => {
+                perform(files, &job.ops);
+                process.replica.handle_receive_done(now);
+            }
+            ReplicaAction::TakeSnapshot(job) => {
+                let written = job.write(&mut |op| {
+                    perform(files, &[op]);
+                    Ok::<(), Infallible>(())
+                });
+                process.snapshots += 1;
+                process.snapshot = Some((now.plus(self.snapshots_take), written.unwrap()));
+            }
+            ReplicaAction::RestoreSnapshot(job) => {
+                let restored = job.read(&mut |file, offset, bytes| files.read(file, offset, bytes));
+                process.restores += 1;
+                process.replica.handle_restored(now, &job, restored);
+            }
+            ReplicaAction::Load(job) => {
+                let loaded = job.run(&mut |file, offset, bytes| files.read(file, offset, bytes));
+                process.replica.handle_loaded(now, loaded);
+            }
+            ReplicaAction::Reply(ticket, outcome) => _ = process.replies.insert(ticket, outcome),
+            ReplicaAction::ChangeEnded(_, outcome) => self.changes.push(outcome),
+            ReplicaAction::RoleChanged(_) => {}
+        }
+    }
+
+    fn send(&mut self, from: u64, envelope: Envelope) {
+        if (self.loses)(&envelope) {
+            return;
+        }
+        let (at, to) = (self.now.plus(self.one_way), envelope.to.id.0);
+        let Some(percent) = self.datagram_loss_percent else {
+            return self.network.push_back((at, to, Packet::Whole(Box::new(envelope))));
+        };
+        let encoded = self.processes.get_mut(&from).unwrap().encoder.encode(&envelope, &mut |datagram| {
+            self.datagram_bytes += datagram.len() as u64;
+            if self.dice.roll(100) >= percent {
+                self.network.push_back((at, to, Packet::Datagram(datagram.to_vec())));
+            }
+        });
+        encoded.unwrap();
+    }
+}

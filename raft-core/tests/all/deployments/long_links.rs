@@ -1,0 +1,192 @@
+//! Links that are long or lossy, and disks that are slow, while clients go on writing.
+
+use raft_core::replica::{Outcome, ReplicaConfig};
+use raft_core::{Advice, ChangeOutcome, Config, Epoch, Span};
+
+use super::host::{Deployment, filler, member, settings};
+
+/// One rack, two continents, and the longest link on earth. The last two are longer than `retransmit_after`.
+const ROUND_TRIPS_MS: [u64; 3] = [2, 120, 300];
+
+/// Clients write 1,000 bytes a millisecond at server 1 until something has happened. Returns how many milliseconds that took.
+#[track_caller]
+fn write_until(cluster: &mut Deployment, mut has_happened: impl FnMut(&mut Deployment) -> bool) -> u64 {
+    cluster.run_until(|cluster| {
+        cluster.propose(1, filler(1_000));
+        has_happened(cluster)
+    })
+}
+
+/// So many writes of server 1 are done, and none has failed.
+fn writes_done(cluster: &Deployment) -> u64 {
+    let replies = &cluster.processes[&1].replies;
+    assert_eq!(replies.values().find(|outcome| !matches!(outcome, Outcome::Done(_))), None);
+    replies.len() as u64
+}
+
+#[test]
+fn a_leader_is_elected_and_stays() {
+    for round_trip_ms in ROUND_TRIPS_MS {
+        let mut cluster = Deployment::new(3, round_trip_ms, ReplicaConfig::default());
+        let leader = cluster.elect();
+        let term = cluster.at(leader).raft().term();
+        cluster.run(5_000);
+        let follower = leader % 3 + 1;
+        cluster.write(follower, "a");
+        assert_eq!(cluster.read(follower), ["a"]);
+        assert_eq!((cluster.leader(), cluster.at(leader).raft().term()), (Some(leader), term));
+        let setting = cluster.at(leader).advice().and_then(|advice| advice.setting());
+        assert_eq!(setting, (round_trip_ms == 300).then_some("election_timeout"));
+
+        cluster.crash(leader);
+        let successor = cluster.elect();
+        cluster.write(successor, "b");
+    }
+}
+
+#[test]
+fn links_that_are_too_long_for_elections_name_the_timeout_that_works() {
+    let mut cluster = Deployment::new(3, 700, ReplicaConfig::default());
+    cluster.run(10_000);
+    assert_eq!(cluster.leader(), None);
+    for id in 1..=3 {
+        let advice = cluster.at(id).advice().unwrap();
+        let is_measured = matches!(advice, Advice::LongRoundTrip { round_trip, .. } if round_trip == Span::from_millis(700));
+        assert!(is_measured, "{advice:?}");
+        assert_eq!(advice.setting(), Some("election_timeout"));
+        assert!(advice.to_string().contains("raise election_timeout to 2800 ms"));
+    }
+
+    let (now, config) =
+        (cluster.now, Config { election_timeout: Span::from_millis(2_800), ..Config::default() });
+    (1..=3).for_each(|id| cluster.at(id).reconfigure(now, config.clone()).unwrap());
+    let leader = cluster.elect();
+    cluster.write(leader, "a");
+    assert_eq!([1, 2, 3].map(|id| cluster.at(id).advice()), [None; 3]);
+}
+
+/// Eight pieces of 64 KiB are under way at a time, so the state needs eight round trips at least.
+#[test]
+fn a_voter_is_added_while_clients_write() {
+    for round_trip_ms in ROUND_TRIPS_MS {
+        let mut cluster = Deployment::led(3, round_trip_ms, ReplicaConfig::default());
+        cluster.pad_and_compact(4 << 10);
+        cluster.join(4, Epoch(0));
+        cluster.change_voters(1, &[1, 2, 3, 4]).unwrap();
+        let took_ms = write_until(&mut cluster, |cluster| !cluster.changes.is_empty());
+        assert_eq!(cluster.changes, [ChangeOutcome::Done]);
+        assert!(took_ms < 100 + 30 * round_trip_ms, "{took_ms} ms");
+        assert!(writes_done(&cluster) + 2 * round_trip_ms >= took_ms);
+        assert_eq!(cluster.processes[&4].restores, 1);
+    }
+}
+
+#[test]
+fn a_damaged_disk_is_repaired_and_votes_again() {
+    for round_trip_ms in ROUND_TRIPS_MS {
+        let mut cluster = Deployment::led(3, round_trip_ms, ReplicaConfig::default());
+        cluster.damage_disk(3);
+        let took_ms = cluster.run_until(|cluster| !cluster.at(3).status().abstaining);
+        assert!(took_ms < 200 + 5 * round_trip_ms, "{took_ms} ms");
+        cluster.crash(1);
+        let leader = cluster.elect();
+        assert_eq!(cluster.read(leader), ["a"]);
+    }
+}
+
+/// Clients write for so long. Returns how many of their writes are not done at the end.
+fn backlog_after(cluster: &mut Deployment, millis: u64) -> u64 {
+    let end = cluster.now.plus(Span::from_millis(millis));
+    write_until(cluster, |cluster| cluster.now >= end) - writes_done(cluster)
+}
+
+/// An append that is repeated too early measures no round trip, and counts as a loss.
+#[test]
+fn appends_keep_up_on_links_that_are_longer_than_the_first_timeout() {
+    for round_trip_ms in [104, 120, 240] {
+        let mut cluster = Deployment::led(3, round_trip_ms, ReplicaConfig::default());
+        let backlog = backlog_after(&mut cluster, 3_000);
+        assert!(backlog <= 2 * round_trip_ms, "{backlog} writes wait");
+    }
+}
+
+/// Heartbeats do not wait for the disk, so their round trip stays short. A write waits for the sync under way, and for its own.
+#[test]
+fn appends_keep_up_when_the_disks_of_followers_become_slow() {
+    let mut cluster = Deployment::local(3);
+    cluster.syncs_take = [2, 3].map(|id| (id, Span::from_millis(150))).into();
+    let backlog = backlog_after(&mut cluster, 8_000);
+    assert!(backlog <= 3 * 150, "{backlog} writes wait");
+}
+
+/// Server 3 needs a snapshot. Its transfer takes longer than clients need to make the next one due.
+fn cluster_with_a_straggler(pinned_bytes_max: u64) -> Deployment {
+    let raft = Config { trailing_entries: 16, pinned_bytes_max, ..Config::default() };
+    let mut cluster =
+        Deployment::led(3, 80, ReplicaConfig { snapshot_after_bytes: 256 << 10, ..settings(raft) });
+    cluster.snapshots_take = Span::from_millis(50);
+    cluster.crash(3);
+    cluster.pad_and_compact(4 << 10);
+    cluster.start(3);
+    cluster
+}
+
+fn has_caught_up(cluster: &mut Deployment) -> bool {
+    cluster.processes[&3].restores > 0 && cluster.at(3).applied().0 + 80 >= cluster.at(1).applied().0
+}
+
+#[test]
+fn a_follower_catches_up_with_one_snapshot_while_clients_write() {
+    let mut cluster = cluster_with_a_straggler(Config::default().pinned_bytes_max);
+    write_until(&mut cluster, has_caught_up);
+    let snapshots = cluster.processes[&1].snapshots;
+    write_until(&mut cluster, |cluster| cluster.processes[&1].snapshots == snapshots + 3);
+    assert!(has_caught_up(&mut cluster));
+    assert_eq!((cluster.processes[&3].restores, cluster.at(1).advice()), (1, None));
+}
+
+#[test]
+fn a_follower_that_clients_overtake_names_the_setting() {
+    let mut cluster = cluster_with_a_straggler(300 << 10);
+    write_until(&mut cluster, |cluster| cluster.at(1).advice().is_some());
+    let advice = cluster.at(1).advice().unwrap();
+    assert!(
+        matches!(advice, Advice::FollowerOvertaken { member: who, .. } if who == member(3)),
+        "{advice:?}"
+    );
+    assert_eq!(advice.setting(), Some("pinned_bytes_max"));
+    assert!(advice.to_string().contains("raise pinned_bytes_max"));
+
+    let (now, config) = (cluster.now, Config { trailing_entries: 16, ..Config::default() });
+    cluster.at(1).reconfigure(now, config).unwrap();
+    write_until(&mut cluster, |cluster| has_caught_up(cluster) && cluster.at(1).advice().is_none());
+}
+
+/// The command has some 800 datagrams. Of ten million copies, about one would arrive whole.
+#[test]
+fn the_longest_command_crosses_a_lossy_link() {
+    for (round_trip_ms, proposer) in [(2, 1), (120, 1), (120, 2)] {
+        let mut cluster = Deployment::led(3, round_trip_ms, ReplicaConfig::default());
+        cluster.datagram_loss_percent = Some(2);
+        let ticket = cluster.propose(proposer, filler((1 << 20) - 100));
+        assert_eq!(cluster.outcome(proposer, ticket), Outcome::Done(String::new()));
+        let applied = cluster.at(proposer).applied();
+        cluster.run_until(|cluster| (1..=3).all(|id| cluster.at(id).applied() == applied));
+        assert!(cluster.datagram_bytes < 12 << 20, "{} bytes were sent", cluster.datagram_bytes);
+    }
+}
+
+#[test]
+fn a_snapshot_crosses_a_lossy_link() {
+    for round_trip_ms in [2, 120] {
+        let mut cluster = Deployment::led(3, round_trip_ms, ReplicaConfig::default());
+        cluster.crash(3);
+        cluster.pad_and_compact(2 << 10);
+        cluster.datagram_loss_percent = Some(2);
+        cluster.start(3);
+        let took_ms = cluster.run_until(|cluster| cluster.processes[&3].restores == 1);
+        assert!(took_ms < 200 + 60 * round_trip_ms, "{took_ms} ms");
+        assert!(cluster.datagram_bytes < 6 << 20, "{} bytes were sent", cluster.datagram_bytes);
+        assert_eq!(cluster.read(3), ["a"]);
+    }
+}

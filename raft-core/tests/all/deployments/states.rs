@@ -1,0 +1,130 @@
+//! State machines that are damaged, wrong, or too long for a snapshot.
+
+use raft_core::message::Message;
+use raft_core::replica::{ReplicaConfig, StopReason};
+use raft_core::{Advice, ChangeOutcome, Config, NodeId};
+
+use super::host::{Command, Deployment, filler, settings};
+
+fn damage_states(cluster: &mut Deployment, ids: &[u64]) {
+    let now = cluster.now;
+    for id in ids {
+        cluster.at(*id).state_mut().notes.clear();
+        cluster.at(*id).request_snapshot(now).unwrap();
+    }
+}
+
+/// Each damaged leader hands over at once, when it does not know yet who else is damaged.
+#[test]
+fn two_damaged_states_do_not_pass_the_leadership_back_and_forth() {
+    for seed in 10..22 {
+        let mut cluster = Deployment::local(5);
+        let (now, term) = (cluster.now, cluster.at(1).raft().term());
+        if seed == 10 {
+            cluster.at(1).transfer_leadership(now, Some(NodeId(5))).unwrap();
+        } else {
+            cluster.run(17 * seed);
+            cluster.seed = seed;
+            cluster.start(1);
+        }
+        damage_states(&mut cluster, &[4, 5]);
+        cluster.run_until(|cluster| !cluster.at(4).is_damaged() && !cluster.at(5).is_damaged());
+        assert!(cluster.at(1).raft().term().0 <= term.0 + 4);
+        assert_eq!([4, 5].map(|id| cluster.read(id)), [["a"]; 2]);
+    }
+}
+
+/// Waits until a server stops for want of a state, and restarts it.
+fn restart_without_state(cluster: &mut Deployment, id: u64) {
+    let reason = cluster.at(id).stopped();
+    assert!(
+        matches!(reason, Some(StopReason::Snapshot { what }) if what.contains("no other voter")),
+        "{reason:?}"
+    );
+    cluster.start(id);
+    cluster.run_until(|cluster| cluster.leader() == Some(id));
+    cluster.run(100);
+}
+
+#[test]
+fn a_damaged_state_that_becomes_the_only_voter_stops_and_is_rebuilt() {
+    let mut cluster = Deployment::local(2);
+    cluster.loses = |envelope| matches!(envelope.message, Message::SnapshotRequest(_));
+    damage_states(&mut cluster, &[2]);
+    cluster.change_voters(1, &[2]).unwrap();
+    assert_eq!(cluster.change_outcome(), ChangeOutcome::Done);
+    cluster.run_until(|cluster| cluster.at(2).stopped().is_some());
+    restart_without_state(&mut cluster, 2);
+    assert_eq!(cluster.read(2), ["a"]);
+}
+
+#[test]
+fn a_damaged_leader_without_a_successor_stops_and_is_rebuilt() {
+    let mut cluster = Deployment::local(3);
+    cluster.crash(1);
+    damage_states(&mut cluster, &[2, 3]);
+    let leader = cluster.elect();
+    cluster.run_until(|cluster| cluster.at(leader).stopped().is_some());
+    restart_without_state(&mut cluster, leader);
+    assert_eq!([2, 3].map(|id| cluster.read(id)), [["a"]; 2]);
+}
+
+#[test]
+fn a_state_that_is_too_long_is_written_once_and_names_the_setting() {
+    let raft = Config { snapshot_bytes_max: 10 << 10, ..Config::default() };
+    let mut cluster = Deployment::led(1, 2, ReplicaConfig { snapshot_after_bytes: 1_000, ..settings(raft) });
+    cluster.propose(1, Command::Pad(20));
+    for (fillers, snapshots) in [(10, 1), (15, 2)] {
+        for _ in 0..fillers {
+            cluster.propose(1, filler(1_000));
+            cluster.run(10);
+        }
+        assert_eq!(cluster.processes[&1].snapshots, snapshots, "one try for each length of the state");
+    }
+    let advice = cluster.at(1).advice().unwrap();
+    assert!(matches!(advice, Advice::StateTooLong { bytes, .. } if bytes >> 10 == 20), "{advice:?}");
+    assert_eq!(advice.setting(), Some("snapshot_bytes_max"));
+    assert!(advice.to_string().contains("raise snapshot_bytes_max"));
+
+    let now = cluster.now;
+    cluster.at(1).reconfigure(now, Config::default()).unwrap();
+    cluster.run(10);
+    assert_eq!(cluster.at(1).advice(), None);
+    assert_eq!(cluster.at(1).raft().snapshot_last().index, cluster.at(1).applied());
+}
+
+/// Server 3 is down while the log of the others moves on, and then gets the state of server 1.
+fn cluster_with_a_copy(before_the_copy: fn(&mut Deployment)) -> Deployment {
+    let raft = Config { trailing_entries: 0, ..Config::default() };
+    let mut cluster = Deployment::led(3, 2, ReplicaConfig { digest_every: 8, ..settings(raft) });
+    cluster.crash(3);
+    before_the_copy(&mut cluster);
+    cluster.pad_and_compact(0);
+    cluster.start(3);
+    cluster.run_until(|cluster| cluster.processes[&3].restores == 1);
+    compare_often(&mut cluster);
+    cluster
+}
+
+fn compare_often(cluster: &mut Deployment) {
+    for _ in 0..200 {
+        cluster.propose(1, filler(0));
+        cluster.run(2);
+    }
+}
+
+#[test]
+fn a_wrong_state_and_its_copy_do_not_outvote_the_right_one() {
+    let mut cluster = cluster_with_a_copy(|cluster| cluster.at(1).state_mut().notes[0] = "wrong".to_string());
+    assert_eq!(cluster.at(3).state().notes, ["wrong"]);
+    assert_eq!(cluster.at(2).stopped(), None);
+    assert_eq!(cluster.read(2), ["a"]);
+}
+
+#[test]
+fn a_copy_that_has_agreed_with_all_others_is_a_witness() {
+    let mut cluster = cluster_with_a_copy(|_| {});
+    cluster.at(2).state_mut().notes[0] = "wrong".to_string();
+    compare_often(&mut cluster);
+    assert!(matches!(cluster.at(2).stopped(), Some(StopReason::Differs { .. })));
+}
