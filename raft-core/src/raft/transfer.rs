@@ -234,8 +234,8 @@ mod tests {
     fn a_try_that_took_long_is_not_repeated_sooner_than_that() {
         let mut transfer = transfer();
         let timeout = Span(300);
-        transfer.sent(0, 10, Instant(1_000));
-        transfer.sent(10, 10, Instant(30_000));
+        transfer.sent(0, 10, Round(1), Instant(1_000));
+        transfer.sent(10, 10, Round(1), Instant(30_000));
         transfer.handle_no_room(Instant(51_000), timeout);
         transfer.handle_no_room(Instant(60_000), timeout);
         assert_eq!(
@@ -249,21 +249,21 @@ mod tests {
     #[test]
     fn pieces_that_waited_for_a_lost_one_measure_nothing() {
         let mut transfer = transfer();
-        transfer.sent(0, 10, Instant(1_000));
-        transfer.sent(10, 10, Instant(1_001));
+        transfer.sent(0, 10, Round(1), Instant(1_000));
+        transfer.sent(10, 10, Round(1), Instant(1_001));
         transfer.retransmit(Instant(50_000));
-        transfer.sent(0, 10, Instant(50_000));
+        transfer.sent(0, 10, Round(1), Instant(50_000));
         assert_eq!(transfer.handle_answer(20, false, Instant(50_500)), Some((None, 10)));
-        transfer.sent(20, 10, Instant(50_500));
+        transfer.sent(20, 10, Round(1), Instant(50_500));
         assert_eq!(transfer.handle_answer(30, false, Instant(51_000)), Some((Some(Span(500)), 10)));
     }
 
     #[test]
     fn the_time_for_which_a_peer_was_silent_does_not_put_off_the_next_try() {
         let mut transfer = transfer();
-        transfer.sent(0, 10, Instant(1_000));
+        transfer.sent(0, 10, Round(1), Instant(1_000));
         transfer.interrupt();
-        transfer.sent(10, 10, Instant(50_000));
+        transfer.sent(10, 10, Round(1), Instant(50_000));
         transfer.handle_no_room(Instant(51_000), Span(300));
         assert_eq!(transfer.retransmit_at(Span(300)), Some(Instant(52_000)));
     }

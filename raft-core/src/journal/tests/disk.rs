@@ -14,7 +14,7 @@ use crate::entry::{Entry, Payload};
 use crate::heard::News;
 use crate::journal::{DiskOp, Files, Journal, JournalConfig, OnDamage, Recovery, RecoveryReport, initialise};
 use crate::membership::Configuration;
-use crate::types::{Boot, ClusterId, Epoch, Incarnation, Index, Member, NodeId, Term};
+use crate::types::{Boot, ClusterId, Epoch, FeatureLevel, Incarnation, Index, Member, NodeId, Term};
 use crate::write::{HardState, Identity, Persist, Restored, Write, WriteNumber};
 
 pub(super) const SECTOR: usize = 512;
@@ -27,8 +27,12 @@ pub(super) fn identity() -> Identity {
     Identity { cluster: ClusterId(0xC1), epoch: Epoch(3), member: member(1) }
 }
 
+/// The feature level is fixed: it is among the golden bytes.
 pub(super) fn founding() -> Configuration {
-    Configuration::of_voters([member(1), member(2), member(3)])
+    Configuration {
+        feature_level: FeatureLevel(1),
+        ..Configuration::of_voters([member(1), member(2), member(3)])
+    }
 }
 
 pub(super) fn config() -> JournalConfig {

@@ -103,20 +103,30 @@ fn a_damaged_node_does_not_campaign() {
     assert_eq!((node.role(), node.term(), node.sent().len()), (RoleName::Follower, 2, 0));
 }
 
+/// So its leader knows from the acknowledgements whether the node could be elected.
 #[test]
-fn a_damaged_node_acknowledges_its_durable_prefix_and_answers_heartbeats() {
+fn a_damaged_node_acknowledges_its_target_only_once_it_abstains_no_more() {
     let mut node = damaged(&[1]);
+    node.hear(2, heartbeat(2, 1, 0));
+    let round = question(&mut node).expect("it asks");
     node.stalled = true;
-    node.hear(2, append(2, id(1, 1), &[2, 2], 1));
+    node.hear(2, append(2, id(1, 1), &[2], 1));
+    node.hear(2, heartbeat(2, 2, 1));
+    assert_eq!(node.names_to(2), ["HeartbeatAnswer"], "it has no target yet");
+    node.hear(2, answer(2, round, 3));
     assert_eq!(node.acknowledged_to(2), Some(1));
     node.sync();
-    assert_eq!(node.acknowledged_to(2), Some(3), "repaired entries count as they become durable");
-    node.hear(2, heartbeat(2, 2, 3));
-    assert_eq!(node.names_to(2), ["HeartbeatAnswer"]);
+    assert_eq!(node.acknowledged_to(2), Some(2), "repaired entries count as they become durable");
+    node.hear(2, append(2, id(2, 2), &[2], 1));
+    node.sync();
+    assert_eq!(node.acknowledged_to(2), None, "its disk still says that it abstains");
+    node.sync();
+    assert_eq!((node.acknowledged_to(2), node.disk.hard_state.abstaining), (Some(3), false));
+    node.hear(2, heartbeat(2, 3, 3));
     assert_eq!(node.applied(), [1, 2, 3]);
 }
 
-/// It asks its leader, and again until there is an answer; only an answer to its question counts.
+/// It asks its leader, and again until there is an answer; an answer to any of its questions counts.
 #[test]
 fn a_damaged_node_asks_its_leader_for_the_target() {
     let mut node = damaged(&[1]);
@@ -132,10 +142,10 @@ fn a_damaged_node_asks_its_leader_for_the_target() {
     assert!(abstains(&node));
     node.hear(3, answer(2, second, 1));
     assert!(abstains(&node), "node 3 does not lead");
-    node.hear(2, answer(2, first, 1));
-    assert!(abstains(&node), "an answer to an earlier question");
-    node.hear(2, answer(2, second, 2));
-    assert!(!abstains(&node));
+    node.hear(2, answer(2, second + 1, 1));
+    assert!(abstains(&node), "it has not asked that question");
+    node.hear(2, answer(2, first, 2));
+    assert!(!abstains(&node), "on a long link, each answer comes after the next question has left");
     node.wait(Span::from_millis(500));
     assert_eq!(question(&mut node), None);
 }

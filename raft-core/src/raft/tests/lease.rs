@@ -116,7 +116,8 @@ fn a_leader_that_asked_its_successor_to_campaign_has_no_lease_in_that_term() {
 fn the_configuration_in_force_says_whose_answers_count() {
     let mut node = leader(0);
     assert!(node.raft.has_lease(node.now), "2 has answered");
-    node.raft.change_membership(node.now, Target::of_voters([1, 3].map(member))).expect("it leads");
+    let target = Target { is_forced: true, ..Target::of_voters([1, 3].map(member)) };
+    node.raft.change_membership(node.now, target).expect("it leads");
     node.drain();
     assert!(node.raft.configuration().is_joint());
     assert!(!node.raft.has_lease(node.now), "of 1 and 3, both must have answered");

@@ -13,7 +13,7 @@ use crate::membership::Configuration;
 use crate::message::{Append, Message};
 use crate::raft::transfer::Transfer;
 use crate::snapshot::SnapshotMeta;
-use crate::types::{Instant, Span};
+use crate::types::{Instant, Round, Span};
 
 /// A leader that pipelines to node 2, and hears node 3 whenever it should.
 fn leader() -> Solo {
@@ -266,13 +266,13 @@ fn a_lost_piece_comes_back_in_smaller_ones() {
     let send = |transfer: &mut Transfer, bytes_max| {
         let mut sent = Vec::new();
         while let Some((offset, length)) = transfer.wants(&config, bytes_max) {
-            transfer.sent(offset, length, Instant(0));
+            transfer.sent(offset, length, Round(1), Instant(0));
             sent.push((offset, length));
         }
         sent
     };
     assert_eq!(send(&mut transfer, 4_096), [(0, 4_096), (4_096, 904)]);
-    assert_eq!(transfer.retransmit(Instant(100)), 4_096);
+    assert_eq!(transfer.retransmit(Instant(100)), 0, "only the loss of a repeat makes pieces shorter");
     assert_eq!(send(&mut transfer, 1_500), [(0, 1_500), (1_500, 1_500), (3_000, 1_096)]);
     assert_eq!(
         transfer.handle_answer(3_000, false, Instant(7)),

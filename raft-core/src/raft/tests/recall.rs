@@ -40,18 +40,21 @@ fn is_set_back(cluster: &mut Cluster, id: u64, witness: u64) -> bool {
     cluster.raft(id).stopped() == Some(StopCause::SetBack { witness: member(witness) })
 }
 
+/// Once a member has answered, the others have `recall_timeout`. Before that, the links may be long: it waits two election timeouts.
 #[test]
 fn a_server_promises_nothing_before_the_others_have_answered() {
-    let mut cluster = cluster(3);
-    cluster.cut = alloc::vec![(2, 1), (2, 3)];
-    cluster.restart(2);
-    cluster.drain(2);
-    assert!(cluster.network.iter().all(|envelope| envelope.message.name() == "Recall"));
-    cluster.run(Span::from_millis(95));
-    assert_eq!(cluster.raft(2).leader(), None, "it hears its leader, and does not follow yet");
-    cluster.run(Span::from_millis(60));
-    assert_eq!(cluster.raft(2).leader(), Some(member(1)), "the others may be down for long");
-    assert_ne!(cluster.raft(2).status().waits_for, WaitsFor::Recall);
+    for (cut, waits_ms) in [(alloc::vec![(2, 3)], 100), (alloc::vec![(2, 1), (2, 3)], 600)] {
+        let mut cluster = cluster(3);
+        cluster.cut = cut;
+        cluster.restart(2);
+        cluster.drain(2);
+        assert!(cluster.network.iter().all(|envelope| envelope.message.name() == "Recall"));
+        cluster.run(Span::from_millis(waits_ms - 5));
+        assert_eq!(cluster.raft(2).leader(), None, "it hears its leader, and does not follow yet");
+        cluster.run(Span::from_millis(60));
+        assert_eq!(cluster.raft(2).leader(), Some(member(1)), "the others may be down for long");
+        assert_ne!(cluster.raft(2).status().waits_for, WaitsFor::Recall);
+    }
 }
 
 /// A disk that was set back takes a boot number again. Late answers to the first start with that number know nothing of what it promised.
@@ -244,7 +247,7 @@ fn a_server_that_has_led_votes_at_once() {
 }
 
 #[test]
-fn the_questions_end_when_they_are_turned_off() {
+fn a_check_that_is_turned_off_midway_leaves_no_timer_in_the_past() {
     let mut cluster = cluster(3);
     cluster.cut = alloc::vec![(2, 1), (2, 3)];
     cluster.restart(2);

@@ -18,11 +18,17 @@ pub(super) fn config() -> Config {
     Config { trailing_entries: 0, chunk_bytes_max: 10, chunks_in_flight_max: 3, ..steady() }
 }
 
+/// A follower is silent for so long that its leader keeps no entries for it.
+fn lose_contact(cluster: &mut Cluster, id: u64) {
+    cluster.cut_off(id);
+    cluster.run(cluster.config.election_timeout);
+}
+
 /// Node 1 leads three nodes, has a snapshot of everything, and node 3 has nothing.
 fn one_behind() -> Cluster {
     let mut cluster = Cluster::with_config(&[(0, Vec::new()), (0, Vec::new()), (0, Vec::new())], config());
     cluster.elect_node(1);
-    cluster.cut_off(3);
+    lose_contact(&mut cluster, 3);
     for _ in 0..20 {
         cluster.propose(1, "x");
         cluster.settle();
@@ -97,16 +103,8 @@ fn lost_doubled_and_reordered_pieces_do_no_harm() {
 fn a_transfer_survives_the_followers_restart() {
     let mut cluster = one_behind();
     cluster.cut.clear();
-    cluster.run(Span::from_millis(10));
-    while cluster.raft(3).node.receiving.as_ref().is_none_or(|receiving| !receiving.is_under_way()) {
-        let now = cluster.now.plus(Span::from_millis(5));
-        cluster.now = now;
-        cluster.raft(1).tick(now);
-        cluster.drain(1);
-        if let Some(envelope) = cluster.network.pop_front() {
-            cluster.deliver(envelope);
-        }
-    }
+    catch(&mut cluster, |envelope| matches!(envelope.message, Message::SnapshotChunkAnswer(_)));
+    assert!(cluster.raft(3).node.receiving.as_ref().is_some_and(|receiving| receiving.is_under_way()));
     cluster.restart(3);
     cluster.run(Span::from_millis(1_000));
     assert_eq!(cluster.nodes[&3].applied, cluster.nodes[&1].applied);
@@ -243,7 +241,7 @@ fn a_slow_disk_is_asked_once_for_each_follower() {
     assert_eq!(cluster.nodes[&3].applied, cluster.nodes[&1].applied);
 }
 
-/// B70: at the boundary of the log the term of the entry before the first is the snapshot's.
+/// At the boundary of the log the term of the entry before the first is the snapshot's.
 #[test]
 fn a_follower_that_ends_where_the_log_begins_needs_no_snapshot() {
     let mut cluster = Cluster::with_config(&[(0, Vec::new()), (0, Vec::new()), (0, Vec::new())], config());
@@ -342,7 +340,7 @@ fn a_leader_waits_longer_each_time_that_a_follower_has_no_room() {
     cluster.run(Span::from_millis(2_500));
     assert_eq!(cluster.nodes[&3].applied, cluster.nodes[&1].applied);
 
-    cluster.cut_off(3);
+    lose_contact(&mut cluster, 3);
     cluster.propose(1, "z");
     cluster.settle();
     assert!(cluster.snapshot(1));

@@ -326,7 +326,10 @@ impl Solo {
 }
 
 fn boot(size: u64, disk: &Disk, config: &Config, now: Instant) -> Raft {
-    let founding = Configuration::of_voters((1..=size).map(member));
+    let founding = Configuration {
+        feature_level: config.feature_level,
+        ..Configuration::of_voters((1..=size).map(member))
+    };
     let restored =
         Restored::of_log(identity(1), Boot(disk.boot), disk.hard_state, founding, disk.entries.clone());
     // The node does not ask what the others have heard of it.

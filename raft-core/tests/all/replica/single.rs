@@ -37,6 +37,19 @@ fn hear_from(world: &mut World, from: u64, message: Message) {
     world.settle();
 }
 
+/// Member 3 elects member 1.
+fn lead_term_1(world: &mut World) {
+    world.pass(Span::from_millis(600));
+    let asked = world.sent.iter().rev().find_map(|envelope| match &envelope.message {
+        Message::PreVote(question) => Some(question.round),
+        _ => None,
+    });
+    let granted = PreVoteAnswer { term: Term(0), round: asked.unwrap(), decision: VoteDecision::Granted };
+    hear_from(world, 3, Message::PreVoteAnswer(granted));
+    hear_from(world, 3, Message::VoteAnswer(VoteAnswer { term: Term(1), decision: VoteDecision::Granted }));
+    assert!(world.at(1).raft().is_leader());
+}
+
 fn id(term: u64, index: u64) -> LogId {
     LogId { term: Term(term), index: Index(index) }
 }
@@ -133,19 +146,7 @@ fn a_query_whose_index_never_comes_fails_in_time() {
 #[test]
 fn a_proposal_is_lost_when_another_terms_entry_takes_its_place() {
     let mut world = alone();
-    world.pass(Span::from_millis(600));
-    let asked = world.sent.iter().rev().find_map(|envelope| match &envelope.message {
-        Message::PreVote(question) => Some(question.round),
-        _ => None,
-    });
-    let granted = PreVoteAnswer { term: Term(0), round: asked.unwrap(), decision: VoteDecision::Granted };
-    hear_from(&mut world, 3, Message::PreVoteAnswer(granted));
-    hear_from(
-        &mut world,
-        3,
-        Message::VoteAnswer(VoteAnswer { term: Term(1), decision: VoteDecision::Granted }),
-    );
-    assert!(world.at(1).raft().is_leader());
+    lead_term_1(&mut world);
     let ticket = world.propose(1, None, 5);
     world.settle();
     let entries = vec![entry(2, 1, Payload::Noop), entry(2, 2, add(7, None))];
@@ -311,6 +312,7 @@ fn a_restarted_leader_does_not_answer_for_the_term_that_it_led() {
 #[test]
 fn a_deposed_leader_refuses_what_it_surely_never_took() {
     let mut world = alone();
+    lead_term_1(&mut world);
     hear_from(&mut world, 2, heartbeat(3));
     world.sent.clear();
     let origin = Origin { member: member(2), boot: Boot(1), request: 1 };
@@ -318,8 +320,19 @@ fn a_deposed_leader_refuses_what_it_surely_never_took() {
     let of_term = |term| Message::Forward(Forward { term, request: 1, command: command.clone() });
     hear_from(&mut world, 2, of_term(Term(4)));
     assert_eq!(given_answer(&world), None, "a term that it has not reached");
-    hear_from(&mut world, 2, of_term(Term(2)));
+    hear_from(&mut world, 2, of_term(Term(1)));
     assert_eq!(given_answer(&world), Some(ForwardOutcome::Refused(ForwardRefusal::NotLeader)));
+}
+
+/// An earlier boot has led that term, although the disk has an earlier one: the disk was set back.
+#[test]
+fn a_member_that_has_not_led_since_its_start_refuses_no_forward() {
+    let mut world = alone();
+    hear_from(&mut world, 2, heartbeat(3));
+    let origin = Origin { member: member(2), boot: Boot(1), request: 1 };
+    let Payload::Command(command) = add(5, Some(origin)) else { unreachable!() };
+    hear_from(&mut world, 2, Message::Forward(Forward { term: Term(2), request: 1, command }));
+    assert_eq!(given_answer(&world), None);
 }
 
 #[test]

@@ -86,6 +86,7 @@ fn a_follower_that_was_away_is_sent_the_snapshot() {
     let leader = world.elect();
     let away = world.follower(leader);
     let node = world.nodes.remove(&away).unwrap();
+    world.pass(world.config.raft.election_timeout); // Until then, the leader keeps its log for the follower.
     for _ in 0..200 {
         world.propose(leader, None, 1);
         world.pass(Span::from_millis(1));
@@ -231,7 +232,8 @@ fn compaction_in_bad_weather_loses_nothing() {
         let done = tickets.iter().filter(done).count() as u64;
         let state = world.nodes[&1].replica.state();
         assert!(state.sum >= done, "seed {seed}: {} of {done} answered", state.sum);
-        assert!(world.nodes[&1].replica.status().snapshot.index > Index(0), "seed {seed}");
+        let compacted = world.nodes.values().filter(|node| node.replica.status().snapshot.index > Index(0));
+        assert!(compacted.count() >= 2, "seed {seed}");
     }
 }
 

@@ -221,7 +221,7 @@ pub(crate) fn one_of_each() -> Vec<Envelope> {
             term,
             round,
             matched: index,
-            feature_level: FeatureLevel::LATEST,
+            feature_level: FeatureLevel(1),
         }),
         Message::AppendRejection(AppendRejection {
             term,
@@ -235,7 +235,7 @@ pub(crate) fn one_of_each() -> Vec<Envelope> {
             term,
             round,
             is_quiet: false,
-            feature_level: FeatureLevel::LATEST,
+            feature_level: FeatureLevel(1),
         }),
         Message::StaleTerm(StaleTerm { term, round }),
         Message::ReadIndex(ReadIndex { term, round }),

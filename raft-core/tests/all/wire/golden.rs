@@ -16,7 +16,7 @@ fn unhex(text: &str) -> Vec<u8> {
     (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).expect("hex")).collect()
 }
 
-/// One of each kind, whole; then a split one, from an encoder that has split one before.
+/// One of each kind, whole; then a split one, from an encoder that has split another one before.
 fn samples() -> Vec<(String, Envelope, Vec<Vec<u8>>)> {
     let name = |envelope: &Envelope| envelope.message.name().to_owned();
     let mut samples: Vec<_> = any::one_of_each()
@@ -25,7 +25,7 @@ fn samples() -> Vec<(String, Envelope, Vec<Vec<u8>>)> {
         .collect();
     let mut encoder = Encoder::new(smallest());
     let split = any::append(1, 150);
-    let _ = encode(&mut encoder, &split);
+    let _ = encode(&mut encoder, &any::append(1, 151));
     samples.push(("Append, in pieces".into(), split.clone(), encode(&mut encoder, &split)));
     samples
 }

@@ -239,3 +239,16 @@ fn what_is_missing_for_long_is_given_up() {
     assert_eq!(decoder.handle_datagram(end, &other(4)), Ok(None));
     assert_eq!((decoder.joining_messages(), decoder.abandoned()), (1, 4));
 }
+
+/// A full queue drops the end of each burst: here, all but the first quarter.
+#[test]
+fn the_beginnings_of_the_copies_of_a_message_add_up_to_it() {
+    let (mut encoder, mut decoder) = (Encoder::new(smallest()), Decoder::new(smallest()));
+    let message = any::append(1, 1_000);
+    let copies: Vec<_> = (0..8).map(|_| encode(&mut encoder, &message)).collect();
+    let sorted = |copy: &[Vec<u8>]| copy.iter().cloned().collect::<std::collections::BTreeSet<_>>();
+    assert!(copies.iter().all(|copy| sorted(copy) == sorted(&copies[0])), "each has the same datagrams");
+    let mut arrivals = copies.iter().flat_map(|copy| &copy[..copy.len() / 4]);
+    let joined = arrivals.find_map(|datagram| decoder.handle_datagram(Instant(0), datagram).unwrap());
+    assert_eq!(joined, Some(message));
+}

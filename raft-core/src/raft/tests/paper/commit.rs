@@ -2,10 +2,11 @@
 
 use alloc::vec::Vec;
 
+use crate::config::Config;
 use crate::message::Message;
-use crate::raft::tests::cluster::Cluster;
+use crate::raft::tests::cluster::{Cluster, steady};
 use crate::raft::tests::solo::{Solo, acknowledgement, append, id};
-use crate::types::{Index, Span};
+use crate::types::{FeatureLevel, Index, Span};
 
 /// "A log entry is committed once the leader that created the entry has replicated it on a majority of the servers"
 /// (§5.3)
@@ -93,7 +94,8 @@ fn a_leader_replicates_while_its_own_disk_works() {
 /// written it to their disks; this is still safe." (thesis §10.2.1)
 #[test]
 fn followers_may_commit_before_the_leaders_disk_but_it_applies_after() {
-    let mut node = Solo::leader(3, 2, &[1]);
+    let config = Config { feature_level: FeatureLevel(1), ..steady() };
+    let mut node = Solo::leader_with_config(3, 2, &[1], config);
     node.hear(2, acknowledgement(2, 1, 2));
     node.stalled = true;
     node.propose("x").expect("the leader accepts");
@@ -104,6 +106,22 @@ fn followers_may_commit_before_the_leaders_disk_but_it_applies_after() {
     assert_eq!(node.applied(), [1, 2], "an applied entry is always durable here");
     node.sync();
     assert_eq!(node.applied(), [1, 2, 3]);
+}
+
+/// From [`FeatureLevel::DURABLE_COMMITS`] on, a leader does without that: its commit index tells what its own disk has.
+#[test]
+fn a_leader_with_durable_commits_waits_for_its_own_disk() {
+    let mut node = Solo::leader(3, 2, &[1]);
+    node.stalled = true;
+    node.propose("x").expect("the leader accepts");
+    node.propose("y").expect("the leader accepts");
+    node.hear(2, acknowledgement(2, 1, 4));
+    node.hear(3, acknowledgement(2, 1, 4));
+    assert_eq!(node.commit(), 2);
+    node.sync_one();
+    assert_eq!((node.commit(), node.applied()), (3, [1, 2, 3].into()));
+    node.sync();
+    assert_eq!((node.commit(), node.applied()), (4, [1, 2, 3, 4].into()));
 }
 
 /// The other order: the leader's copy counts from the moment that it is durable.

@@ -12,7 +12,7 @@ use super::words;
 use crate::config::Config;
 use crate::membership::Target;
 use crate::raft::tests::cluster::{Cluster, Disk, log_of};
-use crate::types::{ChangeId, Index, NodeId, Span};
+use crate::types::{ChangeId, FeatureLevel, Index, NodeId, Span};
 
 /// The forms of all commands. README.md explains each.
 pub(super) const USAGE: &[&str] = &[
@@ -346,6 +346,10 @@ fn set(config: &mut Config, name: &str, value: u64) -> Result<(), String> {
         "trailing_entries" => &mut config.trailing_entries,
         "window_appends_max" => {
             config.window_appends_max = usize::try_from(value).unwrap_or(usize::MAX);
+            return Ok(());
+        }
+        "feature_level" => {
+            config.feature_level = FeatureLevel(u32::try_from(value).unwrap_or(u32::MAX));
             return Ok(());
         }
         "quiescence" => {
