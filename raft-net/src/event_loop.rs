@@ -7,6 +7,7 @@
 //!
 //! All events of one round share one batch and few messages, since the core builds them when it is polled.
 
+mod advising;
 mod engine;
 mod peers;
 mod receiving;

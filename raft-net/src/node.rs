@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use raft_core::compat::Translate;
 use raft_core::replica::{SessionId, SessionRequest, StateMachine};
-use raft_core::{ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Target};
+use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Target};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::config::NodeConfig;
@@ -183,6 +183,15 @@ where
     /// The node has stopped.
     pub async fn feature_levels(&self) -> Result<FeatureLevels, Stopped> {
         self.ask(|reply| Request::FeatureLevels { reply }).await
+    }
+
+    /// The setting that does not fit the deployment, by what this node has met lately; usually none. Ask each node: some advice
+    /// only the leader has. The node also logs a warning when advice of a new kind appears.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn advice(&self) -> Result<Option<Advice>, Stopped> {
+        self.ask(|reply| Request::Advice { reply }).await
     }
 
     /// The present members, with their keys and addresses. With the newcomer's own record added, it is what

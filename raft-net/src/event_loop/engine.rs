@@ -16,6 +16,7 @@ use raft_core::{ChangeId, FeatureLevel, Index, Instant, Member, RoleChange, Role
 use tokio::sync::watch;
 
 use self::members::{ASIDE, Change};
+use super::advising::Advising;
 use super::peers::Peers;
 use super::receiving::Receiving;
 use super::request::{Request, Waiter, outcome_name};
@@ -91,6 +92,7 @@ pub(super) struct Engine<S: StateMachine> {
     /// Messages that were dropped after their session accepted them, by reason.
     dropped: BTreeMap<&'static str, u64>,
     violations: Violations,
+    advising: Advising,
     status: watch::Sender<NodeStatus>,
     published: Instant,
     is_published: bool,
@@ -157,6 +159,7 @@ impl<S: StateMachine> Engine<S> {
             receiving: Receiving::default(),
             dropped: BTreeMap::new(),
             violations: Violations::default(),
+            advising: Advising::default(),
             status,
             published: Instant(0),
             is_published: false,
@@ -273,6 +276,7 @@ impl<S: StateMachine> Engine<S> {
             Request::ChangeMembership { edit, reply } => self.begin_change(now, edit, reply),
             Request::ChangeFeatureLevel { level, reply } => self.begin_level_change(now, level, reply),
             Request::FeatureLevels { reply } => drop(reply.send(self.feature_levels())),
+            Request::Advice { reply } => drop(reply.send(self.replica.advice())),
             Request::CancelChange { newcomer, reply } => drop(reply.send(self.cancel_change(now, newcomer))),
             Request::Transfer { to, reply } => {
                 let begun = self.replica.transfer_leadership(now, to);
@@ -383,6 +387,9 @@ impl<S: StateMachine> Engine<S> {
             self.stopped.get_or_insert(StopReason::DiskStalled(self.disk_timeouts.stop_after));
         }
         self.look_for_room(now);
+        if let Some(advice) = self.advising.poll_news(now, || self.replica.advice()) {
+            tracing::warn!(setting = advice.setting(), "advice: {advice}");
+        }
     }
 
     /// Tells the replica when the reserve of the disk is touched, and when there is room again.

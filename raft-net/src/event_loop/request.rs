@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest, StateMachine};
-use raft_core::{ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Refused, Target};
+use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Refused, Target};
 use tokio::sync::oneshot;
 
 use crate::directory::FoundingRecord;
@@ -54,6 +54,9 @@ pub(crate) enum Request<S: StateMachine> {
     },
     FeatureLevels {
         reply: Reply<FeatureLevels>,
+    },
+    Advice {
+        reply: Reply<Option<Advice>>,
     },
     CancelChange {
         newcomer: NodeId,
@@ -113,6 +116,7 @@ impl<S: StateMachine> Request<S> {
             Request::Transfer { reply, .. } => drop(reply.send(Err(ChangeError::Stopped))),
             Request::Record { .. }
             | Request::FeatureLevels { .. }
+            | Request::Advice { .. }
             | Request::Ignore { .. }
             | Request::SetAddress { .. }
             | Request::Inspect { .. }

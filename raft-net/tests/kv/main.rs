@@ -5,6 +5,7 @@
 #![cfg(feature = "kv")]
 #![allow(clippy::unwrap_used, clippy::disallowed_types, reason = "tests of real processes, in real time")]
 
+mod advice;
 mod bad_member;
 mod command_line;
 mod containers;

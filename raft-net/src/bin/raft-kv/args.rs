@@ -183,6 +183,12 @@ pub(crate) struct ServeArguments {
     /// Take a snapshot when the log has grown by this size.
     #[arg(long, value_name = "KIB")]
     pub(crate) snapshot_after_kib: Option<u64>,
+    /// Largest snapshot that a node takes or accepts.
+    #[arg(long, value_name = "MIB")]
+    pub(crate) snapshot_max_mib: Option<u64>,
+    /// How far the log may grow while a node catches up, before a new snapshot makes it begin anew.
+    #[arg(long, value_name = "MIB")]
+    pub(crate) pinned_mib: Option<u64>,
     /// Don't forward commands to the leader: redirect clients to it.
     #[arg(long)]
     pub(crate) no_forwarding: bool,

@@ -222,7 +222,9 @@ pub(crate) async fn status(client: ClientArguments) -> Result<(), Fatal> {
                 .map_err(|error| Fatal::new(Exit::Other, format!("the answer can't be written: {error}")))?;
             say(format!("{text}\n"));
         }
-        Output::Table => say(status_table(&all) + &safety_lines(&all, SystemTime::now())),
+        Output::Table => {
+            say(status_table(&all) + &advice_lines(&all) + &safety_lines(&all, SystemTime::now()))
+        }
     }
     let has_leader = all.iter().filter_map(|node| node.state.as_ref()).any(|state| state.role == "leader");
     if has_leader {
@@ -278,6 +280,15 @@ fn status_table(all: &[NodeStatus]) -> String {
         ]
     };
     table(&head, &all.iter().map(row).collect::<Vec<_>>())
+}
+
+/// A line for each node that has advice.
+fn advice_lines(all: &[NodeStatus]) -> String {
+    let line = |node: &NodeStatus| {
+        let advice = node.state.as_ref()?.advice.as_ref()?;
+        Some(format!("ADVICE of node {}: {}; {}\n", node.id, advice.what, in_hint(&advice.hint)))
+    };
+    all.iter().filter_map(line).collect()
 }
 
 /// A line for each proof that the cluster's safety is broken, and a line with the cure. Empty if there is no proof.

@@ -67,6 +67,12 @@ pub(crate) struct FileConfig {
     /// A snapshot is taken when the log has grown by this size. It covers that part of the log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) snapshot_after_kib: Option<u64>,
+    /// The largest snapshot that a node takes or accepts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) snapshot_max_mib: Option<u64>,
+    /// How far the log may grow while a node catches up, before a new snapshot makes it begin anew.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) pinned_mib: Option<u64>,
     /// Room on the disk that is kept in reserve. With less, the node takes no new commands. 0 turns this off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) disk_reserve_mib: Option<u64>,
@@ -141,6 +147,10 @@ pub(crate) struct Settings {
     pub(crate) heartbeat_ms: u64,
     /// KiB of log after which a snapshot is taken.
     pub(crate) snapshot_after_kib: u64,
+    /// MiB of the largest snapshot.
+    pub(crate) snapshot_max_mib: u64,
+    /// MiB of log that may follow a snapshot which a node still needs.
+    pub(crate) pinned_mib: u64,
     /// MiB of the disk that are kept in reserve.
     pub(crate) disk_reserve_mib: u64,
     /// The file of the flight recorder, and the room for all its files in MiB.
@@ -309,6 +319,10 @@ impl Source {
             let what = format!("is {snapshot_after_kib}");
             return Err(self.fault("snapshot_after_kib", &what, "use 16 (KiB) to 1073741824 (1 TiB)"));
         }
+        let core = raft_core::Config::default();
+        let snapshot_max_mib =
+            self.mib("snapshot_max_mib", config.snapshot_max_mib, core.snapshot_bytes_max)?;
+        let pinned_mib = self.mib("pinned_mib", config.pinned_mib, core.pinned_bytes_max)?;
         let level = config.log_level.as_deref().unwrap_or("info");
         let log_level = level.parse().map_err(|_| {
             self.fault("log_level", &format!("is {level:?}"), "use error, warn, info, debug or trace")
@@ -336,6 +350,8 @@ impl Source {
             election_timeout_ms,
             heartbeat_ms,
             snapshot_after_kib,
+            snapshot_max_mib,
+            pinned_mib,
             disk_reserve_mib: config.disk_reserve_mib.unwrap_or(DISK_RESERVE_MIB),
             record: config.record.clone().map(|file| (file, config.record_mib.unwrap_or(RECORD_MIB))),
             forwarding: config.forwarding.unwrap_or(true),
@@ -407,6 +423,15 @@ impl Source {
             return Err(self.fault("heartbeat_ms", &what, "use from 1 to a third of the election timeout"));
         }
         Ok((election, heartbeat))
+    }
+
+    /// A size in MiB.
+    fn mib(&self, field: &str, given: Option<u64>, default_bytes: u64) -> Result<u64, ConfigError> {
+        let mib = given.unwrap_or(default_bytes >> 20);
+        if !(1..=1 << 30).contains(&mib) {
+            return Err(self.fault(field, &format!("is {mib}"), "use 1 (MiB) to 1073741824 (1 PiB)"));
+        }
+        Ok(mib)
     }
 
     fn token(&self) -> Result<Option<String>, ConfigError> {

@@ -61,6 +61,9 @@ pub(crate) struct StateReport {
     /// Proofs that the cluster's safety is broken, since the node's start. Usually empty.
     #[serde(default)]
     pub(crate) safety_broken: Vec<SafetyReport>,
+    /// A setting that does not fit the deployment. Usually none.
+    #[serde(default)]
+    pub(crate) advice: Option<AdviceReport>,
     /// Why it stopped itself, if it did.
     pub(crate) stopped: Option<String>,
     /// The time since the process started.
@@ -155,6 +158,19 @@ pub(crate) struct SafetyReport {
     pub(crate) since_unix_ms: u64,
     /// The number of proofs of this kind.
     pub(crate) count: u64,
+    /// The cure.
+    pub(crate) hint: String,
+}
+
+/// A setting that does not fit the deployment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AdviceReport {
+    /// long_round_trip, follower_overtaken, state_too_long or too_many_members. Later versions may have more.
+    pub(crate) kind: String,
+    /// What the node has met.
+    pub(crate) what: String,
+    /// The flag of `serve` to raise; none if no flag helps.
+    pub(crate) flag: Option<String>,
     /// The cure.
     pub(crate) hint: String,
 }

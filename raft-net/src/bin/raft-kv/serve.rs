@@ -246,6 +246,8 @@ fn settings(arguments: ServeArguments) -> Result<Settings, Fatal> {
     config.election_timeout_ms = arguments.election_timeout_ms.or(config.election_timeout_ms);
     config.heartbeat_ms = arguments.heartbeat_ms.or(config.heartbeat_ms);
     config.snapshot_after_kib = arguments.snapshot_after_kib.or(config.snapshot_after_kib);
+    config.snapshot_max_mib = arguments.snapshot_max_mib.or(config.snapshot_max_mib);
+    config.pinned_mib = arguments.pinned_mib.or(config.pinned_mib);
     config.disk_reserve_mib = arguments.disk_reserve_mib.or(config.disk_reserve_mib);
     config.record = arguments.record.or(config.record.take());
     config.record_mib = arguments.record_mib.or(config.record_mib);
@@ -319,6 +321,8 @@ async fn node_config(settings: &Settings) -> Result<(NodeConfig, ClusterSecrets)
     config.replica.forwarding = settings.forwarding;
     config.disk.reserve_bytes = settings.disk_reserve_mib << 20;
     config.replica.snapshot_after_bytes = settings.snapshot_after_kib << 10;
+    config.replica.raft.snapshot_bytes_max = settings.snapshot_max_mib << 20;
+    config.replica.raft.pinned_bytes_max = settings.pinned_mib << 20;
     config.replica.raft.election_timeout = Span::from_millis(settings.election_timeout_ms);
     config.replica.raft.heartbeat_interval = Span::from_millis(settings.heartbeat_ms);
     Ok((config, secrets))

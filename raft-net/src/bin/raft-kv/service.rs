@@ -1,5 +1,6 @@
 //! The store for clients. The HTTP routes and the line protocol both use it.
 
+mod advice;
 mod elections;
 mod failures;
 pub(crate) mod feature_level;

@@ -10,8 +10,13 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use rustix::net::sockopt::set_socket_recv_buffer_size;
+
 use super::cluster::Cluster;
 use super::dice::Dice;
+
+/// Room for a burst of a node, which the relay would otherwise lose without counting it.
+const BUFFER_BYTES: usize = 4 << 20;
 
 /// What the network does to a datagram, in a hundred.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -86,6 +91,8 @@ struct Shared {
     /// Where the nodes listen.
     nodes: Vec<SocketAddr>,
     weather: Mutex<Weather>,
+    /// What each datagram takes, one way.
+    latency_ms: AtomicU64,
     waiting: Mutex<BinaryHeap<Waiting>>,
     arrived: Condvar,
     counts: Counts,
@@ -121,6 +128,7 @@ impl Relay {
             .filter(|(from, to)| from != to && is_between(*from, *to))
             .map(|(from, to)| {
                 let socket = UdpSocket::bind((own, 0)).unwrap();
+                set_socket_recv_buffer_size(&socket, BUFFER_BYTES).unwrap();
                 socket.set_read_timeout(Some(Duration::from_millis(50))).unwrap();
                 Leg { from, to, socket, is_cut: AtomicBool::new(false), latest: AtomicU64::new(0) }
             })
@@ -139,6 +147,7 @@ impl Relay {
             legs,
             nodes: (1..=count).map(listens).collect(),
             weather: Mutex::new(Weather::default()),
+            latency_ms: AtomicU64::new(0),
             waiting: Mutex::default(),
             arrived: Condvar::new(),
             counts: Counts::default(),
@@ -160,6 +169,11 @@ impl Relay {
     /// From now on it does this.
     pub(crate) fn set_weather(&self, weather: Weather) {
         *self.shared.weather.lock().unwrap() = weather;
+    }
+
+    /// From now on each datagram takes so long, one way, before any delay of the weather.
+    pub(crate) fn set_latency_ms(&self, latency_ms: u64) {
+        self.shared.latency_ms.store(latency_ms, Ordering::SeqCst);
     }
 
     /// Cuts a node off from all others, in both directions, or connects it again.
@@ -236,12 +250,15 @@ impl Shared {
             let copies = if dice.percent(weather.doubled) { 2 } else { 1 };
             self.counts.doubled.fetch_add(copies - 1, Ordering::Relaxed);
             for _ in 0..copies {
-                if !dice.percent(weather.delayed) {
+                let mut takes_ms = self.latency_ms.load(Ordering::Relaxed);
+                if dice.percent(weather.delayed) {
+                    self.counts.delayed.fetch_add(1, Ordering::Relaxed);
+                    takes_ms += dice.below(weather.delay_ms + 1);
+                } else if takes_ms == 0 {
                     self.pass(leg, number, bytes);
                     continue;
                 }
-                self.counts.delayed.fetch_add(1, Ordering::Relaxed);
-                let due = Instant::now() + Duration::from_millis(dice.below(weather.delay_ms + 1));
+                let due = Instant::now() + Duration::from_millis(takes_ms);
                 let waiting = Waiting { due, number, leg: place, bytes: bytes.to_vec() };
                 self.waiting.lock().unwrap().push(waiting);
                 self.arrived.notify_one();

@@ -28,6 +28,7 @@ impl Service {
             Ok((_, node)) => (0, String::from("unknown"), node),
             Err(_) => (0, String::from("unknown"), self.node.status()),
         };
+        let advice = self.node.advice().await.ok().flatten();
         let raft = &node.raft;
         let ids = |members: &[Member]| members.iter().map(|member| member.id.0).collect();
         let role = match (&node.stopped, raft.role) {
@@ -76,6 +77,7 @@ impl Service {
             keys,
             digest,
             safety_broken: node.safety_broken.iter().map(safety).collect(),
+            advice: advice.map(super::advice::report),
             stopped: node.stopped.as_ref().map(ToString::to_string),
             uptime_ms: u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX),
             pid: std::process::id(),
