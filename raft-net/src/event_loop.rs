@@ -77,6 +77,7 @@ where
     let now = clock.now();
     let seed = getrandom::u64().map_err(|error| StartError::System(error.to_string()))?;
     let known_level = config.replica.raft.feature_level;
+    let voters_timeout = config.replica.raft.election_timeout.min(config.replica.raft.read_timeout);
     let replica = Replica::new(config.replica, journal, restored, state, now, seed).map_err(|error| {
         let directory = config.directory.clone();
         StartError::Directory(crate::DirectoryError::Restore { directory, error })
@@ -126,6 +127,7 @@ where
         secure,
         peers,
         known_level,
+        voters_timeout,
         clock,
         encoder: Encoder::new(wire.clone()),
         decoder: Decoder::new(wire),

@@ -146,6 +146,9 @@ where
     ///
     /// New voters first receive the log, which may take a while. Dropping the future does not end the change.
     ///
+    /// A leader that is new or was quiet has not heard its voters yet. So [`NoQuorum`](raft_core::MembershipRefused::NoQuorum) is
+    /// the answer only after they have had an election timeout to answer, or `read_timeout` if that is shorter.
+    ///
     /// # Errors
     /// [`ChangeError`].
     pub async fn change_membership(

@@ -15,7 +15,7 @@ use raft_core::wire::{Decoder, Encoder};
 use raft_core::{ChangeId, FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span, Violation};
 use tokio::sync::watch;
 
-use self::members::{ASIDE, Change};
+use self::members::{ASIDE, Attempt, Change};
 use super::advising::Advising;
 use super::peers::Peers;
 use super::receiving::Receiving;
@@ -51,6 +51,7 @@ pub(super) struct Parts<S: StateMachine> {
     pub(super) secure: Secure,
     pub(super) peers: Peers,
     pub(super) known_level: FeatureLevel,
+    pub(super) voters_timeout: Span,
     pub(super) clock: Clock,
     pub(super) encoder: Encoder,
     pub(super) decoder: Decoder,
@@ -80,6 +81,9 @@ pub(super) struct Engine<S: StateMachine> {
     handover_due: Instant,
     waiters: BTreeMap<Ticket, Waiter<S>>,
     changes: BTreeMap<ChangeId, Change>,
+    attempts: Vec<Attempt>,
+    /// How long an attempt waits for the voters.
+    voters_timeout: Span,
     /// When the last batch ended, if no record marks it as durable yet.
     seal_from: Option<Instant>,
     votes: Votes,
@@ -106,6 +110,7 @@ impl<S: StateMachine> Engine<S> {
             secure,
             peers,
             known_level,
+            voters_timeout,
             clock,
             encoder,
             decoder,
@@ -149,6 +154,8 @@ impl<S: StateMachine> Engine<S> {
             handover_due: Instant(0),
             waiters: BTreeMap::new(),
             changes: BTreeMap::new(),
+            attempts: Vec::new(),
+            voters_timeout,
             seal_from: None,
             votes: Votes::default(),
             elections: 0,
@@ -207,11 +214,12 @@ impl<S: StateMachine> Engine<S> {
         if let Message::VoteAnswer(answer) = &envelope.message {
             self.votes.note(answer.term, answer.decision.is_granted(), envelope.from);
         }
-        let from = envelope.from;
+        let (from, is_answer) = (envelope.from, matches!(envelope.message, Message::HeartbeatAnswer(_)));
         if let Err(violation) = self.replica.handle_message(now, envelope) {
             self.note_violation(now, from, &violation);
             self.drop_message("violation");
         }
+        self.repeat_changes(now, is_answer);
     }
 
     /// Finds peers whose data directory is an old copy. They get no session, so the core never sees their messages.
@@ -372,6 +380,7 @@ impl<S: StateMachine> Engine<S> {
     /// Runs all timers that are due.
     pub(super) fn handle_time(&mut self) {
         let now = self.clock.now();
+        self.repeat_changes(now, false);
         if self.replica.next_tick().is_some_and(|due| due <= now) {
             self.replica.tick(now);
         }
@@ -513,7 +522,8 @@ impl<S: StateMachine> Engine<S> {
         let look = Some(self.watchdog.next_look());
         let (replica, sessions) = (self.replica.next_tick(), self.secure.next_tick());
         let all = [replica, sessions, self.peers.next_tick(self.replica.raft()), look, publish, seal];
-        self.clock.when(all.into_iter().flatten().min().unwrap_or(Instant(u64::MAX)))
+        let attempts = self.attempts.iter().map(|attempt| attempt.until);
+        self.clock.when(all.into_iter().flatten().chain(attempts).min().unwrap_or(Instant(u64::MAX)))
     }
 
     /// Why the node stops. None while it runs.
@@ -530,6 +540,7 @@ impl<S: StateMachine> Engine<S> {
     pub(super) fn fail_waiters(&mut self) {
         self.waiters.clear();
         self.changes.clear();
+        self.attempts.clear();
     }
 
     /// How long to wait for the disk threads to end.

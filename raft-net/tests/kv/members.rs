@@ -187,6 +187,21 @@ fn the_leadership_is_handed_over_on_request_and_before_an_orderly_stop() {
 }
 
 #[test]
+fn a_new_leader_removes_a_dead_voter_and_refuses_to_depend_on_it() {
+    let mut cluster = Cluster::start(3);
+    let dead = cluster.leader();
+    cluster.kill(dead);
+    let leader = cluster.leader();
+    let live = (1 + 2 + 3 - dead - leader).to_string();
+    let (code, why) = crate::support::cluster::refused(&["remove", &live, "--node", &url(&cluster, leader)]);
+    assert!(code == 9 && why.contains("start the voters that are down first"), "{code}: {why}");
+
+    operate(&cluster, leader, &["transfer", &live]);
+    let members = operate(&cluster, leader, &["remove", &dead.to_string()]);
+    assert_eq!(ids(&members), (1..=3).filter(|id| *id != dead as u64).collect::<Vec<_>>());
+}
+
+#[test]
 fn a_cluster_that_lost_most_nodes_is_founded_anew_and_the_dead_learn_it() {
     let mut cluster = Cluster::start(3);
     assert_eq!(cluster.command(1, "SET k v").status, 200);

@@ -193,3 +193,54 @@ async fn the_leadership_is_handed_to_the_node_that_is_named() {
     drop(tokio::time::timeout(PATIENCE, follows).await.unwrap().unwrap());
     assert!(cluster.nodes[&leader].transfer_leadership(Some(next)).await.is_err(), "it leads no more");
 }
+
+/// Three nodes that have fallen quiet, and their leader.
+async fn quiet_cluster() -> (Cluster, NodeId) {
+    let mut cluster = Cluster::initialised(3);
+    for id in [1, 2, 3].map(NodeId) {
+        let mut config = cluster.config(id);
+        config.replica.raft.quiescence = true;
+        cluster.nodes.insert(id, Node::start(config, List::default()).await.unwrap());
+    }
+    let leader = cluster.settled().await;
+    cluster.nodes[&leader].propose(String::from("it leads")).await.unwrap();
+    let sent = async || cluster.nodes[&leader].fresh_status().await.network.messages_out;
+    let falls_quiet = async {
+        loop {
+            let before = sent().await;
+            tokio::time::sleep(Duration::from_millis(500)).await; // Ten heartbeats.
+            if sent().await == before {
+                return;
+            }
+        }
+    };
+    tokio::time::timeout(PATIENCE, falls_quiet).await.unwrap();
+    (cluster, leader)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_quiet_leader_removes_a_voter_at_the_first_call() {
+    let (cluster, leader) = quiet_cluster().await;
+    assert_eq!(remove(&cluster, leader, cluster.followers(leader)[0]).await, Ok(ChangeOutcome::Done));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_quiet_leader_refuses_to_depend_on_a_voter_that_died_meanwhile() {
+    let (mut cluster, leader) = quiet_cluster().await;
+    let [dead, live] = cluster.followers(leader)[..] else { panic!("there are two followers") };
+    cluster.nodes.remove(&dead).unwrap().shutdown().await;
+    let refused = remove(&cluster, leader, live).await;
+    assert_eq!(refused, Err(ChangeError::Refused(Refused::Membership(MembershipRefused::NoQuorum))));
+    assert_eq!(cluster.nodes[&leader].fresh_status().await.configuration.voters.iter().count(), 3);
+    assert_eq!(remove(&cluster, leader, dead).await, Ok(ChangeOutcome::Done));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_that_waits_for_the_voters_does_not_undo_a_later_one() {
+    let (mut cluster, leader) = quiet_cluster().await;
+    let [dead, live] = cluster.followers(leader)[..] else { panic!("there are two followers") };
+    cluster.nodes.remove(&dead).unwrap().shutdown().await;
+    let (first, second) = tokio::join!(remove(&cluster, leader, live), remove(&cluster, leader, dead));
+    assert_eq!(first, Err(ChangeError::Refused(Refused::Membership(MembershipRefused::UnderWay))));
+    assert_eq!(second, Ok(ChangeOutcome::Done));
+}

@@ -1,7 +1,10 @@
 //! The members of the cluster: changes of them, and the sessions that follow.
 
 use raft_core::replica::StateMachine;
-use raft_core::{ChangeId, ChangeOutcome, FeatureLevel, Instant, Member, NodeId};
+use raft_core::{
+    ChangeId, ChangeOutcome, Configuration, FeatureLevel, Instant, Member, MembershipRefused, NodeId,
+    Refused, Target,
+};
 use tokio::sync::oneshot;
 
 use super::Engine;
@@ -14,6 +17,19 @@ use crate::node::FeatureLevels;
 pub(super) const ASIDE: u8 = 0xFF;
 /// The question. Each answer is a member's record.
 const WHO: &str = "who?";
+/// The most changes that wait for the voters. Only one of them can succeed.
+const ATTEMPTS_MAX: usize = 16;
+
+/// A change of the members that the core has not accepted yet. A leader that is new or was quiet can't tell dead voters from
+/// live ones before they have had the time to answer, and refuses until then.
+pub(super) struct Attempt {
+    /// The configuration that the target was made from.
+    before: Configuration,
+    target: Target,
+    /// From then on a refusal is final.
+    pub(super) until: Instant,
+    reply: oneshot::Sender<Result<ChangeOutcome, ChangeError>>,
+}
 
 /// A change of the members or of the feature level under way.
 pub(super) struct Change {
@@ -32,14 +48,42 @@ impl<S: StateMachine> Engine<S> {
     ) {
         let present = self.replica.raft().configuration();
         let mut target = edit(present);
-        let newcomers = target.voters.iter().filter(|member| !present.voters.contains(*member));
-        let newcomers = newcomers.map(|member| member.id).collect();
-        let completed = self.peers.complete(&mut target, present).map_err(ChangeError::Contact);
-        let begun = completed
-            .and_then(|()| self.replica.change_membership(now, target).map_err(ChangeError::Refused));
+        if let Err(what) = self.peers.complete(&mut target, present) {
+            return drop(reply.send(Err(ChangeError::Contact(what))));
+        }
+        let (before, until) = (present.clone(), now.plus(self.voters_timeout));
+        self.try_change(now, Attempt { before, target, until, reply });
+    }
+
+    /// Tries the changes again that wait for the voters: all of them if a voter has answered, or else those whose time is over.
+    pub(super) fn repeat_changes(&mut self, now: Instant, is_answered: bool) {
+        for attempt in std::mem::take(&mut self.attempts) {
+            if is_answered || attempt.until <= now {
+                self.try_change(now, attempt);
+            } else {
+                self.attempts.push(attempt);
+            }
+        }
+    }
+
+    fn try_change(&mut self, now: Instant, attempt: Attempt) {
+        let raft = self.replica.raft();
+        let begun = if raft.is_leader() && *raft.configuration() != attempt.before {
+            // The target would undo the change that came in between.
+            Err(Refused::Membership(MembershipRefused::UnderWay))
+        } else {
+            self.replica.change_membership(now, attempt.target.clone())
+        };
+        let may_wait = now < attempt.until && self.attempts.len() < ATTEMPTS_MAX;
         match begun {
-            Ok(id) => drop(self.changes.insert(id, Change { newcomers, reply })),
-            Err(error) => drop(reply.send(Err(error))),
+            Ok(id) => {
+                let Attempt { before, target, reply, .. } = attempt;
+                let newcomers = target.voters.iter().filter(|member| !before.voters.contains(*member));
+                let newcomers = newcomers.map(|member| member.id).collect();
+                self.changes.insert(id, Change { newcomers, reply });
+            }
+            Err(Refused::Membership(MembershipRefused::NoQuorum)) if may_wait => self.attempts.push(attempt),
+            Err(refused) => drop(attempt.reply.send(Err(ChangeError::Refused(refused)))),
         }
     }
 
