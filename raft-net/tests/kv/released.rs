@@ -160,14 +160,31 @@ fn a_backup_of_b0c71e6_is_restored_with_all_keys_and_versions() {
 }
 
 #[test]
-fn a_recording_of_b0c71e6_is_replayed() {
-    let output = run(&["replay", path("b0c71e6/node-1.recording").to_str().unwrap()]);
-    let said = String::from_utf8_lossy(&output.stdout);
+fn a_recording_of_b0c71e6_opens_and_names_the_build_that_replays_it() {
+    let file = path("b0c71e6/node-1.recording");
+    let build = Reader::open(&std::fs::read(&file).unwrap()).unwrap().head().build;
+    let output = run(&["replay", file.to_str().unwrap()]);
+    let (shown, said) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    assert!(shown.contains("node 1, start 1, part "), "{shown}");
+    assert!(shown.contains("by raft-kv 0.1.0 (another build); its clock began at "), "{shown}");
+    assert!(said.contains(&format!("raft-kv 0.1.0 recorded it, build {build:016x}; use that one")), "{said}");
+    assert!(said.contains("it has format 1") && !said.contains("damaged"), "{said}");
+}
+
+#[test]
+fn a_recording_of_b0c71e6_does_not_keep_later_ones_from_being_replayed() {
+    let mut cluster = Cluster::init(1);
+    let file = cluster.directory.path().join("recording");
+    std::fs::copy(path("b0c71e6/node-1.recording"), &file).unwrap();
+    cluster.newer[0] = vec![String::from("--record"), file.display().to_string()];
+    cluster.launch_all();
+    cluster.terminate(1);
+    assert_eq!(cluster.wait_end(1), Some(0));
+    let output = run(&["replay", file.to_str().unwrap()]);
+    let shown = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{output:?}");
-    assert!(
-        said.contains("by raft-kv 0.1.0 (another build)") && said.contains("ok: the same actions"),
-        "{said}"
-    );
+    assert!(shown.contains("raft-kv 0.1.0 recorded it") && shown.contains("ok: the same actions"), "{shown}");
 }
 
 #[test]

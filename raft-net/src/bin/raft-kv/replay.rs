@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
-use raft_core::replica::recording::{Ending, FormatError};
+use raft_core::replica::recording::{Ending, FormatError, Head};
 use raft_net::RecordConfig;
 use raft_sim::recording::{self, Print, Replay};
 
@@ -16,34 +16,56 @@ use crate::store::Store;
 pub(crate) fn run(arguments: &ReplayArguments) -> Result<(), Fatal> {
     let files = RecordConfig::files(&arguments.file);
     let mut before = None;
-    for file in &files {
-        let is_only = files.len() == 1;
-        before = replay(file, arguments.text, is_only, before.as_ref())?.or(before);
+    for path in &files {
+        let refused = |what: String| Fatal::new(Exit::Usage, format!("{}: {what}", path.display()));
+        let file = std::fs::read(path).map_err(|error| refused(error.to_string()))?;
+        let print = arguments.text.then(|| -> Print<'_> { Box::new(|line| say(format!("{line}\n"))) });
+        let error = match recording::replay::<Store>(&file, print) {
+            Ok(replay) => {
+                before = Some(judge(path, replay, before.as_ref())?);
+                continue;
+            }
+            Err(error) => error,
+        };
+        let may_skip = match &error {
+            // The process was killed when this one began.
+            FormatError::Empty | FormatError::NoImage(Ending::Cut | Ending::Whole) => files.len() > 1,
+            // After an upgrade, the older ones are of the version before.
+            FormatError::Unreadable { head: Some(head), .. } => {
+                say(describe(path, head));
+                *path != arguments.file && head.build != RecordConfig::build()
+            }
+            FormatError::Unreadable { head: None, .. }
+            | FormatError::NoImage(Ending::Damaged(_))
+            | FormatError::Foreign
+            | FormatError::Format(_) => false,
+        };
+        if !may_skip {
+            return Err(refused(error.to_string()));
+        }
+        say(format!("{}: nothing to replay: {error}\n\n", path.display()));
     }
     Ok(())
 }
 
-/// None if there is nothing in one of several recordings, because the process was killed when it began.
-fn replay(path: &Path, text: bool, is_only: bool, before: Option<&Replay>) -> Result<Option<Replay>, Fatal> {
-    let refused = |what: String| Fatal::new(Exit::Usage, format!("{}: {what}", path.display()));
-    let file = std::fs::read(path).map_err(|error| refused(error.to_string()))?;
-    let print = text.then(|| -> Print<'_> { Box::new(|line| say(format!("{line}\n"))) });
-    let mut replay = match recording::replay::<Store>(&file, print) {
-        Ok(replay) => replay,
-        Err(error @ (FormatError::Empty | FormatError::NoImage(Ending::Cut | Ending::Whole))) if !is_only => {
-            say(format!("{}: nothing to replay: {error}\n\n", path.display()));
-            return Ok(None);
-        }
-        Err(error) => return Err(refused(error.to_string())),
-    };
+/// Shows a replay. One that failed is an error.
+fn judge(path: &Path, mut replay: Replay, before: Option<&Replay>) -> Result<Replay, Fatal> {
     if let Some(before) = before {
         replay.check_follows(before);
     }
-    let head = &replay.head;
+    say(format!("{}{replay}\n", describe(path, &replay.head)));
+    match &replay.failure {
+        Some(failure) => Err(Fatal::new(Exit::Replay(failure.kind), format!("{}: failed", path.display()))),
+        None => Ok(replay),
+    }
+}
+
+/// A line that says what a recording is of. Every format has a head.
+fn describe(path: &Path, head: &Head) -> String {
     let began = UNIX_EPOCH + Duration::from_micros(head.clock_began_us);
     let build = if head.build == RecordConfig::build() { "this build" } else { "another build" };
-    say(format!(
-        "{}: node {}, start {}, part {}, by {} {} ({build}); its clock began at {}\n{replay}\n",
+    format!(
+        "{}: node {}, start {}, part {}, by {} {} ({build}); its clock began at {}\n",
         path.display(),
         head.member.id.0,
         head.boot.0,
@@ -51,9 +73,5 @@ fn replay(path: &Path, text: bool, is_only: bool, before: Option<&Replay>) -> Re
         head.program,
         head.version,
         httpdate::fmt_http_date(began),
-    ));
-    match &replay.failure {
-        Some(failure) => Err(Fatal::new(Exit::Replay(failure.kind), format!("{}: failed", path.display()))),
-        None => Ok(Some(replay)),
-    }
+    )
 }
