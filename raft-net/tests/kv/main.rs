@@ -13,6 +13,7 @@ mod contract;
 mod day_two;
 mod demo;
 mod downtime;
+mod epoch;
 mod feature_level;
 mod hostile;
 mod http_forms;

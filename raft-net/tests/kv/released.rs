@@ -4,6 +4,7 @@ use raft_core::replica::recording::Reader;
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::epoch::epochs;
 use crate::support::cluster::{Cluster, eventually, refused, run};
 
 #[path = "../released/archives.rs"]
@@ -123,7 +124,12 @@ fn the_last_node_of_a_cluster_of_b2acc02_is_recovered() {
     cluster.launch(2);
     cluster.wait_ready(2);
     let retry = &expected("b2acc02/deletion.json")["retry"];
-    assert_eq!(cluster.command(2, retry["command"].as_str().unwrap()).json(), retry["answer"]);
+    let command = retry["command"].as_str().unwrap();
+    assert_eq!(cluster.command(2, command).status, 409, "the sessions of the epoch before have expired");
+    // The migration has kept the answer all the same. This is the id under which the new epoch finds it.
+    let (session, rest) = command.split_once('.').unwrap();
+    let session = session.parse::<u64>().unwrap() + (epochs(&cluster.data(2))[0] << 32);
+    assert_eq!(cluster.command(2, &format!("{session}.{rest}")).json(), retry["answer"]);
 }
 
 #[test]
@@ -145,6 +151,11 @@ fn a_cluster_of_b0c71e6_is_served_with_all_keys_members_and_sessions() {
         let ids: Vec<&Value> = members.as_array().unwrap().iter().map(|member| &member["id"]).collect();
         assert_eq!(json!(ids), expected["members"]);
     }
+    assert_eq!(cluster.ask(1, "GET", "/feature-level", "").json()["level"], 1);
+    // A follower would name the leader by the address that it had when the directories were made.
+    let raised = cluster.ask(cluster.settled(), "PUT", "/feature-level", r#"{"level":"latest"}"#);
+    assert_eq!(raised.json()["level"], 2, "{raised:?}");
+    assert_eq!(cluster.command(2, "SET raised yes").status, 200);
 }
 
 #[test]
