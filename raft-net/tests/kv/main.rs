@@ -14,6 +14,7 @@ mod day_two;
 mod demo;
 mod downtime;
 mod epoch;
+mod far_apart;
 mod feature_level;
 mod hostile;
 mod http_forms;

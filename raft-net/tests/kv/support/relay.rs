@@ -55,6 +55,8 @@ struct Leg {
     is_cut: AtomicBool,
     /// The number of the latest datagram that went on.
     latest: AtomicU64,
+    /// Of all datagrams that were sent on it, lost or not.
+    bytes: AtomicU64,
 }
 
 /// A datagram that waits; the heap gives the earliest first.
@@ -130,7 +132,8 @@ impl Relay {
                 let socket = UdpSocket::bind((own, 0)).unwrap();
                 set_socket_recv_buffer_size(&socket, BUFFER_BYTES).unwrap();
                 socket.set_read_timeout(Some(Duration::from_millis(50))).unwrap();
-                Leg { from, to, socket, is_cut: AtomicBool::new(false), latest: AtomicU64::new(0) }
+                let (latest, bytes) = (AtomicU64::new(0), AtomicU64::new(0));
+                Leg { from, to, socket, is_cut: AtomicBool::new(false), latest, bytes }
             })
             .collect();
         for id in 1..=count {
@@ -212,6 +215,12 @@ impl Relay {
         Some(leg.socket.local_addr().unwrap().port())
     }
 
+    /// The bytes that were sent to a node so far, lost or not.
+    pub(crate) fn bytes_to(&self, id: usize) -> u64 {
+        let legs = self.shared.legs.iter().filter(|leg| leg.to == id);
+        legs.map(|leg| leg.bytes.load(Ordering::Relaxed)).sum()
+    }
+
     pub(crate) fn counts(&self) -> &Counts {
         &self.shared.counts
     }
@@ -237,6 +246,7 @@ impl Shared {
             let Ok((length, _)) = leg.socket.recv_from(&mut buffer) else { continue };
             let bytes = &buffer[..length];
             number += 1;
+            leg.bytes.fetch_add(length as u64, Ordering::Relaxed);
             self.keep(leg, bytes);
             if leg.is_cut.load(Ordering::SeqCst) {
                 self.counts.cut.fetch_add(1, Ordering::Relaxed);
