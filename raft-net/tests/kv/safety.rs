@@ -85,8 +85,9 @@ fn a_restored_data_directory_is_noticed() {
 #[test]
 fn two_leaders_of_a_term_are_loud_and_a_misaddressed_message_is_not() {
     let mut cluster = Cluster::init(3);
-    // Node 1 must not forget its first leader before the second one speaks.
-    cluster.election_timeout_ms = Some(60_000);
+    // Node 1 must not forget its first leader before the second one speaks. Impostors do not answer its rollback check, so it
+    // follows nobody for the first two of these.
+    cluster.election_timeout_ms = Some(4_000);
     cluster.launch(1);
     eventually("node 1 answers", || {
         std::net::TcpStream::connect(("127.0.0.1", cluster.http[0])).ok().map(drop)
