@@ -7,6 +7,7 @@ mod applying;
 mod budget;
 mod candidate;
 mod diagnose;
+mod doubling;
 mod durability;
 mod election;
 mod epoch;

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::budget::FLOOR_BYTES;
+use super::doubling::is_catching_up;
 use super::handover::Handover;
 use super::lease::Lease;
 use super::membership::{Change, Removal};
@@ -68,6 +69,8 @@ pub(super) struct Leader {
     pub(super) awake_from: Round,
     /// A follower that had not caught up when the last snapshot replaced what it needs.
     pub(super) overtaken: Option<Member>,
+    /// The second copy of the last message, if it is sent twice: see `doubling.rs`.
+    second_copy: Option<Box<(Member, Message)>>,
 }
 
 impl Leader {
@@ -101,6 +104,7 @@ impl Leader {
             reliefs: 0,
             awake_from: Round(1),
             overtaken: None,
+            second_copy: None,
         };
         leader.lease.begin(node, leader.round);
         leader.append(node, Payload::Noop);
@@ -175,6 +179,7 @@ impl Leader {
         if round <= asked {
             peer.round = peer.round.max(round);
             peer.round_trip.heartbeats.stop(round, node.now);
+            peer.doubling.note_link(peer.round_trip.link());
         }
         Some(peer)
     }
@@ -377,10 +382,19 @@ impl Leader {
     }
 
     fn poll_append(&mut self, node: &mut Node) -> Option<(Member, Message)> {
+        if let Some(copy) = self.second_copy.take() {
+            return Some(*copy);
+        }
         let round = self.round;
-        self.peers
-            .iter_mut()
-            .find_map(|(member, peer)| next_message(node, peer, round).map(|message| (*member, message)))
+        self.peers.iter_mut().find_map(|(member, peer)| {
+            let message = next_message(node, peer, round)?;
+            if peer.doubling.is_on(peer.round_trip.link(), node.now, &node.config)
+                && is_catching_up(&message, node.commit)
+            {
+                self.second_copy = Some(Box::new((*member, message.clone())));
+            }
+            Some((*member, message))
+        })
     }
 
     /// A follower requests the index that its reads must see.

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::budget::{Budget, FLOOR_BYTES};
+use super::doubling::Doubling;
 use super::pace::Pace;
 use super::rtt::{REPEATS_MAX, RoundTrip};
 use super::transfer::Transfer;
@@ -119,6 +120,8 @@ pub(crate) struct Progress {
     pub(crate) advanced: Option<Instant>,
     /// The peer abstains until it has acknowledged this index: see `abstention.rs`.
     pub(crate) repaired_at: Index,
+    /// Whether the peer gets messages twice while it catches up.
+    pub(crate) doubling: Doubling,
 }
 
 impl Window {
@@ -164,6 +167,7 @@ impl Progress {
             heard: now,
             advanced: None,
             repaired_at: Index(0),
+            doubling: Doubling::default(),
         }
     }
 
@@ -229,6 +233,7 @@ impl Progress {
             Mode::Pipeline(window) if want.is_repeat => {
                 let lost = window.appends.iter_mut().find(|sent| sent.is_lost);
                 let sent = lost.expect("a repeat is wanted only while one is lost");
+                self.doubling.handle_loss(at);
                 sent.repeats += 1;
                 sent.at = at;
                 window.repeated = at;
@@ -432,6 +437,7 @@ impl Progress {
             }
             Mode::Snapshot(transfer) => self.budget.handle_loss(transfer.retransmit(now)),
         }
+        self.doubling.handle_loss(now);
     }
 }
 
