@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use raft_core::compat::Translate;
 use raft_core::replica::{SessionId, SessionRequest, StateMachine};
-use raft_core::{ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Target};
+use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Target};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::config::NodeConfig;
@@ -146,6 +146,9 @@ where
     ///
     /// New voters first receive the log, which may take a while. Dropping the future does not end the change.
     ///
+    /// A leader that is new or was quiet has not heard its voters yet. So [`NoQuorum`](raft_core::MembershipRefused::NoQuorum) is
+    /// the answer only after they have had an election timeout to answer, or `read_timeout` if that is shorter.
+    ///
     /// # Errors
     /// [`ChangeError`].
     pub async fn change_membership(
@@ -183,6 +186,15 @@ where
     /// The node has stopped.
     pub async fn feature_levels(&self) -> Result<FeatureLevels, Stopped> {
         self.ask(|reply| Request::FeatureLevels { reply }).await
+    }
+
+    /// The setting that does not fit the deployment, by what this node has met lately; usually none. Ask each node: some advice
+    /// only the leader has. The node also logs a warning when advice of a new kind appears.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn advice(&self) -> Result<Option<Advice>, Stopped> {
+        self.ask(|reply| Request::Advice { reply }).await
     }
 
     /// The present members, with their keys and addresses. With the newcomer's own record added, it is what

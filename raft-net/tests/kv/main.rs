@@ -5,6 +5,7 @@
 #![cfg(feature = "kv")]
 #![allow(clippy::unwrap_used, clippy::disallowed_types, reason = "tests of real processes, in real time")]
 
+mod advice;
 mod bad_member;
 mod command_line;
 mod containers;
@@ -12,6 +13,8 @@ mod contract;
 mod day_two;
 mod demo;
 mod downtime;
+mod epoch;
+mod far_apart;
 mod feature_level;
 mod hostile;
 mod http_forms;
