@@ -6,17 +6,24 @@
 //!             symmetry states in which servers have changed places count as one              (symmetry.rs)
 //!             ledger   the rules that hold between servers                                   (ledger.rs)
 //!        -> Path       the fewest steps to a violation, to replay with a record              (playback.rs)
+//!
+//! Scripted -> opening  a fixed way to the situation of the world                             (scripted.rs, script.rs)
+//!             search   as above, with the cues of the script in place of the bounds          (server/cues.rs)
+//!             calm     from each state, the faults end, and the cluster must recover         (calm.rs)
 //! ```
 //!
 //! Within the bounds, nothing is left out, but for what the code never looks at: the random part of timeouts and how long answers took (see
-//! `canonical.rs`). Clocks are independent: any timer may end at any moment. Leases, which rest on clocks, are off, and so are
-//! snapshots, retransmissions and [`recall_timeout`](raft_core::Config::recall_timeout).
-//! Wiped disks and leases are searched by tests of the core: `raft-core/src/raft/tests/explore.rs`.
+//! `canonical.rs`). Clocks are independent: any timer may end at any moment. Leases, snapshots, quiescence,
+//! retransmissions and [`recall_timeout`](raft_core::Config::recall_timeout) are on only in [`Scripted`] worlds.
+//! Wiped disks are searched by tests of the core: `raft-core/src/raft/tests/explore.rs`.
 
+mod calm;
 mod canonical;
 mod ledger;
 mod models;
 mod playback;
+mod script;
+mod scripted;
 mod search;
 mod server;
 mod symmetry;
@@ -28,8 +35,10 @@ use serde::{Deserialize, Serialize};
 
 pub use models::{MODELS, Model};
 pub use playback::{Path, Step};
+pub use scripted::{Counterexample, Finding, Scripted};
 pub use search::Progress;
 
+use script::Cue;
 use search::Search;
 use server::member;
 
@@ -185,6 +194,23 @@ impl<M> Event<M> {
     }
 }
 
+/// All that may happen to a server: an event within the bounds, or a cue of a script.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Act<M> {
+    Event(Event<M>),
+    Cue(Cue),
+}
+
+impl<M> Act<M> {
+    /// The same with another name of its message.
+    fn map<N>(self, name: impl FnOnce(M) -> N) -> Act<N> {
+        match self {
+            Act::Event(event) => Act::Event(event.map(name)),
+            Act::Cue(cue) => Act::Cue(cue),
+        }
+    }
+}
+
 /// A rule that was broken.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
@@ -211,9 +237,6 @@ pub enum Verdict {
     Stopped,
 }
 
-/// How often a search says how far it is, in states.
-const REPORT_EVERY: usize = 4_096;
-
 /// Searches all of a world, or up to the first violation. `goes_on` is asked now and then, and may stop the search.
 ///
 /// # Errors
@@ -227,18 +250,13 @@ pub fn explore(
         Ok(search) => search,
         Err(broken) => return Err(format!("the servers can't start: {}", broken.what)),
     };
-    loop {
-        match search.advance() {
-            Ok(true) => {}
-            Ok(false) => return Ok((Verdict::Holds, search.progress())),
-            Err(found) => {
-                let path = Path::to(&found, bounds).map_err(|broken| broken.what)?;
-                return Ok((Verdict::Broken(found.broken, path), search.progress()));
-            }
+    let verdict = match search.run(goes_on) {
+        Ok(true) => Verdict::Holds,
+        Ok(false) => Verdict::Stopped,
+        Err(found) => {
+            let path = Path::to(&found, bounds).map_err(|broken| broken.what)?;
+            Verdict::Broken(found.broken, path)
         }
-        let progress = search.progress();
-        if progress.expanded % REPORT_EVERY == 0 && !goes_on(&progress) {
-            return Ok((Verdict::Stopped, progress));
-        }
-    }
+    };
+    Ok((verdict, search.progress()))
 }

@@ -8,7 +8,9 @@ use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
 use indicatif::{HumanCount, ProgressBar};
-use raft_sim::explore::{Bounds, Broken, MODELS, Model, Path, Progress, Verdict, explore};
+use raft_sim::explore::{
+    Bounds, Broken, Counterexample, Finding, MODELS, Model, Path, Progress, Scripted, Verdict, explore,
+};
 use raft_sim::failure::FailureKind;
 use raft_sim::story::Story;
 
@@ -31,7 +33,7 @@ pub(crate) struct ExploreArguments {
     /// Stop the search of a world when it takes about so many GiB of memory
     #[arg(long, value_name = "GIB", default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
     memory: u64,
-    /// The file for the counterexample
+    /// The file for the counterexample; a world with a script prints its own
     #[arg(long, value_name = "FILE", default_value = "explored.json")]
     out: PathBuf,
 }
@@ -71,15 +73,29 @@ struct Own {
     slow_disks: bool,
 }
 
+/// A world of either kind.
+enum World {
+    Bounded(String, Bounds),
+    Scripted(Box<Scripted>),
+}
+
 pub(crate) fn main(arguments: &ExploreArguments) -> Result<u8, String> {
     if arguments.list {
         for Model { name, about, is_small, .. } in MODELS {
-            out!("{name:<14} {}{about}", if *is_small { "" } else { "(large) " });
+            out!("{name:<18} {}{about}", if *is_small { "" } else { "(large) " });
+        }
+        for world in Scripted::all() {
+            out!(
+                "{:<18} {}{}",
+                world.name(),
+                if world.must_break().is_some() { "(control) " } else { "" },
+                world.about()
+            );
         }
         return Ok(EXIT_OK);
     }
     out!(
-        "{:<14} {:>13} {:>6} {:>12} {:>8} {:>10}  result",
+        "{:<18} {:>13} {:>6} {:>12} {:>8} {:>10}  result",
         "world",
         "states",
         "depth",
@@ -88,36 +104,49 @@ pub(crate) fn main(arguments: &ExploreArguments) -> Result<u8, String> {
         "states/s"
     );
     let mut exit = EXIT_OK;
-    for (name, bounds) in arguments.worlds()? {
-        let (verdict, progress, took) = arguments.search(&name, &bounds)?;
-        let result = match &verdict {
-            Verdict::Holds => "every state keeps the rules".to_owned(),
-            Verdict::Broken(broken, _) => format!("BROKEN: {}", broken.oracle),
-            Verdict::Stopped => {
-                format!("stopped: all paths of fewer than {} steps keep the rules", progress.depth)
-            }
+    for world in arguments.worlds()? {
+        let result = match world {
+            World::Bounded(name, bounds) => arguments.search_bounded(&name, &bounds)?,
+            World::Scripted(world) => arguments.search_scripted(&world)?,
         };
-        let Progress { states, depth, steps, .. } = progress;
-        let (seconds, rate) = (took.as_millis() / 100, states as u128 * 1_000 / took.as_millis().max(1));
-        out!(
-            "{name:<14} {:>13} {depth:>6} {:>12} {:>6}.{} {:>10}  {result}",
-            HumanCount(states as u64).to_string(),
-            HumanCount(steps as u64).to_string(),
-            seconds / 10,
-            seconds % 10,
-            HumanCount(rate as u64).to_string()
-        );
-        match verdict {
-            Verdict::Holds => {}
-            Verdict::Stopped => exit = FailureKind::Undecided.exit_code(),
-            Verdict::Broken(broken, path) => return arguments.tell(&broken, &path),
+        if result == FailureKind::Undecided.exit_code() {
+            exit = result;
+        } else if result != EXIT_OK {
+            return Ok(result);
         }
     }
     Ok(exit)
 }
 
+const HOLDS: &str = "every state keeps the rules";
+
+fn stopped(progress: &Progress) -> String {
+    format!("stopped: all paths of fewer than {} steps keep the rules", progress.depth)
+}
+
+fn print_row(name: &str, progress: &Progress, took: Duration, result: &str) {
+    let Progress { states, depth, steps, .. } = *progress;
+    let (seconds, rate) = (took.as_millis() / 100, states as u128 * 1_000 / took.as_millis().max(1));
+    out!(
+        "{name:<18} {:>13} {depth:>6} {:>12} {:>6}.{} {:>10}  {result}",
+        HumanCount(states as u64).to_string(),
+        HumanCount(steps as u64).to_string(),
+        seconds / 10,
+        seconds % 10,
+        HumanCount(rate as u64).to_string()
+    );
+}
+
+fn print_steps(Counterexample { broken, steps, .. }: &Counterexample) {
+    out!("");
+    for (number, step) in (1..).zip(steps) {
+        out!("{number:>4}  {step}");
+    }
+    out!("      {}: {}\n", broken.oracle, broken.what);
+}
+
 impl ExploreArguments {
-    fn worlds(&self) -> Result<Vec<(String, Bounds)>, String> {
+    fn worlds(&self) -> Result<Vec<World>, String> {
         let Own { voters, terms, timeouts, proposals, reads, rounds, restarts, damages, changes, slow_disks } =
             self.own;
         if let Some(voters) = voters {
@@ -133,22 +162,80 @@ impl ExploreArguments {
                 changes,
                 slow_disks,
             };
-            return Ok(vec![("your own".to_owned(), own)]);
+            return Ok(vec![World::Bounded("your own".to_owned(), own)]);
         }
+        let bounded = |model: &Model| World::Bounded(model.name.to_owned(), model.bounds);
+        let scripted = |world| World::Scripted(Box::new(world));
         if self.worlds.is_empty() {
-            let small = MODELS.iter().filter(|model| model.is_small);
-            return Ok(small.map(|model| (model.name.to_owned(), model.bounds)).collect());
+            let small = MODELS.iter().filter(|model| model.is_small).map(bounded);
+            return Ok(small.chain(Scripted::all().into_iter().map(scripted)).collect());
         }
-        let find = |name: &String| match Model::named(name) {
-            Some(model) => Ok((name.clone(), model.bounds)),
-            None => {
-                Err(format!("no world is called {name}; `{} explore --list` shows them", hint::program()))
-            }
+        let find = |name: &String| {
+            let world = Model::named(name).map(bounded).or_else(|| Scripted::named(name).map(scripted));
+            world.ok_or_else(|| {
+                format!("no world is called {name}; `{} explore --list` shows them", hint::program())
+            })
         };
         self.worlds.iter().map(find).collect()
     }
 
-    fn search(&self, name: &str, bounds: &Bounds) -> Result<(Verdict, Progress, Duration), String> {
+    /// Returns the exit code.
+    fn search_bounded(&self, name: &str, bounds: &Bounds) -> Result<u8, String> {
+        let (verdict, progress, took) = self.watch(name, |goes_on| explore(bounds, goes_on))?;
+        let row = |result: &str| print_row(name, &progress, took, result);
+        match verdict {
+            Verdict::Holds => {
+                row(HOLDS);
+                Ok(EXIT_OK)
+            }
+            Verdict::Stopped => {
+                row(&stopped(&progress));
+                Ok(FailureKind::Undecided.exit_code())
+            }
+            Verdict::Broken(broken, path) => {
+                row(&format!("BROKEN: {}", broken.oracle));
+                self.tell(&broken, &path)
+            }
+        }
+    }
+
+    /// Returns the exit code. The steps of a control are shown only if it was asked for by name.
+    fn search_scripted(&self, world: &Scripted) -> Result<u8, String> {
+        let (finding, progress, took) = self.watch(world.name(), |goes_on| world.search(goes_on))?;
+        let row = |result: &str| print_row(world.name(), &progress, took, result);
+        match finding {
+            Finding::Holds => row(HOLDS),
+            Finding::BreaksAsItMust(example) => {
+                row(&format!("control: breaks {}, as it must", example.broken.oracle));
+                if !self.worlds.is_empty() {
+                    print_steps(&example);
+                }
+            }
+            Finding::Broken(example) => {
+                row(&format!("BROKEN: {}", example.broken.oracle));
+                print_steps(&example);
+                out!("  search again: {} explore {}", hint::program(), world.name());
+                return Ok(FailureKind::Invariant.exit_code());
+            }
+            Finding::Vacuous(why) => {
+                row(&format!("PROVES NOTHING: {why}"));
+                return Ok(FailureKind::Undecided.exit_code());
+            }
+            Finding::Stopped => {
+                row(&stopped(&progress));
+                return Ok(FailureKind::Undecided.exit_code());
+            }
+            other => return Err(format!("this program does not know the result {other:?}")),
+        }
+        Ok(EXIT_OK)
+    }
+
+    /// Runs a search, shows how far it is, and stops it at the limits of time and memory.
+    fn watch<T>(
+        &self,
+        name: &str,
+        search: impl FnOnce(&mut dyn FnMut(&Progress) -> bool) -> Result<(T, Progress), String>,
+    ) -> Result<(T, Progress, Duration), String> {
         let began = WallClock::now();
         let bar = ProgressBar::new_spinner();
         bar.enable_steady_tick(Duration::from_millis(200));
@@ -162,7 +249,7 @@ impl ExploreArguments {
             ));
             self.time.is_none_or(|time| began.elapsed() < time) && progress.bytes < most
         };
-        let found = explore(bounds, &mut goes_on);
+        let found = search(&mut goes_on);
         bar.finish_and_clear();
         let (verdict, progress) = found?;
         Ok((verdict, progress, began.elapsed()))

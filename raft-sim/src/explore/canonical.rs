@@ -1,6 +1,6 @@
 //! The state of a server as bytes. Two states with equal bytes behave alike, so the search visits only one of them.
 //!
-//! What never decides anything is left out: see [`IGNORED`]. Times are relative to the server's clock, in heartbeat intervals. Numbers of
+//! What never decides anything is left out: see [`Matters`]. Times are relative to the server's clock, in heartbeat intervals. Numbers of
 //! writes are relative to the last durable write. Lists of members have no order, so that servers can change places: see `symmetry.rs`.
 
 use std::fmt;
@@ -9,46 +9,61 @@ use serde::ser::{self, Serialize, Serializer};
 
 use super::symmetry::Permutation;
 
-/// Fields that differ between states that behave alike, by struct.
-const IGNORED: [(&str, &str); 21] = [
-    // The same for all states of a server.
-    ("Node", "config"),
-    // The random part of timeouts: the search lets every timer end at any moment.
-    ("Node", "jitter"),
-    ("Follower", "election_deadline"),
-    // All other times are relative to the clock.
-    ("Node", "now"),
-    ("Node", "reading"),
-    // What the others have promised. Only a server that asks after its start needs it, and here nobody asks.
-    ("Node", "nonce"),
-    ("Heard", "nonce"),
-    ("Heard", "term"),
-    ("Heard", "acknowledged"),
-    ("Heard", "voted"),
-    ("Node", "has_heard_news"),
-    // How long the disk and the answers took. They decide when something is sent again. Here nothing is: a message is never lost for good.
-    ("Durability", "next"),
-    ("Durability", "completions"),
-    ("Durability", "last_took"),
-    ("Unsynced", "completions"),
-    ("RoundTrip", "smoothed"),
-    ("RoundTrip", "variation"),
-    ("Pace", "halved_at"),
-    ("Sent", "at"),
-    ("Window", "repeated"),
-    // How often a server with a priority asks for the leadership. Here none has a priority.
-    ("Node", "leaderships_lost"),
-];
+/// Which parts of a server's state can decide something in a world.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Matters {
+    /// What the others have promised. A leader tells it to a follower whose log has become shorter.
+    pub(super) promises: bool,
+    /// How long heartbeats take. A new voter may take that much longer to catch up.
+    pub(super) links: bool,
+    /// All else that is measured or drawn: messages are sent again, snapshots are pinned, and starts are told apart.
+    pub(super) rest: bool,
+}
+
+impl Matters {
+    /// Whether two states may behave differently because of this field of this struct. A new field of the core counts until it is listed.
+    fn has(self, of: &str, field: &str) -> bool {
+        match (of, field) {
+            // The same for all states of a server.
+            ("Node", "config")
+            // The random part of timeouts: the search lets every timer end at any moment.
+            | ("Node", "jitter")
+            | ("Follower", "election_deadline")
+            // All other times are relative to the clock.
+            | ("Node", "now" | "reading")
+            // Counters, and the time of a disk, which takes none.
+            | ("Durability", "next" | "completions" | "last_took")
+            | ("Unsynced", "completions")
+            | ("Loads", "last_number")
+            // Only for advice, and for servers with a priority. Here none has one.
+            | ("Node", "pre_votes" | "leaderships_lost")
+            | ("Leader", "overtaken") => false,
+            ("Heard", "term" | "acknowledged" | "voted") | ("Node", "has_heard_news") => self.promises,
+            ("RoundTrip", "heartbeats") => self.links,
+            ("Node" | "Heard", "nonce")
+            | ("RoundTrip", "smoothed" | "variation" | "late")
+            | ("LocalReads", "answers")
+            | ("Pace", "halved_at")
+            | ("Sent", "at" | "first_at")
+            | ("Window", "repeated")
+            | ("Progress", "advanced") => self.rest,
+            _ => true,
+        }
+    }
+}
 
 /// A time that never was.
 const NEVER: u8 = 255;
-/// A time that is still to come.
-const LATER: u8 = 254;
+/// A time that is still to come is this number, plus the spans until then.
+const LATER: u8 = 128;
+/// Times that are so many spans ahead all count as equal: no world has so many timers.
+const AHEAD_MAX: u64 = 16;
 
 /// The bytes of the values that were added.
 #[derive(Debug)]
 pub(super) struct Canonical {
     bytes: Vec<u8>,
+    matters: Matters,
     /// The server's clock, and the spans in which it is measured: times that are older than `spans` of them all count as equal.
     now: u64,
     span: u64,
@@ -64,9 +79,25 @@ pub(super) struct Canonical {
 }
 
 impl Canonical {
-    pub(super) fn new(now: u64, span: u64, spans: u64, permutation: Permutation) -> Canonical {
+    pub(super) fn new(
+        now: u64,
+        span: u64,
+        spans: u64,
+        permutation: Permutation,
+        matters: Matters,
+    ) -> Canonical {
         let bytes = Vec::with_capacity(1 << 11);
-        Canonical { bytes, now, span, spans, durable: 0, permutation, members: Vec::new(), is_nothing: false }
+        Canonical {
+            bytes,
+            matters,
+            now,
+            span,
+            spans,
+            durable: 0,
+            permutation,
+            members: Vec::new(),
+            is_nothing: false,
+        }
     }
 
     pub(super) fn add(&mut self, value: &impl Serialize) {
@@ -98,7 +129,7 @@ impl Canonical {
     fn age(&self, time: u64) -> u8 {
         match self.now.checked_sub(time) {
             _ if time == 0 => NEVER,
-            None => LATER,
+            None => LATER + (time - self.now).div_ceil(self.span).min(AHEAD_MAX) as u8,
             Some(age) => (age / self.span).min(self.spans) as u8,
         }
     }
@@ -135,14 +166,21 @@ impl ser::SerializeStruct for Fields<'_> {
     type Error = Impossible;
 
     fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Done {
-        if IGNORED.contains(&(self.of, key)) {
+        if !self.to.matters.has(self.of, key) {
             return Ok(());
         }
         value.serialize(&mut *self.to)?;
         if (self.of, key) == ("Durability", "durable") {
             self.to.durable = self.to.take_number();
-        } else if (self.of, key) == ("Heard", "boot") {
+        } else if (self.of, key) == ("Heard", "boot") && !self.to.matters.promises {
             self.to.is_nothing = self.to.bytes.ends_with(&1_u64.to_le_bytes());
+        } else if (self.of, key) == ("Stopwatch", "took") {
+            let took = self.to.take_number();
+            self.to.number(took / self.to.span);
+        } else if key == "election_deadline"
+            && let Some(age) = self.to.bytes.last_mut()
+        {
+            *age = LATER.min(*age); // How far ahead it is, is random.
         }
         Ok(())
     }
@@ -398,5 +436,36 @@ impl<'a> Serializer for &'a mut Canonical {
     ) -> Result<Fields<'a>, Impossible> {
         self.number(variant.into());
         Ok(Fields { to: self, of })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::{Heard, Instant, Term};
+
+    use super::*;
+    use crate::explore::symmetry::IDENTITY;
+
+    fn bytes(now: u64, matters: Matters, value: &impl Serialize) -> Vec<u8> {
+        let mut bytes = Canonical::new(now, 10, 3, IDENTITY, matters);
+        bytes.add(value);
+        bytes.bytes
+    }
+
+    #[test]
+    fn times_count_by_their_distance_from_the_clock() {
+        let at = |now, time| bytes(now, Matters::default(), &Instant(time));
+        assert_eq!(at(100, 90), at(500, 490));
+        assert_eq!(at(100, 120), at(500, 520));
+        assert_ne!(at(100, 110), at(100, 120));
+        assert_eq!(at(100, 70), at(100, 10), "both are an election timeout ago");
+    }
+
+    #[test]
+    fn promises_count_only_where_somebody_is_told_of_them() {
+        let heard = |matters, term| bytes(0, matters, &Heard { term: Term(term), ..Heard::default() });
+        let (without, with) = (Matters::default(), Matters { promises: true, ..Matters::default() });
+        assert_eq!(heard(without, 1), heard(without, 2));
+        assert_ne!(heard(with, 1), heard(with, 2));
     }
 }

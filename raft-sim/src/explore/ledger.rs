@@ -1,7 +1,8 @@
 //! What all servers did together, and the rules that hold between them (Raft figure 3).
 
-use raft_core::{Index, ReadId, Term};
+use raft_core::{Epoch, Index, ReadId, Term};
 
+use super::script::PARTS_MAX;
 use super::server::Fact;
 use super::{BUDGETS, Broken};
 
@@ -18,15 +19,55 @@ pub(super) struct Ledger {
     pub(super) reads: Vec<(usize, ReadId, u64)>,
     /// How much of each bound is used up.
     pub(super) spent: [u8; BUDGETS],
+    /// How many cues of each part of a script have happened.
+    pub(super) cued: [u8; PARTS_MAX],
+    /// The past of a cluster that was founded anew. It owes nothing to this one.
+    founded: Option<Box<Ledger>>,
+    /// A member has met that cluster. The others are no majority: no world has more than three servers and an epoch.
+    has_met: bool,
+    /// The first command that was proposed since then.
+    too_late: Option<Index>,
 }
 
 impl Ledger {
+    /// Notes what a server of this epoch did.
+    pub(super) fn note_in(
+        &mut self,
+        epoch: Epoch,
+        server: usize,
+        log: &[Term],
+        fact: &Fact,
+    ) -> Result<(), Broken> {
+        let ledger = if epoch == Epoch(0) { self } else { self.founded.get_or_insert_default() };
+        ledger.note(server, log, fact)
+    }
+
+    /// How many entries are committed.
+    pub(super) fn committed(&self) -> usize {
+        self.committed.len()
+    }
+
     /// Notes what a server did. `log` has the terms of its entries.
     pub(super) fn note(&mut self, server: usize, log: &[Term], fact: &Fact) -> Result<(), Broken> {
         match *fact {
             Fact::Elected(term) => self.elected(server, log, term),
             Fact::Committed(through, term) => self.note_committed(log, through, term),
             Fact::Applied(index, digest) => self.note_applied(index, digest),
+            Fact::Restored(ref commands) => holds(self.applied.starts_with(commands), "snapshot", || {
+                format!(
+                    "n{} restored a state to which the first {} entries do not lead",
+                    server + 1,
+                    commands.len()
+                )
+            }),
+            Fact::Proposed(index) => {
+                self.too_late = self.too_late.or(self.has_met.then_some(index));
+                Ok(())
+            }
+            Fact::Met => {
+                self.has_met = true;
+                Ok(())
+            }
             Fact::Lost(entry) => {
                 let place = entry.index.0 as usize - 1;
                 let is_committed = self.committed.get(place).is_some_and(|(term, _)| *term == entry.term);
@@ -79,6 +120,9 @@ impl Ledger {
     }
 
     fn note_committed(&mut self, log: &[Term], through: Index, within: Term) -> Result<(), Broken> {
+        holds(self.too_late.is_none_or(|index| through < index), "epoch", || {
+            format!("the old cluster commits entry {through}, which it took after it had met the new one")
+        })?;
         let known = &log[..log.len().min(through.0 as usize)];
         let other = self.committed.iter().zip(known).position(|((one, _), other)| one != other);
         holds(other.is_none(), "state-machine-safety", || {
@@ -200,6 +244,23 @@ mod tests {
         assert_eq!(broken(read.clone()), None);
         let [asked, answered] = read;
         assert_eq!(broken([committed, asked, answered]), Some("stale-read"));
+    }
+
+    #[test]
+    fn a_snapshot_has_what_was_applied() {
+        let applied = (0, &[][..], Fact::Applied(Index(1), 7));
+        assert_eq!(broken([applied.clone(), (1, &[], Fact::Restored(vec![7]))]), None);
+        assert_eq!(broken([applied.clone(), (1, &[], Fact::Restored(vec![8]))]), Some("snapshot"));
+        assert_eq!(broken([applied, (1, &[], Fact::Restored(vec![7, 8]))]), Some("snapshot"));
+    }
+
+    #[test]
+    fn a_cluster_that_has_met_a_later_epoch_commits_no_new_command() {
+        let [met, proposed, committed] =
+            [Fact::Met, Fact::Proposed(Index(1)), Fact::Committed(Index(1), ONE)]
+                .map(|fact| (0, &[ONE][..], fact));
+        assert_eq!(broken([proposed.clone(), met.clone(), committed.clone()]), None);
+        assert_eq!(broken([met, proposed, committed]), Some("epoch"));
     }
 
     #[test]

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::ledger::{Ledger, check_logs};
 use super::search::Found;
-use super::server::{Effects, Fact, Server};
-use super::{Bounds, Broken, Event};
+use super::server::{Effects, Fact, Hosting, Server};
+use super::{Act, Bounds, Broken, Event};
 use crate::failure::{Failure, FailureKind};
 use crate::run::RunReport;
 use crate::trace::{Arrival, Facts, Record, Trace, What};
@@ -43,7 +43,8 @@ impl Path {
         let mut stage = Stage::new(*bounds, false)?;
         // Each step with the messages that it sent, and whether it is an answer.
         let mut taken = Vec::new();
-        for (server, event) in &found.steps {
+        for (server, act) in &found.steps {
+            let Act::Event(event) = act else { unreachable!("only a script has cues") };
             let before = stage.sent.len();
             // The last step breaks a rule.
             let _ = stage.take(*server, event.clone().map(|message| stage.number_of(*server, &message)));
@@ -144,8 +145,8 @@ struct Stage {
 
 impl Stage {
     fn new(bounds: Bounds, is_recorded: bool) -> Result<Stage, Broken> {
-        let founding = bounds.founding();
-        let servers = bounds.servers().map(|number| Server::found(number, &founding));
+        let (founding, hosting) = (bounds.founding(), Hosting::new(&bounds, None));
+        let servers = bounds.servers().map(|number| Server::found(number, &founding, &hosting));
         Ok(Stage {
             servers: servers.collect::<Result<_, _>>()?,
             bounds,
@@ -173,7 +174,8 @@ impl Stage {
         for (to, message) in &known {
             let server = &self.servers[*to];
             // Whoever breaks a rule gives no answer.
-            let Ok(Some((after, effects))) = server.step(Event::Receive(message), &self.bounds) else {
+            let Ok(Some((after, effects))) = server.step(Act::Event(Event::Receive(message)), &self.bounds)
+            else {
                 continue;
             };
             let is_new = |envelope: &Envelope| {
@@ -193,7 +195,8 @@ impl Stage {
         self.steps += 1;
         self.record_event(number, event);
         let before = self.servers[number].clone();
-        let stepped = before.step(event.map(|message| &*self.sent[message as usize].bytes), &self.bounds);
+        let stepped =
+            before.step(Act::Event(event.map(|message| &*self.sent[message as usize].bytes)), &self.bounds);
         let Some((after, effects)) = stepped? else { return Ok(false) };
         self.servers[number] = after;
         if event.is_start() {
@@ -278,7 +281,12 @@ impl Stage {
                     let answer = format!("the command at {entry} is lost");
                     self.record(number, What::Answered { client: 0, answer });
                 }
-                Fact::Elected(_) | Fact::Committed(..) | Fact::Asked(_) => {}
+                Fact::Elected(_)
+                | Fact::Committed(..)
+                | Fact::Asked(_)
+                | Fact::Restored(_)
+                | Fact::Proposed(_)
+                | Fact::Met => {}
             }
         }
         for envelope in &effects.sent {

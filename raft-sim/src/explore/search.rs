@@ -12,16 +12,21 @@
 //! - A server that answers a message, and is then the same as before, loses nothing. So all such answers are given at once. They are no steps,
 //!   and appear in a counterexample only where somebody receives them.
 
+mod cues;
+
 use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use indexmap::{IndexMap, IndexSet};
 use raft_core::message::{Envelope, Message};
 use raft_core::{Term, wire};
 
 use super::ledger::{Ledger, check_logs};
-use super::server::{Fact, Server, message_digest_at};
-use super::symmetry::{Names, Permutation, permutations};
-use super::{Bounds, Broken, Event, SERVERS_MAX};
+use super::script::{Script, Situation};
+use super::server::{Fact, Hosting, Server};
+use super::symmetry::{IDENTITY, Names, Permutation, permutations};
+use super::{Act, Bounds, Broken, Event, SERVERS_MAX};
 
 type Hasher = foldhash::fast::FixedState;
 type Set<T> = IndexSet<T, Hasher>;
@@ -55,12 +60,13 @@ type View = (Shape, [NamedInbox; SERVERS_MAX]);
 /// A step of one server, and all that it changes.
 #[derive(Debug)]
 struct Step {
-    event: Event<u32>,
+    event: Act<u32>,
     from: u32,
     to: u32,
     /// The messages that it sent to each server.
     sent: [Inbox; SERVERS_MAX],
     facts: Vec<Fact>,
+    reached: Vec<Situation>,
 }
 
 /// One distinct state of a server.
@@ -88,12 +94,18 @@ struct Options {
 struct Origin {
     state: u32,
     server: u8,
-    event: Event<u32>,
+    event: Act<u32>,
 }
 
 /// A search under way.
 pub(super) struct Search {
     bounds: Bounds,
+    hosting: Arc<Hosting>,
+    script: Option<Arc<Script>>,
+    /// The situations that some step has reached.
+    pub(super) reached: BTreeSet<Situation>,
+    /// The servers, and the number of committed entries, from which a calm run has succeeded.
+    calmed: Set<([u32; SERVERS_MAX], usize)>,
     /// By the hash of each state.
     servers: Map<u128, Known>,
     /// Messages as they are on the wire. For each one, its name after each way to change places.
@@ -104,7 +116,7 @@ pub(super) struct Search {
     ledgers: Set<Ledger>,
     steps: Vec<Step>,
     /// The step of a server, by its state and the event. None if the event has no effect, or leads out of the bounds.
-    performed: Map<(u32, Event<u32>), Result<Option<u32>, Broken>>,
+    performed: Map<(u32, Act<u32>), Result<Option<u32>, Broken>>,
     options: Map<Place, Options>,
     /// In the order in which they were found.
     states: Vec<State>,
@@ -130,7 +142,7 @@ pub(super) struct Search {
 pub(super) struct Found {
     pub(super) broken: Broken,
     /// The server, and what happened to it. Messages are as on the wire.
-    pub(super) steps: Vec<(usize, Event<Vec<u8>>)>,
+    pub(super) steps: Vec<(usize, Act<Vec<u8>>)>,
 }
 
 /// How far a search is.
@@ -155,10 +167,31 @@ pub struct Progress {
 /// Bytes for each state of the cluster, each state of a server, and each step of the core, as measured.
 const BYTES: (usize, usize, usize) = (110, 2_500, 400);
 
+/// How often a search says how far it is, in states. A state of a script takes longer, since a calm run begins there.
+const REPORT_EVERY: usize = 4_096;
+const REPORT_SCRIPT_EVERY: usize = 256;
+
 impl Search {
     pub(super) fn new(bounds: Bounds) -> Result<Search, Broken> {
+        let (founding, hosting) = (bounds.founding(), Hosting::new(&bounds, None));
+        let servers = bounds.servers().map(|number| Server::found(number, &founding, &hosting));
+        let servers = servers.collect::<Result<_, _>>()?;
+        Ok(Search::beginning(bounds, hosting, None, servers, Ledger::default()))
+    }
+
+    fn beginning(
+        bounds: Bounds,
+        hosting: Arc<Hosting>,
+        script: Option<&Script>,
+        servers: Vec<Server>,
+        ledger: Ledger,
+    ) -> Search {
         let mut search = Search {
             bounds,
+            hosting,
+            script: script.cloned().map(Arc::new),
+            reached: BTreeSet::new(),
+            calmed: Set::default(),
             servers: Map::default(),
             messages: Map::default(),
             inboxes: Set::default(),
@@ -170,7 +203,8 @@ impl Search {
             states: Vec::new(),
             shapes: Set::default(),
             same: Vec::new(),
-            permutations: permutations(&bounds),
+            // A script gives each server a part of its own.
+            permutations: if script.is_some() { vec![IDENTITY] } else { permutations(&bounds) },
             names: Names::default(),
             named_inboxes: Map::default(),
             permuted_ledgers: Map::default(),
@@ -180,14 +214,24 @@ impl Search {
             next_depth: 1,
         };
         search.inboxes.insert(Vec::new());
-        search.ledgers.insert(Ledger::default());
+        search.ledgers.insert(ledger);
         let mut state = State { places: [Place::default(); SERVERS_MAX], ledger: 0 };
-        for number in search.bounds.servers() {
-            let server = Server::found(number, &search.bounds.founding())?;
+        for (number, server) in servers.into_iter().enumerate() {
             state.places[number].server = search.know(server);
         }
-        search.add(state, Origin { state: 0, server: 0, event: Event::Timer });
-        Ok(search)
+        search.add(state, Origin { state: 0, server: 0, event: Act::Event(Event::Timer) });
+        search
+    }
+
+    /// Expands all states. Returns false if `goes_on` has stopped that.
+    pub(super) fn run(&mut self, goes_on: &mut dyn FnMut(&Progress) -> bool) -> Result<bool, Found> {
+        let every = if self.script.is_some() { REPORT_SCRIPT_EVERY } else { REPORT_EVERY };
+        while self.advance()? {
+            if self.expanded.is_multiple_of(every) && !goes_on(&self.progress()) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     pub(super) fn progress(&self) -> Progress {
@@ -208,18 +252,19 @@ impl Search {
         if self.expanded == self.next_depth {
             (self.depth, self.next_depth) = (self.depth + 1, self.states.len());
         }
-        for number in self.bounds.servers() {
+        let is_midway = self.follow_script(&state)?;
+        for number in self.bounds.servers().filter(|_| !is_midway) {
             let options = self.options_of(state.places[number]).clone();
             if let Some((message, broken)) = options.broken {
-                return Err(self.found(broken, number, Event::Receive(message)));
+                return Err(self.found(broken, number, Act::Event(Event::Receive(message))));
             }
             for step in options.steps {
-                self.take(&state, number, step)?;
+                self.take(&state, number, step, None)?;
             }
-            for event in self.own_events(&state, number) {
+            for event in self.own_events(&state, number).into_iter().map(Act::Event) {
                 let step = self.step(state.places[number].server, event);
                 if let Some(step) = step.map_err(|broken| self.found(broken, number, event))? {
-                    self.take(&state, number, step)?;
+                    self.take(&state, number, step, None)?;
                 }
             }
         }
@@ -246,7 +291,7 @@ impl Search {
         if !self.options.contains_key(&place) {
             let mut options = Options::default();
             for message in self.inboxes[place.inbox as usize].clone() {
-                let step = match self.step(place.server, Event::Receive(message)) {
+                let step = match self.step(place.server, Act::Event(Event::Receive(message))) {
                     Ok(Some(step)) => step,
                     Ok(None) => continue,
                     Err(broken) => {
@@ -269,7 +314,7 @@ impl Search {
     }
 
     /// The step of a server at an event. None if the event has no effect, or leads out of the bounds.
-    fn step(&mut self, server: u32, event: Event<u32>) -> Result<Option<u32>, Broken> {
+    fn step(&mut self, server: u32, event: Act<u32>) -> Result<Option<u32>, Broken> {
         let key = (server, event);
         if !self.performed.contains_key(&key) {
             let step = self.perform(server, event);
@@ -279,7 +324,7 @@ impl Search {
     }
 
     /// Lets the core perform a step.
-    fn perform(&mut self, from: u32, event: Event<u32>) -> Result<Option<u32>, Broken> {
+    fn perform(&mut self, from: u32, event: Act<u32>) -> Result<Option<u32>, Broken> {
         let server = &self.servers[from as usize].server;
         let stepped = server.step(event.map(|message| self.bytes_of(message)), &self.bounds);
         let Some((server, effects)) = stepped? else { return Ok(None) };
@@ -292,10 +337,14 @@ impl Search {
         for envelope in &effects.sent {
             self.post(envelope, &mut sent);
         }
-        if to == from && sent == [0; SERVERS_MAX] && effects.facts.is_empty() {
+        if matches!(event, Act::Event(_))
+            && to == from
+            && sent == [0; SERVERS_MAX]
+            && effects.facts.is_empty()
+        {
             return Ok(None);
         }
-        self.steps.push(Step { event, from, to, sent, facts: effects.facts });
+        self.steps.push(Step { event, from, to, sent, facts: effects.facts, reached: effects.reached });
         Ok(Some(self.steps.len() as u32 - 1))
     }
 
@@ -315,11 +364,13 @@ impl Search {
     }
 
     fn post(&mut self, envelope: &Envelope, sent: &mut [Inbox; SERVERS_MAX]) {
-        if let Some(to) = self.bounds.number_of(envelope.to) {
+        let is_cut = self.script.as_ref().is_some_and(|script| script.cuts(envelope));
+        if let Some(to) = self.bounds.number_of(envelope.to).filter(|_| !is_cut) {
             let entry = self.messages.entry(wire::to_bytes(envelope));
             let message = entry.index() as u32;
             entry.or_insert_with(|| {
-                let digests = self.permutations.iter().map(|places| message_digest_at(envelope, *places));
+                let digests =
+                    self.permutations.iter().map(|places| self.hosting.message_digest_at(envelope, *places));
                 digests.map(|digest| self.names.number(digest)).collect()
             });
             let alone = self.inboxes.insert_full(vec![message]).0 as Inbox;
@@ -342,13 +393,15 @@ impl Search {
         union
     }
 
-    /// Adds the state after a step of one server.
-    fn take(&mut self, state: &State, number: usize, step: u32) -> Result<(), Found> {
+    /// Adds the state after a step of one server. `part` is the part of the script whose cue it is.
+    fn take(&mut self, state: &State, number: usize, step: u32, part: Option<usize>) -> Result<(), Found> {
         let event = self.steps[step as usize].event;
         let mut next = *state;
         next.places[number].server = self.steps[step as usize].to;
         self.deliver(&mut next, self.steps[step as usize].sent);
-        next.ledger = self.check(&next, number, step).map_err(|broken| self.found(broken, number, event))?;
+        next.ledger =
+            self.check(&next, number, step, part).map_err(|broken| self.found(broken, number, event))?;
+        self.reached.extend(&self.steps[step as usize].reached);
         self.answer(&mut next);
         self.add(next, Origin { state: self.expanded as u32, server: number as u8, event });
         Ok(())
@@ -441,25 +494,34 @@ impl Search {
     }
 
     /// Checks the rules after a step. Returns what they remember now.
-    fn check(&mut self, next: &State, number: usize, step: u32) -> Result<u32, Broken> {
+    fn check(&mut self, next: &State, number: usize, step: u32, part: Option<usize>) -> Result<u32, Broken> {
         let Step { event, from, to, ref facts, .. } = self.steps[step as usize];
         let log = &self.servers[to as usize].log;
         let log_of = |number: usize| &*self.servers[next.places[number].server as usize].log;
         let is_log_new = *log != self.servers[from as usize].log;
+        let epoch_of = |number: usize| self.servers[next.places[number].server as usize].server.epoch();
+        let epoch = epoch_of(number);
         if is_log_new {
-            let mut others = self.bounds.servers().filter(|other| *other != number);
+            let mut others =
+                self.bounds.servers().filter(|other| *other != number && epoch_of(*other) == epoch);
             others.try_for_each(|other| check_logs(log, log_of(other)))?;
         }
-        let budget = event.budget();
+        let (budget, is_start) = match event {
+            Act::Event(event) => (event.budget(), event.is_start()),
+            Act::Cue(cue) => (None, cue.is_start()),
+        };
         let mut ledger = Cow::Borrowed(&self.ledgers[next.ledger as usize]);
         if let Some(budget) = budget {
             ledger.to_mut().spent[budget] += 1;
         }
-        if event.is_start() {
+        if let Some(part) = part {
+            ledger.to_mut().cued[part] += 1;
+        }
+        if is_start {
             ledger.to_mut().restarted(number);
         }
-        facts.iter().try_for_each(|fact| ledger.to_mut().note(number, log, fact))?;
-        if (is_log_new || !facts.is_empty()) && self.bounds.keeps_copies() {
+        facts.iter().try_for_each(|fact| ledger.to_mut().note_in(epoch, number, log, fact))?;
+        if (is_log_new || !facts.is_empty()) && self.bounds.keeps_copies() && self.script.is_none() {
             ledger.check_copies(self.bounds.servers().map(log_of))?;
         }
         match ledger {
@@ -469,9 +531,16 @@ impl Search {
     }
 
     /// The steps from the beginning through this event, which breaks a rule.
-    fn found(&self, broken: Broken, server: usize, event: Event<u32>) -> Found {
+    fn found(&self, broken: Broken, server: usize, event: Act<u32>) -> Found {
+        let mut found = self.found_here(broken);
+        found.steps.push((server, event.map(|message| self.bytes_of(message).to_vec())));
+        found
+    }
+
+    /// The steps from the beginning to the state that is expanded now.
+    fn found_here(&self, broken: Broken) -> Found {
         let bytes = |message: u32| self.bytes_of(message).to_vec();
-        let mut steps = vec![(server, event.map(bytes))];
+        let mut steps = Vec::new();
         let mut at = self.expanded;
         while at != 0 {
             let Origin { state, server, event } = self.origins[at];
@@ -484,94 +553,4 @@ impl Search {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::explore::{Model, Path};
-    use crate::length::short_or_full;
-
-    /// States with the same digest count as one, and answers are given without a step. So the way to each state must be possible, step by
-    /// step, and lead to servers with the same digests.
-    #[test]
-    fn long_the_way_to_a_state_leads_to_it() {
-        for name in ["election", "restart", "read", "vote", "member"] {
-            let bounds = Model::named(name).expect("it is in the list").bounds;
-            let mut search = Search::new(bounds).expect("the servers start");
-            while search.states.len() < short_or_full(4_000, 20_000)
-                && search.advance().expect("no rule is broken")
-            {}
-            for at in (1..search.states.len()).step_by(997) {
-                let Origin { state, server, event } = search.origins[at];
-                search.expanded = state as usize;
-                let found = search.found(Broken::new("none", String::new()), server.into(), event);
-                let path = Path::to(&found, &bounds).expect("each step is possible");
-                let digests = path.digests().expect("each step is possible");
-                let wanted = search.states[at].places;
-                let wanted = bounds.servers().map(|number| {
-                    *search.servers.get_index(wanted[number].server as usize).expect("it is known").0
-                });
-                assert_eq!(digests, wanted.collect::<Vec<u128>>(), "{name}, state {at}");
-            }
-        }
-    }
-
-    /// The core may look at the numbers of servers, as long as it treats all alike. So if servers change places, whatever one of them does in
-    /// its state, the other one does in its place.
-    #[test]
-    fn long_a_server_does_in_anothers_place_what_that_one_does() {
-        let trio = Bounds { voters: 3, terms: 2, timeouts: 2, rounds: 2, ..Bounds::default() };
-        let worlds = [
-            Bounds { proposals: 1, reads: 1, ..trio },
-            Bounds { restarts: 1, slow_disks: true, ..trio },
-            Bounds { damages: 1, ..trio },
-            Bounds { terms: 1, changes: 1, ..trio },
-            Bounds { voters: 4, terms: 1, ..trio },
-        ];
-        for bounds in worlds.into_iter().take(short_or_full(2, usize::MAX)) {
-            let mut search = Search::new(bounds).expect("the servers start");
-            while search.states.len() < 5_000 && search.advance().expect("no rule is broken") {}
-            let mut compared = 0;
-            for step in 0..search.steps.len() {
-                for way in 1..search.permutations.len() {
-                    compared += u32::from(search.is_alike(step, way));
-                }
-            }
-            assert!(compared > 1_000, "{bounds:?}: {compared} steps");
-        }
-    }
-
-    impl Search {
-        /// Whether another server is known in the state of this step's server, and with the same message, after all have changed places.
-        /// Then it must do the same.
-        fn is_alike(&mut self, step: usize, way: usize) -> bool {
-            let Step { event, from, to, sent, ref facts, .. } = self.steps[step];
-            let facts = facts.clone();
-            let name_of =
-                |search: &Search, server: u32, way: usize| search.servers[server as usize].names[way];
-            let (before, after) = (name_of(self, from, way), name_of(self, to, way));
-            let Some(other) = (0..self.servers.len() as u32).find(|it| name_of(self, *it, 0) == before)
-            else {
-                return false;
-            };
-            // The number of the same message after the change; none if nobody sent it.
-            let same = |message: u32| {
-                let name = self.messages[message as usize][way];
-                self.messages.values().position(|names| names[0] == name)
-            };
-            let event = event.map(same);
-            if event == Event::Receive(None) {
-                return false;
-            }
-            let event = event.map(|message| message.map_or(0, |message| message as u32));
-            let same =
-                self.step(other, event).expect("no rule is broken").expect("it has an effect there too");
-            let Step { to, sent: other_sent, facts: ref other_facts, .. } = self.steps[same as usize];
-            assert_eq!(facts, *other_facts, "{event:?}");
-            assert_eq!(name_of(self, to, 0), after, "{event:?}");
-            for number in self.bounds.servers() {
-                let place = usize::from(self.permutations[way][number]);
-                assert_eq!(self.named(sent[number], way), self.named(other_sent[place], 0), "{event:?}");
-            }
-            true
-        }
-    }
-}
+mod tests;

@@ -1,7 +1,10 @@
 //! One server: the production core, its journal and its disk. A step depends on nothing but the server and the event.
 
+mod cues;
+mod machine;
+
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::journal::{
@@ -9,18 +12,19 @@ use raft_core::journal::{
 };
 use raft_core::message::Envelope;
 use raft_core::{
-    Action, ClusterId, Config, Configuration, Epoch, Identity, Incarnation, Index, Instant, LogId, Member,
-    NodeId, Raft, ReadId, Restored, Severity, Span, Term, wire,
+    Action, ChangeOutcome, ClusterId, Config, Configuration, Epoch, Identity, Incarnation, Index, Instant,
+    LogId, Member, NodeId, Raft, ReadBasis, ReadId, Restored, Severity, Span, Term, wire,
 };
-use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+use xxhash_rust::xxh3::xxh3_128;
 
-use super::canonical::Canonical;
+use super::canonical::{Canonical, Matters};
+use super::script::{Script, Situation};
 use super::symmetry::{IDENTITY, Permutation};
-use super::{Bounds, Broken, Event};
+use super::{Act, Bounds, Broken, Event};
 use crate::run::panic_message;
 
 /// An age that is measured in heartbeat intervals reaches the election timeout with this number.
-const INTERVALS: u64 = 3;
+pub(super) const INTERVALS: u64 = 3;
 const HEARTBEAT: Span = Span::from_millis(100);
 /// Nothing is sent again, and nothing is given up: these spans never end.
 const ENDLESS: Span = Span::from_millis(1_000_000_000);
@@ -29,28 +33,75 @@ const START: Instant = Instant(1_000_000_000_000);
 const JOURNAL: JournalConfig =
     JournalConfig { segment_bytes: 4_096, batch_bytes_max: 1 << 16, recovered_bytes_max: 1 << 20 };
 
-static CONFIG: LazyLock<Arc<Config>> = LazyLock::new(|| {
-    Arc::new(Config {
-        election_timeout: Span(HEARTBEAT.0 * INTERVALS),
-        heartbeat_interval: HEARTBEAT,
-        retransmit_after: ENDLESS,
-        retransmit_min: ENDLESS,
-        recall_timeout: Span(0),
-        catch_up_timeout: ENDLESS,
-        read_timeout: ENDLESS,
-        proposal_timeout: ENDLESS,
-        // A leader queues a question that arrives again once more.
-        reads_max: 2,
-        ..Config::default()
-    })
-});
+/// What is the same for all servers of a world.
+#[derive(Debug)]
+pub(super) struct Hosting {
+    config: Arc<Config>,
+    matters: Matters,
+    slow_disks: bool,
+    /// None in a world without a script, where no server may stop.
+    script: Option<Script>,
+}
+
+impl Hosting {
+    pub(super) fn new(bounds: &Bounds, script: Option<&Script>) -> Arc<Hosting> {
+        let mut config = Config {
+            election_timeout: Span(HEARTBEAT.0 * INTERVALS),
+            heartbeat_interval: HEARTBEAT,
+            retransmit_after: ENDLESS,
+            retransmit_min: ENDLESS,
+            recall_timeout: Span(0),
+            catch_up_timeout: ENDLESS,
+            read_timeout: ENDLESS,
+            proposal_timeout: ENDLESS,
+            // A leader queues a question that arrives again once more.
+            reads_max: 2,
+            ..Config::default()
+        };
+        let mut matters = Matters { promises: bounds.damages > 0, links: bounds.changes > 0, rest: false };
+        if let Some(script) = script {
+            config = Config {
+                retransmit_after: HEARTBEAT,
+                retransmit_min: HEARTBEAT,
+                recall_timeout: if script.recalls { HEARTBEAT } else { Span(0) },
+                quiescence: script.quiesces,
+                lease_drift_ppm: script.has_leases.then_some(0),
+                trailing_entries: 0,
+                ..config
+            };
+            matters = Matters { promises: true, links: true, rest: true };
+        }
+        let (config, script) = (Arc::new(config), script.cloned());
+        Arc::new(Hosting { config, matters, slow_disks: bounds.slow_disks, script })
+    }
+
+    /// A hash of a message whose members have changed places.
+    pub(super) fn message_digest_at(&self, envelope: &Envelope, permutation: Permutation) -> u128 {
+        let mut bytes = Canonical::new(0, HEARTBEAT.0, INTERVALS, permutation, self.matters);
+        bytes.add(envelope);
+        xxh3_128(bytes.bytes())
+    }
+}
 
 /// A server between two events.
 #[derive(Clone, Debug)]
 pub(super) struct Server {
+    hosting: Arc<Hosting>,
     raft: Raft,
     disk: Arc<Disk>,
     now: Instant,
+    /// For so long it was quiet, and the time of its core stood still.
+    slept: u64,
+    /// Its state machine: the term and the hash of each entry that it applied.
+    machine: Vec<(Term, u64)>,
+    /// Its host has said that the state machine is damaged.
+    lacks_state: bool,
+    /// A copy of its data directory.
+    copy: Option<Arc<Files>>,
+    /// It has started from that copy.
+    is_set_back: bool,
+    /// Its machine is gone, or it has stopped for good.
+    is_down: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -67,6 +118,7 @@ struct Disk {
 pub(super) struct Effects {
     pub(super) sent: Vec<Envelope>,
     pub(super) facts: Vec<Fact>,
+    pub(super) reached: Vec<Situation>,
 }
 
 /// What the rules of `ledger.rs` want to know of a step.
@@ -84,6 +136,12 @@ pub(super) enum Fact {
     Asked(ReadId),
     /// The server may answer the read from a state through this index.
     Answered(ReadId, Index),
+    /// A snapshot replaced the server's state by that of the commands with these hashes.
+    Restored(Vec<u64>),
+    /// The server took a command at this index. Only scripts note that.
+    Proposed(Index),
+    /// A server of a later epoch has answered this one.
+    Met,
 }
 
 /// The server with this number, counted from 0.
@@ -94,19 +152,23 @@ pub(super) fn member(number: usize) -> Member {
 impl Server {
     /// A server an election timeout after its first start: it may vote, and its own timer has not ended yet. One that `founding` does not
     /// name waits to be added.
-    pub(super) fn found(number: usize, founding: &Configuration) -> Result<Server, Broken> {
+    pub(super) fn found(
+        number: usize,
+        founding: &Configuration,
+        hosting: &Arc<Hosting>,
+    ) -> Result<Server, Broken> {
         let identity = Identity { cluster: ClusterId(1), epoch: Epoch(0), member: member(number) };
         let mut files = Files::new();
         let is_founder = founding.is_voter(identity.member);
         let founding = if is_founder { founding.clone() } else { Configuration::default() };
         perform(&mut files, &initialise(identity, &founding));
-        let mut server = Server::start(files)?;
-        server.now = server.now.plus(CONFIG.election_timeout);
+        let mut server = Server::start(files, hosting, 1)?;
+        server.now = server.now.plus(hosting.config.election_timeout);
         server.raft.tick(server.now);
         Ok(server)
     }
 
-    fn start(mut files: Files) -> Result<Server, Broken> {
+    fn start(mut files: Files, hosting: &Arc<Hosting>, seed: u64) -> Result<Server, Broken> {
         let refused = |error: &dyn std::fmt::Display| {
             Broken::new("recovery-refused", format!("it can't start: {error}"))
         };
@@ -114,13 +176,34 @@ impl Server {
             Recovery::start(JOURNAL, &files, OnDamage::Abstain).map_err(|error| refused(&error))?;
         perform(&mut files, recovery.ops());
         let (journal, restored) = recovery.finish();
-        let raft = Raft::new(CONFIG.clone(), restored, START, 1).map_err(|error| refused(&error))?;
-        Ok(Server { raft, disk: Arc::new(Disk { journal, files, under_way: Vec::new() }), now: START })
+        let raft =
+            Raft::new(hosting.config.clone(), restored, START, seed).map_err(|error| refused(&error))?;
+        Ok(Server {
+            hosting: hosting.clone(),
+            raft,
+            disk: Arc::new(Disk { journal, files, under_way: Vec::new() }),
+            now: START,
+            slept: 0,
+            machine: Vec::new(),
+            lacks_state: false,
+            copy: None,
+            is_set_back: false,
+            is_down: false,
+        })
+    }
+
+    /// Starts anew with these files.
+    fn restart(&self, files: Files) -> Result<Server, Broken> {
+        Ok(Server {
+            copy: self.copy.clone(),
+            is_set_back: self.is_set_back,
+            ..Server::start(files, &self.hosting, 1)?
+        })
     }
 
     /// Starts anew after a rest, with a damaged disk. What the server has promised is still there, or it abstains.
     fn start_damaged(&self, files: Files) -> Result<Server, Broken> {
-        let next = Server::start(files)?;
+        let next = self.restart(files)?;
         let (before, after) = (self.raft.status(), next.raft.status());
         if !after.abstaining && (after.term < before.term || !next.log().starts_with(&self.log())) {
             let what = format!(
@@ -194,12 +277,14 @@ impl Server {
     }
 
     /// Performs an event. Returns the server after it, and what it did. None if the event has no effect here, as a proposal at a follower.
-    pub(super) fn step(
-        &self,
-        event: Event<&[u8]>,
-        bounds: &Bounds,
-    ) -> Result<Option<(Server, Effects)>, Broken> {
-        let stepped = catch_unwind(AssertUnwindSafe(|| self.try_step(event, bounds)));
+    pub(super) fn step(&self, act: Act<&[u8]>, bounds: &Bounds) -> Result<Option<(Server, Effects)>, Broken> {
+        if self.is_down {
+            return Ok(None);
+        }
+        let stepped = catch_unwind(AssertUnwindSafe(|| match act {
+            Act::Event(event) => self.try_step(event, bounds),
+            Act::Cue(cue) => self.try_cue(cue),
+        }));
         stepped.unwrap_or_else(|panic| Err(Broken::new("panic", panic_message(panic.as_ref()))))
     }
 
@@ -210,6 +295,7 @@ impl Server {
             Event::Receive(bytes) => {
                 let envelope =
                     wire::from_bytes(bytes).map_err(|error| Broken::new("violation", error.to_string()))?;
+                self.note_arrival(&envelope, &mut effects);
                 if let Err(violation) = next.raft.handle_message(now, envelope)
                     && violation.severity() == Severity::SafetyBroken
                 {
@@ -222,7 +308,7 @@ impl Server {
                 next.raft.tick(next.now);
             }
             Event::Silence => {
-                next.now = now.plus(CONFIG.election_timeout);
+                next.now = now.plus(self.hosting.config.election_timeout);
                 if self.raft.next_tick().is_some_and(|due| due <= next.now) {
                     return Ok(None);
                 }
@@ -255,7 +341,7 @@ impl Server {
                 let Some(written) = self.disk.under_way.get(..usize::from(kept)) else { return Ok(None) };
                 let mut files = self.disk.files.clone();
                 perform(&mut files, written);
-                next = Server::start(files)?;
+                next = self.restart(files)?;
             }
             Event::Damage(sector) => {
                 let Some(files) = self.damaged(sector, |byte| !byte) else { return Ok(None) };
@@ -266,20 +352,36 @@ impl Server {
                 next = self.start_damaged(files)?;
             }
         }
-        next.run(&mut effects, bounds)?;
+        self.finish(next, effects, event.is_start()).map(Some)
+    }
+
+    /// The rest of a step from this state, after the core has taken the event.
+    fn finish(
+        &self,
+        mut next: Server,
+        mut effects: Effects,
+        is_start: bool,
+    ) -> Result<(Server, Effects), Broken> {
+        next.run(&mut effects)?;
         let (before, after) = (self.raft.term(), next.raft.term());
-        if after < before && !event.is_start() {
+        if after < before && !is_start {
             return Err(Broken::new("monotonic", format!("the term went back from {before} to {after}")));
         }
         next.note_progress(self, &mut effects);
-        Ok(Some((next, effects)))
+        next.note_situations(self, &mut effects);
+        Ok((next, effects))
     }
 
     /// Performs all actions that the core asks for.
-    fn run(&mut self, effects: &mut Effects, bounds: &Bounds) -> Result<(), Broken> {
+    fn run(&mut self, effects: &mut Effects) -> Result<(), Broken> {
         loop {
             while let Some(action) = self.raft.poll_action() {
                 self.perform(action, effects)?;
+            }
+            if self.raft.requested_snapshot().is_some_and(|least| least.0 <= self.machine.len() as u64)
+                && self.take_snapshot()?
+            {
+                continue;
             }
             if self.disk.journal.is_idle() || self.is_writing() {
                 break;
@@ -287,12 +389,12 @@ impl Server {
             let disk = Arc::make_mut(&mut self.disk);
             let Some(batch) = disk.journal.poll_batch() else { break };
             disk.under_way = batch.ops;
-            if !bounds.slow_disks {
+            if !self.hosting.slow_disks {
                 self.finish_batch();
             }
         }
         if let Some(cause) = self.raft.stopped() {
-            return Err(Broken::new("stopped", format!("it stopped: {cause:?}")));
+            return self.handle_stop(cause, effects);
         }
         self.raft.check_invariants().map_err(|what| Broken::new("core", what))
     }
@@ -301,24 +403,20 @@ impl Server {
         match action {
             Action::Send(envelope) => effects.sent.push(envelope),
             Action::Persist(persist) => Arc::make_mut(&mut self.disk).journal.submit(persist),
-            Action::Apply(entries) => {
-                for entry in &*entries {
-                    let payload = postcard::to_allocvec(&entry.payload).unwrap_or_default();
-                    effects.facts.push(Fact::Applied(entry.index, xxh3_64(&payload)));
-                }
-                if let Some(last) = entries.last() {
-                    self.raft.handle_applied(last.index);
-                }
+            Action::Apply(entries) => self.apply(&entries, effects),
+            Action::ReadReady(read, index, basis) => {
+                effects.facts.push(Fact::Answered(read, index));
+                effects.reached.extend((basis == ReadBasis::Lease).then_some(Situation::LeaseRead));
             }
-            Action::ReadReady(read, index, _) => effects.facts.push(Fact::Answered(read, index)),
             Action::Lost(entry) => effects.facts.push(Fact::Lost(entry)),
+            Action::ChangeEnded(_, ChangeOutcome::Done) => effects.reached.push(Situation::ChangeDone),
             Action::Unknown(_)
             | Action::ReadFailed(..)
             | Action::ChangeEnded(..)
             | Action::RoleChanged(_) => {}
-            Action::Receive(_) | Action::Restore(_) | Action::Load(_) => {
-                return Err(Broken::new("core", "it wants a snapshot, and there is none".to_owned()));
-            }
+            Action::Receive(chunk) => self.receive(&chunk),
+            Action::Restore(_) => self.restore(effects)?,
+            Action::Load(request) => self.load(request),
         }
         Ok(())
     }
@@ -343,10 +441,12 @@ impl Server {
         }
     }
 
-    /// The terms of the entries in the log.
+    /// The terms of the entries in the log, and of those that a snapshot has replaced.
     pub(super) fn log(&self) -> Vec<Term> {
         let last = self.raft.status().last.index.0;
-        (1..=last).filter_map(|index| Some(self.raft.id_at(Index(index))?.term)).collect()
+        let applied = |index: u64| Some(self.machine.get(index as usize - 1)?.0);
+        let logged = |index: u64| Some(self.raft.id_at(Index(index))?.term);
+        (1..=last).filter_map(|index| logged(index).or_else(|| applied(index))).collect()
     }
 
     /// A hash that is equal for servers that behave alike.
@@ -356,8 +456,21 @@ impl Server {
 
     /// The [`digest`](Server::digest) that this server would have if all servers had changed places.
     pub(super) fn digest_at(&self, permutation: Permutation) -> u128 {
-        let mut bytes = Canonical::new(self.now.0, HEARTBEAT.0, INTERVALS, permutation);
-        bytes.add(&self.raft);
+        let mut bytes = Canonical::new(
+            self.now.0 - self.slept,
+            HEARTBEAT.0,
+            INTERVALS,
+            permutation,
+            self.hosting.matters,
+        );
+        if self.is_down {
+            return xxh3_128(&self.raft.identity().member.id.0.to_le_bytes());
+        }
+        // The image of a core leaves out an incoming snapshot. Here each is one piece, which is installed in the step in which it comes.
+        bytes.add(&(&self.raft, &self.machine, self.is_set_back));
+        if let Some(copy) = &self.copy {
+            add_disk(&mut bytes, copy);
+        }
         add_disk(&mut bytes, &self.disk.files);
         if self.is_writing() {
             for kept in self.crash_points().skip(1) {
@@ -370,13 +483,6 @@ impl Server {
     }
 }
 
-/// A hash of a message whose members have changed places.
-pub(super) fn message_digest_at(envelope: &Envelope, permutation: Permutation) -> u128 {
-    let mut bytes = Canonical::new(0, HEARTBEAT.0, INTERVALS, permutation);
-    bytes.add(envelope);
-    xxh3_128(bytes.bytes())
-}
-
 /// Adds what a start would find on a disk. How the journal arranged it does not matter.
 fn add_disk(bytes: &mut Canonical, files: &Files) {
     let Ok(recovery) = Recovery::start(JOURNAL, files, OnDamage::Abstain) else {
@@ -384,5 +490,6 @@ fn add_disk(bytes: &mut Canonical, files: &Files) {
     };
     let restored: Restored = recovery.finish().1;
     bytes.add(&(restored.hard_state(), restored.base(), restored.last(), restored.entries()));
-    bytes.add(&(restored.boot(), restored.configuration(), restored.knowledge().commit));
+    bytes.add(&(restored.boot(), restored.configuration(), restored.knowledge()));
+    bytes.add(&restored.snapshot());
 }

@@ -1,6 +1,8 @@
 //! Searches without gaps: how many states the small worlds have, and how their paths are stored and played.
 
-use raft_sim::explore::{Bounds, Event, MODELS, Model, Path, Progress, Step, Verdict, explore};
+use raft_sim::explore::{
+    Bounds, Event, Finding, MODELS, Model, Path, Progress, Scripted, Step, Verdict, explore,
+};
 
 use crate::length::short_or_full;
 
@@ -14,13 +16,13 @@ fn search(bounds: &Bounds) -> (Verdict, Progress) {
 /// find out what.
 const SIZES: [(&str, [usize; 4]); 8] = [
     ("election", [5_115, 20, 101, 36]),
-    ("log", [26_708, 20, 1_144, 122]),
-    ("vote", [53_106, 23, 808, 103]),
-    ("restart", [120_283, 24, 2_066, 228]),
-    ("read", [25_149, 20, 1_360, 110]),
-    ("member", [21_829, 20, 1_290, 70]),
-    ("damage", [14_722, 21, 530, 56]),
-    ("rivals", [68_058, 20, 384, 90]),
+    ("log", [28_073, 20, 1_229, 122]),
+    ("vote", [54_549, 23, 886, 105]),
+    ("restart", [148_084, 24, 2_453, 237]),
+    ("read", [25_815, 20, 1_410, 110]),
+    ("member", [22_565, 20, 1_397, 70]),
+    ("damage", [17_917, 20, 754, 57]),
+    ("rivals", [68_949, 20, 394, 90]),
 ];
 
 /// The short form leaves out the three largest.
@@ -37,6 +39,34 @@ fn long_every_order_of_events_in_the_small_worlds_keeps_the_rules() {
         expected.push((name, size));
     }
     assert_eq!(found, expected);
+}
+
+/// The short form ends each search early.
+#[test]
+fn long_each_scripted_world_reaches_its_situations_and_keeps_the_rules() {
+    let states_max = short_or_full(2_500, usize::MAX);
+    for world in Scripted::all().iter().filter(|world| world.must_break().is_none()) {
+        let (finding, _) = world.search(&mut |progress| progress.states < states_max).expect("it opens");
+        assert!(matches!(finding, Finding::Holds | Finding::Stopped), "{}: {finding:#?}", world.name());
+    }
+}
+
+#[test]
+fn each_control_breaks_its_rule() {
+    for world in Scripted::all().iter().filter(|world| world.must_break().is_some()) {
+        let (finding, _) = world.search(&mut |_| true).expect("it opens");
+        assert!(matches!(finding, Finding::BreaksAsItMust(_)), "{}: {finding:#?}", world.name());
+    }
+}
+
+#[test]
+fn the_manual_names_each_scripted_world() {
+    let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/extensions.md");
+    let manual = std::fs::read_to_string(manual).expect("the page is there");
+    for name in Scripted::all().iter().map(Scripted::name) {
+        assert!(manual.contains(&format!("`{name}`")), "{name}");
+        assert!(Model::named(name).is_none(), "two worlds are called {name}");
+    }
 }
 
 #[test]
