@@ -49,7 +49,8 @@ pub struct Config {
     pub unsynced_bytes_max: u64,
     /// Bytes of entries handed out to apply and not yet confirmed by `handle_applied`; above it, no more are handed out.
     pub apply_bytes_max: u64,
-    /// Bytes of the reorder buffer, which keeps appends that arrive before their predecessors. 0 keeps none.
+    /// Bytes of the reorder buffer, which keeps appends that arrive before their predecessors. 0 keeps none. It should
+    /// hold a whole window: what finds no room counts as lost, and the leader slows down.
     pub reorder_bytes_max: u64,
     /// Bytes of entries that stay in memory after they are durable and applied. Evicted entries are read back from the disk
     /// when a follower needs them. 0 keeps none.
@@ -122,7 +123,7 @@ impl Default for Config {
             command_bytes_max: 1 << 20,
             unsynced_bytes_max: 16 << 20,
             apply_bytes_max: 4 << 20,
-            reorder_bytes_max: 256 << 10,
+            reorder_bytes_max: 2 << 20,
             cache_bytes_max: 16 << 20,
             chunk_bytes_max: 64 << 10,
             snapshot_bytes_max: 64 << 30,

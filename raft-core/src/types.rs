@@ -42,10 +42,11 @@ pub struct ClusterId(pub u64);
 pub struct Epoch(pub u32);
 
 impl Epoch {
-    /// One of the next 65,536 epochs. A member that abstains may have been stopped by one of them, and takes one of the upper
+    /// One of 65,536 later epochs; never the very next, whose session ids a cluster that skipped 2^32 indexes would have.
+    /// A member that abstains may have been stopped by one of them, and takes one of the upper
     /// half. Others take one of the lower half.
     pub(crate) fn after(self, random: u64, abstains: bool) -> Epoch {
-        Epoch(self.0.saturating_add(1 + (random & 0x7fff) as u32 + (u32::from(abstains) << 15)))
+        Epoch(self.0.saturating_add(2 + (random & 0x7fff) as u32 + (u32::from(abstains) << 15)))
     }
 }
 

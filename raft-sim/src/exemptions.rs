@@ -19,20 +19,20 @@ exemptions! {
     ClocksBeyondBound "clocks-beyond-bound" 200
         "Clocks break the bound on drift that the nodes were told, so a read under a lease can be stale. \
          The run counts the stale read, its client asks again, and all other rules still hold.",
-    UnnoticedRollback "unnoticed-rollback" 200
-        "A disk is set back, and no member that answers in time has heard a promise that it lacks. The node may then break \
+    UnnoticedRollback "unnoticed-rollback" 50
+        "A disk is set back, and no member that answers in time has heard a promise that it lacks, such as a leader's last commit. The node may then break \
          that promise. The run goes on; if a rule fails afterwards, the run ends there.",
     QuorumLost "quorum-lost" 100
         "So many disks are damaged, set back or wiped that the others can't elect a leader, or a change is forced on voters that \
          can't, or their damage is too recent for the leader to know. No progress is demanded. All other rules still hold.",
-    WritesLost "writes-lost" 200
+    WritesLost "writes-lost" 120
         "The cluster is founded anew from a member whose log is not the committed one. The history of the clients is judged \
          up to that moment. All other rules hold in the new epoch too.",
     WrongMajority "wrong-majority" 20
         "A snapshot has spread a wrong state, and its copies count as witnesses: after a restart, or after several digests. \
          They stop a right replica, and the run ends there.",
-    ShortTimeout "short-timeout" 100
-        "A round trip takes longer than the election timeout, which is never so with the default settings. No progress is \
+    ShortTimeout "short-timeout" 60
+        "A round trip, or the four syncs of an election, take longer than the election timeout, which is never so with the default settings. No progress is \
          demanded, if a node says that `election_timeout` must be raised.",
     RefusedFounding "refused-founding" 30
         "No snapshot has room for the founding configuration. The first node must refuse to start, and the run ends there.",

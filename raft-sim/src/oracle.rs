@@ -80,6 +80,11 @@ fn holds(condition: bool, oracle: &'static str, what: impl FnOnce() -> String) -
     if condition { Ok(()) } else { fail(oracle, what()) }
 }
 
+/// Whether an append is the repeat of one long entry, which says nothing about the commit index.
+fn is_bare(append: &Append) -> bool {
+    (append.round.0, append.commit.0, append.entries.len()) == (0, 0, 1)
+}
+
 /// A message may leave only when the state that it depends on is durable.
 fn check_durable(model: &mut MemberModel, envelope: &Envelope) -> Result<(), Failure> {
     match &envelope.message {
@@ -233,8 +238,7 @@ impl Oracles {
     }
 
     fn check_append(&mut self, place: usize, append: &Append) -> Result<(), Failure> {
-        // The repeat of one long entry says nothing about the commit index.
-        if (append.round.0, append.commit.0, append.entries.len()) == (0, 0, 1) {
+        if is_bare(append) {
             self.spoke_as_leader(place, append.term)?;
         } else {
             self.check_leader(place, append.term, append.commit)?;

@@ -19,6 +19,12 @@ pub enum Advice {
         /// The last round trip that was measured.
         round_trip: Span,
     },
+    /// There is no leader, and the disk needs more than half of an election timeout for a write. An election needs two of them.
+    #[non_exhaustive]
+    SlowDisk {
+        /// How long the last write took.
+        write: Span,
+    },
     /// Clients wrote more than `pinned_bytes_max` while a follower caught up, and it has to begin anew.
     #[non_exhaustive]
     FollowerOvertaken {
@@ -40,7 +46,7 @@ impl Advice {
     #[must_use]
     pub fn setting(&self) -> Option<&'static str> {
         match self {
-            Advice::LongRoundTrip { .. } => Some("election_timeout"),
+            Advice::LongRoundTrip { .. } | Advice::SlowDisk { .. } => Some("election_timeout"),
             Advice::FollowerOvertaken { .. } => Some("pinned_bytes_max"),
             Advice::StateTooLong { .. } => Some("snapshot_bytes_max"),
             Advice::TooManyMembers => None,
@@ -56,6 +62,14 @@ impl fmt::Display for Advice {
                 write!(
                     f,
                     "the other voters answer after {millis} ms; raise election_timeout to {} ms on all members",
+                    4 * millis
+                )
+            }
+            Advice::SlowDisk { write } => {
+                let millis = write.0.div_ceil(1_000);
+                write!(
+                    f,
+                    "a write takes {millis} ms; raise election_timeout to {} ms on all members",
                     4 * millis
                 )
             }
@@ -92,6 +106,10 @@ impl Raft {
         };
         if round_trip.0 > self.node.config.election_timeout.0 / 2 {
             return Some(Advice::LongRoundTrip { round_trip });
+        }
+        let write = self.node.durability.last_took();
+        if self.leader().is_none() && write.0 > self.node.config.election_timeout.0 / 2 {
+            return Some(Advice::SlowDisk { write });
         }
         let too_many = (!self.configuration().fits_snapshot()).then_some(Advice::TooManyMembers);
         overtaken.map(|member| Advice::FollowerOvertaken { member }).or(too_many)

@@ -116,7 +116,8 @@ impl RoundTrip {
     pub(crate) fn gap_age(&self, config: &Config) -> Span {
         // Without a shortest age, each of many answers about one gap would cause a retransmission of the whole gap.
         let usual = if self.smoothed == Span(0) { config.retransmit_min.max(Span(1)) } else { self.smoothed };
-        usual.max(self.link().min(config.election_timeout))
+        // The report itself comes after one round trip of the link. A quarter more lets datagrams overtake each other (RFC 8985).
+        usual.max(Span(self.link().min(config.election_timeout).0 / 4 * 5))
     }
 
     /// A message without an answer counts as lost after this time: twice the usual round trip, or more if round trips vary,

@@ -484,7 +484,7 @@ pub(crate) fn of_mark(mark: Mark, ingredient: Ingredient) -> (Needs, u64) {
         Mark::RejectionSkipsTerm => 355,
         Mark::RejectionOfGap => 968,
         Mark::CommitClamped => 978,
-        Mark::CommitBeforeOwnDisk => 773,
+        Mark::CommitBeforeOwnDisk => 66, // Only below feature level 2.
         Mark::CommitBeforeFollowerDisk => 912,
         Mark::CommitOfEarlierTerm => 944,
         Mark::LeaderHeardOfHigherTerm => 253,

@@ -86,7 +86,9 @@ impl Alone {
             let has_asked = ghost.term_mut(answer.term).candidates.contains_key(&envelope.to);
             if has_asked { vote_up_to_date::check_vote(ghost, model, envelope.to, answer) } else { Ok(()) }
         } else if let Message::Append(append) = &envelope.message {
-            monotonic::reported(ghost, model, append.term, append.commit)?;
+            if !super::is_bare(append) {
+                monotonic::reported(ghost, model, append.term, append.commit)?;
+            }
             log_matching::check_append(ghost, member, append)
         } else if let Message::Heartbeat(Heartbeat { term, commit, .. }) = &envelope.message {
             monotonic::reported(ghost, model, *term, *commit)

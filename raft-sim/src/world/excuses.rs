@@ -1,8 +1,6 @@
 //! Where the [exemptions](crate::exemptions) apply. A fault that no Raft can survive still strikes, and the run goes on. Only if a rule
 //! fails that the exemption covers does the run end without a failure.
 
-use raft_core::Advice;
-
 use super::World;
 use crate::exemptions::Exemption;
 use crate::failure::{Failure, FailureKind};
@@ -46,11 +44,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// Listens to what the nodes say about their election timeout.
     pub(crate) fn note_advice(&mut self) {
-        if self.excuses.is_advised || self.round_trip() <= self.setup.settings.election_timeout {
-            return;
+        let (timeout, disk) = (self.setup.settings.election_timeout, &self.setup.disk);
+        let is_short = self.round_trip() > timeout || 4 * (disk.sync_steady + disk.sync_latency) > timeout;
+        if is_short && !self.excuses.is_advised {
+            let running = self.nodes.iter().filter_map(Node::running);
+            let mut settings = running.filter_map(|running| running.replica.advice()?.setting());
+            self.excuses.is_advised = settings.any(|setting| setting == "election_timeout");
         }
-        let mut advice = self.nodes.iter().filter_map(Node::running).map(|running| running.replica.advice());
-        self.excuses.is_advised = advice.any(|advice| matches!(advice, Some(Advice::LongRoundTrip { .. })));
     }
 
     /// Whether an exemption covers this failure. It is counted then.

@@ -41,6 +41,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// All disks but that of this node are lost.
     pub(super) fn found_in_chaos(&mut self, left: usize) -> Result<(), Failure> {
+        if !self.setup.has_changes() {
+            return Ok(()); // It has no operator.
+        }
         self.crash(left, Crash::Kill { down: None })?;
         let Some(anew) = self.found_on(left) else { return Ok(()) };
         self.counts.tally(Tally::FoundedInChaos);

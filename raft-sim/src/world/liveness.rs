@@ -153,7 +153,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     pub(super) fn addressed(&self) -> u16 {
         match self.phase {
             Phase::Chaos | Phase::Outage { .. } => self.roll.known,
-            Phase::Closing { core, .. } => self.members_of(core),
+            // All members may be lost.
+            Phase::Closing { core, .. } => {
+                Some(self.members_of(core)).filter(|members| *members != 0).unwrap_or(core)
+            }
         }
     }
 

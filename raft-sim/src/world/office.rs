@@ -177,6 +177,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.waste.excuse(node);
         if let Some(running) = self.nodes[node].running_mut() {
             running.batches.excuse();
+            running.campaigns_since = running.campaigns_since.map(|_| 0); // Its votes may seem to take any time.
             running.office.iter_mut().for_each(Office::excuse);
         }
     }

@@ -13,7 +13,6 @@ use raft_core::journal::DiskOp;
 use super::World;
 use crate::counts::Tally;
 use crate::disk::SECTOR;
-use crate::disk_ops::SNAPSHOTS;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::node::Process;
@@ -44,22 +43,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(());
         }
         self.counts.tally(Tally::FullAtStart);
-        // The first sector of a file is written last, or its last one.
-        let is_unfinished = |name: &str, bytes: &[u8]| {
-            let is_blank =
-                |sector: Option<&[u8]>| sector.is_some_and(|sector| sector.iter().all(|byte| *byte == 0));
-            is_blank(bytes.chunks(SECTOR).next())
-                || (name.starts_with(SNAPSHOTS) && is_blank(bytes.chunks(SECTOR).last()))
-        };
+        // The header of a file is written last.
+        let is_unfinished = |bytes: &[u8]| bytes.iter().take(2 * SECTOR).all(|byte| *byte == 0);
         let files = one
             .disk
             .names()
             .filter(|name| !name.starts_with("hard-state"))
             .filter_map(|name| Some((name, one.disk.read(name)?)));
-        let unfinished: u64 = files
-            .filter(|(name, bytes)| is_unfinished(name, bytes))
-            .map(|(_, bytes)| bytes.len() as u64)
-            .sum();
+        let unfinished: u64 =
+            files.filter(|(_, bytes)| is_unfinished(bytes)).map(|(_, bytes)| bytes.len() as u64).sum();
         if unfinished < shortfall {
             return Ok(());
         }

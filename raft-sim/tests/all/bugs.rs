@@ -7,7 +7,12 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 70] = [
+const ORACLES: [&str; 75] = [
+    "membership-change",
+    "outcome",
+    "catching-up",
+    "disk-use",
+    "session-table",
     // The ghost oracles, in raft-sim/src/oracle.
     "abstaining",
     "ack-durable",
