@@ -461,7 +461,7 @@ mod tests {
             let json = serde_json::to_string(&setup).unwrap();
             assert_eq!(serde_json::from_str::<Setup>(&json).unwrap(), setup);
             assert!(setup.faults.is_sorted_by_key(|fault| fault.at));
-            assert_eq!(setup.is_faultless(), setup.mode == Mode::Control, "seed {seed}");
+            assert_eq!(setup.is_faultless(0), setup.mode == Mode::Control, "seed {seed}");
         }
     }
 }

@@ -24,6 +24,11 @@ pub(super) fn report(advice: Advice) -> AdviceReport {
             let what = format!("the other voters answer after {millis} ms");
             raise("long_round_trip", what, "--election-timeout-ms", format!("to {}", ROUND_TRIPS * millis))
         }
+        Advice::SlowDisk { write, .. } => {
+            let millis = write.0.div_ceil(1_000);
+            let what = format!("there is no leader, and a write takes {millis} ms");
+            raise("slow_disk", what, "--election-timeout-ms", format!("to {}", ROUND_TRIPS * millis))
+        }
         Advice::FollowerOvertaken { member, .. } => {
             let what = format!(
                 "node {} had not caught up when a new snapshot was due, and begins anew",
