@@ -71,6 +71,7 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
             pairs::draw(setup, &mut deployment, d);
         }
     }
+    setup.faults.retain(|fault| fault.at < setup.horizon);
     setup.faults.sort_by_key(|fault| fault.at);
     deployment.faults.sort_by_key(|fault| fault.at);
     deployment

@@ -4,18 +4,36 @@
 use raft_sim::choices::Choices;
 use raft_sim::counts::Effect;
 use raft_sim::run::{RunOptions, RunReport, run_seed};
-use raft_sim::schedule::{Deception, FaultKind};
-use raft_sim::swarm::{self, Setup};
+use raft_sim::schedule::{Deception, Fault, FaultKind, Target};
+use raft_sim::swarm::{self, Mode, Setup};
 
-/// Runs with a slow clock of which the nodes know nothing. The first 100 seeds have many.
+/// Short runs of three nodes in which the clock of a leader slows down again and again, and the nodes know nothing of it. Some other
+/// faults do not matter.
+pub(crate) fn slow_clocks() -> impl Iterator<Item = Setup> {
+    let drawn = (0..2_000).map(|seed| swarm::draw(seed, &mut Choices::seeded(seed)));
+    drawn.filter(|setup| setup.mode == Mode::Control && setup.nodes() == 3 && setup.lives == 1).map(
+        |mut setup| {
+            let timeout = setup.settings.election_timeout;
+            let kinds =
+                [FaultKind::StaleLeader(Deception::SlowClock(8)), FaultKind::Snapshot(Target::Leader)];
+            let fault = |(number, what): (u64, FaultKind)| Fault {
+                at: number * 4 * timeout,
+                duration: 4 * timeout,
+                what,
+            };
+            setup.faults = (1..12u64).zip(kinds.into_iter().cycle()).map(fault).collect();
+            (setup.settings.lease_drift_ppm, setup.events) = (Some(0), 4_000);
+            (setup.load.sticking_ppm, setup.load.think, setup.load.weights) =
+                (500_000, timeout / 4, [1, 0, 0, 0, 3]);
+            setup
+        },
+    )
+}
+
 fn runs(edit: fn(&mut Setup)) -> impl Iterator<Item = RunReport> {
-    let slows = |what: &FaultKind| matches!(what, FaultKind::StaleLeader(Deception::SlowClock(_)));
-    (0..100).map(|seed| swarm::draw(seed, &mut Choices::seeded(seed))).filter_map(move |mut setup| {
-        setup.settings.lease_drift_ppm = Some(0);
+    slow_clocks().map(move |mut setup| {
         edit(&mut setup);
-        let is_slowed = setup.faults.iter().any(|fault| slows(&fault.what));
-        let options = || RunOptions { setup: Some(setup.clone()), ..RunOptions::default() };
-        is_slowed.then(|| run_seed(setup.seed, &options()))
+        run_seed(setup.seed, &RunOptions { setup: Some(setup), ..RunOptions::default() })
     })
 }
 

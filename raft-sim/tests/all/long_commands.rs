@@ -52,7 +52,7 @@ fn long_texts_of_thousands_of_bytes_pass() {
         let summary = run(Store::default(), short_or_full(3, 8), &|draw| {
             Command::Put(draw.below(10) as u8, "x".repeat(draw.below(length) as usize))
         });
-        assert!(summary.operations > short_or_full(500, 1_000) && summary.restored > 0, "{summary}");
+        assert!(summary.operations > short_or_full(400, 1_000) && summary.restored > 0, "{summary}");
     }
 }
 

@@ -48,8 +48,8 @@ fn assert_needed(ingredient: Ingredient, without: &dyn Fn(&mut Setup)) {
     assert_eq!(of(&all, true), [], "hit without {ingredient:?}");
     assert!(!of(&all, false).is_empty(), "nothing at all is hit without {ingredient:?}");
     // The short form ends at the first seed that hits one.
-    let hits = marks(without, true).take(SEEDS).filter(|marks| !of(marks, true).is_empty());
-    assert!(hits.take(short_or_full(1, SEEDS)).count() > 0, "none is hit with {ingredient:?} either");
+    let hits = marks(without, true).take(4 * SEEDS).filter(|marks| !of(marks, true).is_empty());
+    assert!(hits.take(short_or_full(1, 2)).count() > 0, "none is hit with {ingredient:?} either");
 }
 
 #[test]

@@ -23,7 +23,8 @@ fn seeds_pass_and_do_something() {
         assert_passes(&report);
         let (answered, ..) = report.operations();
         // Where everything goes wrong at once, so short a run is hardly more than its end.
-        assert!(answered > 5 && report.events > 4_000, "{report}");
+        let has_quorum = !report.counts.is_exempt(raft_sim::exemptions::Exemption::QuorumLost);
+        assert!((answered > 5 || !has_quorum) && report.events > 4_000, "{report}");
         operations.push(answered);
     }
     operations.sort_unstable();

@@ -12,14 +12,9 @@ use raft_sim::swarm::{self, Setup};
 #[test]
 fn what_does_not_matter_is_left_away() {
     let slows = |what: &FaultKind| matches!(what, FaultKind::StaleLeader(Deception::SlowClock(_)));
-    let failing = (250..1_000).find_map(|seed| {
-        let mut setup = swarm::draw(seed, &mut Choices::seeded(seed));
-        // Larger runs take longer.
-        if setup.nodes() > 3 || !setup.faults.iter().any(|fault| slows(&fault.what)) {
-            return None;
-        }
-        (setup.settings.lease_drift_ppm, setup.excuses_stale_reads) = (Some(0), false);
-        let options = RunOptions { setup: Some(setup.clone()), ..RunOptions::default() };
+    let failing = crate::leases::slow_clocks().find_map(|setup| {
+        let (seed, options) =
+            (setup.seed, RunOptions { setup: Some(setup.clone()), ..RunOptions::default() });
         run_seed(seed, &options).failure.map(|failure| (setup, failure))
     });
     let (setup, failure) = failing.expect("these seeds have many slow clocks");
@@ -35,7 +30,11 @@ fn what_does_not_matter_is_left_away() {
     println!("{}", shrunk.paragraph());
     let left = &shrunk.report.setup;
     assert_eq!(shrunk.report.failure.as_ref().map(|now| &now.oracle), Some(&failure.oracle));
-    assert!(sizes.is_sorted_by(|before, after| before >= after), "{sizes:?}");
+    // A step may trade faults for fewer events.
+    assert!(
+        sizes.iter().all(|faults| *faults <= setup.faults.len()) && sizes.last() == sizes.iter().min(),
+        "{sizes:?}"
+    );
     // The slow clock of a leader is all that it takes.
     assert!(left.faults.len() <= 2 && left.faults.iter().any(|fault| slows(&fault.what)));
     let size = Size::of(&shrunk.report);

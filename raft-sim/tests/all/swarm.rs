@@ -154,19 +154,19 @@ fn a_kind_with_a_schedule_is_planned_in_a_little_less_than_half_of_the_runs() {
     let shares = on.iter().map(|(name, count)| (*name, per_mille(*count, swarm.len()))).collect::<Vec<_>>();
     assert_eq!(shares.len(), SCHEDULED_KINDS, "{shares:?}");
     for (name, share) in &shares {
-        // It needs runs that compare states, and whose members stay.
-        let least = if *name == "another state" { 200 } else { 400 };
+        // The first needs runs that compare states, and whose members stay. The second may end what a run can prove.
+        let least = if ["another state", "disk set back"].contains(name) { 180 } else { 400 };
         assert!((least..=540).contains(share), "{name} is planned in {share} of 1000 runs: {shares:?}");
     }
 }
 
 #[test]
-fn about_one_run_in_four_has_an_operator_and_only_those_have_spares() {
+fn about_one_run_in_three_has_an_operator_and_only_those_have_spares() {
     let is_of_members =
         |what: &FaultKind| what.is_operation() && !matches!(what, FaultKind::Upgrade | FaultKind::Downgrade);
     let has_operator = |setup: &&Setup| setup.faults.iter().any(|fault| is_of_members(&fault.what));
     let share = per_mille(setups().iter().filter(has_operator).count(), setups().len());
-    assert!((220..=330).contains(&share), "{share} of 1000 have an operator");
+    assert!((300..=400).contains(&share), "{share} of 1000 have an operator");
     for setup in setups().iter().filter(|setup| !has_operator(setup)) {
         assert!(setup.spares == 0 || setup.faults.is_empty() || setup.lives > 1, "seed {}", setup.seed);
     }
@@ -267,7 +267,7 @@ fn every_bound_is_drawn_from_its_minimum_up() {
     }
     let settings = setups().iter().map(|setup| &setup.settings);
     let without_forwarding = settings.filter(|settings| !settings.forwarding).count();
-    assert!((200..=300).contains(&per_mille(without_forwarding, setups().len())), "{without_forwarding}");
+    assert!((120..=200).contains(&per_mille(without_forwarding, setups().len())), "{without_forwarding}");
 }
 
 #[test]
@@ -276,12 +276,18 @@ fn some_disks_and_links_are_slow_all_the_time_and_never_in_a_control() {
         assert!(!with_mode(Mode::Control).any(is));
         per_mille(setups().iter().filter(|setup| is(setup)).count(), setups().len())
     };
-    assert!((250..380).contains(&share(&|setup| setup.disk.sync_steady > 0)));
+    assert!((180..320).contains(&share(&|setup| setup.disk.sync_steady > 0)));
     assert!((180..290).contains(&share(&|setup| setup.disk.bytes_per_second > 0)));
     assert!((250..380).contains(&share(&|setup| setup.network.bytes_per_second > 0)));
     let slowest =
         setups().iter().map(|setup| setup.settings.election_timeout / setup.disk.sync_steady.max(1)).min();
-    assert_eq!(slowest, Some(3), "a sync takes up to a third of an election timeout");
+    assert!(slowest < Some(3), "some disks are not fitted to the election timeout");
+}
+
+#[test]
+fn about_a_third_of_the_runs_has_the_default_settings() {
+    let count = setups().iter().filter(|setup| setup.settings == Settings::default()).count();
+    assert!((250..=380).contains(&per_mille(count, setups().len())), "{count}");
 }
 
 /// What recovers from losses is compared with what was before them: nothing else may have changed.
@@ -304,7 +310,7 @@ fn some_runs_tell_no_node_from_another_and_some_leave_one_behind() {
         let (network, disk) = (&setup.network, &setup.disk);
         (network.jitter, network.asymmetry, disk.sync_latency) == (0, 1, 10) && setup.outage > 0
     };
-    assert!((50..=130).contains(&share(&is_even)), "{}", share(&is_even));
+    assert!((30..=80).contains(&share(&is_even)), "{}", share(&is_even));
     assert!((140..=220).contains(&share(&|setup| setup.laggard)), "{}", share(&|setup| setup.laggard));
 }
 

@@ -4,28 +4,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_sim::choices::Choices;
 use raft_sim::run::{RunOptions, run_seed};
-use raft_sim::schedule::{Deception, FaultKind};
 use raft_sim::swarm;
 use raft_sim::why::{NoAnswer, why};
 
 /// A leader with a lease answers stale reads if its clock slows down: see `leases.rs`. Whether a client asks it then is a matter of chance.
 #[test]
 fn long_more_futures_fail_after_the_event_than_before() {
-    let slows = |what: &FaultKind| matches!(what, FaultKind::StaleLeader(Deception::SlowClock(_)));
-    // The short form begins at the seed that the full form finds.
-    let failing = (crate::length::short_or_full(535, 0)..1_000).find_map(|seed| {
-        let mut setup = swarm::draw(seed, &mut Choices::seeded(seed));
-        setup.events = setup.events.min(4_000);
-        if !setup.faults.iter().any(|fault| slows(&fault.what)) {
-            return None;
-        }
-        (setup.settings.lease_drift_ppm, setup.excuses_stale_reads) = (Some(0), false);
-        let options = RunOptions { setup: Some(setup.clone()), ..RunOptions::default() };
+    let failing = crate::leases::slow_clocks().find_map(|setup| {
+        let (seed, options) =
+            (setup.seed, RunOptions { setup: Some(setup.clone()), ..RunOptions::default() });
         // Longer runs take longer.
         let failure = run_seed(seed, &options).failure.filter(|failure| failure.event < 4_000);
         failure.map(|failure| (setup, failure))
     });
-    let (setup, failure) = failing.expect("the first 1,000 seeds have many slow clocks");
+    let (setup, failure) = failing.expect("one of them has a stale read");
     let found = why(&setup, 4, 2, &|| false).expect("it fails");
     assert_eq!(found.failure, failure);
     assert!(found.shares.is_sorted_by_key(|share| share.event));
