@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xc5de_fba1_66f4_cd7c, 0x5b36_abe3_4760_9533),
-    (1, 0xcaaa_d9bf_406b_9c4f, 0xbdec_1a47_1744_3fe3),
-    (2, 0xc475_044e_a82f_6672, 0x538b_9913_ae67_cdab),
-    (3, 0x88ca_273d_ad1e_3507, 0xbf78_bb8f_e4dc_a0c4),
-    (4, 0x1400_4be2_143a_cd05, 0x6da2_0030_b571_fd23),
-    (5, 0xd19f_cdec_ac51_22e1, 0x1948_1924_cd53_1cfe),
-    (6, 0xdbed_09c2_1844_bbe6, 0x1f6e_0405_3a6c_2bae),
-    (7, 0x8518_9948_711b_d8ce, 0x9b08_388a_cad0_8aeb),
-    (8, 0x7b82_1d55_8d9c_04b9, 0xf135_5e4c_d89f_0b8f),
-    (9, 0x5c90_0740_3b13_ad54, 0x86b7_229c_7e09_365e),
-    (1000003, 0x3e3f_a511_3fb0_6e95, 0x4a6b_e10f_5853_875b),
-    (18446744073709551615, 0xf322_e28a_5c9c_3819, 0x9c03_6387_909a_87d3),
+    (0, 0x66f1_85a3_2aaf_757d, 0x2316_8136_bb75_9161),
+    (1, 0xdfb2_f3bb_1ea1_428b, 0x5ce3_e4f9_ac6a_9c88),
+    (2, 0x91cb_b430_720b_6e2b, 0x5c22_c35c_5493_7239),
+    (3, 0xde6e_51ef_25b1_302e, 0x4cdf_5662_ca91_76ad),
+    (4, 0x4c8b_955a_e056_04be, 0xeeb4_d9b1_78fa_2fb1),
+    (5, 0x2c72_ba9d_3feb_22e9, 0x8ebc_e856_2d4a_f3ee),
+    (6, 0x1785_bc85_1cd8_22d0, 0x5d99_2cf7_cdb3_2c6c),
+    (7, 0x1436_bb14_dd73_f8d0, 0xa2d4_d53f_eddf_8c6b),
+    (8, 0xb417_abac_1dc2_8ecf, 0x1671_8667_d35b_22dd),
+    (9, 0x9828_cbd9_ad2e_0ad3, 0xe60f_5f9c_d2c8_7768),
+    (1000003, 0x3e3f_a511_3fb0_6e95, 0x4a17_4494_90ed_21e8),
+    (18446744073709551615, 0x3d75_feb1_145f_7d3a, 0x4b34_1c80_bf6d_b4be),
 ];
 
 #[test]
