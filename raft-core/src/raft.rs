@@ -27,6 +27,7 @@ mod node;
 mod output;
 mod pace;
 mod pin;
+mod pre_votes;
 mod progress;
 mod proposals;
 mod queue;
@@ -73,12 +74,12 @@ use log::Log;
 pub use memory::Memory;
 use node::Node;
 use output::Output;
+use pre_votes::PreVotes;
 use proposals::Proposals;
 use queue::Queue;
 use read::LocalReads;
 use receive::check_chunk;
 use role::Role;
-use rtt::Stopwatch;
 pub use stop::{HostError, StopCause};
 use term::TermCheck;
 
@@ -163,7 +164,7 @@ impl Raft {
             configurations,
             level_known_from,
             repair_write: WriteNumber(0),
-            pre_votes: Stopwatch::default(),
+            pre_votes: PreVotes::default(),
             removed_as_of: None,
             leaderships_lost: 0,
             changes: 0,

@@ -21,19 +21,22 @@ exemptions! {
          The run counts the stale read, its client asks again, and all other rules still hold.",
     UnnoticedRollback "unnoticed-rollback" 50
         "A disk is set back, and no member that answers in time has heard a promise that it lacks, such as a leader's last commit. The node may then break \
-         that promise. The run goes on; if a rule fails afterwards, the run ends there.",
+         that promise. The run goes on; if a rule about the cluster fails afterwards, the run ends there.",
     QuorumLost "quorum-lost" 100
         "So many disks are damaged, set back or wiped that the others can't elect a leader, or a change is forced on voters that \
          can't, or their damage is too recent for the leader to know. No progress is demanded. All other rules still hold.",
     WritesLost "writes-lost" 120
         "The cluster is founded anew from a member whose log is not the committed one. The history of the clients is judged \
          up to that moment. All other rules hold in the new epoch too.",
-    WrongMajority "wrong-majority" 20
+    WrongMajority "wrong-majority" 50
         "A snapshot has spread a wrong state, and its copies count as witnesses: after a restart, or after several digests. \
          They stop a right replica, and the run ends there.",
     ShortTimeout "short-timeout" 60
-        "A round trip, or the four syncs of an election, take longer than the election timeout, which is never so with the default settings. No progress is \
-         demanded, if a node says that `election_timeout` must be raised.",
+        "A round trip or four syncs take longer than `election_timeout`, or two round trips and four syncs longer than `proposal_timeout`. \
+         That is never so with the default settings. No progress is demanded, if a node says that one of the two must be raised.",
+    LongCommand "long-command" 20
+        "A command is longer than the queue of a link, and hosts send a message at once. It must still get through, but the link may \
+         drop as many times more as the command is longer.",
     RefusedFounding "refused-founding" 30
         "No snapshot has room for the founding configuration. The first node must refuse to start, and the run ends there.",
 }

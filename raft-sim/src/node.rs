@@ -25,6 +25,8 @@ use crate::world::set_back::SetBack;
 pub(crate) struct Node<S: Machine> {
     pub(crate) disk: VirtualDisk,
     pub(crate) clock: Clock,
+    /// That of its last process.
+    pub(crate) election_timeout: u64,
     /// For the disk's latency, and for the effects of a crash.
     pub(crate) disk_stream: Stream,
     /// For the times of crashes.
@@ -195,6 +197,7 @@ impl<S: Machine> Node<S> {
         Node {
             disk: initialised(setup, Epoch(0), member, founding),
             clock: Clock::new(offset, ppm),
+            election_timeout: setup.settings.election_timeout,
             disk_stream,
             crash_stream: choices.stream("crash", number, 0),
             generation: 0,

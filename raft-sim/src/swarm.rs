@@ -4,6 +4,7 @@
 //! the time finds less than many runs in which some things go wrong. One run in eight has all faults on. One run in sixteen has
 //! latency only, against false alarms.
 
+mod changes;
 mod deployment;
 mod environment;
 mod faults;

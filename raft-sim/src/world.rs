@@ -23,6 +23,7 @@ mod foreign;
 mod founding;
 mod further;
 mod futures;
+mod growth;
 pub(crate) mod handover;
 pub(crate) mod headway;
 mod healing;
@@ -77,7 +78,7 @@ use crate::measures::Measures;
 use crate::network::Network;
 use crate::node::Node;
 use crate::oracle::Oracles;
-use crate::schedule::FaultKind;
+use crate::schedule::{FaultKind, nodes_of};
 use crate::swarm::{Deployment, Setup};
 use crate::trace::{Fingerprint, Trace};
 use crate::workload::Workload;
@@ -105,6 +106,8 @@ use waste::Waste;
 const STEPS_AT_ONCE_MAX: u64 = 100_000;
 /// Events that waited for a paused process reach it within this many microseconds.
 const WAKE_SPREAD: u64 = 4;
+/// The id of the first learner that never runs.
+const ABSENT: u64 = 100;
 
 /// The whole state of a run. A clone continues exactly as the original does.
 #[derive(Clone, Debug)]
@@ -191,6 +194,12 @@ pub(crate) struct World<S: Machine, W> {
     load: Load<S>,
     /// Nodes start with `recall_timeout` 0.
     skips_recall: bool,
+    /// The operator has raised the deployment's limit for snapshots.
+    has_raised_limit: bool,
+    /// The operator of the healed core has asked for one more voter.
+    has_grown: bool,
+    /// A client has sent a command to the healed core.
+    has_written: bool,
     /// The longest snapshot that a node has written.
     longest_snapshot: u64,
     /// A link of the healed core was bad.
@@ -232,9 +241,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let members: Vec<Member> = (1..=count as u64).map(first_member).collect();
         let mut founding = Configuration::of_voters(members[..voters].iter().copied());
         founding.feature_level = Versions::new(setup.old_version).of(0);
+        let learners = nodes_of(deployment.learners).filter(|node| (voters..count).contains(node));
+        let absent = (0..deployment.absent_learners).map(|number| first_member(ABSENT + u64::from(number)));
+        founding.learners = learners.map(|node| members[node]).chain(absent).collect();
         if deployment.address_bytes > 0 {
             founding.addresses =
-                founding.voters.iter().map(|voter| (voter, address_of(voter, &deployment))).collect();
+                founding.members().map(|member| (member, address_of(member, &deployment))).collect();
         }
         let mut nodes = Vec::with_capacity(count);
         for (number, member) in (0..).zip(&members) {
@@ -263,6 +275,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             outcomes: Outcomes::default(),
             load,
             skips_recall: false,
+            has_raised_limit: false,
+            has_grown: false,
+            has_written: false,
             longest_snapshot: 0,
             now: 0,
             steps_at_now: 0,

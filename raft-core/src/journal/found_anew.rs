@@ -124,16 +124,16 @@ pub fn found_anew(
         ..Write::default()
     };
     let at_peace = Write { hard_state: Some(HardState { term, ..HardState::default() }), ..Write::default() };
+    // A damaged log may end before the commit index, which must not come to mean the new entries there.
+    let covered = restored.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);
+    let known_commit = restored.knowledge().commit.min(last.index).max(covered);
     let mut ops = Vec::new();
     for (number, write) in (1..).zip([alone, at_peace]) {
-        let news =
-            News { commit: restored.knowledge().commit, has_other_voters: false, heard: Some(Vec::new()) };
+        let news = News { commit: known_commit, has_other_voters: false, heard: Some(Vec::new()) };
         journal.submit(Persist { boot: restored.boot(), number: WriteNumber(number), write, news });
         ops.extend(journal.poll_batch().expect("a write is queued, and no batch is under way").ops);
         let _ = journal.handle_batch_done(); // No node waits for the proof.
     }
     super::epoch::write(epoch, &mut ops);
-    let covered = restored.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);
-    let known_commit = restored.knowledge().commit.min(last.index).max(covered);
     Ok(FoundedAnew { epoch, before, last, known_commit, abstained: old.abstaining, ops })
 }

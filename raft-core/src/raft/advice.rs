@@ -8,6 +8,9 @@ use super::Raft;
 use super::role::Role;
 use crate::types::{Member, Span};
 
+/// A command at a follower takes up to so many round trips, and as many writes.
+const COMMAND_STEPS: u64 = 3;
+
 /// What an operator should change. Show it to them: the text says what and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -24,6 +27,12 @@ pub enum Advice {
     SlowDisk {
         /// How long the last write took.
         write: Span,
+    },
+    /// Links and disks are so slow that commands may take longer than `proposal_timeout`, and end with an unknown outcome.
+    #[non_exhaustive]
+    ShortProposalTimeout {
+        /// How long a command at the farthest member may take.
+        command: Span,
     },
     /// Clients wrote more than `pinned_bytes_max` while a follower caught up, and it has to begin anew.
     #[non_exhaustive]
@@ -47,6 +56,7 @@ impl Advice {
     pub fn setting(&self) -> Option<&'static str> {
         match self {
             Advice::LongRoundTrip { .. } | Advice::SlowDisk { .. } => Some("election_timeout"),
+            Advice::ShortProposalTimeout { .. } => Some("proposal_timeout"),
             Advice::FollowerOvertaken { .. } => Some("pinned_bytes_max"),
             Advice::StateTooLong { .. } => Some("snapshot_bytes_max"),
             Advice::TooManyMembers => None,
@@ -72,6 +82,10 @@ impl fmt::Display for Advice {
                     "a write takes {millis} ms; raise election_timeout to {} ms on all members",
                     4 * millis
                 )
+            }
+            Advice::ShortProposalTimeout { command } => {
+                let millis = command.0.div_ceil(1_000);
+                write!(f, "a command may take {millis} ms; raise proposal_timeout to {} ms on all members", 4 * millis)
             }
             Advice::FollowerOvertaken { member } => {
                 write!(
@@ -101,7 +115,7 @@ impl Raft {
             Role::Leader(leader) => (leader.round_trip(&self.node), leader.overtaken),
             Role::Follower(follower) if follower.leader.is_some() => (Span(0), None),
             Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => {
-                (self.node.pre_votes.took(), None)
+                (self.node.pre_votes.round_trip(), None)
             }
         };
         if round_trip.0 > self.node.config.election_timeout.0 / 2 {
@@ -110,6 +124,13 @@ impl Raft {
         let write = self.node.durability.last_took();
         if self.leader().is_none() && write.0 > self.node.config.election_timeout.0 / 2 {
             return Some(Advice::SlowDisk { write });
+        }
+        if let Role::Leader(leader) = &self.role {
+            let link = leader.peers.iter().map(|(_, peer)| peer.round_trip.link()).max().unwrap_or_default();
+            let command = Span(link.0.saturating_add(write.0).saturating_mul(COMMAND_STEPS));
+            if command > self.node.config.proposal_timeout {
+                return Some(Advice::ShortProposalTimeout { command });
+            }
         }
         let too_many = (!self.configuration().fits_snapshot()).then_some(Advice::TooManyMembers);
         overtaken.map(|member| Advice::FollowerOvertaken { member }).or(too_many)

@@ -21,6 +21,19 @@ pub(super) struct PreCandidate {
     pub(super) votes: Votes,
     /// The voters that were not asked yet.
     pub(super) to_ask: VecDeque<Member>,
+    pub(super) rivalry: Rivalry,
+}
+
+/// What a pre-candidate does about another one that asks meanwhile.
+///
+/// Random timeouts keep campaigns apart only if a round trip is much shorter than they are. Otherwise most terms end in a split vote.
+/// But two nodes that would split it get each other's question before their own answers. So on long links, the one with the older log
+/// or the lower id does not campaign. It never yields twice in a row: the other one may hear no answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Rivalry {
+    Insists,
+    MayYield,
+    Yielded,
 }
 
 impl PreCandidate {

@@ -4,16 +4,20 @@ use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 
 use super::abstention::Abstaining;
-use super::candidate::{Candidate, PreCandidate};
+use super::candidate::{Candidate, PreCandidate, Rivalry};
 use super::follower::Follower;
 use super::handover::CLAIM_DOUBLINGS_MAX;
 use super::leader::Leader;
+use super::pre_votes::PreVotes;
 use super::role::Role;
 use super::votes::Votes;
 use super::{Node, Raft, Sender};
 use crate::error::Violation;
 use crate::message::{Message, PreVote, PreVoteAnswer, RequestVote, VoteAnswer, VoteDecision};
 use crate::types::{Index, Instant, LogId, Member, Span, Term};
+
+/// A round trip is long from this part of an election timeout on.
+const LONG_PART: u64 = 8;
 
 impl Raft {
     /// Becomes a follower in a higher term, in which it has not voted. The leader of that term is not known yet.
@@ -57,7 +61,10 @@ impl Raft {
                 return Err(Violation::TwoLeaders { term, known, other: from.member });
             }
             Some(_) => {}
-            None => self.become_follower(Some(from)),
+            None => {
+                self.become_follower(Some(from));
+                self.node.pre_votes = PreVotes::default();
+            }
         }
         self.node.leader_heard = Some(self.node.now);
         self.node.has_newer_log = false;
@@ -124,22 +131,32 @@ impl Raft {
             Role::PreCandidate(candidate) => candidate.confirmed,
             Role::Candidate(_) | Role::Leader(_) => Index(0),
         };
+        let has_yielded = matches!(&self.role, Role::PreCandidate(last) if last.rivalry == Rivalry::Yielded);
         let node = &mut self.node;
+        let is_far = node.pre_votes.round_trip().0 > node.config.election_timeout.0 / LONG_PART;
         node.reads.ask_again();
         self.role = Role::PreCandidate(PreCandidate {
+            rivalry: if is_far && !has_yielded { Rivalry::MayYield } else { Rivalry::Insists },
             election_deadline: node.random_deadline(),
             round: node.next_question(),
             confirmed,
             votes: Votes::of_candidate(node.identity.member),
             to_ask: node.other_voters(),
         });
-        node.pre_votes.start(node.questions, node.now);
+        node.pre_votes.begin(node.questions, node.now);
         self.count_pre_votes();
     }
 
     pub(super) fn handle_pre_vote(&mut self, from: Sender, m: &PreVote) {
         let is_free = m.term.next() > self.node.hard_state.term && !self.is_sticky();
         let decision = if is_free { self.node.decide(m.last) } else { VoteDecision::Refused };
+        if let Role::PreCandidate(own) = &mut self.role
+            && own.rivalry == Rivalry::MayYield
+            && decision.is_granted()
+            && (m.last, from.member) > (self.node.log.last(), self.node.identity.member)
+        {
+            own.rivalry = Rivalry::Yielded;
+        }
         let answer = PreVoteAnswer { term: self.node.hard_state.term, round: m.round, decision };
         let not_member = self.node.not_member(from.member, m).filter(|_| !decision.is_granted());
         self.node.has_newer_log |= is_free && not_member.is_none() && m.last < self.node.log.last();
@@ -148,7 +165,7 @@ impl Raft {
     }
 
     pub(super) fn handle_pre_vote_answer(&mut self, from: Sender, m: &PreVoteAnswer) {
-        self.node.pre_votes.stop(m.round, self.node.now);
+        self.node.pre_votes.note_answer(m.round, self.node.now);
         if let Role::PreCandidate(candidate) = &mut self.role
             && candidate.round == m.round
         {
@@ -159,6 +176,7 @@ impl Raft {
 
     fn count_pre_votes(&mut self) {
         if let Role::PreCandidate(candidate) = &self.role
+            && candidate.rivalry != Rivalry::Yielded
             && candidate.votes.elect(self.node.configuration())
         {
             self.start_election(false);
@@ -220,6 +238,7 @@ impl Raft {
             candidate.votes.insert(voter, decision);
             if candidate.votes.elect(self.node.configuration()) {
                 let round_trip = candidate.asked.map_or(Span(0), |asked| self.node.now.since(asked));
+                self.node.pre_votes = PreVotes::default();
                 self.role = Role::Leader(Leader::take_office(&mut self.node, round_trip));
             }
         }

@@ -14,12 +14,12 @@ use super::jitter::Jitter;
 use super::load::Loads;
 use super::log::Log;
 use super::output::Output;
+use super::pre_votes::PreVotes;
 use super::proposals::Proposals;
 use super::queue::Queue;
 use super::read::LocalReads;
 use super::recall::{Recalling, SetBack};
 use super::receive::Receiving;
-use super::rtt::Stopwatch;
 use super::stop::StopCause;
 use crate::action::{Action, RoleChange};
 use crate::config::Config;
@@ -45,8 +45,8 @@ pub(super) struct Node {
     pub(super) configurations: Vec<(Index, Configuration)>,
     /// The feature level of the entries before this index is not known.
     pub(super) level_known_from: Index,
-    /// How long a pre-vote takes to be answered.
-    pub(super) pre_votes: Stopwatch,
+    /// The pre-votes since this node last knew a leader.
+    pub(super) pre_votes: PreVotes,
     /// A committed entry that the log lacks, and as of which this node is no member: see [`Message::NotMember`].
     pub(super) removed_as_of: Option<LogId>,
     /// How many leaderships this node lost in this boot; see [`CLAIM_DOUBLINGS_MAX`](super::handover::CLAIM_DOUBLINGS_MAX).

@@ -204,9 +204,13 @@ impl<S: StateMachine> Replica<S> {
     /// What an operator should change, by what this node has met lately. Ask now and then.
     #[must_use]
     pub fn advice(&self) -> Option<Advice> {
-        self.too_long()
-            .map(|TooLong { bytes, .. }| Advice::StateTooLong { bytes })
-            .or_else(|| self.raft.advice())
+        let too_long = self.too_long().map(|TooLong { bytes, .. }| Advice::StateTooLong { bytes });
+        // Without a leader, nothing is as urgent as what prevents its election.
+        if self.raft.leader().is_none() {
+            self.raft.advice().or(too_long)
+        } else {
+            too_long.or(self.raft.advice())
+        }
     }
 
     /// The last snapshot, if it is longer than the present limit.

@@ -386,7 +386,7 @@ pub(crate) fn of_effect(effect: Effect) -> (Needs, u64) {
         Effect::ChangesCancelled => (changes, 75),
         Effect::ChangesTimedOut => (changes, 30),
         Effect::ChangesCutOff => (changes, 550),
-        Effect::ChangesSkipped => (changes, 55),
+        Effect::ChangesSkipped => (changes, 0), // The operator leaves none out.
         Effect::ChangesRefusedUnderWay => (changes, 490),
         Effect::ChangesRefusedNotReady => (changes, 636),
         Effect::ChangesRefusedNoQuorum => (changes, 86),

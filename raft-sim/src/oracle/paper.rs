@@ -125,6 +125,7 @@ fn state(status: &Status) -> State {
         },
         term: status.term.0,
         voted_for: status.vote.map(name),
+        first: status.log_start.0,
         last: place(status.last),
         commit: status.commit.0,
         is_damaged: status.abstaining,

@@ -104,6 +104,11 @@ impl Oracles {
         self.models[self.places[node]].rotted = true;
     }
 
+    /// Whether the oracles have read all that is durable of a node's last segment. They would take rot in the rest for its end.
+    pub(crate) fn has_read(&self, node: usize, file: &str) -> bool {
+        self.models[self.places[node]].reader.has_read(file)
+    }
+
     /// The end of a node's durable log.
     pub(crate) fn durable_end(&self, node: usize) -> raft_core::Index {
         self.models[self.places[node]].image.log.end()

@@ -27,6 +27,10 @@ pub(crate) struct Deployment {
     pub(crate) snapshot_bytes_max: Option<u64>,
     /// The address of each member has at least so many bytes.
     pub(crate) address_bytes: u64,
+    /// The spares that are learners from the beginning.
+    pub(crate) learners: u16,
+    /// So many more learners are members from the beginning, and never run.
+    pub(crate) absent_learners: u8,
     /// The nodes that have other settings than the setup, and new ones at each start.
     pub(crate) varied: u16,
     /// During the chaos, a command comes this often, whether or not the earlier ones were answered. 0: none does.
@@ -57,6 +61,8 @@ pub(crate) enum Further {
     FoundAnew(u8),
     /// From now on nodes start with `recall_timeout` 0, as if the operator wanted to restore all directories.
     SkipRecall,
+    /// The state of the leader becomes wrong, and half of the members ask for it in place of their own.
+    SpreadWrongState,
 }
 
 impl Deployment {
@@ -79,12 +85,28 @@ impl Deployment {
         broken.map_or(Ok(()), |(_, setting, rule)| Err(ConfigError { setting, rule }))
     }
 
+    /// Each `distance` that a run has.
+    fn distances(&self) -> impl Iterator<Item = u64> {
+        let route = |fault: &FurtherFault| {
+            if let Further::Reroute(distance) = fault.what { Some(distance) } else { None }
+        };
+        self.faults.iter().filter_map(route).chain([self.distance])
+    }
+
     /// The most time that the deployment ever adds to a datagram.
     pub(crate) fn longest_distance(&self) -> u64 {
-        let route =
-            |fault: &FurtherFault| if let Further::Reroute(distance) = fault.what { distance } else { 0 };
         let far = if self.far == 0 { 0 } else { self.far_distance };
-        self.faults.iter().map(route).fold(self.distance, u64::max).saturating_add(far)
+        self.distances().fold(0, u64::max).saturating_add(far)
+    }
+
+    /// The least time that it ever adds.
+    pub(crate) fn shortest_distance(&self) -> u64 {
+        self.distances().fold(u64::MAX, u64::min)
+    }
+
+    /// Whether so many members, and the absent ones, may be too many for the 4 KiB in which a snapshot names them.
+    pub(crate) fn may_overfill(&self, members: u64) -> bool {
+        (members + u64::from(self.absent_learners)) * (self.address_bytes + 32) > 3_800
     }
 
     /// The deployment of one life. `setup` is that of the whole run.
@@ -109,6 +131,8 @@ impl Deployment {
             (format!("a state of {} bytes", self.state_bytes), Deployment { state_bytes: 0, ..same() }),
             ("a limit for snapshots".to_owned(), Deployment { snapshot_bytes_max: None, ..same() }),
             ("long addresses".to_owned(), Deployment { address_bytes: 0, ..same() }),
+            ("founding learners".to_owned(), Deployment { learners: 0, ..same() }),
+            ("absent learners".to_owned(), Deployment { absent_learners: 0, ..same() }),
             ("members with other settings".to_owned(), Deployment { varied: 0, ..same() }),
             ("steady load".to_owned(), Deployment { steady: 0, ..same() }),
             ("catching up under load".to_owned(), Deployment { catch_up_bytes: 0, ..same() }),
@@ -141,6 +165,7 @@ impl Further {
             Further::Reroute(_) => "other routes",
             Further::FoundAnew(_) => "founding anew",
             Further::SkipRecall => "starts without the rollback check",
+            Further::SpreadWrongState => "a wrong state that spreads",
         }
     }
 }

@@ -7,7 +7,7 @@
 //! | the others | every limit from its minimum up | as fast and short as such limits need: `swarm.rs` |
 
 use super::deployment::{Deployment, Further, FurtherFault};
-use super::{Mode, Settings, Setup, Wishes, one_in, pairs};
+use super::{Mode, Settings, Setup, Wishes, changes, one_in, pairs};
 use crate::choices::{Choices, Draw};
 use crate::schedule::{Fault, FaultKind, Target};
 
@@ -63,6 +63,14 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     // A rollback that nobody can notice ends what a run can prove.
     if d.below(3) > 0 {
         setup.faults.retain(|fault| !matches!(fault.what, FaultKind::SetBack(_)));
+    }
+    if setup.spares > 0 {
+        deployment.learners =
+            if one_in(d, 4) { (d.below(1 << setup.spares) as u16) << setup.voters } else { 0 };
+        changes::draw(setup, d);
+    }
+    if origin == Origin::Defaults && one_in(d, 12) {
+        deployment.absent_learners = d.log_uniform(1, 48) as u8;
     }
     if !wishes.is_users {
         draw_disasters(setup, &mut deployment, d);
@@ -131,6 +139,11 @@ fn draw_sizes(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) 
         setup.load.padding = d.log_uniform(16 << 10, setup.settings.command_bytes_max).min(1 << 20);
         // A few of them in each run.
         deployment.long_ppm = ((1 << 30) / setup.load.padding) as u32;
+        if one_in(d, 4) && setup.mode != Mode::Control {
+            // The longest command, on a link that hardly ever carries it whole.
+            (setup.load.padding, deployment.long_ppm) = (setup.settings.command_bytes_max - 1_024, 100);
+            setup.network.noise.loss_ppm = d.between(20_000, 50_000) as u32;
+        }
     }
     if one_in(d, 4) {
         deployment.steady = d.log_uniform(2_000, 50_000);
@@ -183,6 +196,10 @@ fn draw_disasters(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'
     if one_in(d, 16) {
         found_anew(setup, deployment, d);
     }
+    if (1..=64).contains(&setup.settings.digest_every) && setup.voters >= 3 && one_in(d, 8) {
+        let at = setup.settings.election_timeout * d.between(4, 40);
+        deployment.faults.push(FurtherFault { at, what: Further::SpreadWrongState });
+    }
 }
 
 /// The cluster is founded anew, once or twice. The disk that is left is cut off for a while before, and decays afterwards.
@@ -205,5 +222,4 @@ pub(super) fn found_anew(setup: &mut Setup, deployment: &mut Deployment, d: &mut
         duration: timeout,
         what: FaultKind::Change(crate::schedule::Change::AddVoter(0)),
     });
-    setup.faults.retain(|fault| !matches!(fault.what, FaultKind::Diverge(..)));
 }

@@ -98,7 +98,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         checked?;
         self.check_sent(node, envelope)?;
         self.check_level(node, &envelope.message)?;
-        self.note_own_digest(node, &envelope.message);
+        self.note_own_digest(node, envelope);
         check_size(node, &envelope.message, &self.setup.settings)?;
         let has_several = matches!(&envelope.message, Message::Append(append) if append.entries.len() > 1);
         self.counts.add_many(Effect::LongAppends, has_several.into());
@@ -180,7 +180,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             RoleName::Candidate | RoleName::PreCandidate => (false, true),
             RoleName::Follower => (false, false),
         };
-        self.elections.note_term(change.term);
+        self.check_term(node, change)?;
         self.fingerprint.add(change.term.0 << 2 ^ u64::from(leads) << 1 ^ u64::from(electing));
         let is_elected = leads && self.nodes[node].running().is_some_and(|running| !running.leads);
         if is_elected {

@@ -8,6 +8,7 @@ use super::World;
 use super::liveness::Leadership;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
+use crate::oracle::is_quorum;
 use crate::schedule::{Shape, nodes_of};
 use crate::trace::names;
 use crate::workload::Workload;
@@ -54,7 +55,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             let is_there = |member| nodes_of(rest).any(|node| self.members[node] == member);
             *node != leadership.leader
                 && configuration.is_voter(self.members[*node])
-                && configuration.is_quorum(is_there)
+                && is_quorum(configuration, is_there)
         };
         let voters: Vec<usize> = nodes_of(members).filter(is_spared).collect();
         if voters.is_empty() {
@@ -77,7 +78,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             let names = |mask| names(&nodes_of(mask).map(|node| node as u8 + 1).collect::<Vec<_>>());
             format!("it does not hear {}, and is not heard by {}", names(deaf_to), names(unheard_by))
         });
-        let timeout = self.setup.settings.election_timeout;
+        let timeout = self.longest_timeout();
         let mended_at = self.now + BAD_TIMEOUTS * timeout;
         let until = mended_at + RETURN_TIMEOUTS * timeout;
         Some(BadLink { voter, leadership, mended_at, is_mended: false, until })
@@ -88,7 +89,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let BadLink { voter, leadership, mended_at, is_mended, until } = bad;
         if self.now >= mended_at && !is_mended {
             self.network.mend(FAULT);
-            let timeout = self.setup.settings.election_timeout;
+            let timeout = self.longest_timeout();
             // While the cluster is quiet, this is looked at rarely. The voter has its time from the mending on.
             let is_late = self.now > mended_at + timeout;
             let until = if is_late { self.now + RETURN_TIMEOUTS * timeout } else { until };

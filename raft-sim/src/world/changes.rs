@@ -20,7 +20,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A leader has appended a joint configuration.
     pub(super) fn check_joint(&mut self, leader: usize) -> Result<(), Failure> {
         let target = Configuration::of_voters(&self.roll.latest[leader].1.voters);
-        let since = self.now.saturating_sub(LATELY_TIMEOUTS * self.setup.settings.election_timeout);
+        let since = self.now.saturating_sub(LATELY_TIMEOUTS * self.nodes[leader].election_timeout);
         let Some(running) = self.nodes[leader].running() else { return Ok(()) };
         let Some(office) = running.office.as_ref().filter(|office| !office.is_excused && !running.lost_time)
         else {

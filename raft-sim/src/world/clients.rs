@@ -188,7 +188,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         };
         let token = self.clients[client].next_token();
         self.clients[client].node = node;
-        let padding = self.padding(stream);
+        let padding = self.padding(stream, matches!(body, Body::Ask(Ask::Command(_), _)));
         let attempt = match (&body, &self.clients[client].doing) {
             (Body::Ask(Ask::Command(_), request), Doing::Asking(asking)) => {
                 self.outcomes.attempt((client as u32, token), asking.operation, *request)
@@ -205,10 +205,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.plan(timeout, Event::Client { client: client as u32, token });
     }
 
-    /// Half of the requests have no padding. The others have up to the limit of the run.
-    fn padding(&mut self, stream: Stream) -> Bytes {
+    /// Half of the requests have no padding. The others have up to the limit of the run. If long ones are rare, the first command in the
+    /// healed core is one: there it must get through.
+    fn padding(&mut self, stream: Stream, is_command: bool) -> Bytes {
         let (longest, long_ppm) = (self.setup.load.padding, self.deployment.long_ppm);
-        if long_ppm > 0 && self.choices.chance(stream, long_ppm) {
+        let is_first = is_command && self.is_healed() && !std::mem::replace(&mut self.has_written, true);
+        if long_ppm > 0 && (is_first || self.choices.chance(stream, long_ppm)) {
             return Bytes::from(vec![0xa5; self.choices.between(stream, longest / 2, longest) as usize]);
         }
         let most = if long_ppm > 0 { longest.min(USUAL_PADDING) } else { longest };

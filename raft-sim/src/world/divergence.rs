@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use raft_core::message::{Message, StateDigest};
+use raft_core::message::{Envelope, Message, StateDigest};
 use raft_core::{Boot, Index, Member};
 
 use super::World;
@@ -16,9 +16,9 @@ use crate::disk_ops::SNAPSHOTS;
 use crate::exemptions::Exemption;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
-use crate::node::{Node, Running};
 use crate::oracle::is_quorum;
 use crate::schedule::{Target, nodes_of};
+use crate::swarm::Noise;
 use crate::workload::Workload;
 
 /// How many digests of a member are compared. The core remembers more.
@@ -30,10 +30,15 @@ pub(super) struct Comparisons {
     own: BTreeMap<Index, StateDigest>,
     /// With the boot of the member: after a restart its state may be another one.
     others: BTreeMap<Member, (Boot, BTreeMap<Index, StateDigest>)>,
+    /// A wrong state has spoken to this node that a leader had only just sent. A copy has the right to count after it has been compared
+    /// for a while, or after a restart.
+    has_heard_copy: bool,
 }
 
 /// A node of the healed core must have noticed after so many digests.
 const DIGESTS: u64 = 3;
+/// The same, if links lose or delay some of them.
+const LOSSY_DIGESTS: u64 = 32;
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// The state of a node differs from now on.
@@ -52,16 +57,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A node has stopped because its state differs from that of a majority.
     pub(super) fn stopped_for_difference(&mut self, node: usize) -> Result<(), Failure> {
         if !self.differs(node) {
-            // A copy has the right to count after it has been compared for a while, or after a restart.
-            let every = self.setup.settings.digest_every;
-            let is_fresh_copy = |running: &Running<S>| {
-                let (copies, at) = running.copied;
-                running.replica.state().differs()
-                    && copies > 0
-                    && running.replica.applied().0 < at.0 + 2 * every
-            };
-            let has_spread = self.counts.tallied(Tally::WrongStatesCopied) > 0;
-            if has_spread && !self.nodes.iter().filter_map(Node::running).any(is_fresh_copy) {
+            if self.counts.tallied(Tally::WrongStatesCopied) > 0 && !self.comparisons[node].has_heard_copy {
                 self.excuse_all(Exemption::WrongMajority);
             }
             let what =
@@ -88,12 +84,35 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     }
 
     /// A node with a wrong state tells its digest.
-    pub(super) fn note_own_digest(&mut self, node: usize, message: &Message) {
-        if let Message::StateDigest(digest) = message
-            && self.differs(node)
-        {
-            insert(&mut self.comparisons[node].own, *digest);
+    pub(super) fn note_own_digest(&mut self, node: usize, envelope: &Envelope) {
+        let Message::StateDigest(digest) = envelope.message else { return };
+        let Some(running) = self.nodes[node].running().filter(|_| self.differs(node)) else { return };
+        let (copies, at) = running.copied;
+        let is_fresh =
+            copies > 0 && running.replica.applied().0 < at.0 + 2 * self.setup.settings.digest_every;
+        insert(&mut self.comparisons[node].own, digest);
+        if let Some(to) = self.members.iter().position(|member| *member == envelope.to) {
+            self.comparisons[to].has_heard_copy |= is_fresh;
         }
+    }
+
+    /// A snapshot has replaced the state of a node.
+    pub(super) fn note_new_state(&mut self, node: usize) {
+        self.comparisons[node] = Comparisons::default();
+        let taken = self.digests_taken(node);
+        if let Some(before) = self.digests_before.get_mut(node) {
+            *before = taken.max(*before);
+        }
+    }
+
+    /// The state of the leader becomes wrong, and so many followers ask for it that they are a majority with it.
+    pub(super) fn spread_wrong_state(&mut self) -> Result<(), Failure> {
+        let Some(leader) = self.leader() else { return Ok(()) };
+        let number = self.choices.below(self.fault_stream, u64::MAX);
+        self.diverge(Target::Leader, number);
+        let members = self.members_of((1u16 << self.nodes.len()) - 1);
+        let mut followers = nodes_of(members & !(1 << leader)).take(members.count_ones() as usize / 2);
+        followers.try_for_each(|node| self.damage_one_state(node, self.setup.settings.election_timeout))
     }
 
     /// A node hears a digest of a member, and takes it.
@@ -111,7 +130,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A node that goes on has no majority against it.
     pub(super) fn check_outvoted(&self, node: usize) -> Result<(), Failure> {
         let Some(running) = self.nodes[node].running().filter(|_| self.differs(node)) else { return Ok(()) };
-        let (configuration, Comparisons { own, others }) =
+        let (configuration, Comparisons { own, others, .. }) =
             (running.replica.raft().configuration(), &self.comparisons[node]);
         let of = |member: Member, index| others.get(&member).and_then(|(_, digests)| digests.get(&index));
         for (index, ours) in own {
@@ -143,7 +162,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     pub(super) fn check_divergence(&self) -> Result<(), Failure> {
         let core = self.reachable();
         let members = self.members_of(core);
-        let is_lossless = self.setup.network.noise == crate::swarm::Noise::default();
+        let digests = if self.setup.network.noise == Noise::default() { DIGESTS } else { LOSSY_DIGESTS };
         let is_outvoted = |odd: usize| {
             let configuration = self.configuration_of(core);
             let is_witness = |node: usize| {
@@ -157,13 +176,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         };
         let is_late = |node: &usize| {
             let before = self.digests_before.get(*node).copied().unwrap_or(u64::MAX);
-            // A state that a snapshot brought has not been wrong since the healing.
             self.differs(*node)
-                && self.counts.tallied(Tally::WrongStatesCopied) == 0
-                && self.digests_taken(*node) >= before.saturating_add(DIGESTS)
+                && self.digests_taken(*node) >= before.saturating_add(digests)
                 && is_outvoted(*node)
         };
-        match nodes_of(members).find(is_late).filter(|_| is_lossless) {
+        match nodes_of(members).find(is_late) {
             None => Ok(()),
             Some(node) => {
                 let what = format!("n{} has another state than the others, and goes on", node + 1);

@@ -8,13 +8,15 @@
 //!
 //! Whatever strikes, no node campaigns within an election timeout, by its own clock, after a message from the leader of its term.
 //!
+//! On long, clean links, the healed core has at most [`SPLITS_MAX`] terms in a row without a leader.
+//!
 //! A node that was told that it is no member does not campaign, and in the healed core each such node learns that.
 //!
 //! Two more figures have bounds over many runs only, since chance decides a single run: elections without a winner, before the
 //! first leader and after the healing, and campaigns in the healed core while most of the cluster follows a leader.
 
 use raft_core::message::{Envelope, MessageClass};
-use raft_core::{RoleName, Term};
+use raft_core::{RoleChange, RoleName, Term};
 
 use super::World;
 use super::liveness::{Phase, Stage};
@@ -22,6 +24,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::measures::Measure;
 use crate::schedule::nodes_of;
+use crate::swarm::{Noise, Setup};
 use crate::workload::Workload;
 
 /// The race of candidates for the first leadership is over within this many election timeouts.
@@ -29,6 +32,9 @@ const RACE_TIMEOUTS: u64 = 3;
 /// A node that is no member learns that within this many election timeouts after the beginning of a campaign: its first questions are
 /// answered at once.
 const OUTSIDER_TIMEOUTS: u64 = 2;
+
+/// Candidates that hear of each other split no more votes than this in a row.
+const SPLITS_MAX: u64 = 5;
 
 /// The elections of a cluster without faults.
 #[derive(Clone, Debug, Default)]
@@ -42,6 +48,8 @@ pub(crate) struct Elections {
     healed_in: Term,
     /// Campaigns in the healed core while most of the cluster followed a leader.
     needless: u64,
+    /// The terms that the healed core has begun since its last election.
+    unled: u64,
 }
 
 /// The term of a leader's message, which keeps its receiver from campaigns; none for all other messages.
@@ -77,7 +85,7 @@ impl Elections {
     }
 
     /// A node reached a term.
-    pub(super) fn note_term(&mut self, term: Term) {
+    fn note_term(&mut self, term: Term) {
         self.term = self.term.max(term);
     }
 
@@ -99,8 +107,36 @@ impl Elections {
 }
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
+    /// A node has another role or term.
+    pub(super) fn check_term(&mut self, node: usize, change: &RoleChange) -> Result<(), Failure> {
+        let is_new = change.term > self.elections.term;
+        self.elections.note_term(change.term);
+        if !is_new
+            || change.role != RoleName::Candidate
+            || !self.is_healed()
+            || self.reachable() >> node & 1 == 0
+        {
+            return Ok(());
+        }
+        self.elections.unled += 1;
+        let Setup { network, disk, settings, .. } = &self.setup;
+        let is_long = 8 * self.deployment.shortest_distance() > settings.election_timeout;
+        let is_clean = network.noise == Noise::default()
+            && 16 * (disk.sync_steady + disk.sync_latency) < self.round_trip();
+        if self.elections.unled > SPLITS_MAX + 1 && is_long && is_clean && self.deployment.varied == 0 {
+            return Err(needless(format!(
+                "n{} begins {}, and {} votes before it were split",
+                node + 1,
+                change.term,
+                SPLITS_MAX + 1
+            )));
+        }
+        Ok(())
+    }
+
     /// A node was elected.
     pub(super) fn check_elected(&mut self, node: usize) -> Result<(), Failure> {
+        self.elections.unled = 0;
         if !self.is_faultless() {
             return Ok(());
         }
@@ -116,7 +152,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// A node begins to campaign. A node outside of the healed core receives no messages from a leader.
     pub(super) fn check_campaign(&mut self, node: usize) -> Result<(), Failure> {
-        let timeout = self.setup.settings.election_timeout;
+        let timeout = self.nodes[node].election_timeout;
         let reading = self.nodes[node].clock.at(self.now);
         let heard = self.nodes[node].running().and_then(|running| running.heard_leader);
         if let Some(ago) = heard.map(|at| reading.since(at).0).filter(|ago| *ago < timeout) {
@@ -139,7 +175,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// In the healed core, with nothing left to do, a node that is no member may campaign once, when no leader sends it anything any
     /// more. A member then tells it that it was removed. A node that found rot starts anew, and must learn it again.
     pub(super) fn check_outsiders(&self, core: u16, members: u16) -> Result<(), Failure> {
-        let span = OUTSIDER_TIMEOUTS * self.setup.settings.election_timeout + self.round_trip();
+        let span = OUTSIDER_TIMEOUTS * self.longest_timeout() + self.round_trip();
         let campaigns_on = |node: &usize| {
             let since = self.nodes[*node].running().and_then(|running| running.campaigns_since);
             since.is_some_and(|since| self.now - since > span) && !self.nodes[*node].damaged

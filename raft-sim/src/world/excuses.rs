@@ -8,21 +8,35 @@ use crate::machine::Machine;
 use crate::node::Node;
 use crate::workload::Workload;
 
+/// Rules that each node can keep by itself, whatever the others have lost.
+const OF_ONE_NODE: [&str; 10] = [
+    "batch-synced",
+    "busy-loop",
+    "deadline",
+    "disk-operation",
+    "disk-use",
+    "message-size",
+    "recall-first",
+    "set-back",
+    "snapshot-allocated",
+    "wire-checksum",
+];
+
 /// What has struck a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Excuses {
-    /// From now on no rule holds.
+    /// From now on only the rules [`OF_ONE_NODE`] hold.
     all: Option<Exemption>,
     /// The cluster may have lost its quorum.
     is_quorum_lost: bool,
     /// The history of the clients was judged when writes were lost.
     pub(super) is_history_cut: bool,
-    /// A node has said that the election timeout is too short.
+    /// A node has said that a timeout is too short.
     is_advised: bool,
 }
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
-    /// From now on, any rule may fail.
+    /// From now on, any rule about the cluster may fail.
     pub(super) fn excuse_all(&mut self, exemption: Exemption) {
         if self.excuses.all.is_none() {
             self.trace(None, "outside the fault model", || format!("{exemption:?}"));
@@ -42,14 +56,18 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.excuses.is_quorum_lost = true;
     }
 
-    /// Listens to what the nodes say about their election timeout.
+    /// Listens to what the nodes say about timeouts that are too short.
     pub(crate) fn note_advice(&mut self) {
-        let (timeout, disk) = (self.setup.settings.election_timeout, &self.setup.disk);
-        let is_short = self.round_trip() > timeout || 4 * (disk.sync_steady + disk.sync_latency) > timeout;
-        if is_short && !self.excuses.is_advised {
+        let (settings, disk, round_trip) = (&self.setup.settings, &self.setup.disk, self.round_trip());
+        let syncs = 4 * (disk.sync_steady + disk.sync_latency);
+        let prevents_elections = round_trip.max(syncs) > settings.election_timeout;
+        let prevents_commands = 2 * round_trip + syncs > settings.proposal_timeout;
+        if (prevents_elections || prevents_commands) && !self.excuses.is_advised {
             let running = self.nodes.iter().filter_map(Node::running);
-            let mut settings = running.filter_map(|running| running.replica.advice()?.setting());
-            self.excuses.is_advised = settings.any(|setting| setting == "election_timeout");
+            let mut named = running.filter_map(|running| running.replica.advice()?.setting());
+            // A node names one setting at a time.
+            self.excuses.is_advised =
+                named.any(|name| name == "election_timeout" || name == "proposal_timeout");
         }
     }
 
@@ -63,7 +81,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         } else if is_of_progress && self.excuses.is_advised {
             Some(Exemption::ShortTimeout)
         } else {
-            self.excuses.all
+            self.excuses.all.filter(|_| !OF_ONE_NODE.contains(&failure.oracle.as_str()))
         };
         exemption.inspect(|exemption| self.counts.exempt(*exemption)).is_some()
     }

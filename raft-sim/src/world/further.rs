@@ -14,6 +14,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.counts.tally_many(Tally::FarLinks, (self.deployment.far != 0).into());
         self.counts.tally_many(Tally::LongLinks, (self.round_trip() > 100_000).into());
         self.counts.tally_many(Tally::DefaultSettings, (self.setup.settings == Settings::default()).into());
+        let has_learners = self.deployment.learners != 0 || self.deployment.absent_learners > 0;
+        self.counts.tally_many(Tally::FoundingLearners, has_learners.into());
         for fault in 0..self.deployment.faults.len() {
             self.plan(self.deployment.faults[fault].at, Event::Further { fault: fault as u32 });
         }
@@ -39,6 +41,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             }
             Further::FoundAnew(node) => self.found_in_chaos(usize::from(node) % self.nodes.len())?,
             Further::SkipRecall => self.skips_recall = true,
+            Further::SpreadWrongState => self.spread_wrong_state()?,
         }
         Ok(())
     }

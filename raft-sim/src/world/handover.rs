@@ -24,7 +24,7 @@ pub(crate) struct Handover {
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A leader accepted a transfer at this reading of its clock.
     pub(super) fn note_handover(&mut self, leader: usize, at: Instant) {
-        let until = Instant(at.0 + self.setup.settings.election_timeout);
+        let until = Instant(at.0 + self.nodes[leader].election_timeout);
         if let Some(running) = self.nodes[leader].running_mut() {
             let status = running.replica.status();
             running.handover = Some(Handover { term: status.term, last: status.last.index, until });

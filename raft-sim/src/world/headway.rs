@@ -145,8 +145,6 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// How long a healthy node may stand still.
     fn still_bound(&self) -> u64 {
         let terms = self.nodes.iter().filter_map(|node| Some(node.running()?.replica.raft().term().0)).max();
-        STILL_TIMEOUTS * self.setup.settings.election_timeout
-            + self.entry_span()
-            + terms.unwrap_or(0) * self.round_trip()
+        STILL_TIMEOUTS * self.longest_timeout() + self.entry_span() + terms.unwrap_or(0) * self.round_trip()
     }
 }

@@ -1,7 +1,7 @@
 //! What hosts tell their nodes while they run: that the leader is gone, and other settings. Both may be wrong or useless, and do no harm.
 
-use raft_core::Span;
 use raft_core::replica::ReplicaConfig;
+use raft_core::{Config, Span};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::World;
@@ -9,7 +9,8 @@ use super::lifecycle::Crash;
 use crate::counts::Effect;
 use crate::failure::Failure;
 use crate::machine::Machine;
-use crate::schedule::Target;
+use crate::node::Node;
+use crate::schedule::{Target, nodes_of};
 use crate::workload::Workload;
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
@@ -18,8 +19,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let mut config = self.setup.settings.replica();
         config.raft.priority = self.priority(node);
         config.raft.feature_level = self.versions.of(node);
-        if let Some(bytes) = self.deployment.snapshot_bytes_max {
+        if let Some(bytes) = self.snapshot_limit() {
             config.raft.snapshot_bytes_max = bytes;
+        }
+        if self.is_closing() {
+            config.raft.catch_up_timeout = Config::default().catch_up_timeout;
         }
         if self.skips_recall {
             config.raft.recall_timeout = Span(0);
@@ -29,6 +33,32 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             vary(&mut config, xxh3_64(start.map(u64::to_le_bytes).as_flattened()));
         }
         config
+    }
+
+    /// The longest election timeout that a member may have.
+    pub(super) fn longest_timeout(&self) -> u64 {
+        let may_differ = self.deployment.varied != 0 && self.setup.settings.lease_drift_ppm.is_none();
+        self.setup.settings.election_timeout << u32::from(may_differ)
+    }
+
+    /// The limit of the deployment for snapshots, until the operator has raised it.
+    pub(super) fn snapshot_limit(&self) -> Option<u64> {
+        self.deployment.snapshot_bytes_max.filter(|_| !self.has_raised_limit)
+    }
+
+    /// If a node of the healed core says that snapshots are too long, the operator raises their limit on all nodes.
+    pub(super) fn follow_advice(&mut self, core: u16) -> Result<(), Failure> {
+        let advises = |node: usize| {
+            let advice = self.nodes[node].running().and_then(|running| running.replica.advice());
+            advice.and_then(|advice| advice.setting()) == Some("snapshot_bytes_max")
+        };
+        if self.snapshot_limit().is_none() || !nodes_of(core).any(advises) {
+            return Ok(());
+        }
+        self.trace(None, "snapshot_bytes_max is raised", String::new);
+        (self.has_raised_limit, self.struck) = (true, self.struck.max(self.now));
+        self.nodes.iter_mut().filter_map(Node::running_mut).for_each(|running| running.too_long = None);
+        nodes_of(core).try_for_each(|node| self.reconfigure(node, self.config(node).raft))
     }
 
     /// The hosts of all other nodes learn that the leader is gone. Half of the time that is true.
@@ -74,7 +104,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     }
 
     /// Replaces the settings of a node, if it runs.
-    pub(super) fn reconfigure(&mut self, node: usize, config: raft_core::Config) -> Result<(), Failure> {
+    pub(super) fn reconfigure(&mut self, node: usize, config: Config) -> Result<(), Failure> {
         if self.now < self.nodes[node].condition.paused_until {
             return Ok(());
         }
@@ -87,10 +117,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     }
 }
 
-/// Divides the settings in which members may differ by 1 to 4, as the bits of a number say. The rules keep the bounds of the setup.
+/// Divides the settings in which members may differ by 1 to 4, as the bits of a number say. The rules keep the bounds of the setup. The
+/// election timeout grows up to twofold, unless leases need it to be the same.
 fn vary(config: &mut ReplicaConfig, mut bits: u64) {
     let raft = &mut config.raft;
     for value in [
+        &mut raft.heartbeat_interval.0,
+        &mut raft.catch_up_timeout.0,
         &mut raft.retransmit_after.0,
         &mut raft.append_bytes_max,
         &mut raft.chunk_bytes_max,
@@ -105,4 +138,7 @@ fn vary(config: &mut ReplicaConfig, mut bits: u64) {
         bits /= 4;
     }
     raft.commit_notices |= bits & 1 == 1;
+    if raft.lease_drift_ppm.is_none() {
+        raft.election_timeout.0 += raft.election_timeout.0 * (bits / 2 % 5) / 4;
+    }
 }

@@ -225,6 +225,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let now = self.nodes[node].clock.at(self.now);
         let (state, config) = (Observed::new(self.prototype.clone()), self.config(node));
         self.counts.tally_many(Tally::VariedStarts, (self.deployment.varied >> node & 1).into());
+        self.nodes[node].election_timeout = config.raft.election_timeout.0;
         self.note_old_start(node, &restored);
         let started_from = restored.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);
         let recall = Recall::new(now, &config.raft);
@@ -235,7 +236,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 self.start_again(node);
                 return Ok(());
             }
-            Err(error @ RestoreError::Config(_)) if self.deployment.address_bytes >= 1 << 10 => {
+            Err(error @ RestoreError::Config(_)) if self.deployment.may_overfill(self.nodes.len() as u64) => {
                 self.excuse_all(Exemption::RefusedFounding);
                 return Err(refused(node, &error));
             }

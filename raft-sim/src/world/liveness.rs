@@ -183,7 +183,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let entries =
             self.nodes.iter().filter_map(|node| Some(node.running()?.replica.status().last.index.0));
         let entries = entries.max().unwrap_or(0).max(self.oracles.committed().0);
-        let timeout = self.setup.settings.election_timeout;
+        let timeout = self.longest_timeout();
         self.now + timeout * TIMEOUTS_MAX + entries * self.entry_span()
     }
 
@@ -205,7 +205,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let written = disk.read_latency
             + 8 * (disk.sync_latency + disk.sync_steady + disk.write_latency)
             + takes(bytes, disk.bytes_per_second);
-        let sent = takes(settings.append_bytes_max.max(self.setup.load.padding), network.bytes_per_second);
+        let sent = takes(settings.append_bytes_max.max(self.setup.load.padding), network.bytes_per_second)
+            + (self.queuefuls() - 1) * 4 * settings.retransmit_after.max(self.round_trip());
         // Of three messages one arrives (see `mild_ppm_max`), and of three answers two. A loss costs the longest wait of a
         // leader.
         let noise = &network.noise;
@@ -217,6 +218,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.round_trip() + written + sent + vain
     }
 
+    /// How many times the longest command fills the queue of a link. Hosts send a message at once, so it needs as many tries.
+    pub(super) fn queuefuls(&self) -> u64 {
+        let (network, longest) = (&self.setup.network, self.setup.load.padding);
+        if network.bytes_per_second == 0 { 1 } else { longest.div_ceil(network.queue_bytes.max(1)).max(1) }
+    }
+
     /// Goes on to the next stage of the second phase if the present stage is over. Returns true after the last stage.
     ///
     /// # Errors
@@ -225,6 +232,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let Phase::Closing { core, stage, since, mut converged } = self.phase else { return Ok(false) };
         let members = self.members_of(core);
         self.note_advice();
+        self.follow_advice(core)?;
         self.check_headway(members, self.struck.clamp(since, self.now))?;
         self.check_waiting(members)?;
         self.note_leader(members, since);
@@ -245,9 +253,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                     None => return self.still_waits(deadline, core, "with new requests"),
                     Some(Leadership { leader, .. }) => {
                         converged.get_or_insert(self.now);
-                        let from = self.now
-                            + CALM_TIMEOUTS * (self.setup.settings.election_timeout + self.round_trip());
-                        if self.begin_catching_up(members, leader)? {
+                        let from = self.now + CALM_TIMEOUTS * (self.longest_timeout() + self.round_trip());
+                        if self.begin_growth(core)? {
+                            Stage::Asking { deadline: self.bound() }
+                        } else if self.begin_catching_up(members, leader)? {
                             Stage::Loaded
                         } else {
                             Stage::Calming { from, deadline: from + self.bound() - self.now }
@@ -332,7 +341,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                     return Ok(false);
                 }
                 Verdict::Over => {
-                    let until = self.now + STAY_TIMEOUTS * self.setup.settings.election_timeout;
+                    let until = self.now + STAY_TIMEOUTS * self.longest_timeout();
                     Stage::Staying { until, leadership: bad.leadership }
                 }
             },
@@ -358,7 +367,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         match self.claims_within(members, leadership.leader) {
             Some(_) => Stage::Preferring { leadership, from: self.now },
             None => {
-                let until = self.now + STAY_TIMEOUTS * self.setup.settings.election_timeout;
+                let until = self.now + STAY_TIMEOUTS * self.longest_timeout();
                 Stage::Staying { until, leadership }
             }
         }

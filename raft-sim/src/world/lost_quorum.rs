@@ -50,7 +50,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         if !are_back {
             self.hide_founder(members, lost);
             self.bring_back(known);
-            let until = self.now + STAY_TIMEOUTS * self.setup.settings.election_timeout;
+            let until = self.now + STAY_TIMEOUTS * self.longest_timeout();
             return Ok(Some(Stage::Staying { until, leadership }));
         }
         // One whose log is lost knows nobody, and elects nobody.

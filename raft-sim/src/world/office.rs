@@ -185,7 +185,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A leader asks its successor to campaign. If nobody asked the leader for that, and the successor has no higher priority, its state
     /// must be damaged, or its disk must have stood still for [`STALL_QUARTERS`] of its patience.
     pub(super) fn check_reason(&mut self, node: usize, gives_way: bool) -> Result<(), Failure> {
-        let (now, clock, timeout) = (self.now, self.nodes[node].clock, self.setup.settings.election_timeout);
+        let (now, clock, timeout) = (self.now, self.nodes[node].clock, self.nodes[node].election_timeout);
         let is_excepted = gives_way || self.is_removed(node);
         let Some(running) = self.nodes[node].running().filter(|running| !running.replica.is_damaged()) else {
             return Ok(());
@@ -213,7 +213,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A node handled a tick. If it leads on, it must not have a reason to step down since an election timeout.
     pub(super) fn check_outstayed(&mut self, node: usize) -> Result<(), Failure> {
         let (now, is_removed, clock) = (self.now, self.is_removed(node), self.nodes[node].clock);
-        let timeout = self.setup.settings.election_timeout;
+        let timeout = self.nodes[node].election_timeout;
         let Some(running) = self.nodes[node].running_mut() else { return Ok(()) };
         let Some(office) = running.office.as_mut() else { return Ok(()) };
         if office.is_excused || office.hides_time {
@@ -268,7 +268,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         if is_removed {
             return Ok(());
         }
-        let timeout = self.setup.settings.election_timeout;
+        let timeout = self.nodes[node].election_timeout;
         let clock = self.nodes[node].clock;
         let is_recent = |at: u64, span: u64| clock.span(now - at) + 2 < span;
         let configuration = self.nodes[node].running().map(|running| running.replica.raft().configuration());

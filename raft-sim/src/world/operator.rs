@@ -13,7 +13,7 @@ use raft_core::{
 use super::lifecycle::Crash;
 use super::lost_quorum::REGROWTH;
 use super::records::decided;
-use super::{Event, World, address_of, changes};
+use super::{ABSENT, Event, World, address_of, changes};
 use crate::counts::{Effect, Tally};
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
@@ -207,6 +207,14 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.order(Order { fault, goal: Goal::Renewal, until })
     }
 
+    /// The operator asks once for the members that there are.
+    pub(super) fn confirm_members(&mut self, fault: u32) -> Result<(), Failure> {
+        if self.is_closing() {
+            return Ok(());
+        }
+        self.order(Order { fault, goal: Goal::Renewal, until: self.now })
+    }
+
     /// The operator wants another leader.
     pub(super) fn order_leader(&mut self, fault: u32, to: Option<u8>, until: u64) -> Result<(), Failure> {
         self.order(Order { fault, goal: Goal::Leader(to), until })
@@ -307,7 +315,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     fn ask_for_members(&mut self, leader: usize, place: usize) -> Result<(), Failure> {
         let Some(running) = self.nodes[leader].running() else { return Ok(()) };
         let present = running.replica.raft().configuration();
-        let by_id = |set: &MemberSet| set.iter().fold(0, |mask, member| mask | 1u16 << (member.id.0 - 1));
+        let by_id = |set: &MemberSet| {
+            let running = set.iter().filter(|member| member.id.0 < ABSENT);
+            running.fold(0, |mask, member| mask | 1u16 << (member.id.0 - 1))
+        };
         // An earlier incarnation may vote while its successor learns.
         let voters = by_id(&present.voters);
         let present = (voters, by_id(&present.learners) & !voters);
@@ -342,6 +353,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             Ok(id) => {
                 self.counts.add(Effect::ChangesBegun);
                 self.note_change(fault, leader, id, &to, is_forced);
+            }
+            // Each node may be named twice: with its old disk, and with a new one.
+            Err(Refused::Membership(MembershipRefused::TooLarge))
+                if self.deployment.may_overfill(2 * self.nodes.len() as u64) =>
+            {
+                self.operator.orders[place].until = self.now;
             }
             Err(why) => {
                 self.check_refused_change(leader, &why, is_forced)?;

@@ -32,12 +32,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         };
         let lost = |node: usize| self.nodes[node].running().map(|running| running.leaderships_lost);
         let least = nodes_of(members).filter(claims).filter_map(lost).min()?;
-        Some((CLAIMS * CLAIM_TIMEOUTS * self.setup.settings.election_timeout) << least.min(LOST_MAX + 1))
+        Some((CLAIMS * CLAIM_TIMEOUTS * self.longest_timeout()) << least.min(LOST_MAX + 1))
     }
 
     /// Whether it takes too long until a voter with a higher priority asks.
     pub(super) fn claims_are_rare(&self, members: u16, leader: usize) -> bool {
-        let most = (CLAIMS * CLAIM_TIMEOUTS * self.setup.settings.election_timeout) << LOST_MAX;
+        let most = (CLAIMS * CLAIM_TIMEOUTS * self.longest_timeout()) << LOST_MAX;
         self.claims_within(members, leader).is_some_and(|within| within > most)
     }
 

@@ -94,7 +94,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let may_sleep = self.setup.settings.quiescence && self.may_sleep(self.members_of(core));
         let must_sleep = may_sleep && !has_priorities && self.is_whole(core);
         let awake = nodes_of(self.members_of(core)).find(is_awake).filter(|_| must_sleep);
-        let within = QUIET_TIMEOUTS * self.setup.settings.election_timeout;
+        let within = QUIET_TIMEOUTS * self.longest_timeout();
         match awake {
             Some(node) if self.now > since.max(self.woken) + within => {
                 let what =

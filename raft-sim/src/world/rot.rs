@@ -6,11 +6,12 @@ use raft_core::message::VoteDecision;
 
 use super::lifecycle::Crash;
 use super::{World, first_member};
-use crate::counts::Effect;
+use crate::counts::{Effect, Tally};
 use crate::disk::SECTOR;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::failure::Failure;
 use crate::machine::Machine;
+use crate::oracle::is_quorum;
 use crate::schedule::Target;
 use crate::workload::Workload;
 
@@ -56,11 +57,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
     }
 
-    /// Whether this node is undamaged, and enough others are undamaged to repair it: they elect a leader, perhaps with the vote of
-    /// one damaged node.
+    /// Whether enough others are undamaged to repair this node: they elect a leader, perhaps with the vote of one damaged node.
     fn may_rot(&self, node: usize) -> bool {
         let vote = if self.was_alone(node) { VoteDecision::Refused } else { VoteDecision::GrantedUnchecked };
-        !self.nodes[node].damaged && self.may_strike(node, vote)
+        self.may_strike(node, vote)
     }
 
     /// Whether this node may have been the only voter once. If its log ends at that time after the damage, recovery refuses to start,
@@ -73,11 +73,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             && (has_founded_alone
                 || self.nodes[node].running().is_none_or(|running| {
                     let log = running.replica.raft().configurations();
-                    log.iter().any(|(_, configuration)| configuration.is_quorum(|member| member == me))
+                    log.iter().any(|(_, configuration)| is_quorum(configuration, |member| member == me))
                 }))
     }
 
     pub(super) fn rotted(&mut self, node: usize, effect: Effect, how: &str) {
+        self.counts.tally_many(Tally::SecondDamages, self.nodes[node].damaged.into());
         self.nodes[node].damaged = true;
         self.note_quorum();
         self.counts.add(effect);
@@ -107,12 +108,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         names.filter(|name| name.starts_with(SEGMENTS)).last().map(str::to_owned)
     }
 
-    /// A file that may rot under a running process: a snapshot, or a full segment. The last segment is excluded, because the
-    /// oracles follow it sync by sync, and would treat rotten data as data that never was durable.
+    /// A file that may rot under a running process: a snapshot, or a segment that the oracles have read.
     fn rotting_read_file(&self, node: usize, pick: u64) -> Option<String> {
         let names: Vec<&str> = self.nodes[node].disk.durable_names().collect();
         let newest = |prefix: &str| names.iter().rfind(|name| name.starts_with(prefix)).copied();
-        let last = newest(SEGMENTS);
+        let last = newest(SEGMENTS).filter(|last| !self.oracles.has_read(node, last));
         let closed: Vec<&str> =
             names.iter().filter(|name| name.starts_with(SEGMENTS) && Some(**name) != last).copied().collect();
         let snapshot = newest(SNAPSHOTS).filter(|_| closed.is_empty() || !pick.is_multiple_of(4));

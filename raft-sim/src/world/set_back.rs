@@ -71,7 +71,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         for Copy { node, member, disk, .. } in ours {
             let one = &self.nodes[node];
             let is_same = self.members[node] == member;
-            let is_spared = !one.damaged && self.may_strike(node, VoteDecision::GrantedUnchecked);
+            let is_spared = self.may_strike(node, VoteDecision::GrantedUnchecked);
             if self.is_closing() || !is_same || !is_spared || one.condition.abandoned {
                 self.counts.add(Effect::SetBacksSkipped);
                 continue;
@@ -79,14 +79,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.crash(node, Crash::Kill { down: None })?;
             // Copying a disk takes longer than any datagram.
             self.network.silence(node);
-            let is_cloned = self.choices.below(self.fault_stream, CLONED) == 0;
+            let is_cloned = self.choices.below(self.fault_stream, CLONED) == 0 && !self.nodes[node].damaged;
             self.trace(Some(node), if is_cloned { "cloned" } else { "set back" }, String::new);
             self.counts.add(Effect::SetBacks);
+            self.counts.tally_many(Tally::DamagedSetBack, self.nodes[node].damaged.into());
             self.oracles.set_back(node);
             if is_cloned {
                 self.start_twin(node)?;
             } else {
-                self.nodes[node].disk = disk;
+                (self.nodes[node].disk, self.nodes[node].rot_unread) = (disk, false);
             }
             (self.nodes[node].damaged, self.nodes[node].was_set_back) = (true, true);
             self.nodes[node].repeats_boots = true;
@@ -206,8 +207,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// expects it.
     pub(super) fn note_stop(&mut self, node: usize) -> Result<(), Failure> {
         let reason = self.nodes[node].running().and_then(|running| running.replica.stopped().cloned());
-        let is_stateless =
-            self.nodes[node].running().is_some_and(|running| running.leads && running.replica.is_damaged());
+        // A sole voter stops before it has said that it leads.
+        let is_stateless = self.nodes[node]
+            .running()
+            .is_some_and(|running| running.replica.raft().is_leader() && running.replica.is_damaged());
         if is_stateless && matches!(reason, Some(StopReason::Snapshot { .. })) {
             self.counts.tally(Tally::DamagedLeadersStopped);
             return self.crash(node, Crash::Kill { down: None });

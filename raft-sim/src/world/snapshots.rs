@@ -86,7 +86,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         writing.job.next += 1;
         let is_done = writing.job.next == writing.job.ops.len();
-        let now = self.nodes[node].clock.at(self.now);
+        let (now, limit) = (self.nodes[node].clock.at(self.now), self.snapshot_limit());
         let Some(running) = self.nodes[node].running_mut() else { return Ok(()) };
         if !is_done {
             running.writing = Some(writing);
@@ -97,10 +97,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         running.replica.handle_snapshot_written(now, &writing.written);
         let is_taken = running.replica.status().snapshot == writing.written.meta().last;
         let meta = writing.written.meta();
-        if self.deployment.snapshot_bytes_max.is_some_and(|most| meta.length > most) {
+        if limit.is_some_and(|most| meta.length > most) {
             self.counts.tally(Tally::SnapshotsTooLong);
             running.too_long = Some(meta.last.index);
-            if !matches!(running.replica.advice(), Some(Advice::StateTooLong { .. })) {
+            let is_said = |advice| {
+                matches!(advice, Advice::StateTooLong { .. }) || running.replica.raft().leader().is_none()
+            };
+            if !running.replica.advice().is_some_and(is_said) {
                 return Err(wasted(format!(
                     "the snapshot of n{} is too long, and it does not say so",
                     node + 1
@@ -146,6 +149,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 self.now + 1 + span
             }
         };
+        // A state machine may take its time to restore a state.
+        let (stream, timeout) = (self.nodes[node].disk_stream, self.setup.settings.election_timeout);
+        let is_slow = matches!(reading, Reading::Restore(_)) && !self.is_closing() && self.setup.leftovers;
+        let is_slow = is_slow && self.choices.below(stream, 4) == 3;
+        let at = at + if is_slow { self.choices.below(stream, timeout) } else { 0 };
         let Some(running) = self.nodes[node].running_mut() else { return };
         running.last_read += 1;
         let read = running.last_read;
@@ -234,7 +242,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             running.copied = (running.copied.0 + 1, applied);
         }
         self.counts.tally_many(Tally::WrongStatesCopied, is_wrong.into());
-        self.comparisons[node] = super::divergence::Comparisons::default();
+        self.note_new_state(node);
         self.counts.add(if before.0 == 0 { Effect::RestoredAtStart } else { Effect::RestoredRunning });
         self.oracles.restored(node, applied, digests)?;
         self.fingerprint.add(applied.0);

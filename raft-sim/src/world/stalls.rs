@@ -6,6 +6,7 @@ use super::World;
 use super::office::PATIENCE_TIMEOUTS;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
+use crate::oracle::is_quorum;
 use crate::workload::Workload;
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
@@ -13,7 +14,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     pub(super) fn check_stalled_leader(&self, node: usize) -> Result<(), Failure> {
         let Some(running) = self.nodes[node].running().filter(|running| running.leads) else { return Ok(()) };
         // Nobody could follow a sole voter.
-        if running.replica.raft().configuration().is_quorum(|member| member == self.members[node]) {
+        if is_quorum(running.replica.raft().configuration(), |member| member == self.members[node]) {
             return Ok(());
         }
         self.check_stall(node, PATIENCE_TIMEOUTS, "still leads")
@@ -25,7 +26,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     }
 
     fn check_stall(&self, node: usize, timeouts: u64, does: &str) -> Result<(), Failure> {
-        let is_long = |span: &u64| *span > timeouts * self.setup.settings.election_timeout;
+        let is_long = |span: &u64| *span > timeouts * self.nodes[node].election_timeout;
         let Some(span) = self.stall_of(node).filter(is_long) else { return Ok(()) };
         let what = format!("n{} {does}, and its disk has finished nothing for {span} us", node + 1);
         Err(Failure::new(FailureKind::Invariant, "stalled-disk", what))

@@ -25,7 +25,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         struck.try_for_each(|node| self.damage_one_state(node, down))
     }
 
-    fn damage_one_state(&mut self, node: usize, down: u64) -> Result<(), Failure> {
+    pub(super) fn damage_one_state(&mut self, node: usize, down: u64) -> Result<(), Failure> {
         if self.now < self.nodes[node].condition.paused_until {
             return Ok(());
         }

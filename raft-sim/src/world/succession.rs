@@ -49,7 +49,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.note_handover(before.leader, now);
         self.trace(Some(before.leader), "last transfer", || format!("to {id}"));
         self.drain(before.leader)?;
-        let deadline = self.now + TIMEOUTS_MAX * self.setup.settings.election_timeout + self.entry_span();
+        let deadline = self.now + TIMEOUTS_MAX * self.longest_timeout() + self.entry_span();
         Ok(Some(Succession { to, before, deadline }))
     }
 

@@ -174,13 +174,16 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         others.into_iter().try_for_each(|node| self.install(node, EARLIER))
     }
 
-    /// An earlier version does not start from its disk, or has stopped, since the feature level was raised. The operator starts the newer one.
+    /// An earlier version does not start from its disk, or has stopped, since the feature level was raised. The operator starts the newer one,
+    /// but a supervisor may restart the earlier one before.
     /// Returns whether that is the reason.
     pub(super) fn is_too_old(&mut self, node: usize) -> bool {
         let is_reason = self.versions.is_raised && self.versions.of(node) == EARLIER;
         if is_reason {
             self.counts.add(Effect::OldVersionsStopped);
-            self.replace_version(node, FeatureLevel::LATEST);
+            if self.is_closing() || self.choices.below(self.operator_stream, 2) == 0 {
+                self.replace_version(node, FeatureLevel::LATEST);
+            }
         }
         is_reason
     }

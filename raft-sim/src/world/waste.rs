@@ -19,6 +19,7 @@ use raft_core::{Boot, Index, LogId, Term, WaitsFor};
 use super::World;
 use super::office::is_sign_of_life;
 use crate::counts::Effect;
+use crate::exemptions::Exemption;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::measures::Measure;
@@ -334,12 +335,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     fn check_overflows(&mut self) -> Result<(), Failure> {
         let settings = &self.setup.settings;
         let burst = settings.window_bytes_max + settings.window_appends_max * FRAME;
+        let queuefuls = self.queuefuls();
         for (ends, passed, overflowed) in self.network.overflows().filter(|(.., overflowed)| *overflowed > 0)
         {
             let offices = self.waste.links.get(&ends).map_or(0, |link| link.offices);
             let allowed = REPEATS_MAX * (passed + offices.max(1) * burst);
             self.measures.note(Measure::Overflow, overflowed * 100 / allowed);
-            if overflowed > allowed {
+            if overflowed > allowed && overflowed <= allowed * queuefuls {
+                self.counts.exempt(Exemption::LongCommand);
+            } else if overflowed > allowed {
                 let what =
                     format!("{overflowed} bytes did not fit into a link that took {passed}; {allowed} may");
                 return Err(wasted(what));

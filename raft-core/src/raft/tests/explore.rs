@@ -406,11 +406,13 @@ fn hash(raft: &Raft, may_ask: bool) -> u64 {
     match &mut raft.role {
         Role::Follower(follower) => follower.election_deadline = NOW,
         Role::PreCandidate(candidate) => candidate.election_deadline = NOW,
-        Role::Candidate(candidate) => (candidate.election_deadline, candidate.needs) = (None, WriteNumber(0)),
+        Role::Candidate(candidate) => {
+            (candidate.election_deadline, candidate.asked, candidate.needs) = (None, None, WriteNumber(0));
+        }
         Role::Leader(leader) => {
             (leader.heartbeat_due, leader.quorum_heard, leader.relief_due) = (NOW, NOW, NOW);
             for (_, peer) in &mut leader.peers {
-                (peer.round_trip, peer.budget) = Default::default();
+                (peer.round_trip, peer.budget, peer.doubling, peer.advanced) = Default::default();
                 peer.heard = NOW;
             }
         }

@@ -246,7 +246,7 @@ impl Comparison {
         let taken = received.and_then(|received| self.take(&received.message, node));
         let (mut changed, least) = taken.unwrap_or((u64::MAX, 0));
         while self.server.log.last() != node.last {
-            let Some(from) = self.catch_up(node.last) else { break };
+            let Some(from) = self.catch_up(node) else { break };
             changed = changed.min(from);
         }
         let log = &self.server.log;
@@ -319,10 +319,10 @@ impl Comparison {
 
     /// The node handled something now that had come before: a snapshot or an append that leads to this last entry. Returns the first index
     /// at which that changes the log.
-    fn catch_up(&mut self, last: Place) -> Option<u64> {
-        let server = &mut self.server;
+    fn catch_up(&mut self, node: &State) -> Option<u64> {
+        let (server, last) = (&mut self.server, node.last);
         let is_due = |(included, _): &&(Place, Arc<Members>)| {
-            included.index <= last.index && !server.log.has(*included)
+            included.index <= last.index && included.index < node.first && !server.log.has(*included)
         };
         if let Some((included, members)) = self.snapshots.iter().rfind(is_due) {
             server.install_snapshot(*included, members);

@@ -94,6 +94,8 @@ pub(crate) struct State {
     pub(crate) role: Role,
     pub(crate) term: u64,
     pub(crate) voted_for: Option<Name>,
+    /// The index of the first entry that no snapshot has replaced.
+    pub(crate) first: u64,
     pub(crate) last: Place,
     pub(crate) commit: u64,
     /// Its disk lost something. The paper knows no such server: until it is repaired, its term and its vote are taken as they are.

@@ -50,6 +50,7 @@ impl Node {
             role: Role::Follower,
             term,
             voted_for: None,
+            first: u64::MAX, // It may have installed any snapshot.
             last: log.last(),
             commit: 0,
             is_damaged: false,

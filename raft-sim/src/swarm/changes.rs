@@ -1,0 +1,62 @@
+//! Changes of the members at the worst moments, which independent faults hardly ever meet.
+
+use super::{Setup, one_in};
+use crate::choices::Draw;
+use crate::schedule::{Change, Deception, Fault, FaultKind, Shape, Target, kinds};
+
+/// Adds them to the faults of a run with an operator.
+pub(super) fn draw(setup: &mut Setup, d: &mut Draw<'_>) {
+    if one_in(d, 3) {
+        across_rollbacks(setup, d);
+    }
+    let (to_damaged, at_old_leader) = (one_in(d, 4), one_in(d, 4));
+    let timeout = setup.settings.election_timeout;
+    for number in 0..4 {
+        let at = timeout * (16 * number + d.between(4, 12));
+        if to_damaged {
+            to_damaged_voter(setup, at, d);
+        }
+        // The operator asks such a leader for the members when the fault ends.
+        if at_old_leader && setup.settings.lease_drift_ppm.is_none() {
+            let what = FaultKind::StaleLeader(Deception::SlowClock(8));
+            setup.faults.push(Fault { at: at + 8 * timeout, duration: 6 * timeout, what });
+        }
+    }
+}
+
+/// A member is added between the copy of a disk and its return.
+fn across_rollbacks(setup: &mut Setup, d: &mut Draw<'_>) {
+    let duration = 8 * setup.settings.election_timeout;
+    let mut changes = Vec::new();
+    for fault in setup.faults.iter_mut().filter(|fault| matches!(fault.what, FaultKind::SetBack(_))).take(8) {
+        fault.duration = fault.duration.max(duration);
+        let what = FaultKind::Change(Change::AddVoter(d.below(16) as u8));
+        changes.push(Fault { at: fault.at + 1, duration, what });
+    }
+    setup.faults.append(&mut changes);
+}
+
+/// The operator wants a node as the only voter whose disk is damaged, and that gets no entries. Then it thinks better of it.
+fn to_damaged_voter(setup: &mut Setup, at: u64, d: &mut Draw<'_>) {
+    let (timeout, node) = (setup.settings.election_timeout, 1u16 << d.below(setup.voters.into()));
+    let cut = (0..setup.nodes()).map(|from| node & !(1 << from)).collect();
+    let messages = 1 << kinds::APPEND | 1 << kinds::CHUNK;
+    setup.faults.extend([
+        Fault {
+            at,
+            duration: timeout / 8,
+            what: FaultKind::Rot(Target::Nodes(node), 2 | d.below(1 << 32) << 8),
+        },
+        Fault {
+            at,
+            duration: 6 * timeout,
+            what: FaultKind::Partition { shape: Shape::Kinds, cut, messages },
+        },
+        Fault {
+            at: at + 3 * timeout,
+            duration: timeout,
+            what: FaultKind::Change(Change::To { voters: node, learners: 0 }),
+        },
+        Fault { at: at + 5 * timeout, duration: 1, what: FaultKind::CancelChange },
+    ]);
+}
