@@ -85,7 +85,11 @@ impl fmt::Display for Advice {
             }
             Advice::ShortProposalTimeout { command } => {
                 let millis = command.0.div_ceil(1_000);
-                write!(f, "a command may take {millis} ms; raise proposal_timeout to {} ms on all members", 4 * millis)
+                write!(
+                    f,
+                    "a command may take {millis} ms; raise proposal_timeout to {} ms on all members",
+                    4 * millis
+                )
             }
             Advice::FollowerOvertaken { member } => {
                 write!(

@@ -1,36 +1,25 @@
-//! The leader: heartbeats, appends, the commit rule (Raft §5.3, §5.4.2), rounds for reads (thesis §6.4), and check-quorum.
+//! The leader: its timers, the answers of its followers, the commit rule (Raft §5.4.2), and check-quorum. `sending.rs` has what it
+//! sends, and `read_rounds.rs` its reads.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::budget::FLOOR_BYTES;
-use super::doubling::is_catching_up;
 use super::handover::Handover;
 use super::lease::Lease;
 use super::membership::{Change, Removal};
-use super::progress::{Fetched, Mode, Progress, Want};
-use super::read::{LeaderReads, ReadOrigin};
+use super::progress::{Mode, Progress};
+use super::read::LeaderReads;
 use super::snapshot_request::Requester;
-use super::transfer::Transfer;
 use super::{Node, Sender};
-use crate::action::{Action, ReadBasis};
-use crate::config::Config;
-use crate::entry::{Entries, Entry, Payload, entries_size, last_id};
+use crate::entry::{Entry, Payload};
 use crate::error::{Limit, Refused, Violation};
 use crate::membership::Configuration;
-use crate::message::{
-    Append, AppendAcknowledgement, AppendRejection, Heartbeat, HeartbeatAnswer, Message, ReadIndex,
-    ReadIndexAnswer, SnapshotChunk, SnapshotChunkAnswer,
-};
-use crate::types::{Boot, FeatureLevel, Index, Instant, LogId, Member, ReadId, Round, Span};
+use crate::message::{AppendAcknowledgement, AppendRejection, HeartbeatAnswer, Message, SnapshotChunkAnswer};
+use crate::types::{Boot, FeatureLevel, Index, Instant, LogId, Member, Round, Span};
 
-/// A copy of entries for an append includes all entries that follow, if the copy has at most this many times the bytes of one
-/// append: the next append, the next follower and the disk need the same entries soon.
-const AHEAD: u64 = 8;
 /// Proposals are refused once the oldest write is behind by more than the election timeout divided by this number.
 const UNSYNCED_TIMEOUT_SHARE: u64 = 2;
 /// On a healthy disk, a batch may take this many times as long as the batch before it: a batch that begins a segment has six
@@ -70,7 +59,7 @@ pub(super) struct Leader {
     /// A follower that had not caught up when the last snapshot replaced what it needs.
     pub(super) overtaken: Option<Member>,
     /// The second copy of the last message, if it is sent twice: see `doubling.rs`.
-    second_copy: Option<Box<(Member, Message)>>,
+    pub(super) second_copy: Option<Box<(Member, Message)>>,
 }
 
 impl Leader {
@@ -351,117 +340,6 @@ impl Leader {
         times.into_iter().chain(members).flatten().min()
     }
 
-    /// The next message to a peer. Heartbeats go first: they never wait behind appends and snapshots.
-    pub(super) fn poll_message(&mut self, node: &mut Node) -> Option<(Member, Message)> {
-        // Early returns, since messages are large.
-        let heartbeat = self.poll_heartbeat(node);
-        if heartbeat.is_some() {
-            return heartbeat;
-        }
-        let append = self.poll_append(node);
-        if append.is_some() {
-            return append;
-        }
-        if !self.requesters.is_empty()
-            && let Some(piece) = self.poll_requested(node)
-        {
-            return Some(piece);
-        }
-        if self.handover.is_some() { self.poll_handover(node) } else { None }
-    }
-
-    fn poll_heartbeat(&mut self, node: &Node) -> Option<(Member, Message)> {
-        let (term, commit, round) = (node.hard_state.term, node.commit, self.round);
-        let (member, peer) = self.peers.iter_mut().find(|(_, peer)| peer.round_asked < round)?;
-        peer.round_asked = round;
-        peer.round_trip.heartbeats.start(round, node.now);
-        peer.commit_told = commit;
-        let heartbeat = Heartbeat { term, round, commit };
-        let is_idle = self.quiet_from.is_some();
-        Some((*member, if is_idle { Message::Quiesce(heartbeat) } else { Message::Heartbeat(heartbeat) }))
-    }
-
-    fn poll_append(&mut self, node: &mut Node) -> Option<(Member, Message)> {
-        if let Some(copy) = self.second_copy.take() {
-            return Some(*copy);
-        }
-        let round = self.round;
-        self.peers.iter_mut().find_map(|(member, peer)| {
-            let message = next_message(node, peer, round)?;
-            if peer.doubling.is_on(peer.round_trip.link(), node.now, &node.config)
-                && is_catching_up(&message, node.commit)
-            {
-                self.second_copy = Some(Box::new((*member, message.clone())));
-            }
-            Some((*member, message))
-        })
-    }
-
-    /// A follower requests the index that its reads must see.
-    pub(super) fn handle_read_index(&mut self, node: &mut Node, from: Sender, m: &ReadIndex) {
-        self.quiet_from = None; // The follower is awake.
-        if self.reads.len() < node.config.reads_max {
-            // The follower repeats its request long before this deadline. Without a deadline, the requests would fill the queue
-            // of a leader that can't confirm them.
-            let deadline = node.now.plus(node.config.read_timeout);
-            self.reads.push(ReadOrigin::Remote { from, round: m.round, deadline });
-            self.bind_reads(node);
-        }
-    }
-
-    /// Adds a read that began on this node.
-    pub(super) fn read(&mut self, node: &mut Node, id: ReadId, deadline: Instant) {
-        if self.has_lease(node, node.now) {
-            return node.notices.push_back(Action::ReadReady(id, node.commit, ReadBasis::Lease));
-        }
-        self.reads.push(ReadOrigin::Local { id, deadline });
-        self.bind_reads(node);
-    }
-
-    /// Gives an index and a round to the reads that have none, once this term has committed an entry.
-    fn bind_reads(&mut self, node: &mut Node) {
-        if node.commit < self.term_start || !self.reads.has_unbound() {
-            return;
-        }
-        // While no message has carried the current round, new reads can use it too.
-        let is_unasked = self.peers.iter().all(|(_, peer)| peer.round_asked < self.round);
-        if !is_unasked {
-            self.begin_round(node);
-        }
-        self.reads.bind(node.commit, self.round);
-        self.confirm_reads(node);
-    }
-
-    /// Answers the reads whose round a majority has answered.
-    fn confirm_reads(&mut self, node: &mut Node) {
-        if self.reads.len() == 0 {
-            return;
-        }
-        let me = node.identity.member;
-        let answered = |member: Member| {
-            if member == me { self.round } else { self.peer(member).map_or(Round(0), |peer| peer.round) }
-        };
-        let confirmed = node.configuration().quorum_value(answered);
-        while let Some((origin, index)) = self.reads.take_confirmed(confirmed) {
-            match origin {
-                ReadOrigin::Local { id, .. } => {
-                    node.notices.push_back(Action::ReadReady(id, index, ReadBasis::Round));
-                }
-                ReadOrigin::Remote { from, round, .. } => {
-                    let answer = ReadIndexAnswer { term: node.hard_state.term, round, index };
-                    node.hold(node.durability.term_write(), &from, Message::ReadIndexAnswer(answer));
-                }
-            }
-        }
-    }
-
-    /// Fails the reads that began on this node when it steps down: no other node can answer them.
-    pub(super) fn fail_reads(&mut self, node: &mut Node) {
-        for id in self.reads.take_local() {
-            node.notices.push_back(Action::ReadFailed(id, Refused::LeaderChanged));
-        }
-    }
-
     /// Frees spare capacity.
     fn shrink_to_fit(&mut self) {
         self.reads.shrink_to_fit();
@@ -481,131 +359,4 @@ impl Node {
         let timeout = self.config.election_timeout.0;
         Span((LONGEST_BATCH * self.durability.last_took().0).clamp(timeout, DISK_TIMEOUTS_MAX * timeout))
     }
-}
-
-/// The next message to a peer, if one is due and its content is in memory.
-fn next_message(node: &mut Node, peer: &mut Progress, round: Round) -> Option<Message> {
-    let want = peer.wants(&node.config, node.log.last().index);
-    match want {
-        Some(want) if want.first <= node.log.base().index && is_silent(node, peer) => {}
-        Some(want) if want.first <= node.log.base().index => {
-            // The log no longer has the entries that the peer needs. The base is above 0, so there is a snapshot at or above it.
-            let snapshot =
-                node.snapshot.as_deref().expect("a log that does not start at 1 follows a snapshot");
-            peer.mode = Mode::Snapshot(Box::new(Transfer::new(snapshot.clone())));
-            peer.fetched = Fetched::Nothing;
-        }
-        Some(want) => {
-            let append = append_message(node, peer, want, round);
-            if append.is_some() {
-                return append;
-            }
-        }
-        None => {}
-    }
-    if matches!(peer.mode, Mode::Snapshot(_)) {
-        let piece = chunk_message(node, peer, round);
-        if piece.is_some() {
-            return piece;
-        }
-    }
-    commit_message(node, peer, round)
-}
-
-fn append_message(node: &mut Node, peer: &mut Progress, want: Want, round: Round) -> Option<Message> {
-    let (entries, bytes) = if matches!(peer.mode, Mode::Probe { .. }) && is_silent(node, peer) {
-        (Entries::default(), 0) // The peer may be down: an empty probe wastes no bytes.
-    } else if want.first >= node.log.cached_from() {
-        let bytes_max = peer.append_bytes_max(&node.config);
-        node.log.slice(want.first, want.through, bytes_max, bytes_max.saturating_mul(AHEAD))
-    } else {
-        let entries = take_fetched(node, peer, want)?;
-        let bytes = entries_size(&entries);
-        (entries, bytes)
-    };
-    let previous = node.log.id_at(want.first.previous()).expect("the log reaches to before its first entry");
-    let is_again = want.is_repeat || peer.round_trip.has_timed_out();
-    peer.sent(want, last_id(previous, &entries).index, bytes, node.now);
-    let term = node.hard_state.term;
-    // One long entry can't be made shorter, and a lossy link hardly ever carries it whole. So its repeats are the same bytes, without
-    // round and commit index: the receiver joins the datagrams of all of them (`wire.rs`).
-    if is_again && entries.len() == 1 && bytes > FLOOR_BYTES {
-        return Some(Message::Append(Append { term, round: Round(0), previous, entries, commit: Index(0) }));
-    }
-    peer.commit_told = node.commit;
-    let commit = node.commit;
-    Some(Message::Append(Append { term, round, previous, entries, commit }))
-}
-
-/// Whether a peer has been silent for an election timeout. It may be down, and gets no snapshot, and no entries with a probe, before it
-/// has answered a heartbeat or an empty probe.
-fn is_silent(node: &Node, peer: &Progress) -> bool {
-    node.now.since(peer.heard) >= node.config.election_timeout
-}
-
-/// The entries that were read back, if they are the needed ones and the log still holds them. Only as many as one append may
-/// carry now: that limit may have changed during the read.
-fn take_fetched(node: &Node, peer: &mut Progress, want: Want) -> Option<Entries> {
-    let Fetched::Entries(entries) = &mut peer.fetched else { return None };
-    let entries = core::mem::take(entries);
-    peer.fetched = Fetched::Nothing;
-    let first = entries.first().map(|entry| entry.index);
-    if first != Some(want.first) || !entries.iter().all(|entry| node.log.holds(entry.id())) {
-        return None;
-    }
-    let mut room = peer.append_bytes_max(&node.config);
-    let fits = |(place, entry): &(usize, &Entry)| {
-        let is_in = *place == 0 || entry.size() <= room;
-        room = room.saturating_sub(entry.size());
-        is_in && entry.index <= want.through
-    };
-    let count = entries.iter().enumerate().take_while(fits).count();
-    if count < entries.len() {
-        peer.fetched = Fetched::Entries(entries.part(count, entries.len() - count));
-    }
-    Some(entries.part(0, count))
-}
-
-/// The next piece of the snapshot for the peer.
-pub(super) fn chunk_message(node: &Node, peer: &mut Progress, round: Round) -> Option<Message> {
-    let is_silent = is_silent(node, peer);
-    let Mode::Snapshot(transfer) = &mut peer.mode else { return None };
-    if is_silent {
-        transfer.interrupt();
-        return None;
-    }
-    let config: &Config = &node.config;
-    let (offset, length) = transfer.wants(config, peer.budget.bytes(config.chunk_bytes_max))?;
-    let bytes = match core::mem::replace(&mut peer.fetched, Fetched::Nothing) {
-        // Only as much as one piece may carry now: that limit may have changed during the read.
-        Fetched::Chunk(at, mut bytes) if at == offset => {
-            let rest = bytes.split_off(bytes.len().min(usize::try_from(length).unwrap_or(usize::MAX)));
-            if !rest.is_empty() {
-                peer.fetched = Fetched::Chunk(offset + length, rest);
-            }
-            bytes
-        }
-        asked @ Fetched::Asked(_) => {
-            peer.fetched = asked;
-            return None;
-        }
-        // Bytes that were read for another offset are discarded.
-        Fetched::Nothing | Fetched::Chunk(..) | Fetched::Entries(_) if length > 0 => return None,
-        Fetched::Nothing | Fetched::Chunk(..) | Fetched::Entries(_) => Bytes::new(),
-    };
-    let round = transfer.sent(offset, bytes.len() as u64, round, node.now);
-    let snapshot = Box::new(transfer.snapshot.clone());
-    let term = node.hard_state.term;
-    Some(Message::SnapshotChunk(SnapshotChunk { term, round, snapshot, offset, bytes }))
-}
-
-/// A heartbeat with a new commit index, for a follower that has nothing else to receive: its own clients wait for that index. The
-/// heartbeat requests no answer, because its round is an old one.
-fn commit_message(node: &Node, peer: &mut Progress, round: Round) -> Option<Message> {
-    if node.config.commit_notices && peer.commit_told < node.commit && peer.matched > peer.commit_told {
-        peer.commit_told = node.commit;
-        let (term, commit) = (node.hard_state.term, node.commit);
-        return Some(Message::Heartbeat(Heartbeat { term, round, commit }));
-    }
-    None
 }

@@ -6,7 +6,7 @@
 //!    leader can have committed anything before the round started, hence before the read did.
 //! 3. The read may be answered from any state that is applied through the index.
 //!
-//! This file has the queues of both sides; `leader.rs` has the rules for the leader's queue.
+//! This file has the queues of both sides; `read_rounds.rs` has the rules for the leader's queue.
 
 use alloc::vec::Vec;
 

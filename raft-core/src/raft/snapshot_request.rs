@@ -14,9 +14,10 @@ use alloc::boxed::Box;
 use serde::{Deserialize, Serialize};
 
 use super::follower::Follower;
-use super::leader::{Leader, chunk_message};
+use super::leader::Leader;
 use super::progress::{Fetched, Mode, Progress};
 use super::role::Role;
+use super::sending::chunk_message;
 use super::transfer::Transfer;
 use super::{Node, Raft, Sender};
 use crate::action::Action;

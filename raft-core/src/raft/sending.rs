@@ -1,0 +1,195 @@
+//! What a leader sends next: heartbeats, appends (Raft §5.3), and pieces of snapshots (Raft §7).
+
+use alloc::boxed::Box;
+
+use bytes::Bytes;
+
+use super::Node;
+use super::budget::FLOOR_BYTES;
+use super::doubling::is_catching_up;
+use super::leader::Leader;
+use super::progress::{Fetched, Mode, Progress, Want};
+use super::transfer::Transfer;
+use crate::config::Config;
+use crate::entry::{Entries, Entry, entries_size, last_id};
+use crate::message::{Append, Heartbeat, Message, SnapshotChunk};
+use crate::types::{Index, Member, Round};
+
+/// A copy of entries for an append includes all entries that follow, if the copy has at most this many times the bytes of one
+/// append: the next append, the next follower and the disk need the same entries soon.
+const AHEAD: u64 = 8;
+
+impl Leader {
+    /// The next message to a peer. Heartbeats go first: they never wait behind appends and snapshots.
+    pub(super) fn poll_message(&mut self, node: &mut Node) -> Option<(Member, Message)> {
+        // Early returns, since messages are large.
+        let heartbeat = self.poll_heartbeat(node);
+        if heartbeat.is_some() {
+            return heartbeat;
+        }
+        let append = self.poll_append(node);
+        if append.is_some() {
+            return append;
+        }
+        if !self.requesters.is_empty()
+            && let Some(piece) = self.poll_requested(node)
+        {
+            return Some(piece);
+        }
+        if self.handover.is_some() { self.poll_handover(node) } else { None }
+    }
+
+    fn poll_heartbeat(&mut self, node: &Node) -> Option<(Member, Message)> {
+        let (term, commit, round) = (node.hard_state.term, node.commit, self.round);
+        let (member, peer) = self.peers.iter_mut().find(|(_, peer)| peer.round_asked < round)?;
+        peer.round_asked = round;
+        peer.round_trip.heartbeats.start(round, node.now);
+        peer.commit_told = commit;
+        let heartbeat = Heartbeat { term, round, commit };
+        let is_idle = self.quiet_from.is_some();
+        Some((*member, if is_idle { Message::Quiesce(heartbeat) } else { Message::Heartbeat(heartbeat) }))
+    }
+
+    fn poll_append(&mut self, node: &mut Node) -> Option<(Member, Message)> {
+        if let Some(copy) = self.second_copy.take() {
+            return Some(*copy);
+        }
+        let round = self.round;
+        self.peers.iter_mut().find_map(|(member, peer)| {
+            let message = next_message(node, peer, round)?;
+            if peer.doubling.is_on(peer.round_trip.link(), node.now, &node.config)
+                && is_catching_up(&message, node.commit)
+            {
+                self.second_copy = Some(Box::new((*member, message.clone())));
+            }
+            Some((*member, message))
+        })
+    }
+}
+
+/// The next message to a peer, if one is due and its content is in memory.
+fn next_message(node: &mut Node, peer: &mut Progress, round: Round) -> Option<Message> {
+    let want = peer.wants(&node.config, node.log.last().index);
+    match want {
+        Some(want) if want.first <= node.log.base().index && is_silent(node, peer) => {}
+        Some(want) if want.first <= node.log.base().index => {
+            // The log no longer has the entries that the peer needs. The base is above 0, so there is a snapshot at or above it.
+            let snapshot =
+                node.snapshot.as_deref().expect("a log that does not start at 1 follows a snapshot");
+            peer.mode = Mode::Snapshot(Box::new(Transfer::new(snapshot.clone())));
+            peer.fetched = Fetched::Nothing;
+        }
+        Some(want) => {
+            let append = append_message(node, peer, want, round);
+            if append.is_some() {
+                return append;
+            }
+        }
+        None => {}
+    }
+    if matches!(peer.mode, Mode::Snapshot(_)) {
+        let piece = chunk_message(node, peer, round);
+        if piece.is_some() {
+            return piece;
+        }
+    }
+    commit_message(node, peer, round)
+}
+
+fn append_message(node: &mut Node, peer: &mut Progress, want: Want, round: Round) -> Option<Message> {
+    let (entries, bytes) = if matches!(peer.mode, Mode::Probe { .. }) && is_silent(node, peer) {
+        (Entries::default(), 0) // The peer may be down: an empty probe wastes no bytes.
+    } else if want.first >= node.log.cached_from() {
+        let bytes_max = peer.append_bytes_max(&node.config);
+        node.log.slice(want.first, want.through, bytes_max, bytes_max.saturating_mul(AHEAD))
+    } else {
+        let entries = take_fetched(node, peer, want)?;
+        let bytes = entries_size(&entries);
+        (entries, bytes)
+    };
+    let previous = node.log.id_at(want.first.previous()).expect("the log reaches to before its first entry");
+    let is_again = want.is_repeat || peer.round_trip.has_timed_out();
+    peer.sent(want, last_id(previous, &entries).index, bytes, node.now);
+    let term = node.hard_state.term;
+    // One long entry can't be made shorter, and a lossy link hardly ever carries it whole. So its repeats are the same bytes, without
+    // round and commit index: the receiver joins the datagrams of all of them (`wire.rs`).
+    if is_again && entries.len() == 1 && bytes > FLOOR_BYTES {
+        return Some(Message::Append(Append { term, round: Round(0), previous, entries, commit: Index(0) }));
+    }
+    peer.commit_told = node.commit;
+    let commit = node.commit;
+    Some(Message::Append(Append { term, round, previous, entries, commit }))
+}
+
+/// Whether a peer has been silent for an election timeout. It may be down, and gets no snapshot, and no entries with a probe, before it
+/// has answered a heartbeat or an empty probe.
+fn is_silent(node: &Node, peer: &Progress) -> bool {
+    node.now.since(peer.heard) >= node.config.election_timeout
+}
+
+/// The entries that were read back, if they are the needed ones and the log still holds them. Only as many as one append may
+/// carry now: that limit may have changed during the read.
+fn take_fetched(node: &Node, peer: &mut Progress, want: Want) -> Option<Entries> {
+    let Fetched::Entries(entries) = &mut peer.fetched else { return None };
+    let entries = core::mem::take(entries);
+    peer.fetched = Fetched::Nothing;
+    let first = entries.first().map(|entry| entry.index);
+    if first != Some(want.first) || !entries.iter().all(|entry| node.log.holds(entry.id())) {
+        return None;
+    }
+    let mut room = peer.append_bytes_max(&node.config);
+    let fits = |(place, entry): &(usize, &Entry)| {
+        let is_in = *place == 0 || entry.size() <= room;
+        room = room.saturating_sub(entry.size());
+        is_in && entry.index <= want.through
+    };
+    let count = entries.iter().enumerate().take_while(fits).count();
+    if count < entries.len() {
+        peer.fetched = Fetched::Entries(entries.part(count, entries.len() - count));
+    }
+    Some(entries.part(0, count))
+}
+
+/// The next piece of the snapshot for the peer.
+pub(super) fn chunk_message(node: &Node, peer: &mut Progress, round: Round) -> Option<Message> {
+    let is_silent = is_silent(node, peer);
+    let Mode::Snapshot(transfer) = &mut peer.mode else { return None };
+    if is_silent {
+        transfer.interrupt();
+        return None;
+    }
+    let config: &Config = &node.config;
+    let (offset, length) = transfer.wants(config, peer.budget.bytes(config.chunk_bytes_max))?;
+    let bytes = match core::mem::replace(&mut peer.fetched, Fetched::Nothing) {
+        // Only as much as one piece may carry now: that limit may have changed during the read.
+        Fetched::Chunk(at, mut bytes) if at == offset => {
+            let rest = bytes.split_off(bytes.len().min(usize::try_from(length).unwrap_or(usize::MAX)));
+            if !rest.is_empty() {
+                peer.fetched = Fetched::Chunk(offset + length, rest);
+            }
+            bytes
+        }
+        asked @ Fetched::Asked(_) => {
+            peer.fetched = asked;
+            return None;
+        }
+        // Bytes that were read for another offset are discarded.
+        Fetched::Nothing | Fetched::Chunk(..) | Fetched::Entries(_) if length > 0 => return None,
+        Fetched::Nothing | Fetched::Chunk(..) | Fetched::Entries(_) => Bytes::new(),
+    };
+    let round = transfer.sent(offset, bytes.len() as u64, round, node.now);
+    let snapshot = Box::new(transfer.snapshot.clone());
+    let term = node.hard_state.term;
+    Some(Message::SnapshotChunk(SnapshotChunk { term, round, snapshot, offset, bytes }))
+}
+
+/// A heartbeat with a new commit index, for a follower that has nothing else to receive: its own clients wait for that index. The
+/// heartbeat requests no answer, because its round is an old one.
+fn commit_message(node: &Node, peer: &mut Progress, round: Round) -> Option<Message> {
+    if node.config.commit_notices && peer.commit_told < node.commit && peer.matched > peer.commit_told {
+        peer.commit_told = node.commit;
+        let (term, commit) = (node.hard_state.term, node.commit);
+        return Some(Message::Heartbeat(Heartbeat { term, round, commit }));
+    }
+    None
+}
