@@ -28,9 +28,9 @@ exemptions! {
     WritesLost "writes-lost" 120
         "The cluster is founded anew from a member whose log is not the committed one. The history of the clients is judged \
          up to that moment. All other rules hold in the new epoch too.",
-    WrongMajority "wrong-majority" 50
-        "A snapshot has spread a wrong state, and its copies count as witnesses: after a restart, or after several digests. \
-         They stop a right replica, and the run ends there.",
+    WrongMajority "wrong-majority" 20
+        "A majority has one wrong state: the only voter, or voters to which a snapshot has spread it. A copy counts after a restart, or after \
+         several digests. They stop a right replica, and the run ends there.",
     ShortTimeout "short-timeout" 60
         "A round trip or four syncs take longer than `election_timeout`, or two round trips and four syncs longer than `proposal_timeout`. \
          That is never so with the default settings. No progress is demanded, if a node says that one of the two must be raised.",

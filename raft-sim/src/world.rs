@@ -206,6 +206,8 @@ pub(crate) struct World<S: Machine, W> {
     had_bad_link: bool,
     /// The state of a node was wrong once.
     has_diverged: bool,
+    /// The nodes that have spoken for a wrong state with the right to count, as bits.
+    wrong_witnesses: u16,
     comparisons: Vec<divergence::Comparisons>,
     /// By node: how many digests it had taken when the core was healed.
     digests_before: Vec<u64>,
@@ -327,6 +329,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             lost_quorum: None,
             had_bad_link: false,
             has_diverged: false,
+            wrong_witnesses: 0,
             comparisons: vec![divergence::Comparisons::default(); usize::from(setup.nodes())],
             digests_before: Vec::new(),
             woken: 0,

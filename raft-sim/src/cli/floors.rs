@@ -406,7 +406,7 @@ pub(crate) fn of_effect(effect: Effect) -> (Needs, u64) {
             (|setup| is_planned(setup, |what| matches!(what, FaultKind::LowerBounds(..))), 940)
         }
         Effect::Divergences => (diverges, 906),
-        Effect::DivergencesNoticed => (diverges, 503),
+        Effect::DivergencesNoticed => (diverges, 212),
         Effect::HandoversRefused => (changes, 394),
         Effect::HandoversDone => (changes, 692),
         Effect::HandoversStalled => (

@@ -98,7 +98,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         checked?;
         self.check_sent(node, envelope)?;
         self.check_level(node, &envelope.message)?;
-        self.note_own_digest(node, envelope);
+        self.note_own_digest(node, &envelope.message);
         check_size(node, &envelope.message, &self.setup.settings)?;
         let has_several = matches!(&envelope.message, Message::Append(append) if append.entries.len() > 1);
         self.counts.add_many(Effect::LongAppends, has_several.into());

@@ -245,6 +245,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             Violation::Stranger(_) if self.setup.has_changes() => self.counts.add(Effect::Strangers),
             // A late digest may be from before that node stopped.
             Violation::StatesDiffer { .. } if self.has_diverged => {}
+            // The operator could not reach it to raise the limit.
+            Violation::SnapshotTooLarge { .. }
+                if self.has_raised_limit && self.reachable() >> node & 1 == 0 => {}
             Violation::Stranger(_)
             | Violation::MalformedSnapshot(_)
             | Violation::SnapshotDigest(_)

@@ -6,12 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use raft_core::message::{Envelope, Message, StateDigest};
+use raft_core::message::{Message, StateDigest};
 use raft_core::{Boot, Index, Member};
 
 use super::World;
 use super::lifecycle::Crash;
-use crate::counts::{Effect, Tally};
+use crate::counts::Effect;
 use crate::disk_ops::SNAPSHOTS;
 use crate::exemptions::Exemption;
 use crate::failure::{Failure, FailureKind};
@@ -30,9 +30,6 @@ pub(super) struct Comparisons {
     own: BTreeMap<Index, StateDigest>,
     /// With the boot of the member: after a restart its state may be another one.
     others: BTreeMap<Member, (Boot, BTreeMap<Index, StateDigest>)>,
-    /// A wrong state has spoken to this node that a leader had only just sent. A copy has the right to count after it has been compared
-    /// for a while, or after a restart.
-    has_heard_copy: bool,
 }
 
 /// A node of the healed core must have noticed after so many digests.
@@ -57,7 +54,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A node has stopped because its state differs from that of a majority.
     pub(super) fn stopped_for_difference(&mut self, node: usize) -> Result<(), Failure> {
         if !self.differs(node) {
-            if self.counts.tallied(Tally::WrongStatesCopied) > 0 && !self.comparisons[node].has_heard_copy {
+            let is_wrong = |member: Member| self.wrong_witnesses >> (member.id.0 - 1).min(15) & 1 == 1;
+            let raft = self.nodes[node].running().map(|running| running.replica.raft());
+            if raft.is_some_and(|raft| is_quorum(raft.configuration(), is_wrong)) {
                 self.excuse_all(Exemption::WrongMajority);
             }
             let what =
@@ -84,16 +83,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     }
 
     /// A node with a wrong state tells its digest.
-    pub(super) fn note_own_digest(&mut self, node: usize, envelope: &Envelope) {
-        let Message::StateDigest(digest) = envelope.message else { return };
+    pub(super) fn note_own_digest(&mut self, node: usize, message: &Message) {
+        let Message::StateDigest(digest) = *message else { return };
         let Some(running) = self.nodes[node].running().filter(|_| self.differs(node)) else { return };
         let (copies, at) = running.copied;
+        // A copy of a leader's state has the right to count after it has been compared for a while, or after a restart.
         let is_fresh =
             copies > 0 && running.replica.applied().0 < at.0 + 2 * self.setup.settings.digest_every;
+        self.wrong_witnesses |= u16::from(!is_fresh) << node;
         insert(&mut self.comparisons[node].own, digest);
-        if let Some(to) = self.members.iter().position(|member| *member == envelope.to) {
-            self.comparisons[to].has_heard_copy |= is_fresh;
-        }
     }
 
     /// A snapshot has replaced the state of a node.
@@ -130,7 +128,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A node that goes on has no majority against it.
     pub(super) fn check_outvoted(&self, node: usize) -> Result<(), Failure> {
         let Some(running) = self.nodes[node].running().filter(|_| self.differs(node)) else { return Ok(()) };
-        let (configuration, Comparisons { own, others, .. }) =
+        let (configuration, Comparisons { own, others }) =
             (running.replica.raft().configuration(), &self.comparisons[node]);
         let of = |member: Member, index| others.get(&member).and_then(|(_, digests)| digests.get(&index));
         for (index, ours) in own {
