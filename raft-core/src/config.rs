@@ -14,7 +14,7 @@ use crate::types::{FeatureLevel, Span};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config {
     /// A follower starts an election after 1 to 2 times this timeout, chosen at random, without a message
-    /// from a leader (Raft §5.2).
+    /// from a leader (Raft §5.2). Members may differ in it, unless leases are on.
     pub election_timeout: Span,
     /// A leader hands its leadership over to a voter with a higher priority that has all committed entries. A voter of priority 0
     /// never asks for that. Members may have different priorities.

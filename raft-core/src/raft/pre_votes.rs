@@ -32,3 +32,22 @@ impl PreVotes {
         self.0.iter().map(|(.., took)| *took).max().unwrap_or_default()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_far_voter_counts_though_a_near_one_has_answered_later_questions() {
+        let mut pre_votes = PreVotes::default();
+        for round in 1..=3 {
+            pre_votes.begin(Round(round), Instant(100 * round));
+            pre_votes.note_answer(Round(round), Instant(100 * round + 1));
+        }
+        assert_eq!(pre_votes.round_trip(), Span(1));
+        pre_votes.note_answer(Round(1), Instant(350));
+        assert_eq!(pre_votes.round_trip(), Span(250));
+        (4..=35).for_each(|round| pre_votes.begin(Round(round), Instant(100 * round)));
+        assert_eq!(pre_votes.round_trip(), Span(0), "that was long ago");
+    }
+}

@@ -153,7 +153,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         self.record_received(to, id);
         self.check_early_tick(to)?;
+        let boot = self.nodes[to].running().map(|running| running.replica.raft().boot());
+        let is_own =
+            (envelope.to, Some(envelope.to_boot)) == (self.members[to], boot) && !self.is_foreign(&envelope);
+        let answered =
+            if let Message::PreVoteAnswer(answer) = &envelope.message { Some(answer.round) } else { None };
         let is_piece = self.take((from, to), now, envelope);
+        if let Some(round) = answered.filter(|_| is_own && !self.setup.has_set_backs()) {
+            self.check_advised((from, to), round)?;
+        }
         Ok(is_piece.then_some(from))
     }
 

@@ -16,7 +16,7 @@
 //! first leader and after the healing, and campaigns in the healed core while most of the cluster follows a leader.
 
 use raft_core::message::{Envelope, MessageClass};
-use raft_core::{RoleChange, RoleName, Term};
+use raft_core::{RoleChange, RoleName, Round, Term};
 
 use super::World;
 use super::liveness::{Phase, Stage};
@@ -24,7 +24,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::measures::Measure;
 use crate::schedule::nodes_of;
-use crate::swarm::{Noise, Setup};
+use crate::swarm::{Deployment, Noise, Setup};
 use crate::workload::Workload;
 
 /// The race of candidates for the first leadership is over within this many election timeouts.
@@ -34,7 +34,9 @@ const RACE_TIMEOUTS: u64 = 3;
 const OUTSIDER_TIMEOUTS: u64 = 2;
 
 /// Candidates that hear of each other split no more votes than this in a row.
-const SPLITS_MAX: u64 = 5;
+const SPLITS_MAX: u64 = 3;
+/// A node remembers at least so many of its questions.
+const RECENT: u64 = 16;
 
 /// The elections of a cluster without faults.
 #[derive(Clone, Debug, Default)]
@@ -123,13 +125,34 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let is_long = 8 * self.deployment.shortest_distance() > settings.election_timeout;
         let is_clean = network.noise == Noise::default()
             && 16 * (disk.sync_steady + disk.sync_latency) < self.round_trip();
-        if self.elections.unled > SPLITS_MAX + 1 && is_long && is_clean && self.deployment.varied == 0 {
+        if self.elections.unled - 1 > SPLITS_MAX && is_long && is_clean && self.deployment.varied == 0 {
             return Err(needless(format!(
                 "n{} begins {}, and {} votes before it were split",
                 node + 1,
                 change.term,
                 SPLITS_MAX + 1
             )));
+        }
+        Ok(())
+    }
+
+    /// A node has handled an answer to one of its pre-votes. If it has never had a leader, and that voter is too far away for an election,
+    /// it must say so.
+    pub(super) fn check_advised(&self, (from, node): (usize, usize), round: Round) -> Result<(), Failure> {
+        let Some(running) = self.nodes[node].running() else { return Ok(()) };
+        let Deployment { far, far_distance, .. } = self.deployment;
+        let is_far =
+            (far >> from ^ far >> node) & 1 == 1 && 2 * far_distance > self.nodes[node].election_timeout;
+        let is_recent =
+            running.asked.is_some_and(|asked| (asked.0.saturating_sub(RECENT)..=asked.0).contains(&round.0));
+        let is_first = running.replica.raft().term() == Term(0) && !running.lost_time;
+        if is_far && is_recent && is_first && running.replica.advice().is_none() {
+            let what = format!(
+                "n{} answers n{} after more than an election timeout, and that names no setting",
+                from + 1,
+                node + 1
+            );
+            return Err(Failure::new(FailureKind::Liveness, "advice", what));
         }
         Ok(())
     }

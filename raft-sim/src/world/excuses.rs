@@ -9,7 +9,8 @@ use crate::node::Node;
 use crate::workload::Workload;
 
 /// Rules that each node can keep by itself, whatever the others have lost.
-const OF_ONE_NODE: [&str; 10] = [
+const OF_ONE_NODE: [&str; 11] = [
+    "advice",
     "batch-synced",
     "busy-loop",
     "deadline",
@@ -73,7 +74,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// Whether an exemption covers this failure. It is counted then.
     pub(crate) fn excuses(&mut self, failure: &Failure) -> bool {
-        let is_of_progress = failure.kind == FailureKind::Liveness && failure.oracle != "busy-loop";
+        let is_of_cluster = !OF_ONE_NODE.contains(&failure.oracle.as_str());
+        let is_of_progress = failure.kind == FailureKind::Liveness && is_of_cluster;
         let is_stuck = is_of_progress && ["liveness", "standstill"].contains(&failure.oracle.as_str());
         let exemption = if is_stuck && self.excuses.is_quorum_lost && !self.can_elect_among(self.reachable())
         {
@@ -81,7 +83,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         } else if is_of_progress && self.excuses.is_advised {
             Some(Exemption::ShortTimeout)
         } else {
-            self.excuses.all.filter(|_| !OF_ONE_NODE.contains(&failure.oracle.as_str()))
+            self.excuses.all.filter(|_| is_of_cluster)
         };
         exemption.inspect(|exemption| self.counts.exempt(*exemption)).is_some()
     }

@@ -71,6 +71,19 @@ fn a_founder_that_loses_its_log_keeps_its_epoch_and_is_repaired() {
     assert_eq!(cluster.read(1), ["a"]);
 }
 
+/// The first entry of the new epoch takes the place of one that was committed.
+#[test]
+fn a_founder_without_a_log_knows_of_no_commit() {
+    let mut cluster = Deployment::local(3);
+    cluster.write(1, "b");
+    cluster.damage_disk(3);
+    let anew = cluster.plan_epoch(3, 5);
+    perform(cluster.disks.get_mut(&3).unwrap(), &anew.ops);
+    cluster.start(3);
+    let status = cluster.at(3).status();
+    assert_eq!((anew.known_commit.0, status.commit.0, status.last.index.0), (0, 0, 1));
+}
+
 /// The old members know server 2 by its old disk, and are a majority of the old cluster.
 #[test]
 fn a_server_with_a_new_disk_stops_the_members_of_the_old_epoch() {

@@ -44,6 +44,38 @@ fn a_leader_is_elected_and_stays() {
     }
 }
 
+/// Each of the four votes is needed. With random timeouts alone, nine terms of ten would end in a split vote.
+#[test]
+fn rivals_on_long_links_split_few_votes() {
+    for seed in 0..20 {
+        let mut cluster = Deployment::new(7, 280, ReplicaConfig::default());
+        cluster.seed = seed << 32;
+        (1..=4).for_each(|id| cluster.start(id));
+        (5..=7).for_each(|id| cluster.crash(id));
+        let leader = cluster.elect();
+        let term = cluster.at(leader).raft().term();
+        assert!(term.0 <= 4, "{term} with seed {seed}");
+    }
+}
+
+/// Server 4 has the highest id, and never learns that the others would elect it.
+#[test]
+fn a_rival_that_hears_nothing_prevents_no_election() {
+    let mut cluster = Deployment::new(4, 280, ReplicaConfig::default());
+    cluster.loses = |envelope| envelope.to == member(4);
+    assert_ne!(cluster.elect(), 4);
+}
+
+#[test]
+fn commands_that_outlast_their_timeout_name_it() {
+    let config = settings(Config { proposal_timeout: Span::from_millis(200), ..Config::default() });
+    let mut cluster = Deployment::new(3, 120, config);
+    let leader = cluster.elect();
+    cluster.run(1_000);
+    assert_eq!(cluster.try_write(leader % 3 + 1, None, "a"), Outcome::Unknown);
+    assert_eq!(cluster.at(leader).advice().and_then(|advice| advice.setting()), Some("proposal_timeout"));
+}
+
 #[test]
 fn links_that_are_too_long_for_elections_name_the_timeout_that_works() {
     let mut cluster = Deployment::new(3, 700, ReplicaConfig::default());
