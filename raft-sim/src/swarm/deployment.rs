@@ -39,6 +39,10 @@ pub(crate) struct Deployment {
     pub(crate) catch_up_bytes: u64,
     /// Disks decay, are set back and are wiped even if the others can't repair them.
     pub(crate) is_reckless: bool,
+    /// Disks decay and are set back before their last damage is repaired.
+    pub(crate) damages_again: bool,
+    /// The operator asks leaders that may be replaced for the members, and adds a voter after the healing.
+    pub(crate) is_managed: bool,
     /// Further faults, in order of time.
     pub(crate) faults: Vec<FurtherFault>,
 }
@@ -137,6 +141,8 @@ impl Deployment {
             ("steady load".to_owned(), Deployment { steady: 0, ..same() }),
             ("catching up under load".to_owned(), Deployment { catch_up_bytes: 0, ..same() }),
             ("damage beyond repair".to_owned(), Deployment { is_reckless: false, ..same() }),
+            ("damage before repair".to_owned(), Deployment { damages_again: false, ..same() }),
+            ("further changes of the members".to_owned(), Deployment { is_managed: false, ..same() }),
         ];
         for (place, fault) in self.faults.iter().enumerate() {
             let mut without = same();

@@ -79,6 +79,7 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
             pairs::draw(setup, &mut deployment, d);
         }
     }
+    (deployment.damages_again, deployment.is_managed) = (one_in(d, 2), setup.has_changes());
     setup.faults.retain(|fault| fault.at < setup.horizon);
     setup.faults.sort_by_key(|fault| fault.at);
     deployment.faults.sort_by_key(|fault| fault.at);

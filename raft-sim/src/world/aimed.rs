@@ -72,7 +72,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     pub(super) fn end_slow_clock(&mut self, fault: u32) -> Result<(), Failure> {
         let Some((_, node)) = self.slow_clock.filter(|(of, _)| *of == fault) else { return Ok(()) };
         self.slow_clock = None;
-        if self.setup.has_changes() {
+        if self.is_managed() {
             // The node may still take itself for the leader.
             self.confirm_members(fault)?;
         }

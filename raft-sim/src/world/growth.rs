@@ -10,9 +10,14 @@ use crate::schedule::{Change, nodes_of};
 use crate::workload::Workload;
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
+    /// Whether the operator does more than the schedule says.
+    pub(super) fn is_managed(&self) -> bool {
+        self.deployment.is_managed && self.setup.has_changes()
+    }
+
     /// The core has nothing to do. Orders the change, once in a run, if the core has a node that does not vote. Returns whether it has.
     pub(super) fn begin_growth(&mut self, core: u16) -> Result<bool, Failure> {
-        if std::mem::replace(&mut self.has_grown, true) || !self.setup.has_changes() {
+        if std::mem::replace(&mut self.has_grown, true) || !self.is_managed() {
             return Ok(false);
         }
         let votes = |node: &usize| self.configuration_of(core).is_voter(self.members[*node]);

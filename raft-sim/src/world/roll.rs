@@ -186,6 +186,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         (self.deployment.is_reckless && !self.is_closing()) || self.may_lose(node, vote)
     }
 
+    /// Whether the disk of a node is whole, or may be damaged again.
+    pub(super) fn may_damage(&self, node: usize) -> bool {
+        self.deployment.damages_again || !self.nodes[node].damaged
+    }
+
     /// The vote of a node, by the state of its disk: a damaged one can't compare logs.
     pub(super) fn vote_of_disk(&self, node: usize) -> VoteDecision {
         if self.nodes[node].damaged { VoteDecision::GrantedUnchecked } else { VoteDecision::Granted }

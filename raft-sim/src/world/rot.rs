@@ -60,7 +60,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Whether enough others are undamaged to repair this node: they elect a leader, perhaps with the vote of one damaged node.
     fn may_rot(&self, node: usize) -> bool {
         let vote = if self.was_alone(node) { VoteDecision::Refused } else { VoteDecision::GrantedUnchecked };
-        self.may_strike(node, vote)
+        self.may_damage(node) && self.may_strike(node, vote)
     }
 
     /// Whether this node may have been the only voter once. If its log ends at that time after the damage, recovery refuses to start,

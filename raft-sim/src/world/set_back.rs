@@ -71,7 +71,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         for Copy { node, member, disk, .. } in ours {
             let one = &self.nodes[node];
             let is_same = self.members[node] == member;
-            let is_spared = self.may_strike(node, VoteDecision::GrantedUnchecked);
+            let is_spared = self.may_damage(node) && self.may_strike(node, VoteDecision::GrantedUnchecked);
             if self.is_closing() || !is_same || !is_spared || one.condition.abandoned {
                 self.counts.add(Effect::SetBacksSkipped);
                 continue;
