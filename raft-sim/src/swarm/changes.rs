@@ -6,9 +6,7 @@ use crate::schedule::{Change, Deception, Fault, FaultKind, Shape, Target, kinds}
 
 /// Adds them to the faults of a run with an operator.
 pub(super) fn draw(setup: &mut Setup, d: &mut Draw<'_>) {
-    if one_in(d, 3) {
-        across_rollbacks(setup, d);
-    }
+    across_rollbacks(setup, d);
     let (to_damaged, at_old_leader) = (one_in(d, 4), one_in(d, 4));
     let timeout = setup.settings.election_timeout;
     for number in 0..4 {

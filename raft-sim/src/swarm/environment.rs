@@ -212,13 +212,6 @@ pub(super) fn found_anew(setup: &mut Setup, deployment: &mut Deployment, d: &mut
         at += lag + timeout * d.between(4, 24);
         setup.faults.push(Fault { at: at - lag, duration: lag + 1, what: FaultKind::Pause(target) });
         deployment.faults.push(FurtherFault { at, what: Further::FoundAnew(node) });
-        if one_in(d, 4) {
-            // It has lost its snapshot, and perhaps all of its log with it.
-            let (snapshot, rot) =
-                (FaultKind::Snapshot(target), FaultKind::RotUnnoticed(target, 1 + 4 * d.below(1 << 58)));
-            setup.faults.push(Fault { at: at - lag - timeout, duration: 1, what: snapshot });
-            setup.faults.push(Fault { at: at - 1, duration: 1, what: rot });
-        }
         for _ in 0..d.below(4) {
             let what = FaultKind::Rot(target, d.below(1 << 62));
             setup.faults.push(Fault { at: at + timeout * d.between(8, 40), duration: timeout, what });

@@ -10,9 +10,9 @@ use super::roll::Roll;
 use super::waste::Waste;
 use super::{Event, World};
 use crate::counts::{Effect, Tally};
-use crate::disk_ops::perform;
+use crate::disk_ops::{SNAPSHOTS, perform};
 use crate::exemptions::Exemption;
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::schedule::Change;
 use crate::workload::Workload;
@@ -22,8 +22,11 @@ const ORDERS: u32 = u32::MAX - 3;
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Founds the cluster anew on the disk of a node that is down. None if the disk is of no use for that.
-    pub(super) fn found_on(&mut self, node: usize) -> Option<FoundedAnew> {
+    pub(super) fn found_on(&mut self, node: usize, lacks_snapshots: bool) -> Option<FoundedAnew> {
         let mut disk = self.nodes[node].disk.clone();
+        let lost =
+            self.nodes[node].disk.names().filter(|name| lacks_snapshots && name.starts_with(SNAPSHOTS));
+        lost.for_each(|name| _ = disk.lose(name));
         let recovery = Recovery::start(self.setup.settings.journal(), &disk, OnDamage::Abstain).ok()?;
         let mut perform_all = |ops: &[_]| {
             ops.iter().try_for_each(|op| perform(&mut disk, op)).expect("a healthy disk takes it");
@@ -45,13 +48,19 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(()); // It has no operator.
         }
         self.crash(left, Crash::Kill { down: None })?;
-        let Some(anew) = self.found_on(left) else { return Ok(()) };
+        let lacks_snapshots = self.choices.below(self.fault_stream, 3) == 2;
+        let Some(anew) = self.found_on(left, lacks_snapshots) else { return Ok(()) };
         self.counts.tally(Tally::FoundedInChaos);
         for node in (0..self.nodes.len()).filter(|node| *node != left) {
             self.crash(node, Crash::Kill { down: None })?;
             self.replace_disk(node);
         }
         let (_, restored) = self.recovery_of(&self.nodes[left].disk, left)?.finish();
+        if restored.knowledge().commit >= restored.last().index {
+            let what =
+                format!("n{} takes the first entry of its epoch as committed before an election", left + 1);
+            return Err(Failure::new(FailureKind::Invariant, "commit-quorum", what));
+        }
         if !self.oracles.begin_epoch(left, &restored) {
             self.counts.tally(Tally::FoundedWithLoss);
             self.counts.exempt(Exemption::WritesLost);

@@ -140,7 +140,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.nodes[node].condition.abandoned = node != left;
             self.crash(node, Crash::Kill { down: None })?;
         }
-        let Some(anew) = self.found_on(left) else {
+        let Some(anew) = self.found_on(left, false) else {
             let what = format!("no cluster can be founded on the disk of n{}, which is a member", left + 1);
             return Err(Failure::new(FailureKind::Invariant, "epoch", what));
         };

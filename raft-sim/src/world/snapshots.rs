@@ -152,7 +152,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         // A state machine may take its time to restore a state.
         let (stream, timeout) = (self.nodes[node].disk_stream, self.setup.settings.election_timeout);
         let is_slow = matches!(reading, Reading::Restore(_)) && !self.is_closing() && self.setup.leftovers;
-        let is_slow = is_slow && self.choices.below(stream, 4) == 3;
+        let is_slow = is_slow && self.choices.below(stream, 2) == 1;
         let at = at + if is_slow { self.choices.below(stream, timeout) } else { 0 };
         let Some(running) = self.nodes[node].running_mut() else { return };
         running.last_read += 1;
