@@ -191,7 +191,7 @@ fn draw_outage(setup: &mut Setup, choices: &mut Choices) {
 
 /// If the clocks agree and the healed links are clean, then in half of the runs all links and all disks are equally fast, and no
 /// node reaches another one for a while before the healing. All nodes then wait equally long for a leader, except for the
-/// timeouts that they draw themselves. The draws have a stream of their own.
+/// timeouts that they draw themselves. A run without faults has no such outage. The draws have a stream of their own.
 fn draw_evenness(setup: &mut Setup, choices: &mut Choices) {
     let stream = choices.stream("evenness", 0, 0);
     let mut d = Draw::new(choices, stream);
@@ -199,11 +199,13 @@ fn draw_evenness(setup: &mut Setup, choices: &mut Choices) {
     let network = &mut setup.network;
     let is_even = (&network.noise, network.bytes_per_second) == (&Noise::default(), 0)
         && setup.clock_ppm.iter().all(|ppm| *ppm == 0);
-    if !is_drawn || !is_even || setup.mode == Mode::Control {
+    if !is_drawn || !is_even {
         return;
     }
     let timeout = setup.settings.election_timeout;
-    setup.outage = setup.outage.max(timeout * timeouts);
+    if setup.mode != Mode::Control {
+        setup.outage = setup.outage.max(timeout * timeouts);
+    }
     setup.leftovers = false;
     (network.latency, network.jitter, network.asymmetry) = (timeout / 60, 0, 1);
     (setup.disk.write_latency, setup.disk.sync_latency) = (1, 10);

@@ -63,9 +63,9 @@ mod waste;
 mod wipe;
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BinaryHeap};
 
-use raft_core::{Configuration, Epoch, Incarnation, Member, NodeId};
+use raft_core::{Configuration, Epoch, Incarnation, Index, Member, MemberSet, NodeId};
 
 use crate::choices::{Choices, Stream};
 use crate::client::Client;
@@ -206,8 +206,8 @@ pub(crate) struct World<S: Machine, W> {
     had_bad_link: bool,
     /// The state of a node was wrong once.
     has_diverged: bool,
-    /// The nodes that have spoken for a wrong state with the right to count, as bits.
-    wrong_witnesses: u16,
+    /// By index and digest: the members that have spoken for a wrong state with the right to count.
+    wrong_witnesses: BTreeMap<(Index, u64), MemberSet>,
     comparisons: Vec<divergence::Comparisons>,
     /// By node: how many digests it had taken when the core was healed.
     digests_before: Vec<u64>,
@@ -329,7 +329,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             lost_quorum: None,
             had_bad_link: false,
             has_diverged: false,
-            wrong_witnesses: 0,
+            wrong_witnesses: BTreeMap::new(),
             comparisons: vec![divergence::Comparisons::default(); usize::from(setup.nodes())],
             digests_before: Vec::new(),
             woken: 0,

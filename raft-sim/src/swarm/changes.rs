@@ -7,7 +7,7 @@ use crate::schedule::{Change, Deception, Fault, FaultKind, Shape, Target, kinds}
 /// Adds them to the faults of a run with an operator.
 pub(super) fn draw(setup: &mut Setup, d: &mut Draw<'_>) {
     across_rollbacks(setup, d);
-    let (to_damaged, at_old_leader) = (one_in(d, 4), one_in(d, 4));
+    let (to_damaged, at_old_leader) = (one_in(d, 4), one_in(d, 2));
     let timeout = setup.settings.election_timeout;
     for number in 0..4 {
         let at = timeout * (16 * number + d.between(4, 12));

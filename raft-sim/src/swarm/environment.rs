@@ -80,6 +80,8 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
         }
     }
     (deployment.damages_again, deployment.is_managed) = (one_in(d, 2), setup.has_changes());
+    // Only an operator can give the new epoch other members than its founder.
+    setup.loses_quorum |= one_in(d, 4) && deployment.is_managed;
     setup.faults.retain(|fault| fault.at < setup.horizon);
     setup.faults.sort_by_key(|fault| fault.at);
     deployment.faults.sort_by_key(|fault| fault.at);
@@ -161,7 +163,7 @@ fn draw_sizes(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) 
                 if one_in(d, 8) { d.between(16 << 20, 32 << 20) } else { d.between(2 << 20, 6 << 20) }
         }
         // The same as a state that is many times as large, with the default settings.
-        7 => {
+        5 | 7 => {
             deployment.catch_up_bytes = d.between(1 << 20, 2 << 20);
             setup.settings.snapshot_after_bytes = deployment.catch_up_bytes / 4;
             setup.settings.trailing_entries = d.below(64);

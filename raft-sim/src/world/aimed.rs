@@ -74,7 +74,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.slow_clock = None;
         if self.is_managed() {
             // The node may still take itself for the leader.
-            self.confirm_members(fault)?;
+            self.confirm_members(fault, node)?;
         }
         self.nodes[node].clock.recover(self.now);
         self.excuse_office(node);

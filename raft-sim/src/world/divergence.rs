@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use raft_core::message::{Message, StateDigest};
+use raft_core::replica::{Replica, StopReason};
 use raft_core::{Boot, Index, Member};
 
 use super::World;
@@ -15,7 +16,7 @@ use crate::counts::Effect;
 use crate::disk_ops::SNAPSHOTS;
 use crate::exemptions::Exemption;
 use crate::failure::{Failure, FailureKind};
-use crate::machine::Machine;
+use crate::machine::{Machine, Observed};
 use crate::oracle::is_quorum;
 use crate::schedule::{Target, nodes_of};
 use crate::swarm::Noise;
@@ -54,9 +55,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A node has stopped because its state differs from that of a majority.
     pub(super) fn stopped_for_difference(&mut self, node: usize) -> Result<(), Failure> {
         if !self.differs(node) {
-            let is_wrong = |member: Member| self.wrong_witnesses >> (member.id.0 - 1).min(15) & 1 == 1;
-            let raft = self.nodes[node].running().map(|running| running.replica.raft());
-            if raft.is_some_and(|raft| is_quorum(raft.configuration(), is_wrong)) {
+            if self.nodes[node].running().is_some_and(|running| self.is_outvoted_by_right(&running.replica)) {
                 self.excuse_all(Exemption::WrongMajority);
             }
             let what =
@@ -77,6 +76,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         Ok(())
     }
 
+    /// Whether a replica has stopped because of a digest that a majority with the right to count has sent.
+    fn is_outvoted_by_right(&self, replica: &Replica<Observed<S>>) -> bool {
+        let Some(StopReason::Differs { theirs, .. }) = replica.stopped() else { return false };
+        let witnesses = self.wrong_witnesses.get(&(theirs.last.index, theirs.state));
+        witnesses.is_some_and(|witnesses| {
+            is_quorum(replica.raft().configuration(), |member| witnesses.contains(member))
+        })
+    }
+
     /// Whether the state of a node is wrong.
     pub(super) fn differs(&self, node: usize) -> bool {
         self.nodes[node].running().is_some_and(|running| running.replica.state().differs())
@@ -90,7 +98,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         // A copy of a leader's state has the right to count after it has been compared for a while, or after a restart.
         let is_fresh =
             copies > 0 && running.replica.applied().0 < at.0 + 2 * self.setup.settings.digest_every;
-        self.wrong_witnesses |= u16::from(!is_fresh) << node;
+        if !is_fresh {
+            self.wrong_witnesses
+                .entry((digest.last.index, digest.state))
+                .or_default()
+                .insert(self.members[node]);
+        }
         insert(&mut self.comparisons[node].own, digest);
     }
 

@@ -207,12 +207,16 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.order(Order { fault, goal: Goal::Renewal, until })
     }
 
-    /// The operator asks once for the members that there are.
-    pub(super) fn confirm_members(&mut self, fault: u32) -> Result<(), Failure> {
-        if self.is_closing() {
+    /// The operator asks this node once for the members that there are, if it says that it leads.
+    pub(super) fn confirm_members(&mut self, fault: u32, node: usize) -> Result<(), Failure> {
+        let leads = self.nodes[node].running().is_some_and(|running| running.leads);
+        if self.is_closing() || !leads || self.now < self.nodes[node].condition.paused_until {
             return Ok(());
         }
-        self.order(Order { fault, goal: Goal::Renewal, until: self.now })
+        self.operator.orders.push(Order { fault, goal: Goal::Renewal, until: self.now });
+        self.ask_for_members(node, self.operator.orders.len() - 1)?;
+        self.operator.orders.pop();
+        self.drain(node)
     }
 
     /// The operator wants another leader.
