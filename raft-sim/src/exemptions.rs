@@ -28,6 +28,9 @@ exemptions! {
     WritesLost "writes-lost" 120
         "The cluster is founded anew from a member whose log is not the committed one. The history of the clients is judged \
          up to that moment. All other rules hold in the new epoch too.",
+    TwoEpochs "two-epochs" 10
+        "Members of an old epoch come back, and a round trip to the new one takes longer than their election timeout. They may elect a leader \
+         before they learn that their epoch is over. If a rule about the cluster fails afterwards, the run ends there.",
     WrongMajority "wrong-majority" 20
         "A majority has one wrong state: the only voter, or voters to which a snapshot has spread it. A copy counts after a restart, or after \
          several digests. They stop a right replica, and the run ends there.",

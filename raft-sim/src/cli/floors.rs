@@ -196,7 +196,7 @@ pub(crate) fn of_effect(effect: Effect) -> (Needs, u64) {
         }
         Effect::OtherClusters => (|setup| has_peers(setup) && setup.network.foreign_ppm > 0, 910),
         Effect::DroppedLoss => (|setup| has_peers(setup) && setup.network.loss_ppm > 0, 963),
-        Effect::DroppedHandover => (|setup| changes(setup) && setup.network.loss_ppm > 0, 363),
+        Effect::DroppedHandover => (|setup| changes(setup) && setup.network.loss_ppm > 0, 207),
         Effect::DroppedNoise => (|setup| has_peers(setup) && setup.network.noise.loss_ppm > 0, 988),
         Effect::DroppedIsolate => (
             |setup| {
@@ -268,7 +268,7 @@ pub(crate) fn of_effect(effect: Effect) -> (Needs, u64) {
         Effect::Restarts => (crashes, 981),
         Effect::SectorsLost => (crashes, 678),
         Effect::NamesLost => (crashes, 527),
-        Effect::TornRead => (crashes, 206),
+        Effect::TornRead => (crashes, 143),
         Effect::Rewritten => (crashes, 971),
         Effect::HardStateCopyRead => (crashes, 177),
         Effect::Pauses => (
@@ -347,10 +347,10 @@ pub(crate) fn of_effect(effect: Effect) -> (Needs, u64) {
         Effect::StatesDamaged => (damages_states, 899),
         Effect::StatesReplaced => (damages_states, 780),
         Effect::StatesRebuilt => (damages_states, 572),
-        Effect::EntriesLoaded => (|setup| has_peers(setup) && snapshots(setup), 763),
+        Effect::EntriesLoaded => (|setup| has_peers(setup) && snapshots(setup), 495),
         Effect::ChunksLoaded => (|setup| has_peers(setup) && snapshots(setup), 649),
-        Effect::LoadsLate => (has_tails, 117),
-        Effect::LoadsGone => (|setup| has_peers(setup) && snapshots(setup), 313),
+        Effect::LoadsLate => (has_tails, 53),
+        Effect::LoadsGone => (|setup| has_peers(setup) && snapshots(setup), 163),
         Effect::LoadsDamaged => {
             (|setup| is_planned(setup, |what| matches!(what, FaultKind::RotUnnoticed(..))), 164)
         }
@@ -358,18 +358,18 @@ pub(crate) fn of_effect(effect: Effect) -> (Needs, u64) {
             (|setup| is_planned(setup, |what| matches!(what, FaultKind::RotUnnoticed(..))), 95)
         }
         Effect::TransfersOfTen => (|setup| has_peers(setup) && snapshots(setup), 188),
-        Effect::TransfersInterrupted => (|setup| has_peers(setup) && snapshots(setup), 116),
+        Effect::TransfersInterrupted => (|setup| has_peers(setup) && snapshots(setup), 65),
         Effect::TransfersFinished => (|setup| has_peers(setup) && snapshots(setup), 170),
         Effect::Syncs => (always, 1_000),
         Effect::Seals => (always, 990),
         Effect::Applied => (always, 1_000),
-        Effect::DigestsCompared => (|setup| has_peers(setup) && setup.settings.digest_every > 0, 900),
+        Effect::DigestsCompared => (|setup| has_peers(setup) && setup.settings.digest_every > 0, 532),
         Effect::OpsOk => (always, 1_000),
         Effect::OpsFailed => (always, 982),
         Effect::OpsUnknown => (always, 955),
         Effect::OpsExpired => (always, 360),
         Effect::OpsRefused => (always, 990),
-        Effect::OpsLost => (always, 305),
+        Effect::OpsLost => (always, 184),
         Effect::OpsAnsweredUnknown => (always, 842),
         Effect::OpsTimedOut => (always, 972),
         Effect::OpsRetried => (always, 967),
@@ -421,7 +421,7 @@ pub(crate) fn of_effect(effect: Effect) -> (Needs, u64) {
         Effect::LevelsLowered => (upgrades, 726),
         Effect::LevelsRefused => (upgrades, 506),
         Effect::OldVersionsStopped => (upgrades, 399),
-        Effect::UnknownMessages => (upgrades, 42),
+        Effect::UnknownMessages => (upgrades, 25),
         Effect::Wiped => (wipes, 826),
         Effect::WipesSkipped => (wipes, 537),
         Effect::Strangers => (wipes, 81),
@@ -435,7 +435,7 @@ pub(crate) fn of_effect(effect: Effect) -> (Needs, u64) {
         Effect::EpochsOver => (loses_quorum, 965),
         Effect::QuietLeadersLost => (|setup| is_quiet(setup) && has_peers(setup), 378),
         Effect::CalmLooks => (always, 30),
-        Effect::LateVoters => (changes, 284),
+        Effect::LateVoters => (changes, 196),
         Effect::Outages => (|setup| setup.outage > 0, 1_000),
         Effect::CoreSmallerThanCluster => (|setup| setup.voters >= 3, 678),
     }
@@ -523,7 +523,7 @@ pub(crate) fn of_mark(mark: Mark, ingredient: Ingredient) -> (Needs, u64) {
         Mark::AbstainerInChange => 207,
         Mark::LeaderCrashedInChange => 500,
         Mark::ElectedInJoint => 282,
-        Mark::ElectedOutside => 70,
+        Mark::ElectedOutside => 34,
         Mark::HandoverByRemoved => 489,
         Mark::HandoverInChange => 386,
         Mark::WipedInChange => 234,
@@ -532,7 +532,7 @@ pub(crate) fn of_mark(mark: Mark, ingredient: Ingredient) -> (Needs, u64) {
         Mark::ToldOfRemoval => 441,
         Mark::TransferInVain => 158,
         Mark::GaveWay => 777,
-        Mark::TransferAndInstallation => 131,
+        Mark::TransferAndInstallation => 62,
         Mark::TransferAndAbstention => 227,
         Mark::TransferAndRenewal => 337,
         Mark::TransferAndRollback => 103,

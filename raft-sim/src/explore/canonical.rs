@@ -35,7 +35,7 @@ impl Matters {
             | ("Durability", "next" | "completions" | "last_took")
             | ("Unsynced", "completions")
             | ("Loads", "last_number")
-            // Only for advice, and for servers with a priority. Here none has one.
+            // Only for advice, for servers with a priority (here none has one), and to leave out a campaign on long links.
             | ("Node", "pre_votes" | "leaderships_lost")
             | ("Leader", "overtaken") => false,
             ("Heard", "term" | "acknowledged" | "voted") | ("Node", "has_heard_news") => self.promises,

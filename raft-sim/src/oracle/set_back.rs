@@ -55,6 +55,11 @@ impl Oracles {
         self.heard.acknowledged.retain(|(hearer, _), _| *hearer != member);
     }
 
+    /// A node has these members now. It need not remember the promises of others, even if they are added again.
+    pub(crate) fn keeps_only(&mut self, hearer: Member, members: &Configuration) {
+        self.heard.acknowledged.retain(|(by, of), _| *by != hearer || members.names(*of));
+    }
+
     /// The disk of a node was set back to an older state. Its process is down.
     pub fn set_back(&mut self, node: usize) {
         let place = self.places[node];

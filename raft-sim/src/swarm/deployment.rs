@@ -161,7 +161,9 @@ impl Deployment {
 
     /// Each addition that is on, in words. The shrinker counts each one like a fault.
     pub(crate) fn parts(&self) -> Vec<String> {
-        self.additions().into_iter().map(|(words, _)| words).collect()
+        let mut parts: Vec<String> = self.additions().into_iter().map(|(words, _)| words).collect();
+        parts.dedup();
+        parts
     }
 }
 

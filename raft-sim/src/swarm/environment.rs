@@ -2,7 +2,7 @@
 //!
 //! | seeds | settings | links, disks and commands |
 //! |---|---|---|
-//! | 1 of 3 | the defaults | from here |
+//! | 3 of 8 | the defaults; a quarter of these take snapshots more often | from here |
 //! | 1 of 8 | every limit from its minimum up | from here |
 //! | the others | every limit from its minimum up | as fast and short as such limits need: `swarm.rs` |
 
@@ -29,7 +29,7 @@ pub(super) enum Origin {
 pub(super) fn origin(choices: &mut Choices) -> Origin {
     let stream = choices.stream("environment", 0, 0);
     match choices.below(stream, 24) {
-        0..13 => Origin::Fitted,
+        0..12 => Origin::Fitted,
         13..16 => Origin::Independent,
         _ => Origin::Defaults,
     }
@@ -200,8 +200,11 @@ fn draw_disasters(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'
         found_anew(setup, deployment, d);
     }
     if (1..=64).contains(&setup.settings.digest_every) && setup.voters >= 3 && one_in(d, 8) {
-        let at = setup.settings.election_timeout * d.between(4, 40);
-        deployment.faults.push(FurtherFault { at, what: Further::SpreadWrongState });
+        // Often there is no leader, or a crash ends the wrong state before it has spread.
+        for number in 0..16 {
+            let at = setup.settings.election_timeout * (8 * number + d.between(3, 6));
+            deployment.faults.push(FurtherFault { at, what: Further::SpreadWrongState });
+        }
     }
 }
 

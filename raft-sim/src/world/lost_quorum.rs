@@ -12,6 +12,7 @@ use super::World;
 use super::lifecycle::Crash;
 use super::liveness::{Leadership, STAY_TIMEOUTS, Stage};
 use crate::counts::{Effect, Tally};
+use crate::exemptions::Exemption;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::schedule::{Change, nodes_of};
@@ -67,6 +68,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// The lost members start from their old disks.
     fn bring_back(&mut self, known: LostQuorum) {
         self.lost_quorum = Some(LostQuorum { are_back: true, ..known });
+        if self.round_trip() > self.setup.settings.election_timeout {
+            self.excuse_all(Exemption::TwoEpochs);
+        }
         nodes_of(known.lost).for_each(|node| self.bring_up(node));
     }
 

@@ -142,6 +142,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             }
         }
         if is_other {
+            self.oracles.keeps_only(self.members[node], &self.roll.latest[node].1);
             self.record_members(node);
             if self.nodes[node].running().is_some_and(|running| running.leads) {
                 self.keep_news(node);

@@ -4,6 +4,7 @@ use raft_core::message::VoteDecision;
 use raft_core::{Configuration, Incarnation, Member};
 
 use super::World;
+use super::headway::Headway;
 use super::lifecycle::Crash;
 use crate::counts::Effect;
 use crate::failure::Failure;
@@ -55,5 +56,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let (epoch, one) = (self.epochs[self.epochs.len() - 1], &mut self.nodes[node]);
         one.disk = initialised(&self.setup, epoch, member, &Configuration::default());
         one.forget_damage();
+        one.headway = Headway::default();
+        one.headway.restart(self.now);
     }
 }

@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x66f1_85a3_2aaf_757d, 0x2316_8136_bb75_9161),
-    (1, 0xdfb2_f3bb_1ea1_428b, 0x5ce3_e4f9_ac6a_9c88),
-    (2, 0x91cb_b430_720b_6e2b, 0x5c22_c35c_5493_7239),
-    (3, 0xde6e_51ef_25b1_302e, 0x4cdf_5662_ca91_76ad),
-    (4, 0x4c8b_955a_e056_04be, 0xeeb4_d9b1_78fa_2fb1),
-    (5, 0x2c72_ba9d_3feb_22e9, 0x8ebc_e856_2d4a_f3ee),
-    (6, 0x1785_bc85_1cd8_22d0, 0x5d99_2cf7_cdb3_2c6c),
-    (7, 0x1436_bb14_dd73_f8d0, 0xa2d4_d53f_eddf_8c6b),
-    (8, 0xb417_abac_1dc2_8ecf, 0x1671_8667_d35b_22dd),
-    (9, 0x9828_cbd9_ad2e_0ad3, 0xe60f_5f9c_d2c8_7768),
-    (1000003, 0x3e3f_a511_3fb0_6e95, 0x4a17_4494_90ed_21e8),
-    (18446744073709551615, 0x3d75_feb1_145f_7d3a, 0x4b34_1c80_bf6d_b4be),
+    (0, 0x9070_a82e_03bb_ca7d, 0x065b_ced2_a9ce_e906),
+    (1, 0x9c56_db59_f45e_ef92, 0x80ab_09a6_53f7_5763),
+    (2, 0x16ad_8897_1d18_7759, 0xa75b_e40b_ee00_ccea),
+    (3, 0xb300_8408_73d5_49e0, 0x3927_2b48_fab4_219b),
+    (4, 0x1e13_0908_4772_7065, 0xa1ee_843f_6758_2c44),
+    (5, 0xab78_6ea5_a803_5934, 0xbab8_6b33_1fc4_fb6a),
+    (6, 0x2868_7759_3ed5_e219, 0xd45d_a2a4_c28a_7673),
+    (7, 0x4988_2532_87ec_39e0, 0x0878_82a7_5247_c152),
+    (8, 0xb10e_3ef1_72a1_2ec2, 0x4163_421e_3413_be82),
+    (9, 0x9d21_fa39_b16f_0ddf, 0x6ea2_fc62_e57d_2ebc),
+    (1_000_003, 0x3e3f_a511_3fb0_6e95, 0x4a17_4494_90ed_21e8),
+    (u64::MAX, 0x21ac_0685_26f3_f0b2, 0x6b18_1746_1d7f_f62c),
 ];
 
 #[test]

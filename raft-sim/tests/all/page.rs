@@ -95,10 +95,11 @@ fn the_page_opens_moves_and_filters() {
 #[test]
 fn an_address_names_an_event_and_the_filters() {
     let Some(browser) = browser() else { return };
-    let html = page::of_run(&run_seed(2, &RunOptions { trace: true, ..RunOptions::default() }));
+    let run = run_seed(2, &RunOptions { trace: true, ..RunOptions::default() });
+    let (html, event) = (page::of_run(&run), run.trace.records[run.trace.records.len() / 8].event);
     let file = Scratch::new("address", &html.replace("<head>", &format!("<head>{WATCH}")));
-    let dom = dump(browser, &file.url("#event=4000&kinds=messages"));
-    assert!(dom.contains("<span>event 4000</span>"), "it opens at the event");
+    let dom = dump(browser, &file.url(&format!("#event={event}&kinds=messages")));
+    assert!(dom.contains(&format!("<span>event {event}</span>")), "it opens at the event");
     assert!(dom.contains("class=\"row messages") && !dom.contains("class=\"row disk"), "it obeys the filter");
 }
 
