@@ -344,6 +344,10 @@ impl Raft {
         match &mut self.role {
             Role::Leader(leader) => {
                 leader.advance_commit(&mut self.node);
+                if !self.node.is_needed_voter() {
+                    // This write has committed its removal. Without a successor, the tick would make it step down at once.
+                    leader.advance_membership(&mut self.node);
+                }
             }
             Role::Follower(follower) => {
                 self.node.end_abstention(follower.confirmed);

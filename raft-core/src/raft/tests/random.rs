@@ -12,6 +12,7 @@ use super::cluster::Cluster;
 use crate::action::Action;
 use crate::config::Config;
 use crate::entry::Entry;
+use crate::raft::StopCause;
 use crate::types::{Index, LogId, ReadId, Span, Term};
 
 /// One step: what, to whom, and how much. All numbers mean something for every cluster, so that cases shrink well.
@@ -361,6 +362,12 @@ impl World {
         for _ in 0..40 {
             self.cluster.run(Span::from_millis(100));
             self.check();
+            // A leader without a state stops if it finds no successor.
+            for id in 1..=self.size {
+                if self.cluster.raft(id).stopped() == Some(StopCause::Damaged) {
+                    self.crash(id, 0);
+                }
+            }
         }
         let leader = self.cluster.elect();
         self.propose(leader);

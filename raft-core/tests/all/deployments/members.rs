@@ -170,3 +170,14 @@ fn a_restart_does_not_lower_the_needed_feature_level() {
     cluster.pad_and_compact(0);
     assert_eq!(cluster.at(1).raft().needed_feature_level(), old);
 }
+
+/// Its own disk is the last one to have its removal.
+#[test]
+fn a_leader_with_a_slow_disk_that_removes_itself_hands_over() {
+    let mut cluster = Deployment::local(3);
+    cluster.syncs_take.insert(1, Span::from_millis(20));
+    cluster.change_voters(1, &[2, 3]).unwrap();
+    assert_eq!(cluster.change_outcome(), ChangeOutcome::Done);
+    let millis = cluster.run_until(|cluster| cluster.leader().is_some_and(|leader| leader != 1));
+    assert!(millis < 50, "{millis} ms without a leader");
+}
