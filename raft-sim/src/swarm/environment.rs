@@ -29,8 +29,8 @@ pub(super) enum Origin {
 pub(super) fn origin(choices: &mut Choices) -> Origin {
     let stream = choices.stream("environment", 0, 0);
     match choices.below(stream, 24) {
-        0..12 => Origin::Fitted,
-        13..16 => Origin::Independent,
+        0..=11 => Origin::Fitted,
+        13..=15 => Origin::Independent,
         _ => Origin::Defaults,
     }
 }
