@@ -29,6 +29,10 @@ pub(super) fn report(advice: Advice) -> AdviceReport {
             let what = format!("there is no leader, and a write takes {millis} ms");
             raise("slow_disk", what, "--election-timeout-ms", format!("to {}", ROUND_TRIPS * millis))
         }
+        Advice::ShortProposalTimeout { command, .. } => {
+            let what = format!("a write may take {} ms, and end as unknown", command.0.div_ceil(1_000));
+            report("slow_writes", what, None, String::from("use faster disks, or nodes that are nearer"))
+        }
         Advice::FollowerOvertaken { member, .. } => {
             let what = format!(
                 "node {} had not caught up when a new snapshot was due, and begins anew",
