@@ -17,7 +17,8 @@ pub struct Config {
     /// from a leader (Raft §5.2). Members may differ in it, unless leases are on.
     pub election_timeout: Span,
     /// A leader hands its leadership over to a voter with a higher priority that has all committed entries. A voter of priority 0
-    /// never asks for that. Members may have different priorities.
+    /// never asks for that, and one that is a round trip of `election_timeout` away does not get it. Members may have different
+    /// priorities.
     pub priority: u8,
     /// A leader sends heartbeats at least this often. At most a third of the election timeout.
     pub heartbeat_interval: Span,

@@ -332,6 +332,9 @@ impl<S: StateMachine> Replica<S> {
                 self.perform(action);
                 continue;
             }
+            if self.judge_by_new_members() {
+                continue;
+            }
             // The core is emptied first, so that all pending writes share the next batch.
             if let Some(batch) = self.journal.poll_batch() {
                 return Some(ReplicaAction::Disk(batch));

@@ -171,8 +171,8 @@ impl Encoder {
 /// Turns datagrams into messages. Its memory is limited, whatever arrives.
 ///
 /// Half-joined messages are stored per claimed sender: for each of at most [`JOINING_PEERS_MAX`] peers, at most
-/// `joining_bytes_max` bytes and [`JOINING_MESSAGES_MAX`] messages, for at most [`JOINING_SPAN`]. Raft retransmits
-/// what is lost.
+/// `joining_bytes_max` bytes and [`JOINING_MESSAGES_MAX`] messages, each until no piece of it has come for [`JOINING_SPAN`].
+/// Raft retransmits what is lost.
 #[derive(Clone, Debug)]
 pub struct Decoder {
     config: WireConfig,

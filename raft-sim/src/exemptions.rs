@@ -29,18 +29,18 @@ exemptions! {
         "The cluster is founded anew from a member whose log is not the committed one. The history of the clients is judged \
          up to that moment. All other rules hold in the new epoch too.",
     TwoEpochs "two-epochs" 10
-        "Members of an old epoch come back, and a round trip to the new one takes longer than their election timeout. They may elect a leader \
+        "Members of an old epoch come back, and a member of the new one is down, or more than an election timeout away. They may elect a leader \
          before they learn that their epoch is over. If a rule about the cluster fails afterwards, the run ends there.",
-    WrongMajority "wrong-majority" 20
+    WrongMajority "wrong-majority" 30
         "A majority has one wrong state: the only voter, or voters to which a snapshot has spread it. A copy counts after a restart, or after \
          several digests. They stop a right replica, and the run ends there.",
     ShortTimeout "short-timeout" 60
         "A round trip or four syncs take longer than `election_timeout`, or two round trips and four syncs longer than `proposal_timeout`. \
          That is never so with the default settings. No progress is demanded, if a node says that one of the two must be raised.",
-    LongCommand "long-command" 20
-        "A command is longer than the queue of a link, and hosts send a message at once. It must still get through, but the link may \
-         drop as many times more as the command is longer.",
-    RefusedFounding "refused-founding" 30
+    LongCommand "long-command" 40
+        "A command is longer than the queue of a link, and hosts send a message at once. It must still get through. But it needs a try \
+         for each time that it fills the queue, more on a lossy link, and the bounds of time and of dropped bytes grow with that.",
+    RefusedFounding "refused-founding" 40
         "No snapshot has room for the founding configuration. The first node must refuse to start, and the run ends there.",
 }
 

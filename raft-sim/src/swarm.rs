@@ -51,6 +51,7 @@ pub fn draw(seed: u64, choices: &mut Choices) -> Setup {
 /// Draws the plan of a seed, as far as it is not decided.
 pub(crate) fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
     let origin = environment::origin(choices);
+    let many_voters = environment::many_voters(choices, origin, wishes);
     let stream = choices.stream("swarm", 0, 0);
     let mut d = Draw::new(choices, stream);
     let mode = match d.below(16) {
@@ -60,7 +61,7 @@ pub(crate) fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan
     };
     let mode = wishes.mode.unwrap_or(mode);
     let voters = [3, 3, 3, 5, 5, 5, 1, 2, 4, 6, 7, 3][d.below(12) as usize];
-    let voters = wishes.voters.unwrap_or(voters);
+    let voters = wishes.voters.or(many_voters).unwrap_or(voters);
     let events = if one_in(&mut d, 24) { d.between(80_000, 250_000) } else { d.between(18_000, 36_000) };
     let events = wishes.events.unwrap_or(events);
     let drawn = settings::draw(&mut d);

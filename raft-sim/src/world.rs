@@ -38,6 +38,7 @@ mod memory;
 pub(crate) mod office;
 mod operator;
 mod outcomes;
+mod physics;
 mod priority;
 pub(crate) mod promises;
 mod quiescence;

@@ -160,14 +160,23 @@ impl Leader {
         self.agreed(node, Index(0)) >= node.durability.oldest_log_through()
     }
 
-    /// A voter with a higher priority gets the leadership if it has all committed entries.
+    /// A voter with a higher priority gets the leadership if it has all committed entries. One that is too far away for an election
+    /// does not: each of its claims would leave the cluster without a leader for a while.
     pub(super) fn handle_claim(&mut self, node: &Node, from: Sender, m: &Claim) {
         let is_voter = node.configuration().voters.contains(from.member);
         let has_all = self.peer(from.member).is_some_and(|peer| peer.matched >= node.commit);
         let is_free = self.handover.is_none() && self.change.is_none();
         if m.priority > u16::from(node.config.priority) && is_voter && has_all && is_free {
-            self.handover = self.plan_handover(node, Some(from.member.id));
+            self.claimant = Some(from.member);
+            if self.claimants_round_trip() < node.config.election_timeout {
+                self.handover = self.plan_handover(node, Some(from.member.id));
+            }
         }
+    }
+
+    /// How far away the voter is that last had a claim to the leadership; zero if none had.
+    pub(super) fn claimants_round_trip(&self) -> Span {
+        self.claimant.and_then(|member| self.peer(member)).map_or(Span(0), |peer| peer.round_trip.link())
     }
 
     /// A proposal would keep the successor from having the whole log.

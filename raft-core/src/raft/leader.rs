@@ -58,6 +58,8 @@ pub(super) struct Leader {
     pub(super) awake_from: Round,
     /// A follower that had not caught up when the last snapshot replaced what it needs.
     pub(super) overtaken: Option<Member>,
+    /// The last voter that asked for the leadership with a higher priority.
+    pub(super) claimant: Option<Member>,
     /// The second copy of the last message, if it is sent twice: see `doubling.rs`.
     pub(super) second_copy: Option<Box<(Member, Message)>>,
 }
@@ -93,6 +95,7 @@ impl Leader {
             reliefs: 0,
             awake_from: Round(1),
             overtaken: None,
+            claimant: None,
             second_copy: None,
         };
         leader.lease.begin(node, leader.round);

@@ -131,7 +131,11 @@ impl Window {
     }
 
     fn has_room(&self, appends_max: usize, config: &Config) -> bool {
-        self.appends.len() < appends_max && self.bytes < config.window_bytes_max
+        // Behind a lost append, the peer drops what its reorder buffer can't hold. If new appends followed, each would be dropped
+        // behind the one before, and be sent twice, for as long as clients write.
+        let lost = self.appends.front().filter(|oldest| oldest.is_lost || oldest.repeats > 0);
+        let is_kept = lost.is_none_or(|lost| self.bytes - lost.bytes < config.reorder_bytes_max);
+        is_kept && self.appends.len() < appends_max && self.bytes < config.window_bytes_max
     }
 
     /// The appends without an acknowledgement, and their bytes.

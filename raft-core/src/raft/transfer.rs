@@ -28,6 +28,8 @@ pub(crate) struct Transfer {
     repeated: Instant,
     /// How often a piece was sent again since the last valid answer.
     vain_repeats: u32,
+    /// The oldest piece follows one that had to be sent again, and did not arrive before that repeat did.
+    follows_loss: bool,
     /// The last piece was sent at least once. An empty snapshot has one piece, which is empty.
     is_all_sent: bool,
     /// Set while the peer has all pieces and its installation is not confirmed: when the last answer came, or when the leader
@@ -61,6 +63,7 @@ impl Transfer {
             pieces: VecDeque::new(),
             repeated: Instant(0),
             vain_repeats: 0,
+            follows_loss: false,
             is_all_sent: false,
             waiting_since: None,
             began: None,
@@ -143,6 +146,10 @@ impl Transfer {
             newest = self.pieces.pop_front();
         }
         self.received = received;
+        if let Some(newest) = newest {
+            let is_older = |oldest: &Piece| !oldest.is_lost && oldest.at <= newest.at;
+            self.follows_loss = newest.is_repeat && self.pieces.front().is_some_and(is_older);
+        }
         if received > self.next {
             // The follower already had a part of the snapshot, from another leader.
             self.next = received;
@@ -189,10 +196,21 @@ impl Transfer {
     /// The oldest piece is lost. If the peer has all pieces, the confirmation of the installation is lost: an empty piece
     /// requests it again. Returns the number of bytes that were lost for a second time: the first repeat is worth its whole length.
     ///
+    /// Two pieces in a row are hardly lost by chance. A full queue drops all the rest too, and one repeat in each round trip would
+    /// take long. So all that is under way is sent again, in shorter pieces.
+    ///
     /// A peer that had no room starts again from the beginning. A late answer to the first try may then report more bytes than
     /// the peer has, and the missing bytes would never be sent. So the transfer restarts after some repeats in vain.
     pub(crate) fn retransmit(&mut self, now: Instant) -> u64 {
         self.paused_until = self.paused_until.filter(|until| *until > now);
+        if core::mem::take(&mut self.follows_loss)
+            && let Some(oldest) = self.pieces.front()
+        {
+            let bytes = oldest.end - oldest.start;
+            (self.next, self.is_all_sent, self.repeated) = (self.received, false, now);
+            self.pieces.clear();
+            return bytes;
+        }
         if let Some(piece) = self.pieces.front_mut() {
             piece.is_lost = true;
             let bytes = if piece.is_repeat { piece.end - piece.start } else { 0 };

@@ -44,6 +44,8 @@ pub(super) struct Digests {
     started_from: Index,
     /// The state is a copy of a leader's, and no witness yet.
     is_copy: bool,
+    /// The entry of the configuration by which the digests were judged.
+    judged_by: Option<LogId>,
 }
 
 /// The digests that a member took in one boot, by index. Invariant: at most [`KEPT`].
@@ -198,6 +200,22 @@ impl<S: StateMachine> Replica<S> {
             }
             Verdict::Split => Err(Violation::StatesDiffer { member: from, ours, theirs }),
         }
+    }
+
+    /// Judges the digests again if the configuration is another one: those that are here may be of a majority now. In an idle cluster
+    /// no others come. Returns whether this replica has stopped.
+    pub(super) fn judge_by_new_members(&mut self) -> bool {
+        let own = self.raft.identity().member;
+        let Some(taken) = self.digests.members.get(&own) else { return false };
+        let entry = self.raft.configurations().last().and_then(|(at, _)| self.raft.id_at(*at));
+        if core::mem::replace(&mut self.digests.judged_by, entry) == entry {
+            return false;
+        }
+        let reason = taken.digests.values().find_map(|ours| match self.judge(*ours) {
+            Verdict::Outvoted(theirs) => Some(StopReason::Differs { ours: *ours, theirs }),
+            Verdict::Open | Verdict::Agreed | Verdict::Split => None,
+        });
+        reason.map(|reason| self.stop(reason)).is_some()
     }
 
     fn judge(&self, ours: StateDigest) -> Verdict {

@@ -16,8 +16,8 @@ pub const JOINING_PEERS_MAX: usize = 64;
 /// under way to one follower.
 pub const JOINING_MESSAGES_MAX: usize = 128;
 
-/// The time for which a half-joined message is stored. A piece that is missing after ten seconds is lost, and Raft has
-/// retransmitted its data.
+/// The time for which a half-joined message is stored after a piece of it has arrived. While its sender repeats it, it stays: a long
+/// message may need more copies than a link carries in this time.
 pub const JOINING_SPAN: Span = Span::from_millis(10_000);
 
 /// The time between two searches for messages that are too old.
@@ -57,7 +57,8 @@ struct Half {
     pieces: BTreeMap<u32, Box<[u8]>>,
     bytes: usize,
     arrival: u64,
-    started: Instant,
+    /// When a piece last arrived, new or not.
+    heard: Instant,
 }
 
 impl Joining {
@@ -98,6 +99,7 @@ impl Joining {
             peer.messages.insert(name, Half::new(header, self.arrivals, now));
         }
         let half = peer.messages.get_mut(&name).expect("inserted above");
+        half.heard = now;
         if !half.add(header, content)? {
             return Ok(None);
         }
@@ -141,7 +143,7 @@ impl Joining {
             let too_old: Vec<MessageName> = peer
                 .messages
                 .iter()
-                .filter(|(_, half)| now.since(half.started) >= JOINING_SPAN)
+                .filter(|(_, half)| now.since(half.heard) >= JOINING_SPAN)
                 .map(|(name, _)| *name)
                 .collect();
             for name in too_old {
@@ -169,8 +171,8 @@ impl Peer {
 }
 
 impl Half {
-    fn new(header: &PieceHeader, arrival: u64, started: Instant) -> Half {
-        Half { header: *header, pieces: BTreeMap::new(), bytes: 0, arrival, started }
+    fn new(header: &PieceHeader, arrival: u64, heard: Instant) -> Half {
+        Half { header: *header, pieces: BTreeMap::new(), bytes: 0, arrival, heard }
     }
 
     /// Adds a piece. Returns whether it is new.

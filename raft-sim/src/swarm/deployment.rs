@@ -35,8 +35,12 @@ pub(crate) struct Deployment {
     pub(crate) varied: u16,
     /// During the chaos, a command comes this often, whether or not the earlier ones were answered. 0: none does.
     pub(crate) steady: u64,
+    /// So many more commands come with each of those.
+    pub(crate) steady_more: u8,
     /// After the healing, a follower must catch up on a state of so many bytes under steady writes. 0: there is no such stage.
     pub(crate) catch_up_bytes: u64,
+    /// That follower is back while the others still have the entries that it lacks.
+    pub(crate) catches_up_by_log: bool,
     /// Disks decay, are set back and are wiped even if the others can't repair them.
     pub(crate) is_reckless: bool,
     /// Disks decay and are set back before their last damage is repaired.
@@ -120,7 +124,8 @@ impl Deployment {
         own.faults.retain(|fault| (begin..begin + horizon).contains(&fault.at));
         own.faults.iter_mut().for_each(|fault| fault.at -= begin);
         if life > 0 {
-            own.catch_up_bytes = 0; // That stage takes longer than all lives together.
+            // That stage takes longer than all lives together.
+            (own.catch_up_bytes, own.catches_up_by_log) = (0, false);
         }
         own
     }
@@ -138,8 +143,11 @@ impl Deployment {
             ("founding learners".to_owned(), Deployment { learners: 0, ..same() }),
             ("absent learners".to_owned(), Deployment { absent_learners: 0, ..same() }),
             ("members with other settings".to_owned(), Deployment { varied: 0, ..same() }),
-            ("steady load".to_owned(), Deployment { steady: 0, ..same() }),
-            ("catching up under load".to_owned(), Deployment { catch_up_bytes: 0, ..same() }),
+            ("steady load".to_owned(), Deployment { steady: 0, steady_more: 0, ..same() }),
+            (
+                "catching up under load".to_owned(),
+                Deployment { catch_up_bytes: 0, catches_up_by_log: false, ..same() },
+            ),
             ("damage beyond repair".to_owned(), Deployment { is_reckless: false, ..same() }),
             ("damage before repair".to_owned(), Deployment { damages_again: false, ..same() }),
             ("further changes of the members".to_owned(), Deployment { is_managed: false, ..same() }),

@@ -2,8 +2,8 @@
 //!
 //! | seeds | settings | links, disks and commands |
 //! |---|---|---|
-//! | 3 of 8 | the defaults; a quarter of these take snapshots more often | from here |
-//! | 1 of 8 | every limit from its minimum up | from here |
+//! | 11 of 24 | the defaults; a quarter of these take snapshots more often | from here |
+//! | 3 of 24 | every limit from its minimum up | from here |
 //! | the others | every limit from its minimum up | as fast and short as such limits need: `swarm.rs` |
 
 use super::deployment::{Deployment, Further, FurtherFault};
@@ -29,10 +29,17 @@ pub(super) enum Origin {
 pub(super) fn origin(choices: &mut Choices) -> Origin {
     let stream = choices.stream("environment", 0, 0);
     match choices.below(stream, 24) {
-        0..=11 => Origin::Fitted,
+        0..=9 => Origin::Fitted,
         13..=15 => Origin::Independent,
         _ => Origin::Defaults,
     }
+}
+
+/// More voters than the others have, in few seeds: they take their time.
+pub(super) fn many_voters(choices: &mut Choices, origin: Origin, wishes: &Wishes) -> Option<u8> {
+    let stream = choices.stream("environment", 2, 0);
+    let d = &mut Draw::new(choices, stream);
+    (origin == Origin::Defaults && !wishes.is_users && one_in(d, 32)).then(|| d.between(8, 11) as u8)
 }
 
 /// Draws the deployment of a seed, after all of its setup, and replaces the parts of the setup that were fitted to the settings.
@@ -131,7 +138,7 @@ fn draw_disks(setup: &mut Setup, d: &mut Draw<'_>) {
     let disk = &mut setup.disk;
     disk.sync_latency = d.log_uniform(20, 5_000);
     let is_slow = setup.mode != Mode::Control;
-    disk.sync_steady = if is_slow && one_in(d, 5) { d.log_uniform(2_000, 40_000) } else { 0 };
+    disk.sync_steady = if is_slow && one_in(d, 5) { d.log_uniform(2_000, 70_000) } else { 0 };
     disk.bytes_per_second = if is_slow && one_in(d, 4) { d.log_uniform(20 << 20, 2 << 30) } else { 0 };
     disk.read_latency = if is_slow && one_in(d, 4) { d.log_uniform(100, 10_000) } else { 0 };
 }
@@ -146,13 +153,20 @@ fn draw_sizes(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) 
             // The longest command, on a link that hardly ever carries it whole.
             (setup.load.padding, deployment.long_ppm) = (setup.settings.command_bytes_max - 1_024, 100);
             setup.network.noise.loss_ppm = d.between(20_000, 50_000) as u32;
+            if one_in(d, 2) && deployment.far == 0 {
+                // And that is long and narrow.
+                deployment.distance = deployment.distance.max(100_000);
+                (setup.network.bytes_per_second, setup.network.queue_bytes) = (2_500_000, 64 << 10);
+            }
         }
     }
     if one_in(d, 4) {
         deployment.steady = d.log_uniform(2_000, 50_000);
+        deployment.steady_more = if one_in(d, 8) { d.log_uniform(4, 64) as u8 } else { 0 };
     }
     if one_in(d, 8) {
-        deployment.state_bytes = d.log_uniform(4 << 10, 256 << 10);
+        deployment.state_bytes =
+            if one_in(d, 8) { d.between(1 << 20, 3 << 20) } else { d.log_uniform(4 << 10, 256 << 10) };
     }
     if one_in(d, 4) {
         deployment.address_bytes = if one_in(d, 8) { 2_000 } else { d.between(30, 120) };
@@ -168,7 +182,12 @@ fn draw_sizes(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) 
             setup.settings.snapshot_after_bytes = deployment.catch_up_bytes / 4;
             setup.settings.trailing_entries = d.below(64);
         }
+        4 => (deployment.catch_up_bytes, deployment.catches_up_by_log) = (1 << 10, true),
         _ => {}
+    }
+    if deployment.catch_up_bytes > 0 && setup.mode != Mode::Control && one_in(d, 8) {
+        // A link that carries much less than a window.
+        (setup.network.bytes_per_second, setup.network.queue_bytes) = (2_500_000, 64 << 10);
     }
 }
 
@@ -199,7 +218,10 @@ fn draw_disasters(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'
     if one_in(d, 16) {
         found_anew(setup, deployment, d);
     }
-    if (1..=64).contains(&setup.settings.digest_every) && setup.voters >= 3 && one_in(d, 8) {
+    if (1..=64).contains(&setup.settings.digest_every)
+        && setup.voters >= 3
+        && one_in(d, if setup.has_changes() { 2 } else { 8 })
+    {
         // Often there is no leader, or a crash ends the wrong state before it has spread.
         for number in 0..16 {
             let at = setup.settings.election_timeout * (8 * number + d.between(3, 6));

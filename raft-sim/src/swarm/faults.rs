@@ -240,7 +240,9 @@ fn draw_what(setup: &Setup, d: &mut Draw<'_>, kind: Kind) -> FaultKind {
             let cut = if number & 1 == 1 {
                 (0..nodes).map(|node| if side >> node & 1 == 1 { all & !side } else { 0 }).collect()
             } else {
-                (0..nodes).map(|node| (number >> (node * 7)) as u16 & all & !(1 << node)).collect()
+                (0..nodes)
+                    .map(|node| number.rotate_right(node as u32 * 7) as u16 & all & !(1 << node))
+                    .collect()
             };
             partition(Shape::OneWay, cut, every)
         }

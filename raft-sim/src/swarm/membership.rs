@@ -8,7 +8,7 @@ use super::{Mode, Setup, one_in};
 use crate::choices::{Choices, Draw};
 use crate::schedule::{Change, Fault, FaultKind, Target};
 
-/// The most nodes of a run with an operator.
+/// The most nodes of a run with an operator, unless that leaves room for fewer than two spares.
 const NODES_MAX: u8 = 9;
 /// The most operations of one kind.
 const OPERATIONS_MAX: usize = 60;
@@ -41,7 +41,9 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices) {
     if !one_in(&mut d, 3) || !matches!(setup.mode, Mode::Swarm | Mode::Everything) {
         return;
     }
-    setup.spares = d.between(u64::from(setup.voters == 1), 4).min(u64::from(NODES_MAX - setup.voters)) as u8;
+    setup.spares = d
+        .between(u64::from(setup.voters == 1), 4)
+        .min(u64::from(NODES_MAX.saturating_sub(setup.voters).max(2))) as u8;
     let most = setup.clock_ppm.iter().map(|ppm| ppm.unsigned_abs()).max().unwrap_or(0);
     for _ in 0..setup.spares {
         setup.clock_ppm.push(d.between(0, 2 * u64::from(most)) as i32 - most as i32);

@@ -211,7 +211,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let (longest, long_ppm) = (self.setup.load.padding, self.deployment.long_ppm);
         let is_first = is_command && self.is_healed() && !std::mem::replace(&mut self.has_written, true);
         if long_ppm > 0 && (is_first || self.choices.chance(stream, long_ppm)) {
-            return Bytes::from(vec![0xa5; self.choices.between(stream, longest / 2, longest) as usize]);
+            let length = self.choices.between(stream, longest / 2, longest);
+            self.note_command_bytes(length);
+            return Bytes::from(vec![0xa5; length as usize]);
         }
         let most = if long_ppm > 0 { longest.min(USUAL_PADDING) } else { longest };
         let length = self.choices.below(stream, 2 * most + 1);

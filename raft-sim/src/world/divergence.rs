@@ -12,7 +12,7 @@ use raft_core::{Boot, Index, Member};
 
 use super::World;
 use super::lifecycle::Crash;
-use crate::counts::Effect;
+use crate::counts::{Effect, Tally};
 use crate::disk_ops::SNAPSHOTS;
 use crate::exemptions::Exemption;
 use crate::failure::{Failure, FailureKind};
@@ -119,6 +119,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// The state of the leader becomes wrong, and so many followers ask for it that they are a majority with it.
     pub(super) fn spread_wrong_state(&mut self) -> Result<(), Failure> {
         let Some(leader) = self.leader() else { return Ok(()) };
+        self.counts.tally(Tally::WrongLeaders);
         let number = self.choices.below(self.fault_stream, u64::MAX);
         self.diverge(Target::Leader, number);
         let members = self.members_of((1u16 << self.nodes.len()) - 1);

@@ -33,7 +33,7 @@ const RACE_TIMEOUTS: u64 = 3;
 /// answered at once.
 const OUTSIDER_TIMEOUTS: u64 = 2;
 
-/// Candidates that hear of each other split no more votes than this in a row.
+/// Candidates that hear of each other split no more votes than this in a row: the term after those has a leader.
 const SPLITS_MAX: u64 = 3;
 /// A node remembers at least so many of its questions.
 const RECENT: u64 = 16;

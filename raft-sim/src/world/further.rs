@@ -11,6 +11,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Before the first event.
     pub(super) fn deploy(&mut self) {
         self.route(self.deployment.distance);
+        self.counts.tally_many(Tally::LargeClusters, (self.setup.voters > 7).into());
         self.counts.tally_many(Tally::FarLinks, (self.deployment.far != 0).into());
         self.counts.tally_many(Tally::LongLinks, (self.round_trip() > 100_000).into());
         self.counts.tally_many(Tally::DefaultSettings, (self.setup.settings == Settings::default()).into());

@@ -82,7 +82,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         Ok(())
     }
 
-    /// The hosts of these nodes lower some bounds by this factor. The healing, or a restart, ends that.
+    /// The hosts of these nodes lower some bounds by this factor, and times too if their settings vary. The healing, or a restart, ends that.
     pub(super) fn lower_bounds(&mut self, target: Target, by: u64) -> Result<(), Failure> {
         for node in self.targets(target) {
             let mut config = self.config(node).raft;
@@ -93,6 +93,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 &mut config.uncommitted_bytes_max,
             ] {
                 *bound = (*bound / by).max(1);
+            }
+            if self.deployment.varied >> node & 1 == 1 {
+                for span in [&mut config.heartbeat_interval, &mut config.retransmit_after] {
+                    *span = Span(span.0.div_ceil(by.min(4)));
+                }
             }
             config.cache_bytes_max /= by;
             config.trailing_entries /= by;

@@ -187,43 +187,6 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.now + timeout * TIMEOUTS_MAX + entries * self.entry_span()
     }
 
-    /// The time from one node to another and back, with the jitter and the asymmetry of the links.
-    pub(super) fn round_trip(&self) -> u64 {
-        let network = &self.setup.network;
-        2 * ((network.latency + network.jitter) * network.asymmetry.max(1)
-            + self.deployment.longest_distance())
-    }
-
-    /// The time that one entry takes, or one piece of a snapshot. With the smallest window, a follower that lacks the whole log
-    /// receives one of them in each round trip.
-    pub(super) fn entry_span(&self) -> u64 {
-        // An entry may begin a segment. This takes up to six syncs, and the time for the segment's bytes.
-        let network = &self.setup.network;
-        let (disk, settings) = (&self.setup.disk, &self.setup.settings);
-        let bytes = settings.segment_bytes + settings.batch_bytes_max;
-        let takes = |bytes: u64, rate: u64| (bytes * 1_000_000).checked_div(rate).unwrap_or(0);
-        let written = disk.read_latency
-            + 8 * (disk.sync_latency + disk.sync_steady + disk.write_latency)
-            + takes(bytes, disk.bytes_per_second);
-        let sent = takes(settings.append_bytes_max.max(self.setup.load.padding), network.bytes_per_second)
-            + (self.queuefuls() - 1) * 4 * settings.retransmit_after.max(self.round_trip());
-        // Of three messages one arrives (see `mild_ppm_max`), and of three answers two. A loss costs the longest wait of a
-        // leader.
-        let noise = &network.noise;
-        let vain = if noise.loss_ppm > 0 {
-            4 * settings.retransmit_after.max(2 * self.round_trip()) + noise.spike
-        } else {
-            0
-        };
-        self.round_trip() + written + sent + vain
-    }
-
-    /// How many times the longest command fills the queue of a link. Hosts send a message at once, so it needs as many tries.
-    pub(super) fn queuefuls(&self) -> u64 {
-        let (network, longest) = (&self.setup.network, self.setup.load.padding);
-        if network.bytes_per_second == 0 { 1 } else { longest.div_ceil(network.queue_bytes.max(1)).max(1) }
-    }
-
     /// Goes on to the next stage of the second phase if the present stage is over. Returns true after the last stage.
     ///
     /// # Errors

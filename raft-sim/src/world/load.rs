@@ -2,12 +2,13 @@
 //! exists, so they take the whole way through log, links and disks, change no state, and must end as expired.
 //!
 //! Some runs have such load during the chaos. Others have a stage after the healing that is measured against physics. A follower is
-//! down until only a snapshot can bring it back, and the clients never rest.
+//! down until only a snapshot can bring it back, or until it lacks a long log, and the clients never rest.
 //!
 //! | what | what links and disks allow | what is demanded |
 //! |---|---|---|
-//! | writes | one window in each [cycle](World::entry_span) | a quarter of that is offered, and three quarters of the offer are committed |
+//! | writes | one window in each [cycle](World::cycle) | a quarter of that is offered, and three quarters of the offer are committed |
 //! | catching up | the pieces in flight in each cycle | a quarter of that speed, from one snapshot for each leader |
+//! | catching up by the log | one window in each cycle | a quarter of that speed, beside the new writes |
 //!
 //! A link carries less in a cycle if its rate or its queue says so, and repairs one lost datagram in each cycle.
 
@@ -32,6 +33,8 @@ const SHARE: u64 = 4;
 const SPARE_CYCLES: u64 = 16;
 /// The padding of a command of the stage.
 const COMMAND_BYTES: u64 = 1_000;
+/// The entry of such a command.
+const ENTRY_BYTES: u64 = COMMAND_BYTES + 64;
 /// The stage offers at most about so many bytes while the snapshot travels, and so many in a second. More would only take longer.
 const OFFER_BYTES_MAX: u64 = 4 << 20;
 
@@ -75,7 +78,7 @@ enum Step {
 impl<S: Machine> Load<S> {
     pub(super) fn new(deployment: &Deployment, choices: &mut Choices) -> Load<S> {
         let (stream, filler) = (choices.stream("load", 0, 0), filler(deployment.state_bytes));
-        let rate = (1, Bytes::new(), deployment.steady);
+        let rate = (1 + u64::from(deployment.steady_more), Bytes::new(), deployment.steady);
         Load { stream, command: None, round: 0, rate, offered: 0, filler, stage: None, is_done: false }
     }
 }
@@ -136,9 +139,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let late = u64::from(noise.loss_ppm + noise.spike_ppm + noise.reorder_ppm);
         let between_losses = (self.setup.settings.datagram_bytes_max * PPM).checked_div(late);
         let limited = network.bytes_per_second > 0;
-        let link =
-            limited.then(|| network.queue_bytes.min(network.bytes_per_second * self.entry_span() / PPM));
+        let link = limited.then(|| network.queue_bytes.min(network.bytes_per_second * self.cycle() / PPM));
         [between_losses, link].into_iter().flatten().fold(under_way, u64::min).max(1)
+    }
+
+    /// The bytes of entries that a link carries in a cycle.
+    fn window(&self) -> u64 {
+        self.carried(self.setup.settings.window_bytes_max)
     }
 
     /// The cycles that the snapshot needs.
@@ -153,11 +160,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let is_spared = |node: &usize| *node != leader && self.can_elect_among(members & !(1 << *node));
         let is_due = self.deployment.catch_up_bytes > 0 && !self.load.is_done;
         let Some(follower) = nodes_of(members).find(is_spared).filter(|_| is_due) else { return Ok(false) };
-        let cycle = self.entry_span().max(1);
-        let allowed = self.carried(self.setup.settings.window_bytes_max) / SHARE;
+        let cycle = self.cycle().max(1);
+        let allowed = self.window() / SHARE;
         let offer = allowed.min(OFFER_BYTES_MAX / self.transfer_cycles()).min(OFFER_BYTES_MAX * cycle / PPM);
         // Eight arrivals a cycle, or fewer of one command each.
-        let commands = (offer / (COMMAND_BYTES + 64)).max(1);
+        let commands = (offer / ENTRY_BYTES).max(1);
         let count = commands.div_ceil(8);
         let load = &mut self.load;
         load.rate = (count, filler(COMMAND_BYTES), (cycle * count / commands).max(1));
@@ -176,7 +183,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Takes the next step of the stage. Returns whether it is over.
     pub(super) fn has_caught_up(&mut self, members: u16) -> Result<bool, Failure> {
         let Some(mut stage) = self.load.stage else { return Ok(true) };
-        let (follower, cycle, committed) = (stage.follower, self.entry_span(), self.oracles.committed());
+        let (follower, cycle, committed) = (stage.follower, self.cycle(), self.oracles.committed());
         let (written, offered) = (committed.0 - stage.committed.0, self.load.offered);
         let timeout = self.setup.settings.election_timeout;
         // What is under way, and what comes while a leader is elected, is no shortfall.
@@ -202,12 +209,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                     let running = self.nodes[*node].running();
                     running.is_some_and(|running| running.replica.raft().id_at(stage.committed).is_some())
                 };
-                let behind: Vec<usize> = nodes_of(others).filter(has_log).collect();
+                let by_log = self.deployment.catches_up_by_log;
+                let behind: Vec<usize> = nodes_of(others).filter(|node| !by_log && has_log(node)).collect();
                 behind.iter().try_for_each(|node| self.ask_for_snapshot(*node))?;
                 if behind.is_empty() {
-                    let allowed = (SHARE * self.transfer_cycles() + SPARE_CYCLES) * cycle
-                        + 3 * timeout
-                        + self.state_span();
+                    let log = if by_log { written * ENTRY_BYTES } else { 0 };
+                    let cycles = self.transfer_cycles() + log.div_ceil(self.window());
+                    let allowed = (SHARE * cycles + SPARE_CYCLES) * cycle + 3 * timeout + self.state_span();
                     stage.step = Step::Back { deadline: self.now + allowed, mark: (self.now, committed) };
                     self.bring_up(follower);
                     self.struck = self.now;
@@ -225,7 +233,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                     ));
                 }
                 if applied >= mark.1 {
-                    self.counts.tally(Tally::CaughtUp);
+                    self.counts.tally(if snapshots == 0 { Tally::CaughtUpByLog } else { Tally::CaughtUp });
                     (self.load.stage, self.load.round) = (None, self.load.round + 1);
                     return Ok(true);
                 }
@@ -265,7 +273,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     }
 
     fn too_slow(&self, members: u16, what: &str) -> Failure {
-        let what = format!("{what}; a cycle takes {} us: {}", self.entry_span(), self.state_of(members));
+        let what = format!("{what}; a cycle takes {} us: {}", self.cycle(), self.state_of(members));
         Failure::new(FailureKind::Liveness, "catching-up", what)
     }
 }

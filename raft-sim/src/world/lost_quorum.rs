@@ -111,10 +111,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let growing = self.operator.wants(REGROWTH);
         let Some(lost) = self.lost_quorum.filter(|lost| growing && !lost.are_back) else { return Ok(()) };
         let all: Vec<usize> = nodes_of(members).collect();
-        // Those who come back must find somebody who tells them that their epoch is over.
         let is_there = |node: &usize| self.nodes[*node].running().is_some();
         match self.choices.below(self.fault_stream, DISTURBED) {
-            0 if all.iter().all(is_there) => self.bring_back(lost),
+            0 => {
+                // Those who come back may find nobody who tells them that their epoch is over.
+                if !all.iter().all(is_there) {
+                    self.excuse_all(Exemption::TwoEpochs);
+                }
+                self.bring_back(lost);
+            }
             1 => {
                 let node = self.choices.pick(self.fault_stream, &all);
                 self.crash(node, Crash::Drawn)?;

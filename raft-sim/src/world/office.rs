@@ -265,7 +265,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let Some(office) = before.filter(|office| office.term == change.term && !office.is_excused) else {
             return Ok(());
         };
-        if is_removed {
+        // A late answer may tell a leader that its disk is a copy. Whether that is true is judged when it stops.
+        let is_copy = self.nodes[node].repeats_boots && !self.nodes[node].is_at_peace();
+        if is_removed || is_copy {
             return Ok(());
         }
         let timeout = self.nodes[node].election_timeout;

@@ -46,6 +46,8 @@ pub(crate) struct SetBack {
     /// Its disk remembers that a member has used the rollback check, and its process has asked nobody yet.
     must_ask: bool,
     goes_on: bool,
+    /// It has kept its disk, and another process runs on a copy.
+    is_cloned: bool,
 }
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
@@ -91,7 +93,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             }
             (self.nodes[node].damaged, self.nodes[node].was_set_back) = (true, true);
             self.nodes[node].repeats_boots = true;
-            self.nodes[node].set_back = Some(Box::default());
+            self.nodes[node].set_back = Some(Box::new(SetBack { is_cloned, ..SetBack::default() }));
             self.note_quorum();
             self.watch.overlaps.begin(Situation::SetBack, node);
         }
@@ -188,11 +190,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return;
         };
         set_back.goes_on = true;
-        let is_told = others & !set_back.told == 0;
+        let (is_told, is_cloned) = (others & !set_back.told == 0, set_back.is_cloned);
         self.counts.add(if is_told { Effect::SetBacksWithoutLoss } else { Effect::SetBacksUnnoticed });
         self.nodes[node].damaged = false; // It votes like any other.
         self.watch.ended(Situation::SetBack, node);
-        self.excuse_all(Exemption::UnnoticedRollback);
+        if !is_cloned {
+            self.excuse_all(Exemption::UnnoticedRollback);
+        }
     }
 
     pub(super) fn recovery_of(&self, disk: &VirtualDisk, node: usize) -> Result<Recovery, Failure> {

@@ -5,6 +5,7 @@ use raft_core::replica::{LoadJob, RestoreJob, SnapshotJob};
 use raft_core::{Advice, Loaded};
 
 use super::lifecycle::Crash;
+use super::physics::takes;
 use super::promises::check_allocated;
 use super::waste::Reads;
 use super::waste::wasted;
@@ -153,7 +154,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let (stream, timeout) = (self.nodes[node].disk_stream, self.setup.settings.election_timeout);
         let is_slow = matches!(reading, Reading::Restore(_)) && !self.is_closing() && self.setup.leftovers;
         let is_slow = is_slow && self.choices.below(stream, 2) == 1;
-        let at = at + if is_slow { self.choices.below(stream, timeout) } else { 0 };
+        self.counts.tally_many(Tally::SlowRestores, is_slow.into());
+        let bytes = if matches!(reading, Reading::Restore(_)) { self.load.filler.len() as u64 } else { 0 };
+        let at = at
+            + takes(bytes, self.setup.disk.bytes_per_second)
+            + if is_slow { self.choices.below(stream, timeout) } else { 0 };
         let Some(running) = self.nodes[node].running_mut() else { return };
         running.last_read += 1;
         let read = running.last_read;

@@ -2,7 +2,8 @@
 //!
 //! The check applies to runs in which links lose datagrams for a while and no other fault strikes. It compares two parts of equal
 //! length, before the losses and long after them. The second part must have at least half as many answers as the first. A window
-//! that stayed small would allow an eighth at most, since twelve clients wait for one append at a time.
+//! that stayed small would allow an eighth at most, since twelve clients wait for one append at a time. And hardly any entry is
+//! sent twice in the second part.
 
 use super::World;
 use crate::failure::{Failure, FailureKind};
@@ -13,12 +14,16 @@ use crate::workload::Workload;
 
 /// With fewer answers before the losses, chance decides the result.
 const ANSWERS_MIN: u64 = 100;
+/// At most this part of the entries is sent again. A slow sync can cause a repeat.
+const REPEATED_PART: u64 = 4;
 
 /// Answers in the two parts of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Throughput {
     before: u64,
     after: u64,
+    /// The bytes of entries that were sent once, and again, before the second part.
+    sent: (u64, u64),
 }
 
 impl Throughput {
@@ -40,6 +45,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     pub(super) fn note_throughput(&mut self) {
         if let Some(compared) = self.setup.compared() {
             self.throughput.note(self.now, compared);
+            if self.throughput.after == 0 {
+                self.throughput.sent = self.waste.entry_bytes();
+            }
         }
     }
 
@@ -49,11 +57,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let is_whole = self.setup.compared().is_some_and(|compared| compared.end <= self.now);
         let Some(lost) = self.throughput.lost().filter(|_| is_whole) else { return Ok(()) };
         self.measures.note(Measure::Throughput, lost);
-        if lost <= 100 {
+        let (Throughput { before, after, sent }, all) = (self.throughput, self.waste.entry_bytes());
+        let (fresh, again) = (all.0 - sent.0, all.1 - sent.1);
+        let what = if lost > 100 {
+            format!("{before} answers before the losses, and {after} in as much time long after them")
+        } else if again > fresh / REPEATED_PART {
+            format!("long after the losses, {fresh} bytes of entries are sent once and {again} again")
+        } else {
             return Ok(());
-        }
-        let Throughput { before, after } = self.throughput;
-        let what = format!("{before} answers before the losses, and {after} in as much time long after them");
+        };
         Err(Failure::new(FailureKind::Liveness, "throughput", what))
     }
 }
@@ -73,6 +85,6 @@ mod tests {
             throughput.lost()
         };
         assert_eq!([400, 200, 199, 50, 0].map(run), [50, 100, 100, 400, 20_000].map(Some));
-        assert_eq!(Throughput { before: 99, after: 0 }.lost(), None);
+        assert_eq!(Throughput { before: 99, ..Throughput::default() }.lost(), None);
     }
 }

@@ -85,6 +85,11 @@ impl Waste {
         (link.term == term).then_some(link)
     }
 
+    /// The bytes of entries that were sent for the first time in their term, and those that were sent again.
+    pub(super) fn entry_bytes(&self) -> (u64, u64) {
+        (self.fresh, self.again)
+    }
+
     /// A client sent a request to a node.
     pub(super) fn note_request(&mut self) {
         self.requests += 1;
