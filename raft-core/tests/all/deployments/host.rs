@@ -158,6 +158,10 @@ pub(super) struct Deployment {
     pub(super) loses: fn(&Envelope) -> bool,
     /// If set, messages travel as datagrams, of which so many percent are lost.
     pub(super) datagram_loss_percent: Option<u64>,
+    /// If set, each link carries so many bytes of datagrams in a millisecond, and queues so many.
+    pub(super) rate_and_queue: Option<(u64, u64)>,
+    /// The messages from this server and to it take so much longer.
+    pub(super) far: Option<(u64, Span)>,
     /// Bytes of all datagrams, also of the lost ones.
     pub(super) datagram_bytes: u64,
     /// How changes of the members have ended, on any server.
@@ -165,6 +169,8 @@ pub(super) struct Deployment {
     one_way: Span,
     /// In order of arrival: when, and at which server.
     network: VecDeque<(Instant, u64, Packet)>,
+    /// When the queue of each link is empty.
+    queues: BTreeMap<(u64, u64), Instant>,
     dice: Dice,
 }
 
@@ -198,10 +204,13 @@ impl Deployment {
             snapshots_take: Span(0),
             loses: |_| false,
             datagram_loss_percent: None,
+            rate_and_queue: None,
+            far: None,
             datagram_bytes: 0,
             changes: Vec::new(),
             one_way: Span::from_millis(round_trip_ms / 2),
             network: VecDeque::new(),
+            queues: BTreeMap::new(),
             dice: Dice(1),
         };
         for id in 1..=voters {
@@ -528,14 +537,23 @@ impl Deployment {
         if (self.loses)(&envelope) {
             return;
         }
-        let (at, to) = (self.now.plus(self.one_way), envelope.to.id.0);
-        let Some(percent) = self.datagram_loss_percent else {
-            return self.network.push_back((at, to, Packet::Whole(Box::new(envelope))));
+        let further = self.far.filter(|(id, _)| involves(&envelope, *id)).map_or(0, |(_, span)| span.0);
+        let (now, way, to) = (self.now, Span(self.one_way.0 + further), envelope.to.id.0);
+        let mut depart = |at: Instant, packet| {
+            let place = self.network.partition_point(|(other, ..)| *other <= at.plus(way));
+            self.network.insert(place, (at.plus(way), to, packet));
         };
+        let Some(percent) = self.datagram_loss_percent else {
+            return depart(now, Packet::Whole(Box::new(envelope)));
+        };
+        let (rate, queue) = self.rate_and_queue.unwrap_or((u64::MAX, u64::MAX));
+        let empty = self.queues.entry((from, to)).or_insert(now);
         let encoded = self.processes.get_mut(&from).unwrap().encoder.encode(&envelope, &mut |datagram| {
-            self.datagram_bytes += datagram.len() as u64;
-            if self.dice.roll(100) >= percent {
-                self.network.push_back((at, to, Packet::Datagram(datagram.to_vec())));
+            let bytes = datagram.len() as u64;
+            self.datagram_bytes += bytes;
+            if self.dice.roll(100) >= percent && empty.since(now).0 * rate / 1_000 + bytes <= queue {
+                *empty = now.max(*empty).plus(Span(bytes * 1_000 / rate));
+                depart(*empty, Packet::Datagram(datagram.to_vec()));
             }
         });
         encoded.unwrap();

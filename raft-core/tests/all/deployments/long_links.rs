@@ -222,3 +222,43 @@ fn a_snapshot_crosses_a_lossy_link() {
         assert_eq!(cluster.read(3), ["a"]);
     }
 }
+
+/// The queue holds one piece of the eight that are sent at once. So the link carries 64 KiB in a round trip at least, and the state in
+/// 48 of them.
+#[test]
+fn a_snapshot_crosses_a_long_link_with_a_small_queue() {
+    let mut cluster = Deployment::led(3, 200, ReplicaConfig::default());
+    cluster.crash(3);
+    cluster.pad_and_compact(3 << 10);
+    (cluster.datagram_loss_percent, cluster.rate_and_queue) = (Some(0), Some((2_500, 64 << 10)));
+    cluster.start(3);
+    let took_ms = cluster.run_until(|cluster| cluster.processes[&3].restores == 1);
+    assert!(took_ms < 2 * 48 * 200, "{took_ms} ms");
+}
+
+#[test]
+fn without_a_reorder_buffer_entries_are_sent_once_when_the_losses_are_over() {
+    let mut cluster = Deployment::led(3, 10, settings(Config { reorder_bytes_max: 0, ..Config::default() }));
+    let mut bytes_of_a_second = |loss_percent| {
+        (cluster.datagram_loss_percent, cluster.datagram_bytes) = (Some(loss_percent), 0);
+        backlog_after(&mut cluster, 1_000);
+        cluster.datagram_bytes
+    };
+    let [before, _, _, after] = [0, 1, 0, 0].map(&mut bytes_of_a_second);
+    assert!(after < before + before / 10, "{before} bytes before the losses, and {after} after them");
+}
+
+#[test]
+fn a_voter_that_is_too_far_for_an_election_does_not_get_the_leadership() {
+    let mut cluster = Deployment::local(3);
+    let term = cluster.at(1).raft().term();
+    cluster.far = Some((3, Span::from_millis(400)));
+    cluster.config = settings(Config { priority: 1, ..Config::default() });
+    cluster.start(3);
+    cluster.run(20_000);
+    assert_eq!((cluster.leader(), cluster.at(1).raft().term()), (Some(1), term));
+    assert_eq!(cluster.at(1).advice().and_then(|advice| advice.setting()), Some("election_timeout"));
+
+    cluster.far = None;
+    assert!(cluster.run_until(|cluster| cluster.leader() == Some(3)) < 5_000);
+}

@@ -128,3 +128,19 @@ fn a_copy_that_has_agreed_with_all_others_is_a_witness() {
     compare_often(&mut cluster);
     assert!(matches!(cluster.at(2).stopped(), Some(StopReason::Differs { .. })));
 }
+
+/// Two of five voters are no majority, but two of three are. No further digest comes, since nobody writes.
+#[test]
+fn a_wrong_state_stops_when_those_who_differ_become_a_majority() {
+    let mut cluster = Deployment::led(5, 2, ReplicaConfig { digest_every: 64, ..ReplicaConfig::default() });
+    [4, 5].into_iter().for_each(|id| cluster.crash(id));
+    cluster.at(3).state_mut().notes[0] = "wrong".to_string();
+    while cluster.at(1).applied().0 < 64 {
+        cluster.write(1, "b");
+    }
+    cluster.run(100);
+    assert_eq!(cluster.at(3).stopped(), None);
+    cluster.change_voters(1, &[1, 2, 3]).unwrap();
+    cluster.run(100);
+    assert!(matches!(cluster.at(3).stopped(), Some(StopReason::Differs { .. })));
+}

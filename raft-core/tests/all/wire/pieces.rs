@@ -252,3 +252,15 @@ fn the_beginnings_of_the_copies_of_a_message_add_up_to_it() {
     let joined = arrivals.find_map(|datagram| decoder.handle_datagram(Instant(0), datagram).unwrap());
     assert_eq!(joined, Some(message));
 }
+
+#[test]
+fn a_message_is_kept_for_as_long_as_its_copies_come() {
+    let (mut encoder, mut decoder) = (Encoder::new(smallest()), Decoder::new(smallest()));
+    let message = any::append(1, 1_000);
+    let joined = (0..8).find_map(|copy| {
+        let (datagrams, now) = (encode(&mut encoder, &message), Instant(copy * (JOINING_SPAN.0 - 1)));
+        let mut arrivals = datagrams[..datagrams.len() / 4].iter();
+        arrivals.find_map(|datagram| decoder.handle_datagram(now, datagram).unwrap())
+    });
+    assert_eq!((joined, decoder.abandoned()), (Some(message), 0));
+}
