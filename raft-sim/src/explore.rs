@@ -12,8 +12,8 @@
 //!             calm     from each state, the faults end, and the cluster must recover         (calm.rs)
 //! ```
 //!
-//! Within the bounds, nothing is left out, but for what the code never looks at: the random part of timeouts and how long answers took (see
-//! `canonical.rs`). Clocks are independent: any timer may end at any moment. Leases, snapshots, quiescence,
+//! Within the bounds, nothing is left out, but for the random part of timeouts and how long answers took (see `canonical.rs`). The latter
+//! lets a pre-candidate yield to a rival, so of two states that differ only in it, one campaign may be missed. Clocks are independent: any timer may end at any moment. Leases, snapshots, quiescence,
 //! retransmissions and [`recall_timeout`](raft_core::Config::recall_timeout) are on only in [`Scripted`] worlds.
 //! Wiped disks are searched by tests of the core: `raft-core/src/raft/tests/explore.rs`.
 

@@ -37,7 +37,7 @@ impl Matters {
             | ("Loads", "last_number")
             // Only for advice, for servers with a priority (here none has one), and to leave out a campaign on long links.
             | ("Node", "pre_votes" | "leaderships_lost")
-            | ("Leader", "overtaken") => false,
+            | ("Leader", "overtaken" | "claimant") => false,
             ("Heard", "term" | "acknowledged" | "voted") | ("Node", "has_heard_news") => self.promises,
             ("RoundTrip", "heartbeats") => self.links,
             ("Node" | "Heard", "nonce")
