@@ -199,8 +199,8 @@ pub(crate) struct World<S: Machine, W> {
     has_raised_limit: bool,
     /// The operator of the healed core has asked for one more voter.
     has_grown: bool,
-    /// A client has sent a command to the healed core.
-    has_written: bool,
+    /// A client has sent a command to a follower of the healed core, and to its leader.
+    has_written: [bool; 2],
     /// The longest snapshot that a node has written.
     longest_snapshot: u64,
     /// A link of the healed core was bad.
@@ -280,7 +280,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             skips_recall: false,
             has_raised_limit: false,
             has_grown: false,
-            has_written: false,
+            has_written: [false; 2],
             longest_snapshot: 0,
             now: 0,
             steps_at_now: 0,

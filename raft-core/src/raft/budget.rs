@@ -3,6 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::types::Instant;
+
 /// The lowest bound: about one datagram. A shorter append would not arrive any sooner.
 pub(crate) const FLOOR_BYTES: u64 = 1_024;
 
@@ -14,12 +16,14 @@ const GROWTH_PART: u64 = 32;
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Budget {
     bytes: u64,
+    /// When a lost append last lowered it, and what it was before.
+    lowered: (Instant, u64),
 }
 
 impl Default for Budget {
     /// No bound of its own, as long as nothing was lost.
     fn default() -> Budget {
-        Budget { bytes: u64::MAX }
+        Budget { bytes: u64::MAX, lowered: (Instant(0), 0) }
     }
 }
 
@@ -35,6 +39,20 @@ impl Budget {
         if bytes > FLOOR_BYTES {
             self.bytes = self.bytes.min(bytes / 2).max(FLOOR_BYTES);
         }
+    }
+
+    /// The same for an append that left at `sent`. A full queue drops many at once, short ones too. So what left before the bound was
+    /// lowered does not lower it again, and one loss leaves a quarter at least.
+    pub(crate) fn handle_lost_append(&mut self, bytes: u64, bytes_max: u64, sent: Instant, now: Instant) {
+        if sent >= self.lowered.0 && bytes > FLOOR_BYTES {
+            self.lowered = (now, self.bytes);
+            self.handle_loss(bytes.max(self.bytes(bytes_max) / 2));
+        }
+    }
+
+    /// The last append that counted as lost had arrived: the peer's disk was slow.
+    pub(crate) fn take_back_loss(&mut self) {
+        self.bytes = self.bytes.max(core::mem::take(&mut self.lowered.1));
     }
 
     /// An append of so many bytes arrived. An append far below the bound does not show that the bound is low.
@@ -71,6 +89,19 @@ mod tests {
         assert_eq!(budget.bytes(MAX), 3_000);
         budget.handle_loss(20_000); // It was sent when the bound was higher.
         assert_eq!(budget.bytes(MAX), 3_000, "a loss never raises the bound");
+    }
+
+    #[test]
+    fn a_burst_of_losses_counts_once_and_a_slow_disk_not_at_all() {
+        let mut budget = Budget::default();
+        for bytes in [2_000, MAX, 3_000] {
+            budget.handle_lost_append(bytes, MAX, Instant(1), Instant(2));
+        }
+        assert_eq!(budget.bytes(MAX), MAX / 4);
+        budget.handle_lost_append(MAX / 4, MAX, Instant(2), Instant(3));
+        assert_eq!(budget.bytes(MAX), MAX / 8);
+        budget.take_back_loss();
+        assert_eq!(budget.bytes(MAX), MAX / 4);
     }
 
     #[test]

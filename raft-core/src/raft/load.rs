@@ -214,7 +214,8 @@ impl Leader {
         }
     }
 
-    /// The next load request for a follower.
+    /// The next load request for a follower. It has one at a time, so each is for a whole window or piece, however short losses have
+    /// made the messages: otherwise the follower would get one short message in the time of a read.
     fn poll_load(&mut self, node: &mut Node) -> Option<LoadRequest> {
         let end = node.log.last().index;
         let peers = self.peers.iter_mut().map(|(member, peer)| (Purpose::Peer(*member), peer));
@@ -230,7 +231,7 @@ impl Leader {
             }
             let wanted = match &peer.mode {
                 Mode::Snapshot(transfer) => {
-                    let bytes_max = peer.budget.bytes(node.config.chunk_bytes_max);
+                    let bytes_max = node.config.chunk_bytes_max;
                     match transfer.wants(&node.config, bytes_max) {
                         Some((offset, bytes_max)) if bytes_max > 0 => {
                             Wanted::Chunk { snapshot: transfer.snapshot.clone(), offset, bytes_max }
@@ -242,9 +243,11 @@ impl Leader {
                     Some(want)
                         if want.first < node.log.cached_from() && want.first > node.log.base().index =>
                     {
-                        let through = want.through.min(node.log.cached_from().previous());
+                        let through = node.log.cached_from().previous();
                         let term_starts = node.log.term_starts_between(want.first, through);
-                        let bytes_max = peer.append_bytes_max(&node.config);
+                        let is_probe = matches!(peer.mode, Mode::Probe { .. });
+                        let window = if is_probe { 0 } else { node.config.window_bytes_max };
+                        let bytes_max = peer.append_bytes_max(&node.config).max(window);
                         Wanted::Entries { from: want.first, through, term_starts, bytes_max }
                     }
                     Some(_) | None => continue,

@@ -20,8 +20,8 @@ pub struct Memory {
     /// Pieces of an incoming snapshot that the disk does not have yet: at most `unsynced_bytes_max` and one piece, and
     /// `reorder_bytes_max` for pieces that arrived before their predecessors.
     pub incoming: u64,
-    /// Data that was read back from the disk: at most `append_bytes_max` or `chunk_bytes_max` for each follower, `chunk_bytes_max` more for
-    /// each one that asked for a snapshot, and `apply_bytes_max` for the state machine.
+    /// Data that was read back from the disk: at most `window_bytes_max`, `append_bytes_max` or `chunk_bytes_max` for each follower,
+    /// `chunk_bytes_max` more for each one that asked for a snapshot, and `apply_bytes_max` for the state machine.
     pub read_back: u64,
 }
 

@@ -72,7 +72,7 @@ pub(crate) enum Fetched {
     Nothing,
     /// The request of this number is under way.
     Asked(u64),
-    /// Entries, consecutive.
+    /// Entries, consecutive. They stay until the peer has them, since it may need them twice.
     Entries(Entries),
     /// A piece of the snapshot, from this offset on.
     Chunk(u64, Bytes),
@@ -268,6 +268,10 @@ impl Progress {
         if news {
             self.advanced = Some(now);
         }
+        if matches!(&self.fetched, Fetched::Entries(read) if read.last().is_none_or(|last| last.index <= matched))
+        {
+            self.fetched = Fetched::Nothing;
+        }
         let next = self.next.max(self.matched.next());
         match &mut self.mode {
             Mode::Probe { sent } => {
@@ -299,6 +303,7 @@ impl Progress {
                     && let Some(oldest) = window.appends.front_mut()
                 {
                     oldest.repeats = oldest.repeats.min(1);
+                    self.budget.take_back_loss();
                 }
                 // The peer acknowledges an early append late: together with the append that filled the gap, or after it, since
                 // its disk may need several batches for them. So only appends that left after the last repeat measure the round
@@ -398,7 +403,7 @@ impl Progress {
                 window.gap = Some(Gap { after, through, due });
             } else if !sent.is_lost {
                 sent.is_lost = true;
-                note_loss(&mut self.budget, &mut self.pace, sent, under_way, now);
+                note_loss((&mut self.budget, &mut self.pace), sent, under_way, now, config);
             }
         }
         is_under_way
@@ -436,7 +441,7 @@ impl Progress {
             Mode::Pipeline(window) => {
                 let under_way = window.appends.len();
                 if let Some(sent) = window.appends.front() {
-                    note_loss(&mut self.budget, &mut self.pace, sent, under_way, now);
+                    note_loss((&mut self.budget, &mut self.pace), sent, under_way, now, config);
                 }
                 let oldest = window.appends.front_mut().filter(|sent| sent.repeats < REPEATS_MAX);
                 match oldest {
@@ -455,8 +460,14 @@ impl Progress {
 
 /// Notes that an append was lost while `under_way` appends were under way. The next appends are shorter. If the repeats were lost
 /// too, fewer appends may be under way.
-fn note_loss(budget: &mut Budget, pace: &mut Pace, sent: &Sent, under_way: usize, now: Instant) {
-    budget.handle_loss(sent.bytes);
+fn note_loss(
+    (budget, pace): (&mut Budget, &mut Pace),
+    sent: &Sent,
+    under_way: usize,
+    now: Instant,
+    config: &Config,
+) {
+    budget.handle_lost_append(sent.bytes, config.append_bytes_max, sent.at, now);
     if sent.repeats >= REPEATS_MAX {
         pace.handle_repeats_lost(sent.at, under_way, now);
     }

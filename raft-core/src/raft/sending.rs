@@ -127,27 +127,23 @@ fn is_silent(node: &Node, peer: &Progress) -> bool {
     node.now.since(peer.heard) >= node.config.election_timeout
 }
 
-/// The entries that were read back, if they are the needed ones and the log still holds them. Only as many as one append may
-/// carry now: that limit may have changed during the read.
+/// The wanted entries among those that were read back, if the log still holds them: as many as one append may carry now.
 fn take_fetched(node: &Node, peer: &mut Progress, want: Want) -> Option<Entries> {
-    let Fetched::Entries(entries) = &mut peer.fetched else { return None };
-    let entries = core::mem::take(entries);
-    peer.fetched = Fetched::Nothing;
-    let first = entries.first().map(|entry| entry.index);
-    if first != Some(want.first) || !entries.iter().all(|entry| node.log.holds(entry.id())) {
-        return None;
-    }
     let mut room = peer.append_bytes_max(&node.config);
-    let fits = |(place, entry): &(usize, &Entry)| {
+    let Fetched::Entries(entries) = &peer.fetched else { return None };
+    let start = entries.partition_point(|entry| entry.index < want.first);
+    let fits = |(place, entry): &(u64, &Entry)| {
         let is_in = *place == 0 || entry.size() <= room;
         room = room.saturating_sub(entry.size());
-        is_in && entry.index <= want.through
+        let is_wanted = entry.index.0 == want.first.0 + place && entry.index <= want.through;
+        is_in && is_wanted && node.log.holds(entry.id())
     };
-    let count = entries.iter().enumerate().take_while(fits).count();
-    if count < entries.len() {
-        peer.fetched = Fetched::Entries(entries.part(count, entries.len() - count));
+    let count = (0..).zip(&entries[start..]).take_while(fits).count();
+    if count == 0 {
+        peer.fetched = Fetched::Nothing;
+        return None;
     }
-    Some(entries.part(0, count))
+    Some(entries.part(start, count))
 }
 
 /// The next piece of the snapshot for the peer.

@@ -74,13 +74,16 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     if setup.spares > 0 {
         deployment.learners =
             if one_in(d, 4) { (d.below(1 << setup.spares) as u16) << setup.voters } else { 0 };
-        changes::draw(setup, d);
+        changes::draw(setup, d, wishes);
     }
     if origin == Origin::Defaults && one_in(d, 12) {
         deployment.absent_learners = d.log_uniform(1, 48) as u8;
     }
     if !wishes.is_users {
         draw_disasters(setup, &mut deployment, d);
+        if origin == Origin::Fitted && setup.voters >= 3 && one_in(d, 24) {
+            prefer_far_voter(setup, &mut deployment, d);
+        }
         if origin != Origin::Defaults {
             draw_snapshot_limit(&mut deployment, d);
             pairs::draw(setup, &mut deployment, d);
@@ -153,9 +156,11 @@ fn draw_sizes(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) 
             // The longest command, on a link that hardly ever carries it whole.
             (setup.load.padding, deployment.long_ppm) = (setup.settings.command_bytes_max - 1_024, 100);
             setup.network.noise.loss_ppm = d.between(20_000, 50_000) as u32;
-            if one_in(d, 2) && deployment.far == 0 {
+            if one_in(d, 2) {
                 // And that is long and narrow.
-                deployment.distance = deployment.distance.max(100_000);
+                deployment.faults.clear();
+                (deployment.distance, deployment.far, deployment.far_distance) =
+                    (d.between(100_000, 130_000), 0, 0);
                 (setup.network.bytes_per_second, setup.network.queue_bytes) = (2_500_000, 64 << 10);
             }
         }
@@ -191,6 +196,13 @@ fn draw_sizes(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) 
     }
 }
 
+/// The voter with the highest priority is too far away to win an election.
+fn prefer_far_voter(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+    let (node, timeout) = (d.below(setup.voters.into()) as u8, setup.settings.election_timeout);
+    (deployment.far, deployment.far_distance) = (1 << node, d.between(timeout + 1, 2 * timeout));
+    setup.priorities = (0..setup.nodes()).map(|other| u8::from(other == node)).collect();
+}
+
 /// A limit that the state outgrows, always or now and then.
 fn draw_snapshot_limit(deployment: &mut Deployment, d: &mut Draw<'_>) {
     if one_in(d, 24) {
@@ -218,10 +230,7 @@ fn draw_disasters(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'
     if one_in(d, 16) {
         found_anew(setup, deployment, d);
     }
-    if (1..=64).contains(&setup.settings.digest_every)
-        && setup.voters >= 3
-        && one_in(d, if setup.has_changes() { 2 } else { 8 })
-    {
+    if (1..=64).contains(&setup.settings.digest_every) && setup.voters >= 3 && one_in(d, 8) {
         // Often there is no leader, or a crash ends the wrong state before it has spread.
         for number in 0..16 {
             let at = setup.settings.election_timeout * (8 * number + d.between(3, 6));

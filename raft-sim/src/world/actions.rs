@@ -106,6 +106,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.nodes[node].headway.note_sent(self.now, envelope);
         if let Message::TimeoutNow(_) = &envelope.message {
             self.check_successor(node, envelope)?;
+            self.check_preferred(node, envelope.to)?;
             self.watch.marks.see(Mark::HandoverByRemoved, self.is_removed(node));
             // Its disk may have been lost since it asked for the leadership.
             let to = self.members.iter().position(|member| member.id == envelope.to.id);

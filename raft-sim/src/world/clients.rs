@@ -188,7 +188,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         };
         let token = self.clients[client].next_token();
         self.clients[client].node = node;
-        let padding = self.padding(stream, matches!(body, Body::Ask(Ask::Command(_), _)));
+        let padding = self.padding(stream, node, matches!(body, Body::Ask(Ask::Command(_), _)));
         let attempt = match (&body, &self.clients[client].doing) {
             (Body::Ask(Ask::Command(_), request), Doing::Asking(asking)) => {
                 self.outcomes.attempt((client as u32, token), asking.operation, *request)
@@ -206,12 +206,14 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     }
 
     /// Half of the requests have no padding. The others have up to the limit of the run. If long ones are rare, the first command in the
-    /// healed core is one: there it must get through.
-    fn padding(&mut self, stream: Stream, is_command: bool) -> Bytes {
+    /// healed core is the longest, at its leader and at a follower: there it must get through.
+    fn padding(&mut self, stream: Stream, node: usize, is_command: bool) -> Bytes {
         let (longest, long_ppm) = (self.setup.load.padding, self.deployment.long_ppm);
-        let is_first = is_command && self.is_healed() && !std::mem::replace(&mut self.has_written, true);
+        let leads = usize::from(self.nodes[node].running().is_some_and(|running| running.leads));
+        let is_first =
+            is_command && self.is_healed() && !std::mem::replace(&mut self.has_written[leads], true);
         if long_ppm > 0 && (is_first || self.choices.chance(stream, long_ppm)) {
-            let length = self.choices.between(stream, longest / 2, longest);
+            let length = if is_first { longest } else { self.choices.between(stream, longest / 2, longest) };
             self.note_command_bytes(length);
             return Bytes::from(vec![0xa5; length as usize]);
         }

@@ -7,8 +7,8 @@
 //! | what | what links and disks allow | what is demanded |
 //! |---|---|---|
 //! | writes | one window in each [cycle](World::cycle) | a quarter of that is offered, and three quarters of the offer are committed |
-//! | catching up | the pieces in flight in each cycle | a quarter of that speed, from one snapshot for each leader |
-//! | catching up by the log | one window in each cycle | a quarter of that speed, beside the new writes |
+//! | a snapshot | the pieces in flight in each cycle | a quarter of that speed, from one snapshot for each leader |
+//! | the log, alone or after it | one window in each cycle | a quarter of that speed, beside the new writes |
 //!
 //! A link carries less in a cycle if its rate or its queue says so, and repairs one lost datagram in each cycle.
 
@@ -72,7 +72,7 @@ enum Step {
     /// The others take snapshots.
     Compacting,
     /// The follower is back. It has caught up if by `mark.0` it has applied `mark.1`.
-    Back { deadline: u64, mark: (u64, Index) },
+    Back { deadline: u64, mark: (u64, Index), has_state: bool },
 }
 
 impl<S: Machine> Load<S> {
@@ -213,15 +213,17 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 let behind: Vec<usize> = nodes_of(others).filter(|node| !by_log && has_log(node)).collect();
                 behind.iter().try_for_each(|node| self.ask_for_snapshot(*node))?;
                 if behind.is_empty() {
-                    let log = if by_log { written * ENTRY_BYTES } else { 0 };
-                    let cycles = self.transfer_cycles() + log.div_ceil(self.window());
-                    let allowed = (SHARE * cycles + SPARE_CYCLES) * cycle + 3 * timeout + self.state_span();
-                    stage.step = Step::Back { deadline: self.now + allowed, mark: (self.now, committed) };
+                    let allowed = (SHARE * self.transfer_cycles() + SPARE_CYCLES) * cycle
+                        + 3 * timeout
+                        + self.state_span()
+                        + if by_log { self.log_span(written) } else { 0 };
+                    let (deadline, mark) = (self.now + allowed, (self.now, committed));
+                    stage.step = Step::Back { deadline, mark, has_state: by_log };
                     self.bring_up(follower);
                     self.struck = self.now;
                 }
             }
-            Step::Back { deadline, mark } => {
+            Step::Back { mut deadline, mut mark, mut has_state } => {
                 let replica = self.nodes[follower]
                     .running()
                     .map(|running| (running.replica.applied(), running.copied.0));
@@ -237,6 +239,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                     (self.load.stage, self.load.round) = (None, self.load.round + 1);
                     return Ok(true);
                 }
+                if snapshots > 0 && !std::mem::replace(&mut has_state, true) {
+                    let log = self.log_span(committed.0.saturating_sub(applied.0));
+                    deadline = self.now + log + SPARE_CYCLES * cycle + 3 * timeout;
+                }
                 if self.now > deadline + elections * (SHARE * self.transfer_cycles() * cycle + spare) {
                     return Err(self.too_slow(
                         members,
@@ -244,13 +250,18 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                     ));
                 }
                 if self.now > mark.0 {
-                    stage.step =
-                        Step::Back { deadline, mark: (self.now + 2 * cycle + timeout / 3, committed) };
+                    mark = (self.now + 2 * cycle + timeout / 3, committed);
                 }
+                stage.step = Step::Back { deadline, mark, has_state };
             }
         }
         self.load.stage = Some(stage);
         Ok(false)
+    }
+
+    /// The time for a follower to make up so many entries.
+    fn log_span(&self, entries: u64) -> u64 {
+        SHARE * (entries * ENTRY_BYTES).div_ceil(self.window()) * self.cycle()
     }
 
     /// The time that the disks need for the state: it is read, written and read again, with a sync for each piece.

@@ -50,7 +50,9 @@ pub(crate) fn allowed(setup: &Setup, terms: u64) -> Memory {
         // Pieces that came early may find their place all at once, and others come early then.
         incoming: settings.unsynced_bytes_max + settings.chunk_bytes_max + 2 * settings.reorder_bytes_max,
         // Each follower may have asked for a snapshot too.
-        read_back: peers * (settings.append_bytes_max.max(settings.chunk_bytes_max) + entry)
+        read_back: peers
+            * (settings.append_bytes_max.max(settings.window_bytes_max).max(settings.chunk_bytes_max)
+                + entry)
             + peers.max(1) * settings.chunk_bytes_max
             + settings.apply_bytes_max
             + entry,

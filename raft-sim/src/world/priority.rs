@@ -4,11 +4,14 @@
 //! **The bound.** Such a follower asks every [`CLAIM_TIMEOUTS`], and each leadership that it has lost doubles that time. One request may
 //! come too early, and one transfer may fail, so each step to a higher priority takes at most three such times.
 
+use raft_core::Member;
+
 use super::World;
-use super::liveness::Leadership;
+use super::liveness::{Leadership, Phase, Stage};
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::schedule::nodes_of;
+use crate::swarm::Deployment;
 use crate::workload::Workload;
 
 /// A follower asks for the leadership this often, in election timeouts.
@@ -39,6 +42,26 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     pub(super) fn claims_are_rare(&self, members: u16, leader: usize) -> bool {
         let most = (CLAIMS * CLAIM_TIMEOUTS * self.longest_timeout()) << LOST_MAX;
         self.claims_within(members, leader).is_some_and(|within| within > most)
+    }
+
+    /// A leader asks a node to succeed it. If only a priority is the reason, the node must be able to win: otherwise each request costs
+    /// an election, and the leader must name the timeout to raise instead.
+    pub(super) fn check_preferred(&self, leader: usize, to: Member) -> Result<(), Failure> {
+        if !matches!(self.phase, Phase::Closing { stage: Stage::Preferring { .. }, .. }) {
+            return Ok(());
+        }
+        let Deployment { far, far_distance, .. } = self.deployment;
+        let is_apart = |node: &usize| {
+            ((far >> *node) ^ (far >> leader)) & 1 == 1 && self.priority(*node) > self.priority(leader)
+        };
+        match self.members.iter().position(|member| *member == to).filter(is_apart) {
+            Some(node) if far_distance > self.longest_timeout() => {
+                let what =
+                    format!("n{} hands over to n{}, which is {far_distance} us away", leader + 1, node + 1);
+                Err(Failure::new(FailureKind::Liveness, "advice", what))
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// The time is up, and a voter with a higher priority still follows.

@@ -130,6 +130,8 @@ pub(super) struct Process {
     pub(super) snapshots: u64,
     /// How many snapshots have replaced its state.
     pub(super) restores: u64,
+    /// How often it has read entries or pieces from its disk.
+    pub(super) loads: u64,
     /// The batch under way, and when it is durable.
     batch: Option<(Instant, Vec<DiskOp>)>,
     /// The snapshot under way, and when it is durable.
@@ -249,6 +251,7 @@ impl Deployment {
             replies: BTreeMap::new(),
             snapshots: 0,
             restores: 0,
+            loads: 0,
             batch: None,
             snapshot: None,
             encoder: Encoder::new(WireConfig::default()),
@@ -525,6 +528,7 @@ impl Deployment {
             }
             ReplicaAction::Load(job) => {
                 let loaded = job.run(&mut |file, offset, bytes| files.read(file, offset, bytes));
+                process.loads += 1;
                 process.replica.handle_loaded(now, loaded);
             }
             ReplicaAction::Reply(ticket, outcome) => _ = process.replies.insert(ticket, outcome),

@@ -262,3 +262,17 @@ fn a_voter_that_is_too_far_for_an_election_does_not_get_the_leadership() {
     cluster.far = None;
     assert!(cluster.run_until(|cluster| cluster.leader() == Some(3)) < 5_000);
 }
+
+/// A leader has one read under way for each follower. If it read one short append at a time, the reads would set the pace.
+#[test]
+fn losses_make_appends_short_and_reads_stay_long() {
+    let mut cluster = Deployment::led(3, 2, settings(Config { cache_bytes_max: 0, ..Config::default() }));
+    cluster.crash(3);
+    backlog_after(&mut cluster, 3_000);
+    let loads = cluster.processes[&1].loads;
+    cluster.datagram_loss_percent = Some(2);
+    cluster.start(3);
+    cluster.run_until(|cluster| cluster.at(3).applied().0 > 3_000);
+    let loads = cluster.processes[&1].loads - loads;
+    assert!((3..30).contains(&loads), "{loads} reads for 3 MB");
+}

@@ -19,7 +19,7 @@ const SHARES: &[(Tally, Needs, u64)] = &[
     (Tally::CaughtUpByLog, |_| true, 35),
     (Tally::LargeClusters, |_| true, 14),
     (Tally::SlowRestores, |_| true, 670),
-    (Tally::WrongLeaders, |_| true, 39),
+    (Tally::WrongLeaders, |_| true, 20),
     (Tally::SnapshotsTooLong, |_| true, 10),
     (Tally::FullAtStart, |_| true, 306),
     (Tally::SecondDamagedStates, |_| true, 326),
