@@ -11,6 +11,7 @@ mod faults;
 mod jam;
 mod losses;
 mod membership;
+mod openings;
 pub(crate) mod pairs;
 mod scale;
 mod settings;

@@ -1,16 +1,12 @@
 //! Changes of the members at the worst moments, which independent faults hardly ever meet.
 
-use super::{Setup, Wishes, one_in};
+use super::{Setup, one_in};
 use crate::choices::Draw;
 use crate::schedule::{Change, Deception, Fault, FaultKind, Shape, Target, kinds};
 
 /// Adds them to the faults of a run with an operator.
-pub(super) fn draw(setup: &mut Setup, d: &mut Draw<'_>, wishes: &Wishes) {
+pub(super) fn draw(setup: &mut Setup, d: &mut Draw<'_>) {
     across_rollbacks(setup, d);
-    let has_digests = (1..=32).contains(&setup.settings.digest_every) && !wishes.is_users;
-    if has_digests && setup.voters >= 2 && one_in(d, 2) {
-        around_wrong_state(setup, d);
-    }
     let (to_damaged, at_old_leader) = (one_in(d, 4), one_in(d, 2));
     let timeout = setup.settings.election_timeout;
     for number in 0..4 {
@@ -61,17 +57,4 @@ fn to_damaged_voter(setup: &mut Setup, at: u64, d: &mut Draw<'_>) {
         },
         Fault { at: at + 5 * timeout, duration: 1, what: FaultKind::CancelChange },
     ]);
-}
-
-/// A state is wrong while too few voters run to outvote it. Then the operator makes those the only voters.
-fn around_wrong_state(setup: &mut Setup, d: &mut Draw<'_>) {
-    let (timeout, all) = (setup.settings.election_timeout, (1u16 << setup.voters) - 1);
-    let (at, up) = (timeout * d.between(3, 8), (1u16 << (setup.voters / 2 + 1)) - 1);
-    let change = Change::To { voters: up & !1, learners: 1 };
-    setup.faults.extend([
-        Fault { at: at + 1, duration: 1, what: FaultKind::Diverge(Target::Nodes(1), d.below(1 << 62)) },
-        Fault { at: at + 8 * timeout, duration: 8 * timeout, what: FaultKind::Change(change) },
-    ]);
-    let pause = Fault { at, duration: 16 * timeout, what: FaultKind::Pause(Target::Nodes(all & !up)) };
-    setup.faults.extend((all != up).then_some(pause));
 }

@@ -7,7 +7,7 @@
 //! | the others | every limit from its minimum up | as fast and short as such limits need: `swarm.rs` |
 
 use super::deployment::{Deployment, Further, FurtherFault};
-use super::{Mode, Settings, Setup, Wishes, changes, one_in, pairs};
+use super::{Mode, Settings, Setup, Wishes, changes, one_in, openings, pairs};
 use crate::choices::{Choices, Draw};
 use crate::schedule::{Fault, FaultKind, Target};
 
@@ -46,6 +46,9 @@ pub(super) fn many_voters(choices: &mut Choices, origin: Origin, wishes: &Wishes
 pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wishes: &Wishes) -> Deployment {
     let mut deployment = Deployment::default();
     if matches!(setup.mode, Mode::Losses | Mode::Jam) {
+        // Clients that wait for answers leave pauses, in which a follower without a reorder buffer recovers by itself.
+        let is_unbuffered = setup.mode == Mode::Losses && setup.settings.reorder_bytes_max == 0;
+        deployment.steady = if is_unbuffered { setup.network.latency / 2 } else { 0 };
         return deployment;
     }
     let stream = choices.stream("environment", 1, 0);
@@ -74,7 +77,7 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     if setup.spares > 0 {
         deployment.learners =
             if one_in(d, 4) { (d.below(1 << setup.spares) as u16) << setup.voters } else { 0 };
-        changes::draw(setup, d, wishes);
+        changes::draw(setup, d);
     }
     if origin == Origin::Defaults && one_in(d, 12) {
         deployment.absent_learners = d.log_uniform(1, 48) as u8;
@@ -92,6 +95,9 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     (deployment.damages_again, deployment.is_managed) = (one_in(d, 2), setup.has_changes());
     // Only an operator can give the new epoch other members than its founder.
     setup.loses_quorum |= one_in(d, 4) && deployment.is_managed;
+    if origin == Origin::Fitted && !wishes.is_users {
+        openings::draw(setup, d);
+    }
     setup.faults.retain(|fault| fault.at < setup.horizon);
     setup.faults.sort_by_key(|fault| fault.at);
     deployment.faults.sort_by_key(|fault| fault.at);

@@ -86,7 +86,7 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices) {
     settings.joining_bytes_max = 16 << 20;
     // One long append at a time, or many appends of one entry each.
     (settings.append_bytes_max, settings.window_appends_max) = if is_long { (64 << 10, 1) } else { (1, 64) };
-    if !is_long && d.below(2) == 1 {
+    if !is_long && d.below(4) > 0 {
         settings.reorder_bytes_max = 0;
     }
 }

@@ -60,7 +60,7 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices) {
 }
 
 /// Messages with a configuration are longer than others, and must arrive too.
-fn make_room(setup: &mut Setup) {
+pub(super) fn make_room(setup: &mut Setup) {
     let padding = setup.load.padding + CONFIGURATION_BYTES;
     let (network, loss_max) =
         (&mut setup.network, mild_ppm_max(setup.settings.datagram_bytes_max, padding) as u32);

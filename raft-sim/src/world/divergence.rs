@@ -129,9 +129,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// A node hears a digest of a member, and takes it.
     pub(super) fn note_digest(&mut self, node: usize, (from, in_boot): (Member, Boot), digest: StateDigest) {
-        if !self.differs(node) {
+        let Some(running) = self.nodes[node].running().filter(|_| self.differs(node)) else { return };
+        // A node need not remember what strangers say. One that joins knows no member yet.
+        let configuration = running.replica.raft().configuration();
+        if !configuration.names(from) {
             return;
         }
+        self.comparisons[node].others.retain(|member, _| configuration.names(*member));
         let (boot, digests) = self.comparisons[node].others.entry(from).or_default();
         if *boot != in_boot {
             (*boot, *digests) = (in_boot, BTreeMap::new());

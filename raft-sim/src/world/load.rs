@@ -63,6 +63,8 @@ struct CatchUp {
     /// What was committed at its beginning, and how many elections were won.
     committed: Index,
     elections: u64,
+    /// The follower has found its disk damaged, and needs the earlier entries too. Some of them may be long.
+    is_rebuilt: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -171,7 +173,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         (load.round, load.offered, load.is_done) = (load.round + 1, 0, true);
         load.filler = filler(self.deployment.catch_up_bytes);
         let (committed, elections) = (self.oracles.committed(), self.counts.get(Effect::Elections));
-        load.stage = Some(CatchUp { follower, step: Step::Writing, committed, elections });
+        load.stage = Some(CatchUp { follower, step: Step::Writing, committed, elections, is_rebuilt: false });
         (0..self.nodes.len()).for_each(|node| self.prepare_state(node));
         self.trace(Some(follower), "steady writes", || format!("{commands} commands in {cycle} us"));
         self.nodes[follower].condition.abandoned = true;
@@ -243,7 +245,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                     let log = self.log_span(committed.0.saturating_sub(applied.0));
                     deadline = self.now + log + SPARE_CYCLES * cycle + 3 * timeout;
                 }
-                if self.now > deadline + elections * (SHARE * self.transfer_cycles() * cycle + spare) {
+                stage.is_rebuilt |= self.is_under_repair(follower);
+                let earlier = u64::from(stage.is_rebuilt) * stage.committed.0 * self.entry_span();
+                if self.now
+                    > deadline + earlier + elections * (SHARE * self.transfer_cycles() * cycle + spare)
+                {
                     return Err(self.too_slow(
                         members,
                         &format!("n{} has not caught up under steady writes", follower + 1),
