@@ -5,7 +5,8 @@
 //! (`wire.rs`), and lacks only one that is lost twice: one in 2,500.
 //!
 //! Copies would only harm a link that loses datagrams because it is full. Its queue makes round trips longer, so nothing is doubled
-//! while they are (as TCP Veno tells the two kinds of loss apart).
+//! while they are (as TCP Veno tells the two kinds of loss apart). A small queue overflows without that sign, but it drops many
+//! messages in a row, which chance does not.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +16,10 @@ use crate::types::{Index, Instant, Span};
 
 /// A link counts as lossy for so many round trips after a loss.
 const LOSSY_ROUND_TRIPS: u64 = 64;
+/// And as full for so many after an overflow.
+const FULL_ROUND_TRIPS: u64 = 16;
+/// So many appends in a row are not lost by chance if each is sent twice.
+const OVERFLOW_APPENDS: usize = 4;
 
 /// What a leader knows of the link to one peer.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -23,6 +28,8 @@ pub(crate) struct Doubling {
     shortest: Span,
     /// When a message was last lost.
     lost: Option<Instant>,
+    /// When a queue last dropped many.
+    overflowed: Option<Instant>,
 }
 
 impl Doubling {
@@ -36,11 +43,20 @@ impl Doubling {
         self.lost = Some(now);
     }
 
+    /// The peer lacks so many appends in a row, and has a later one. Unless they were doubled, that says nothing against doubling.
+    pub(crate) fn handle_gap(&mut self, appends: usize, link: Span, now: Instant, config: &Config) {
+        if appends >= OVERFLOW_APPENDS && self.is_on(link, now, config) {
+            self.overflowed = Some(now);
+        }
+    }
+
     /// Whether the link is long, has lost something lately, and is not full. `link` is its last round trip.
     pub(crate) fn is_on(&self, link: Span, now: Instant, config: &Config) -> bool {
         let shortest = self.shortest.0;
         let is_lossy = self.lost.is_some_and(|at| now.since(at).0 / LOSSY_ROUND_TRIPS < shortest);
+        let is_full = self.overflowed.is_some_and(|at| now.since(at).0 / FULL_ROUND_TRIPS < shortest);
         is_lossy
+            && !is_full
             && shortest >= config.retransmit_after.0 / 2
             && link.0.saturating_sub(shortest) <= shortest / 2
     }
@@ -67,6 +83,20 @@ mod tests {
         }
         let now = Instant(0).plus(Span::from_millis(since_loss.unwrap_or(0)));
         doubling.is_on(Span::from_millis(link), now, &Config::default())
+    }
+
+    #[test]
+    fn an_overflow_ends_it_for_a_while() {
+        let (mut doubling, link, config) = (Doubling::default(), Span::from_millis(100), Config::default());
+        doubling.note_link(link);
+        doubling.handle_loss(Instant(0));
+        doubling.handle_gap(1, link, Instant(0), &config);
+        assert!(doubling.is_on(link, Instant(0), &config));
+        doubling.handle_gap(OVERFLOW_APPENDS, link, Instant(0), &config);
+        assert_eq!(
+            [15, 16].map(|trips| doubling.is_on(link, Instant(trips * link.0), &config)),
+            [false, true]
+        );
     }
 
     #[test]

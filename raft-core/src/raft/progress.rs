@@ -304,6 +304,7 @@ impl Progress {
                 {
                     oldest.repeats = oldest.repeats.min(1);
                     self.budget.take_back_loss();
+                    self.round_trip.note_writing();
                 }
                 // The peer acknowledges an early append late: together with the append that filled the gap, or after it, since
                 // its disk may need several batches for them. So only appends that left after the last repeat measure the round
@@ -391,7 +392,7 @@ impl Progress {
         if window.gap.is_some_and(|gap| gap.after > after) {
             return true; // The answer is late: a newer one has reported a later gap.
         }
-        let mut is_under_way = false;
+        let (mut is_under_way, mut lost) = (false, 0);
         let under_way = window.appends.len();
         window.gap = None;
         for sent in window.appends.iter_mut().filter(|sent| sent.last > after && sent.first <= through) {
@@ -402,10 +403,11 @@ impl Progress {
                 let due = window.gap.map_or(due, |gap| gap.due.min(due));
                 window.gap = Some(Gap { after, through, due });
             } else if !sent.is_lost {
-                sent.is_lost = true;
+                (sent.is_lost, lost) = (true, lost + 1);
                 note_loss((&mut self.budget, &mut self.pace), sent, under_way, now, config);
             }
         }
+        self.doubling.handle_gap(lost, self.round_trip.link(), now, config);
         is_under_way
     }
 

@@ -16,6 +16,9 @@ const DOUBLINGS_MAX: u32 = 6;
 /// once would count for long, and a disk that is slower is no longer waited for either.
 const ELECTION_TIMEOUTS_MAX: u64 = 8;
 
+/// An append in a reported gap counts as lost after so many round trips of heartbeats at the latest.
+const GAP_LINKS: u64 = 8;
+
 /// So many answers in a row that came only after a timeout show that the timeout is too short. Losses hardly ever do that.
 const LATE_ANSWERS_MAX: u8 = 8;
 
@@ -58,6 +61,8 @@ pub(crate) struct RoundTrip {
     pub(crate) heartbeats: Stopwatch,
     /// The appends in a row that were acknowledged only after a timeout, and the shortest time that one took from its first copy.
     late: (u8, Span),
+    /// Since the last progress, the peer has answered a repeat with the news that its disk is still at work.
+    is_writing: bool,
 }
 
 impl RoundTrip {
@@ -77,14 +82,19 @@ impl RoundTrip {
     /// Takes the time between the first copy of an append that was repeated and its acknowledgement. The peer's disk may have become
     /// slower than the timeout.
     pub(crate) fn note_repeated(&mut self, since_first: Span) {
-        if self.timeouts == 0 {
-            return; // The peer reported the loss.
+        if !self.is_writing {
+            return; // It was lost. Its time is that of the timeout, which would grow by measuring itself.
         }
         let (count, shortest) = self.late;
         self.late = (count + 1, if count == 0 { since_first } else { shortest.min(since_first) });
         if self.late.0 == LATE_ANSWERS_MAX {
             self.measure(self.late.1);
         }
+    }
+
+    /// The peer had what was repeated after a timeout.
+    pub(crate) fn note_writing(&mut self) {
+        self.is_writing = true;
     }
 
     /// The round trip of the link, without the peer's disk.
@@ -104,7 +114,7 @@ impl RoundTrip {
 
     /// An answer made progress.
     pub(crate) fn handle_progress(&mut self) {
-        self.timeouts = 0;
+        (self.timeouts, self.is_writing) = (0, false);
     }
 
     /// No answer came in time.
@@ -116,6 +126,9 @@ impl RoundTrip {
     pub(crate) fn gap_age(&self, config: &Config) -> Span {
         // Without a shortest age, each of many answers about one gap would cause a retransmission of the whole gap.
         let usual = if self.smoothed == Span(0) { config.retransmit_min.max(Span(1)) } else { self.smoothed };
+        // No disk delays a report. And while each append is repeated, nothing corrects a round trip that was once long.
+        let links = Span(self.link().0.saturating_mul(GAP_LINKS));
+        let usual = if links == Span(0) { usual } else { usual.min(links.max(config.retransmit_min)) };
         // The report itself comes after one round trip of the link. A quarter more lets datagrams overtake each other (RFC 8985).
         usual.max(Span(self.link().min(config.election_timeout).0 / 4 * 5))
     }
@@ -150,6 +163,33 @@ mod tests {
             round_trip.measure(Span(1_000));
         }
         assert!(round_trip.timeout(&config) < config.retransmit_after);
+    }
+
+    #[test]
+    fn a_reported_gap_does_not_wait_for_a_round_trip_that_was_once_long() {
+        let (config, mut round_trip) = (Config::default(), RoundTrip::default());
+        round_trip.measure(Span::from_millis(500));
+        assert_eq!(round_trip.gap_age(&config), Span::from_millis(500));
+        round_trip.heartbeats.start(Round(1), Instant(0));
+        round_trip.heartbeats.stop(Round(1), Instant(1_000));
+        assert_eq!(round_trip.gap_age(&config), Span::from_millis(8));
+    }
+
+    #[test]
+    fn appends_that_wait_for_their_timeout_lengthen_it_only_if_a_disk_is_why() {
+        for (is_writing, usual) in [(false, 1_000), (true, 2_000)] {
+            let mut round_trip = RoundTrip::default();
+            round_trip.measure(Span(1_000));
+            for _ in 0..LATE_ANSWERS_MAX {
+                round_trip.handle_timeout();
+                if is_writing {
+                    round_trip.note_writing();
+                }
+                round_trip.note_repeated(Span(9_000));
+                round_trip.handle_progress();
+            }
+            assert_eq!(round_trip.usual(), Some(Span(usual)));
+        }
     }
 
     /// The weights are those of RFC 6298, 2.2 and 2.3.

@@ -196,7 +196,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         if matches!(envelope.message, Message::RecallAnswer(_)) {
             running.recall.end();
         }
-        let from_boot = envelope.from_boot;
+        let (from_boot, to_boot) = (envelope.from_boot, envelope.to_boot);
         let is_promise =
             envelope.message.promised_term().is_some() && !is_foreign && self.setup.has_set_backs();
         let commit = commit_index(&envelope.message);
@@ -216,7 +216,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         // A member that lags behind does not know who came later.
         if let Heard::NotMember { round, committed } = &heard {
             let is_news = raft.configurations().last().is_some_and(|(at, _)| at < committed);
-            running.is_told |= result.is_ok() && is_news && running.asked == Some(*round);
+            // Each start numbers its rounds anew.
+            let is_asked = running.asked == Some(*round) && to_boot == raft.boot();
+            running.is_told |= result.is_ok() && is_news && is_asked;
         }
         if let Some(acknowledged) = acknowledged.filter(|_| result.is_ok() && raft.is_leader())
             && acknowledged.term == raft.term()
