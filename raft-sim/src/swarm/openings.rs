@@ -1,6 +1,6 @@
 //! Some runs begin with a few faults in an order that chance hardly ever finds. The drawn faults follow.
 
-use super::{Setup, one_in};
+use super::{Mode, Setup, one_in};
 use crate::choices::Draw;
 use crate::schedule::{Change, Fault, FaultKind, Shape, Target};
 
@@ -17,7 +17,7 @@ pub(super) fn draw(setup: &mut Setup, d: &mut Draw<'_>) {
     }
     let moves = match setup.spares {
         0 if one_in(d, 8) => wrong_state(setup, d),
-        1.. if one_in(d, 3) => unknown_leader(setup),
+        1.. if setup.mode == Mode::Swarm && one_in(d, 3) => unknown_leader(setup),
         _ => return,
     };
     let timeout = setup.settings.election_timeout;

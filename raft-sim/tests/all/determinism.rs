@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x9070_a82e_03bb_ca7d, 0x065b_ced2_a9ce_e906),
-    (1, 0x9c56_db59_f45e_ef92, 0x80ab_09a6_53f7_5763),
-    (2, 0x16ad_8897_1d18_7759, 0xa75b_e40b_ee00_ccea),
-    (3, 0xb300_8408_73d5_49e0, 0x3927_2b48_fab4_219b),
-    (4, 0x1e13_0908_4772_7065, 0xa1ee_843f_6758_2c44),
-    (5, 0xab78_6ea5_a803_5934, 0xbab8_6b33_1fc4_fb6a),
-    (6, 0x2868_7759_3ed5_e219, 0xd45d_a2a4_c28a_7673),
-    (7, 0x4988_2532_87ec_39e0, 0x0878_82a7_5247_c152),
-    (8, 0xb10e_3ef1_72a1_2ec2, 0x4163_421e_3413_be82),
-    (9, 0x9d21_fa39_b16f_0ddf, 0x6ea2_fc62_e57d_2ebc),
-    (1_000_003, 0x3e3f_a511_3fb0_6e95, 0x4a17_4494_90ed_21e8),
-    (u64::MAX, 0x21ac_0685_26f3_f0b2, 0x6b18_1746_1d7f_f62c),
+    (0, 0x10a8_c33a_f3dd_660a, 0x1daf_3bb4_2e3e_ad7f),
+    (1, 0x237d_91f5_eef6_8087, 0xd458_a42f_2ac6_aca9),
+    (2, 0x4d22_e484_e18a_0353, 0x837a_df3c_4b2f_3738),
+    (3, 0x9875_afb4_1d5b_b449, 0x5e48_e1cf_936b_2d21),
+    (4, 0xa279_be5f_de15_7664, 0xe21d_6245_9d65_c9d5),
+    (5, 0x55c6_e10f_ca14_a7c8, 0x0492_7eea_1136_ff4b),
+    (6, 0x54ef_bce4_9e92_fcae, 0xd45d_a2a4_c28a_7673),
+    (7, 0x84a6_90da_bbed_8dbc, 0x05b5_b7ea_1805_1d9b),
+    (8, 0x4757_4d67_ce12_eeda, 0x5c12_7c9a_9d05_1f02),
+    (9, 0xc076_22d0_62e9_646b, 0x3c71_0b0b_15b2_a714),
+    (1_000_003, 0x3e3f_a511_3fb0_6e95, 0x09cb_04df_4874_fd36),
+    (u64::MAX, 0x540b_af51_5647_092d, 0x1ab1_e70c_7124_2736),
 ];
 
 #[test]

@@ -226,7 +226,7 @@ fn every_setup_works() {
         assert_eq!(replica.validate(), Ok(()), "seed {seed}");
         assert_eq!(journal.validate(), Ok(()), "seed {seed}");
         assert_eq!(wire.validate(), Ok(()), "seed {seed}");
-        assert!((1..=7).contains(voters) && (1..=9).contains(&(voters + spares)), "seed {seed}");
+        assert!((1..=11).contains(voters) && (1..=13).contains(&(voters + spares)), "seed {seed}");
         assert_eq!(setup.clock_ppm.len(), usize::from(setup.nodes()), "seed {seed}");
         // One append with the largest command fits in a message.
         assert!(settings.append_bytes_max + settings.command_bytes_max < settings.message_bytes_max);

@@ -78,10 +78,17 @@ fn what_waited_for_a_lost_append_is_no_measure_of_round_trips() {
     assert_eq!(node.appends_to(2).len(), 1, "this one is lost too");
 }
 
+/// Its appends have 16 KiB at most, so that one loss can halve an append of 8 KiB.
+fn leader_of_short_appends() -> Solo {
+    let mut node = leader();
+    node.raft.reconfigure(node.now, Config { append_bytes_max: 16 << 10, ..steady() }).expect("it is valid");
+    node
+}
+
 /// A long append that is lost comes back in two halves, and after the next loss in quarters.
 #[test]
 fn a_lost_append_comes_back_in_smaller_ones() {
-    let mut node = leader();
+    let mut node = leader_of_short_appends();
     assert_eq!(sizes(&propose(&mut node, 32)), [8_192]);
     for (wait, expected) in [(100, vec![4_096; 2]), (100, vec![2_048; 2])] {
         node.hear(3, heartbeat_answer(2, 1));
@@ -100,7 +107,7 @@ fn a_lost_append_comes_back_in_smaller_ones() {
 /// What arrives lets appends grow again, slowly.
 #[test]
 fn appends_grow_back_with_what_is_acknowledged() {
-    let mut node = leader();
+    let mut node = leader_of_short_appends();
     propose(&mut node, 32);
     node.hear(3, heartbeat_answer(2, 1));
     node.wait(Span::from_millis(100));
@@ -280,7 +287,8 @@ fn a_lost_piece_comes_back_in_smaller_ones() {
         "a repeat measures no round trip"
     );
     assert_eq!(transfer.retransmit(Instant(200)), 1_096, "the last third");
-    assert_eq!(transfer.handle_answer(5_000, false, Instant(9)), Some((None, 904)));
+    assert_eq!(send(&mut transfer, 1_500), [(3_000, 1_500), (4_500, 500)], "all behind two losses in a row");
+    assert_eq!(transfer.handle_answer(5_000, false, Instant(9)), Some((None, 500)));
     assert_eq!(send(&mut transfer, 1_500), [], "all is there");
 }
 

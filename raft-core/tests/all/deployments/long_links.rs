@@ -241,7 +241,8 @@ fn without_a_reorder_buffer_entries_are_sent_once_when_the_losses_are_over() {
     let mut cluster = Deployment::led(3, 10, settings(Config { reorder_bytes_max: 0, ..Config::default() }));
     let mut bytes_of_a_second = |loss_percent| {
         (cluster.datagram_loss_percent, cluster.datagram_bytes) = (Some(loss_percent), 0);
-        backlog_after(&mut cluster, 1_000);
+        let end = cluster.now.plus(Span::from_millis(1_000));
+        write_until(&mut cluster, |cluster| cluster.now >= end);
         cluster.datagram_bytes
     };
     let [before, _, _, after] = [0, 1, 0, 0].map(&mut bytes_of_a_second);
