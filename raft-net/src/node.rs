@@ -207,7 +207,7 @@ where
     }
 
     /// Hands the leadership over to a voter, or to the one that has the longest log. Returns when the handover has begun: the
-    /// [status](Node::watch_status) tells who leads. If nobody leads after an election timeout, this node goes on.
+    /// [status](Node::watch_status) tells who leads. If nobody leads after an election timeout and a round trip, this node goes on.
     ///
     /// # Errors
     /// [`ChangeError`]: for example, this node does not lead.

@@ -7,11 +7,12 @@
 //!
 //! If a process is killed, the cache stays as it is. After a power loss, only the medium is left. Each unsynced sector is then
 //! old or new, and each unsynced creation or removal has happened or not. A file that was never synced may be empty. A sector is
-//! always whole, never garbage.
+//! whole, unless a fault tears it.
 //!
 //! Architecture Invariant: this file names no Raft type.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The unit that is written completely or not at all.
@@ -212,6 +213,21 @@ impl VirtualDisk {
         let damaged: [u8; SECTOR] = medium.try_into().expect("a slice of one sector");
         Arc::make_mut(&mut file.cache)[start..start + SECTOR].copy_from_slice(&damaged);
         true
+    }
+
+    /// Only so many bytes of a file's first unsynced sector reach the medium. Returns whether that is neither the old nor the new sector.
+    pub(crate) fn tear(&mut self, name: &str, bytes: usize) -> bool {
+        let Ok(file) = self.file_mut(name) else { return false };
+        let Some(sector) = file.dirty.first().copied() else { return false };
+        let (start, end) = (sector as usize * SECTOR, (sector as usize + 1) * SECTOR);
+        let differs =
+            |range: Range<usize>| file.medium.get(range.clone()).is_some_and(|old| *old != file.cache[range]);
+        if !differs(start..start + bytes) || !differs(start + bytes..end) {
+            return false;
+        }
+        Arc::make_mut(&mut file.medium)[start..start + bytes]
+            .copy_from_slice(&file.cache[start..start + bytes]);
+        file.dirty.remove(&sector)
     }
 
     /// Whether a write at this offset makes the file longer.

@@ -20,8 +20,11 @@ exemptions! {
         "Clocks break the bound on drift that the nodes were told, so a read under a lease can be stale. \
          The run counts the stale read, its client asks again, and all other rules still hold.",
     UnnoticedRollback "unnoticed-rollback" 50
-        "A disk is set back, and no member that answers in time has heard a promise that it lacks, such as a leader's last commit. The node may then break \
+        "A disk is set back, and no member that answers in time has heard a promise that it lacks, such as a leader's last commit; or a promise is still on its way. The node may then break \
          that promise. The run goes on; if a rule about the cluster fails afterwards, the run ends there.",
+    SilentLoss "silent-loss" 30
+        "A disk loses the end of its log before anything vouches for it, or reports a sync that it has not done. No recovery can tell that \
+         from a crash. The run goes on; if a rule about the cluster fails afterwards, the run ends there.",
     QuorumLost "quorum-lost" 100
         "So many disks are damaged, set back or wiped that the others can't elect a leader, or a change is forced on voters that \
          can't, or their damage is too recent for the leader to know. No progress is demanded. All other rules still hold.",
@@ -29,12 +32,15 @@ exemptions! {
         "The cluster is founded anew from a member whose log is not the committed one. The history of the clients is judged \
          up to that moment. All other rules hold in the new epoch too.",
     TwoEpochs "two-epochs" 10
-        "Members of an old epoch come back, and a member of the new one is down, or more than an election timeout away. They may elect a leader \
+        "Members of an old epoch come back, and a member of the new one is down, or more than an election timeout away, or `recall_timeout` is 0. They may elect a leader \
          before they learn that their epoch is over. If a rule about the cluster fails afterwards, the run ends there.",
     WrongMajority "wrong-majority" 30
         "A majority has one wrong state: the only voter, or voters to which a snapshot has spread it. A copy counts after a restart, or after \
          several digests. They stop a right replica, and the run ends there.",
-    ShortTimeout "short-timeout" 60
+    WrongAnswers "wrong-answers" 70
+        "A state is wrong, and answers clients before digests have shown that. The history of the clients is judged up to the first such \
+         answer. If wrong responses make other sessions expire, the run ends there. All other rules still hold.",
+    ShortTimeout "short-timeout" 70
         "A round trip or four syncs take longer than `election_timeout`, or two round trips and four syncs longer than `proposal_timeout`. \
          That is never so with the default settings. No progress is demanded, if a node says that one of the two must be raised.",
     LongCommand "long-command" 40

@@ -49,6 +49,8 @@ pub(crate) struct Applied {
     pub(crate) attempt: u64,
     pub(crate) padding_bytes: u64,
     pub(crate) response_bytes: u64,
+    /// The state was wrong before.
+    pub(crate) differs: bool,
 }
 
 /// A command as it is in the log. The padding lets batches span sectors, lets messages span datagrams, and fills the limits in
@@ -151,6 +153,7 @@ impl<S: StateMachine> StateMachine for Observed<S> {
             attempt,
             padding_bytes,
             response_bytes,
+            differs: self.differs(),
         });
         response
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_core::journal::{self, DiskOp, Recovery, WrittenSnapshot};
 use raft_core::replica::{LoadJob, Replica, RestoreJob, Ticket};
 use raft_core::wire::{Decoder, Encoder};
-use raft_core::{ClusterId, Configuration, Epoch, Identity, Index, Instant, Member, Round, Term};
+use raft_core::{ClusterId, Configuration, Epoch, Identity, Index, Instant, Member, RoleChange, Round, Term};
 
 use crate::choices::{Choices, PPM, Stream};
 use crate::disk::VirtualDisk;
@@ -24,6 +24,10 @@ use crate::world::set_back::SetBack;
 #[derive(Clone, Debug)]
 pub(crate) struct Node<S: Machine> {
     pub(crate) disk: VirtualDisk,
+    /// The size of the disk.
+    pub(crate) capacity: u64,
+    /// Since when its host says that this is too little.
+    pub(crate) short_since: Option<u64>,
     pub(crate) clock: Clock,
     /// That of its last process.
     pub(crate) election_timeout: u64,
@@ -112,6 +116,8 @@ pub(crate) struct Running<S: Machine> {
     /// The open requests that must be answered in time.
     pub(crate) taken: Vec<Taken>,
     pub(crate) leads: bool,
+    /// The last change of its role or leader.
+    pub(crate) announced: Option<RoleChange>,
     pub(crate) is_quiet: bool,
     /// When its last batch ended, if the journal was not sealed since.
     pub(crate) seal_from: Option<u64>,
@@ -196,6 +202,8 @@ impl<S: Machine> Node<S> {
         let ppm = setup.clock_ppm.get(number as usize).copied().unwrap_or(0);
         Node {
             disk: initialised(setup, Epoch(0), member, founding),
+            capacity: u64::MAX,
+            short_since: None,
             clock: Clock::new(offset, ppm),
             election_timeout: setup.settings.election_timeout,
             disk_stream,
@@ -229,11 +237,6 @@ impl<S: Machine> Node<S> {
             Process::Running(running) => Some(running),
             Process::Down | Process::Recovering(_) => None,
         }
-    }
-
-    /// The node runs and does not abstain.
-    pub(crate) fn is_at_peace(&self) -> bool {
-        self.running().is_some_and(|running| !running.replica.status().abstaining)
     }
 
     pub(crate) fn is_down(&self) -> bool {

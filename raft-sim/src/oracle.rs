@@ -57,6 +57,7 @@ use self::paper::Paper;
 pub(crate) use self::quorum::{elects_with, is_quorum, quorum_value};
 use self::sessions::Sessions;
 use self::set_back::Heard;
+use self::snapshot::Digests;
 
 pub use self::alone::Alone;
 pub use self::medium::Medium;
@@ -338,6 +339,16 @@ impl Oracles {
     /// # Errors
     /// This part of the log leads to another state.
     pub fn froze(&mut self, node: usize, last: LogId, digests: (Option<u64>, u64)) -> Result<(), Failure> {
+        self.froze_as(node, last, Some(digests))
+    }
+
+    /// The same; without digests if a fault has made the state wrong.
+    pub(crate) fn froze_as(
+        &mut self,
+        node: usize,
+        last: LogId,
+        digests: Option<Digests>,
+    ) -> Result<(), Failure> {
         let place = self.places[node];
         commit_quorum::committed(&mut self.ghost, &self.models, &self.models[place], Term::MAX, last.index)?;
         snapshot::froze(&mut self.ghost, &self.models[place], last, digests)
@@ -352,6 +363,16 @@ impl Oracles {
         node: usize,
         applied: Index,
         digests: (Option<u64>, u64),
+    ) -> Result<(), Failure> {
+        self.restored_as(node, applied, Some(digests))
+    }
+
+    /// The same; without digests if a fault has made the state wrong.
+    pub(crate) fn restored_as(
+        &mut self,
+        node: usize,
+        applied: Index,
+        digests: Option<Digests>,
     ) -> Result<(), Failure> {
         snapshot::restored(&mut self.ghost, &mut self.models[self.places[node]], applied, digests)
     }

@@ -9,7 +9,7 @@ use raft_core::ConfigError;
 use serde::{Deserialize, Serialize};
 
 use crate::choices::Choices;
-use crate::swarm::{Deployment, Setup, Wishes, draw_as};
+use crate::swarm::{Deployment, Setup, USUAL_PADDING, Wishes, draw_as};
 use crate::text_file;
 
 pub(crate) use file::VERSION;
@@ -91,7 +91,13 @@ impl Plan {
 
     /// The plan of one life.
     pub(crate) fn of_life(&self, life: u32) -> Plan {
-        Plan { setup: self.setup.of_life(life), deployment: self.deployment.of_life(&self.setup, life) }
+        let mut own =
+            Plan { setup: self.setup.of_life(life), deployment: self.deployment.of_life(&self.setup, life) };
+        // Long commands take longer than all else in a life, so only the first lives have them.
+        if life > 1 && std::mem::take(&mut own.deployment.long_ppm) > 0 {
+            own.setup.load.padding = own.setup.load.padding.min(USUAL_PADDING);
+        }
+        own
     }
 }
 

@@ -23,7 +23,7 @@ use crate::choices::{Choices, Draw};
 use crate::plan::Plan;
 use crate::schedule::{Deception, Fault, FaultKind};
 
-pub(crate) use deployment::{Deployment, Further, STATE_BYTES_MAX};
+pub(crate) use deployment::{Deployment, Further, STATE_BYTES_MAX, USUAL_PADDING};
 use environment::Origin;
 pub(crate) use losses::Compared;
 pub(crate) use scale::scale_of;

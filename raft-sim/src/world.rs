@@ -10,6 +10,7 @@ mod actions;
 mod aimed;
 pub(crate) mod answers;
 mod bad_link;
+mod capacity;
 mod changes;
 mod clients;
 mod datagrams;
@@ -19,6 +20,7 @@ mod elections;
 mod events;
 mod excuses;
 mod faults;
+mod flaky;
 mod foreign;
 mod founding;
 mod further;
@@ -60,6 +62,7 @@ mod throughput;
 mod timers;
 mod twin;
 mod versions;
+mod view;
 mod waste;
 mod wipe;
 
@@ -454,6 +457,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 self.further_fault(fault)
             }
             Event::Load { round } => self.offer_load(round, event),
+            Event::Reads => self.offer_reads(),
             Event::Compact { fault } => {
                 self.count_event(event, 0);
                 self.compact(fault)

@@ -1,5 +1,8 @@
 //! Leadership transfer (thesis §3.10): the leader stops taking proposals, waits until its successor has the whole log, and asks it to
-//! campaign at once. If no new leader comes within an election timeout, the leader goes on.
+//! campaign at once. If no new leader comes within an election timeout and a round trip, the leader goes on.
+//!
+//! An entry that the leader appends while the successor's requests for votes are under way costs the successor the election, and the
+//! cluster its leader. So after it has asked, the leader waits for a round trip and half an election timeout at least.
 //!
 //! A leader also hands over when it was removed, when a voter with a higher priority asks for the leadership, when its disk stands
 //! still while those of the others get on, and when its state machine is damaged.
@@ -24,7 +27,7 @@ pub(super) const CLAIM_DOUBLINGS_MAX: u8 = 8;
 /// A leader whose disk stands still hands over after this many quarters of the time after which it must step down. A batch that begins a
 /// segment has six syncs, and takes less.
 const STALL_QUARTERS: u64 = 3;
-/// A leader whose state machine is damaged tries to hand over this often, in election timeouts. One try takes one of them at most.
+/// A leader whose state machine is damaged tries to hand over this often, in election timeouts. One try takes about one of them.
 const RELIEF_TIMEOUTS: u64 = 4;
 /// After so many tries it stops: the others may have no state either, and a restart rebuilds its own from its disk.
 const RELIEFS_MAX: u8 = 2;
@@ -33,7 +36,10 @@ const RELIEFS_MAX: u8 = 2;
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Handover {
     to: Member,
+    /// When a leader that leaves steps down.
     deadline: Instant,
+    /// When one that stays takes proposals again.
+    held_until: Instant,
     /// When the successor was last asked to campaign.
     asked: Option<Instant>,
     /// The leader steps down at the deadline, whether or not there is a new leader.
@@ -43,9 +49,9 @@ pub(super) struct Handover {
 }
 
 impl Raft {
-    /// Hands the leadership over to a voter, or to the voter with the longest log. Meanwhile, for an election timeout at most, this
-    /// node takes no proposals. The end is an [`Action::RoleChanged`](crate::Action::RoleChanged), or nothing if the transfer
-    /// fails. Another call replaces the successor.
+    /// Hands the leadership over to a voter, or to the voter with the longest log. Meanwhile this node takes no proposals: for an
+    /// election timeout and a round trip, or a little longer if the successor has only just caught up. The end is an
+    /// [`Action::RoleChanged`](crate::Action::RoleChanged), or nothing if the transfer fails. Another call replaces the successor.
     ///
     /// # Errors
     /// [`Refused::NotLeader`], [`Refused::Stopped`], or [`Refused::NoSuccessor`] if the server is no other voter, was not heard within an
@@ -115,13 +121,19 @@ impl Leader {
         };
         let voters = node.configuration().voters.iter().filter(is_wanted);
         let to = voters.max_by_key(|member| self.peer(*member).map(|peer| peer.matched))?;
-        Some(Handover {
-            to,
-            deadline: node.now.plus(node.config.election_timeout),
-            asked: None,
-            is_last: false,
-            is_for_disk: false,
-        })
+        let deadline = node.now.plus(node.config.election_timeout);
+        let held_until = deadline.plus(self.distance(node, to));
+        Some(Handover { to, deadline, held_until, asked: None, is_last: false, is_for_disk: false })
+    }
+
+    /// The round trip to a successor. One that is further away than an election timeout is not worth waiting for.
+    fn distance(&self, node: &Node, to: Member) -> Span {
+        self.peer(to).map_or(Span(0), |peer| peer.round_trip.link()).min(node.config.election_timeout)
+    }
+
+    /// When the transfer under way ends.
+    fn handover_end(&self, node: &Node, handover: Handover) -> Instant {
+        self.leaves_at(node).unwrap_or(handover.held_until)
     }
 
     /// When a leader whose disk stands still begins to look for a successor. That is before it must step down: then the others need not
@@ -210,7 +222,7 @@ impl Leader {
         };
         self.handover = self.handover.filter(|handover| {
             let is_needed = !handover.is_for_disk || is_stalled || is_asked(handover);
-            is_needed && node.now < handover.deadline
+            is_needed && node.now < handover.held_until
         });
     }
 
@@ -220,20 +232,27 @@ impl Leader {
         let again = handover.asked.map(|asked| asked.plus(node.config.retransmit_after));
         // If it is overdue, the request waits for the successor's log, and no longer for the time.
         let again = again.filter(|again| *again > node.now);
-        Some(again.map_or(handover.deadline, |again| again.min(handover.deadline)))
+        let end = self.handover_end(node, handover);
+        Some(again.map_or(end, |again| again.min(end)))
     }
 
     /// The request to campaign, once the successor has the whole log.
     pub(super) fn poll_handover(&mut self, node: &Node) -> Option<(Member, Message)> {
         // A transfer that took too long ends with the next tick, and asks nobody any more.
-        let Handover { to, asked, is_for_disk, .. } =
-            self.handover.filter(|handover| node.now < handover.deadline)?;
-        let is_asked = asked.is_some_and(|asked| node.now < asked.plus(node.config.retransmit_after));
+        let handover = self.handover.filter(|handover| node.now < self.handover_end(node, *handover))?;
+        let Handover { to, asked, is_for_disk, mut held_until, .. } = handover;
+        let answered = node.now.plus(self.distance(node, to));
+        let is_asked = asked.is_some_and(|asked| {
+            node.now < asked.plus(node.config.retransmit_after) || answered > held_until
+        });
         let is_behind = self.peer(to).is_none_or(|peer| peer.matched < node.log.last().index);
         if is_asked || is_behind || (is_for_disk && !self.is_stalled(node)) {
             return None;
         }
-        self.handover = self.handover.map(|handover| Handover { asked: Some(node.now), ..handover });
+        if asked.is_none() {
+            held_until = held_until.max(answered.plus(Span(node.config.election_timeout.0 / 2)));
+        }
+        self.handover = Some(Handover { asked: Some(node.now), held_until, ..handover });
         self.lease.is_given_up = true;
         Some((to, Message::TimeoutNow(TimeoutNow { term: node.hard_state.term })))
     }

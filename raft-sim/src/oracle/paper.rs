@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use raft_core::message::{Envelope, Message as CoreMessage};
-use raft_core::{Configuration, Index, LogId, Member, MemberSet, Payload, Raft, RoleName, Status};
+use raft_core::{Configuration, Index, LogId, Member, MemberSet, Payload, Raft, RoleName, Status, Term};
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::comparison::Comparison;
@@ -64,6 +64,14 @@ impl Oracles {
         } else {
             paper.comparison = Some(Comparison::new(started(raft, &status, &state), state.is_damaged));
         }
+    }
+
+    /// The term of the server of the paper beside a node, the first and the last entry of its log, and its commit index.
+    pub(crate) fn by_paper(&self, node: usize) -> Option<(Term, Index, LogId, Index)> {
+        let server = &self.papers[node].comparison.as_ref()?.server;
+        let Place { term, index } = server.log.last();
+        let last = LogId { term: Term(term), index: Index(index) };
+        Some((Term(server.current_term), Index(server.log.first()), last, Index(server.commit_index)))
     }
 
     /// An event is over. The paper speaks last: if another oracle objects to the messages of this event, it says more.

@@ -15,6 +15,9 @@ use super::{Failure, configuration, fail, holds, words};
 
 const NAME: &str = "snapshot";
 
+/// Those of the state, if it has any, and of the sessions.
+pub(crate) type Digests = (Option<u64>, u64);
+
 /// A member has or sends a snapshot that covers everything through `last`.
 pub(crate) fn named(ghost: &Ghost, member: Member, last: LogId) -> Result<(), Failure> {
     let committed = ghost.committed.get(last.index).map(|held| held.term);
@@ -134,7 +137,7 @@ pub(crate) fn froze(
     ghost: &mut Ghost,
     model: &MemberModel,
     last: LogId,
-    digests: (Option<u64>, u64),
+    digests: Option<Digests>,
 ) -> Result<(), Failure> {
     named(ghost, model.member, last)?;
     agrees(ghost, model.member, last.index, digests)
@@ -145,7 +148,7 @@ pub(crate) fn restored(
     ghost: &mut Ghost,
     model: &mut MemberModel,
     applied: Index,
-    digests: (Option<u64>, u64),
+    digests: Option<Digests>,
 ) -> Result<(), Failure> {
     let member = model.member;
     let last = model.applied.checked_sub(1).and_then(|place| ghost.applied.get(place)).copied();
@@ -164,8 +167,9 @@ fn agrees(
     ghost: &mut Ghost,
     member: Member,
     applied: Index,
-    digests: (Option<u64>, u64),
+    digests: Option<Digests>,
 ) -> Result<(), Failure> {
+    let Some(digests) = digests else { return Ok(()) };
     let known = *ghost.frozen.entry(applied).or_insert(digests);
     holds(known == digests, NAME, || {
         format!("{member} has at {applied} the state and sessions {digests:016x?}; another had {known:016x?}")

@@ -116,6 +116,8 @@ pub const RULES: &[Rule] = &[
         "Raft figure 2", "oracle/paper/sent.rs"),
     rule("recovery-refused", "Recovery failed after a crash",
         "A server starts from whatever a crash leaves on its disk.", "Raft figure 2", "world/lifecycle.rs"),
+    rule("ruined-disk", "Server started from a ruined disk",
+        "A server that has lost its identity, or its term and vote, refuses to start.", "Raft figure 2", "world/flaky.rs"),
     rule("stopped", "Server stopped without cause",
         "A server stops only when its disk fails or its state differs from the others'.",
         OWN, "world/snapshots.rs"),

@@ -9,6 +9,9 @@ use super::setup::SPAN_MAX;
 /// The longest state. Each node has it in memory several times.
 pub(crate) const STATE_BYTES_MAX: u64 = 256 << 20;
 
+/// The padding of a command that is not one of the rare long ones, at most.
+pub(crate) const USUAL_PADDING: u64 = 256;
+
 /// The additions to a setup. In the default, all of them are off. Times are in microseconds, and sets of nodes are bits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -37,11 +40,21 @@ pub(crate) struct Deployment {
     pub(crate) steady: u64,
     /// So many more commands come with each of those.
     pub(crate) steady_more: u8,
+    /// During the chaos, each node gets a query this often. 0: it does not.
+    pub(crate) steady_reads: u64,
+    /// During the chaos, a state machine takes so long for a command.
+    pub(crate) apply_time: u64,
+    /// The size of each disk, until the operator enlarges it. None: there is no limit.
+    pub(crate) disk_bytes: Option<u64>,
+    /// Operations on a directory fail, sectors are written half, and identities decay.
+    pub(crate) has_flaky_disks: bool,
+    /// A wrong state has wrong data, and not only a wrong digest.
+    pub(crate) has_wrong_answers: bool,
     /// After the healing, a follower must catch up on a state of so many bytes under steady writes. 0: there is no such stage.
     pub(crate) catch_up_bytes: u64,
     /// That follower is back while the others still have the entries that it lacks.
     pub(crate) catches_up_by_log: bool,
-    /// Disks decay, are set back and are wiped even if the others can't repair them.
+    /// Disks decay, are set back and are wiped even if the others can't repair them, or nobody can notice it.
     pub(crate) is_reckless: bool,
     /// Disks decay and are set back before their last damage is repaired.
     pub(crate) damages_again: bool,
@@ -81,6 +94,9 @@ impl Deployment {
         let rules = [
             (self.longest_distance() <= SPAN_MAX, "deployment.distance", span),
             (self.steady <= SPAN_MAX, "deployment.steady", span),
+            (self.steady_reads <= SPAN_MAX, "deployment.steady_reads", span),
+            (self.apply_time <= SPAN_MAX, "deployment.apply_time", span),
+            (self.disk_bytes != Some(0), "deployment.disk_bytes", "must be above zero"),
             (last <= SPAN_MAX, "deployment.faults", span),
             (self.faults.len() <= 1_000, "deployment.faults", "must be at most 1,000"),
             (self.long_ppm <= 1_000_000, "deployment.long_ppm", "must be at most 1,000,000"),
@@ -148,6 +164,11 @@ impl Deployment {
                 "catching up under load".to_owned(),
                 Deployment { catch_up_bytes: 0, catches_up_by_log: false, ..same() },
             ),
+            ("steady queries".to_owned(), Deployment { steady_reads: 0, ..same() }),
+            ("a slow state machine".to_owned(), Deployment { apply_time: 0, ..same() }),
+            ("small disks".to_owned(), Deployment { disk_bytes: None, ..same() }),
+            ("flaky disks".to_owned(), Deployment { has_flaky_disks: false, ..same() }),
+            ("wrong answers".to_owned(), Deployment { has_wrong_answers: false, ..same() }),
             ("damage beyond repair".to_owned(), Deployment { is_reckless: false, ..same() }),
             ("damage before repair".to_owned(), Deployment { damages_again: false, ..same() }),
             ("further changes of the members".to_owned(), Deployment { is_managed: false, ..same() }),

@@ -6,6 +6,8 @@
 //! | 3 of 24 | every limit from its minimum up | from here |
 //! | the others | every limit from its minimum up | as fast and short as such limits need: `swarm.rs` |
 
+use raft_core::journal::JournalConfig;
+
 use super::deployment::{Deployment, Further, FurtherFault};
 use super::{Mode, Settings, Setup, Wishes, changes, one_in, openings, pairs};
 use crate::choices::{Choices, Draw};
@@ -98,6 +100,8 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     if origin == Origin::Fitted && !wishes.is_users {
         openings::draw(setup, d);
     }
+    let stream = d.stream("environment", 3, 0);
+    draw_machines(setup, &mut deployment, &mut d.of(stream), origin, wishes);
     setup.faults.retain(|fault| fault.at < setup.horizon);
     setup.faults.sort_by_key(|fault| fault.at);
     deployment.faults.sort_by_key(|fault| fault.at);
@@ -199,6 +203,31 @@ fn draw_sizes(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) 
     if deployment.catch_up_bytes > 0 && setup.mode != Mode::Control && one_in(d, 8) {
         // A link that carries much less than a window.
         (setup.network.bytes_per_second, setup.network.queue_bytes) = (2_500_000, 64 << 10);
+    }
+}
+
+/// Disks and state machines that are not what they should be, and readers that do not wait.
+fn draw_machines(
+    setup: &mut Setup,
+    deployment: &mut Deployment,
+    d: &mut Draw<'_>,
+    origin: Origin,
+    wishes: &Wishes,
+) {
+    deployment.has_flaky_disks = one_in(d, 6);
+    deployment.disk_bytes = one_in(d, 6).then(|| d.log_uniform(64 << 10, 2 << 20));
+    deployment.apply_time = if one_in(d, 12) { d.log_uniform(10, 10_000) } else { 0 };
+    if wishes.is_users {
+        return;
+    }
+    let timeout = setup.settings.election_timeout;
+    deployment.steady_reads = if one_in(d, 8) { d.log_uniform(timeout / 8, timeout) } else { 0 };
+    let diverges = setup.faults.iter().any(|fault| matches!(fault.what, FaultKind::Diverge(..)));
+    deployment.has_wrong_answers = one_in(d, 12) && diverges;
+    if origin == Origin::Defaults && setup.lives == 1 && one_in(d, 64) {
+        // Each start reads whole segments, so these runs are short.
+        (setup.settings.segment_bytes, setup.events) =
+            (JournalConfig::default().segment_bytes, setup.events.min(4_000));
     }
 }
 

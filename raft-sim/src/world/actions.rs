@@ -7,7 +7,7 @@ use raft_core::replica::ReplicaAction;
 use super::lifecycle::Crash;
 use super::promises::{check_batch, check_size};
 use super::{Event, World};
-use crate::counts::Effect;
+use crate::counts::{Effect, Tally};
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::marks::{Mark, Situation};
@@ -27,7 +27,7 @@ const ACTIONS_AT_ONCE_MAX: u32 = 1_000_000;
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Performs all actions that a replica has ready.
     pub(super) fn drain(&mut self, node: usize) -> Result<(), Failure> {
-        let (mut reported, mut has_told) = (None, false);
+        let (mut reported, mut has_told, applied) = (None, false, self.counts.get(Effect::Applied));
         for number in 0.. {
             if number == ACTIONS_AT_ONCE_MAX {
                 let what = format!("n{} has one action after another, without end", node + 1);
@@ -36,10 +36,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             let Some(running) = self.nodes[node].running_mut() else { return Ok(()) };
             let action = running.replica.poll_action();
             self.record_changes(node);
-            let World { nodes, oracles, .. } = self;
-            if let Some(running) = nodes[node].running() {
-                oracles.handled(node, running.replica.raft());
-            }
+            self.update_view(node);
             self.report_applied(node)?;
             let Some(action) = action else { break };
             if self.crashes_at_action(node)? {
@@ -87,7 +84,19 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.note_quiet(node);
         self.arm_tick(node);
         self.check_deadlines(node)?;
+        self.spend(node, self.counts.get(Effect::Applied) - applied);
         self.check_core(node)
+    }
+
+    /// A slow state machine has applied so many commands. Its host does nothing else for that time.
+    fn spend(&mut self, node: usize, commands: u64) {
+        let until = self.now + commands * self.deployment.apply_time;
+        if until > self.now && !self.is_closing() {
+            self.counts.tally_many(Tally::SlowCommands, commands);
+            let condition = &mut self.nodes[node].condition;
+            (condition.paused_until, self.struck) =
+                (until.max(condition.paused_until), until.max(self.struck));
+        }
     }
 
     /// Shows a message to all rules, before it leaves.
@@ -106,14 +115,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.nodes[node].headway.note_sent(self.now, envelope);
         if let Message::TimeoutNow(_) = &envelope.message {
             self.check_successor(node, envelope)?;
-            self.check_preferred(node, envelope.to)?;
             self.watch.marks.see(Mark::HandoverByRemoved, self.is_removed(node));
             // Its disk may have been lost since it asked for the leadership.
             let to = self.members.iter().position(|member| member.id == envelope.to.id);
             let is_above = to.is_some_and(|to| self.priority(to) > self.priority(node));
             self.watch.marks.see(Mark::GaveWay, is_above);
             self.operator.note_successor(envelope);
-            self.check_reason(node, is_above)?;
+            self.check_reason(node, Some(envelope.to).filter(|_| is_above))?;
         }
         let now = self.nodes[node].clock.at(self.now);
         if let Some(running) = self.nodes[node].running_mut() {
@@ -150,7 +158,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.record(Some(node), || What::Applied { index, command: format!("{command:016x}") });
             self.oracles.applied(node, one.index, one.command)?;
             self.note_applied(node, &one)?;
-            if let Some(state) = one.state {
+            if let Some(state) = one.state.filter(|_| !self.is_really_wrong(one.differs)) {
                 self.oracles.state(node, one.index, state)?;
             }
         }
@@ -203,7 +211,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let now = self.now;
         if let Some(running) = self.nodes[node].running_mut() {
             running.leaderships_lost += u32::from(running.leads && !leads);
-            running.leads = leads;
+            (running.leads, running.announced) = (leads, Some(*change));
             if matches!(change.role, RoleName::Candidate | RoleName::Leader) {
                 running.asked = None;
             }
@@ -229,11 +237,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// A node whose damage is durably repaired may be damaged again, or another node instead.
     fn note_repair(&mut self, node: usize) {
-        let abstains = self.oracles.abstains(node);
-        let one = &mut self.nodes[node];
-        if !one.damaged || one.set_back.is_some() || one.rot_unread || !one.is_at_peace() || abstains {
+        let one = &self.nodes[node];
+        if !one.damaged || one.set_back.is_some() || one.rot_unread || !self.is_at_peace(node) {
             return;
         }
+        let one = &mut self.nodes[node];
         (one.damaged, one.was_set_back) = (false, false);
         if std::mem::take(&mut one.abstained) {
             self.counts.add(Effect::AbstentionsCleared);

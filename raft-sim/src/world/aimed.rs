@@ -141,10 +141,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// Whether a node follows the leader, and no other follower has a newer log. Such a node can be elected next.
     fn is_level(&self, node: usize) -> bool {
-        let status = |node: usize| Some(self.nodes[node].running()?.replica.status());
         let Some(leader) = self.leader().filter(|leader| *leader != node) else { return false };
-        let (Some(own), Some(of_leader)) = (status(node), status(leader)) else { return false };
-        let mut others = (0..self.nodes.len()).filter(|other| *other != leader).filter_map(status);
+        let (Some(own), Some(of_leader)) = (self.view(node), self.view(leader)) else { return false };
+        let mut others =
+            (0..self.nodes.len()).filter(|other| *other != leader).filter_map(|other| self.view(other));
         own.term == of_leader.term && others.all(|other| other.last <= own.last)
     }
 

@@ -21,6 +21,7 @@ use crate::counts::Effect;
 use crate::failure::Failure;
 use crate::machine::{Machine, Padded};
 use crate::marks::{Mark, Situation};
+use crate::swarm::USUAL_PADDING;
 use crate::trace::{OperationEnd, counted};
 use crate::workload::{Answer, Ask, AskOf, At, Workload};
 
@@ -76,8 +77,6 @@ const LEASE_OVERLAPS: [(Situation, Mark); 4] = [
 pub(super) const NOBODY: u32 = u32::MAX;
 /// The number of the clients of a steady load.
 pub(super) const STEADY: u32 = u32::MAX - 1;
-/// The padding of a command that is not one of the rare long ones, at most.
-const USUAL_PADDING: u64 = 256;
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
     fn at(&self) -> At {
@@ -314,6 +313,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             Some((NOBODY | STEADY, _)) => {}
             Some(asker) => {
                 self.check_outcome(node, asker, &outcome)?;
+                if matches!(outcome, Outcome::Done(_) | Outcome::Answer(..)) {
+                    self.note_answer_from_state(node)?;
+                }
                 self.answer(node, asker, Some(outcome));
             }
             None => {

@@ -116,12 +116,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let shortfall = self.shortfall(node, op);
         if shortfall > 0 {
             self.check_full_start(node, shortfall)?;
+            self.note_use(node, self.now >= self.nodes[node].condition.full_until);
         }
+        let is_flaky = self.fails_in_directory(node, op);
         let World { nodes, choices, .. } = self;
         let Node { disk, condition, disk_stream, .. } = &mut nodes[node];
         let stream = *disk_stream;
         let failed = match op {
             _ if shortfall > 0 => Some(Effect::DiskFull),
+            _ if is_flaky => Some(Effect::WriteErrors),
             DiskOp::Write { file, offset, bytes } if condition.write_error => {
                 condition.write_error = false;
                 let sectors = choices.below(stream, (bytes.len() / SECTOR) as u64 + 1);
@@ -148,6 +151,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Err(Failure::new(FailureKind::Invariant, "disk-operation", what));
         }
         self.record_op(node, op, false);
+        self.note_use(node, false);
         let disk = &self.nodes[node].disk;
         match op {
             DiskOp::Sync { file } => {

@@ -1,8 +1,9 @@
 //! Replicas whose state is wrong, and nobody knows it: `apply` was not deterministic, or a bit of the memory flipped.
 //!
-//! The difference is in the digest and in each snapshot of the state, so restarts keep it and leaders spread it. It is not in the answers,
-//! which no Raft could make right. Once a majority has compared its digests with those of the node, the node must stop at once, and a
-//! node whose state is right never does. The operator restarts a node that stops, and removes its snapshots if it stops again.
+//! The difference is in the digest and in each snapshot of the state, so restarts keep it and leaders spread it. In some runs the data
+//! are wrong too, and so the answers, which no Raft could make right. Once a majority has compared its digests with those of the node, the
+//! node must stop at once, and a node whose state is right never does. The operator restarts a node that stops, and removes its snapshots if
+//! it stops again.
 
 use std::collections::BTreeMap;
 
@@ -44,6 +45,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         for node in self.targets(target).into_iter().take(1) {
             if let Some(running) = self.nodes[node].running_mut() {
                 running.replica.state_mut().diverge(number | 1);
+                if self.deployment.has_wrong_answers {
+                    *running.replica.state_mut().inner_mut() = self.prototype.clone();
+                }
                 self.counts.add(Effect::Divergences);
                 (self.has_diverged, self.nodes[node].has_differed) = (true, false);
                 self.comparisons[node] = Comparisons::default();
@@ -88,6 +92,20 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Whether the state of a node is wrong.
     pub(super) fn differs(&self, node: usize) -> bool {
         self.nodes[node].running().is_some_and(|running| running.replica.state().differs())
+    }
+
+    /// Whether the data of a state are wrong, and not only its digest.
+    pub(super) fn is_really_wrong(&self, differs: bool) -> bool {
+        differs && self.deployment.has_wrong_answers
+    }
+
+    /// A node answers a client from its state. If that is wrong, the history is judged up to this answer.
+    pub(super) fn note_answer_from_state(&mut self, node: usize) -> Result<(), Failure> {
+        if !self.is_really_wrong(self.differs(node)) {
+            return Ok(());
+        }
+        self.counts.tally(Tally::WrongAnswers);
+        self.cut_history(Exemption::WrongAnswers)
     }
 
     /// A node with a wrong state tells its digest.

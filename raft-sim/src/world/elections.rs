@@ -225,10 +225,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         if matches!(stage, Stage::BadLink(_)) {
             return false; // The node may be the one that does not hear the leader.
         }
-        let leader_of = |node: usize| {
-            let status = self.nodes[node].running()?.replica.status();
-            Some((status.leader?, status.term, status.role == RoleName::Leader))
-        };
+        let leader_of =
+            |node: usize| self.view(node).and_then(|view| Some((view.leader?, view.term, view.leads)));
         let known: Vec<_> = nodes_of(self.members_of(core)).filter_map(leader_of).collect();
         let follow = |leader, term| known.iter().filter(|one| (one.0, one.1) == (leader, term)).count();
         let cluster = self.members_of((1u16 << self.nodes.len()) - 1).count_ones() as usize;

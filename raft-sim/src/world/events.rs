@@ -47,6 +47,8 @@ pub(super) enum Event {
     Further { fault: u32 },
     /// The next commands of a steady load come. `round` counts the loads of the run.
     Load { round: u32 },
+    /// The next queries of a steady load come.
+    Reads,
 }
 
 impl Event {
@@ -69,6 +71,7 @@ impl Event {
             | Event::FaultGoesOn { .. }
             | Event::Further { .. }
             | Event::Load { .. }
+            | Event::Reads
             | Event::Compact { .. } => None,
         }
     }
@@ -93,6 +96,7 @@ impl Event {
             Event::ReceivingDone { node, .. } => (15, node.into()),
             Event::Further { fault } => (16, fault.into()),
             Event::Load { round } => (17, round.into()),
+            Event::Reads => (18, 0),
         }
     }
 }

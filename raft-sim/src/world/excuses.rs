@@ -9,7 +9,7 @@ use crate::node::Node;
 use crate::workload::Workload;
 
 /// Rules that each node can keep by itself, whatever the others have lost.
-const OF_ONE_NODE: [&str; 11] = [
+const OF_ONE_NODE: [&str; 12] = [
     "advice",
     "batch-synced",
     "busy-loop",
@@ -18,10 +18,14 @@ const OF_ONE_NODE: [&str; 11] = [
     "disk-use",
     "message-size",
     "recall-first",
+    "ruined-disk",
     "set-back",
     "snapshot-allocated",
     "wire-checksum",
 ];
+
+/// Rules that wrong responses break: they have other lengths, so other sessions expire, and other commands are applied.
+const OF_SESSIONS: [&str; 3] = ["apply-order", "outcome", "session-table"];
 
 /// What has struck a run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -30,7 +34,7 @@ pub(super) struct Excuses {
     all: Option<Exemption>,
     /// The cluster may have lost its quorum.
     is_quorum_lost: bool,
-    /// The history of the clients was judged when writes were lost.
+    /// The history of the clients was judged when writes were lost, or a wrong state answered.
     pub(super) is_history_cut: bool,
     /// A node has said that a timeout is too short.
     is_advised: bool,
@@ -43,6 +47,14 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.trace(None, "outside the fault model", || format!("{exemption:?}"));
             self.excuses.all = Some(exemption);
         }
+    }
+
+    /// Judges the history of the clients now, and never again.
+    pub(super) fn cut_history(&mut self, exemption: Exemption) -> Result<(), Failure> {
+        self.counts.exempt(exemption);
+        self.check_history()?;
+        self.excuses.is_history_cut = true;
+        Ok(())
     }
 
     /// A fault has struck disks or members. Notes if no leader can be elected any more, even with all nodes.
@@ -72,6 +84,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
     }
 
+    fn has_wrong_data(&self) -> bool {
+        (0..self.nodes.len()).any(|node| self.is_really_wrong(self.differs(node)))
+    }
+
     /// Whether an exemption covers this failure. It is counted then.
     pub(crate) fn excuses(&mut self, failure: &Failure) -> bool {
         let is_of_cluster = !OF_ONE_NODE.contains(&failure.oracle.as_str());
@@ -82,6 +98,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             Some(Exemption::QuorumLost)
         } else if is_of_progress && self.excuses.is_advised {
             Some(Exemption::ShortTimeout)
+        } else if OF_SESSIONS.contains(&failure.oracle.as_str()) && self.has_wrong_data() {
+            Some(Exemption::WrongAnswers)
         } else {
             self.excuses.all.filter(|_| is_of_cluster)
         };

@@ -248,11 +248,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         for node in &others {
             self.ask_for_snapshot(*node)?;
         }
-        let status = |node: usize| Some(self.nodes[node].running()?.replica.status());
-        let alone = (0..self.nodes.len()).find(|node| !others.contains(node)).and_then(status);
-        let leader = self.leader().filter(|leader| others.contains(leader)).and_then(status);
+        let view = |node: usize| self.view(node);
+        let alone = (0..self.nodes.len()).find(|node| !others.contains(node)).and_then(view);
+        let leader = self.leader().filter(|leader| others.contains(leader)).and_then(view);
         if let (Some(alone), Some(leader)) = (alone, leader)
-            && leader.log_start > alone.commit.next()
+            && leader.first > alone.commit.next()
         {
             self.network.mend(fault);
         }

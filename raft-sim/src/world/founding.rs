@@ -63,9 +63,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         if !self.oracles.begin_epoch(left, &restored) {
             self.counts.tally(Tally::FoundedWithLoss);
-            self.counts.exempt(Exemption::WritesLost);
-            self.check_history()?;
-            self.excuses.is_history_cut = true;
+            self.cut_history(Exemption::WritesLost)?;
         }
         self.outcomes.begin_epoch();
         self.nodes[left].forget_damage();

@@ -4,6 +4,7 @@ use super::{Event, World};
 use crate::counts::Tally;
 use crate::failure::Failure;
 use crate::machine::Machine;
+use crate::schedule::nodes_of;
 use crate::swarm::{Deployment, Further, Settings};
 use crate::workload::Workload;
 
@@ -21,6 +22,14 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.plan(self.deployment.faults[fault].at, Event::Further { fault: fault as u32 });
         }
         self.begin_steady_load();
+        self.size_disks(self.deployment.disk_bytes);
+        let prefers_far = |node: usize| self.priority(node) > 0;
+        let is_too_far = self.deployment.far_distance > self.setup.settings.election_timeout;
+        self.counts.tally_many(
+            Tally::FarPriorities,
+            (is_too_far && nodes_of(self.deployment.far).any(prefers_far)).into(),
+        );
+        self.counts.tally_many(Tally::LongSegments, (self.setup.settings.segment_bytes >= 16 << 20).into());
     }
 
     fn route(&mut self, distance: u64) {
@@ -49,9 +58,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// Whether nothing ever gives a reason for a repeat or a second election.
     pub(super) fn is_faultless(&self) -> bool {
-        let Deployment { faults, catch_up_bytes, steady, .. } = &self.deployment;
+        let Deployment { faults, catch_up_bytes, steady, steady_reads, apply_time, .. } = &self.deployment;
         self.setup.is_faultless(self.deployment.longest_distance())
             && faults.is_empty()
-            && (*catch_up_bytes, *steady) == (0, 0)
+            && (*catch_up_bytes, *steady, *steady_reads, *apply_time) == (0, 0, 0, 0)
+            && self.deployment.disk_bytes.is_none()
+            && !self.deployment.has_flaky_disks
     }
 }

@@ -6,6 +6,7 @@ use raft_core::message::{Envelope, Message};
 use raft_core::{Index, Instant, Term};
 
 use super::World;
+use super::view::View;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::marks::{Mark, Situation};
@@ -17,18 +18,21 @@ pub(crate) struct Handover {
     term: Term,
     /// The end of the leader's log.
     last: Index,
-    /// By the leader's clock, the transfer has ended then.
+    /// By the leader's clock, the transfer lasts until then at least.
     until: Instant,
 }
+
+/// With the longest round trips, a transfer lasts so many half election timeouts longer.
+const FURTHER_HALVES: u64 = 5;
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A leader accepted a transfer at this reading of its clock.
     pub(super) fn note_handover(&mut self, leader: usize, at: Instant) {
-        let until = Instant(at.0 + self.nodes[leader].election_timeout);
-        if let Some(running) = self.nodes[leader].running_mut() {
-            let status = running.replica.status();
-            running.handover = Some(Handover { term: status.term, last: status.last.index, until });
-            running.handed_over_in = Some(status.term);
+        self.update_view(leader);
+        let (until, view) = (Instant(at.0 + self.nodes[leader].election_timeout), self.view(leader));
+        if let Some((running, View { term, last, .. })) = self.nodes[leader].running_mut().zip(view) {
+            running.handover = Some(Handover { term, last: last.index, until });
+            running.handed_over_in = Some(term);
             self.watch.overlaps.begin(Situation::Transfer, leader);
         }
     }
@@ -60,17 +64,18 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Checks that the log of a leader that hands over does not grow.
     pub(super) fn check_handover(&mut self, node: usize) -> Result<(), Failure> {
         let reading = self.nodes[node].clock.at(self.now);
+        let (last, further) = (self.end_of(node), FURTHER_HALVES * self.nodes[node].election_timeout / 2);
         let Some(running) = self.nodes[node].running_mut() else { return Ok(()) };
         let Some(handover) = running.handover else { return Ok(()) };
         let raft = running.replica.raft();
         let leads = raft.is_leader() && raft.term() == handover.term;
-        if reading >= handover.until || !leads {
+        let goes_on = reading >= handover.until && last > handover.last;
+        if goes_on || reading.0 >= handover.until.0 + further || !leads {
             running.handover = None;
             self.watch.marks.see(Mark::TransferInVain, leads);
             self.watch.ended(Situation::Transfer, node);
             return Ok(());
         }
-        let last = raft.status().last.index;
         if last <= handover.last {
             return Ok(());
         }
@@ -91,10 +96,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let to = self.members.iter().position(|member| *member == envelope.to);
         // The disk of a damaged node has lost entries that it had.
         let Some(to) = to.filter(|to| !self.nodes[*to].damaged) else { return Ok(()) };
-        let (Some(own), Some(other)) = (self.nodes[leader].running(), self.nodes[to].running()) else {
-            return Ok(());
-        };
-        let (own, other) = (own.replica.status(), other.replica.status());
+        let Some((own, other)) = self.view(leader).zip(self.view(to)) else { return Ok(()) };
         // In a later term, another leader may have removed the end of its log.
         if other.term > own.term || other.last.index >= own.last.index {
             return Ok(());

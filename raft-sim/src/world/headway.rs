@@ -11,9 +11,10 @@
 //! [`Noise`]: crate::swarm::Noise
 
 use raft_core::message::{Envelope, Message, Reception, VoteDecision};
-use raft_core::{Index, LogId, RoleName, Status};
+use raft_core::{Index, LogId};
 
 use super::World;
+use super::view::View;
 use crate::counts::Effect;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
@@ -56,13 +57,13 @@ impl Headway {
         }
     }
 
-    fn note(&mut self, now: u64, status: &Status, applied: Index) {
+    fn note(&mut self, now: u64, view: View, durable: Index) {
         self.grow(now, |headway| {
             // A log that was truncated grows from there.
-            let is_longer = std::mem::replace(&mut headway.durable, status.durable) < status.durable;
+            let is_longer = std::mem::replace(&mut headway.durable, durable) < durable;
             let before = (headway.commit, headway.applied);
-            headway.commit = headway.commit.max(status.commit);
-            headway.applied = headway.applied.max(applied);
+            headway.commit = headway.commit.max(view.commit);
+            headway.applied = headway.applied.max(view.applied);
             is_longer || before != (headway.commit, headway.applied)
         });
     }
@@ -93,9 +94,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// node that is down.
     fn can_elect(&self) -> bool {
         self.nodes.iter().all(|node| node.running().is_some())
-            || self.can_elect_with(|node| match self.nodes[node].running() {
+            || self.can_elect_with(|node| match self.view(node) {
                 None => VoteDecision::Refused,
-                Some(running) if running.replica.status().abstaining => VoteDecision::GrantedUnchecked,
+                Some(view) if view.abstains => VoteDecision::GrantedUnchecked,
                 Some(_) => VoteDecision::Granted,
             })
     }
@@ -103,26 +104,21 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Checks that each of these nodes is level with the others, or gets nearer. No fault has struck them since `well_since`.
     pub(super) fn check_headway(&mut self, nodes: u16, well_since: u64) -> Result<(), Failure> {
         let (now, bound) = (self.now, self.still_bound());
-        let statuses: Vec<Option<Status>> =
-            self.nodes.iter().map(|node| Some(node.running()?.replica.status())).collect();
-        let commit = nodes_of(nodes).filter_map(|node| Some(statuses[node].as_ref()?.commit)).max();
-        // A leader waits for its followers, and so does a follower that has the leader's whole log and commit index. They may
-        // wait as long as any node makes progress.
-        let of_leader =
-            |status: &Status| (status.role == RoleName::Leader).then_some((status.last, status.commit));
-        let leaders: Vec<(LogId, Index)> =
-            nodes_of(nodes).filter_map(|node| statuses[node].as_ref().and_then(of_leader)).collect();
+        let views: Vec<View> = nodes_of(nodes).filter_map(|node| self.view(node)).collect();
+        let commit = views.iter().map(|view| view.commit).max();
         let newest = nodes_of(nodes).map(|node| self.nodes[node].headway.since).max().unwrap_or(now);
         for node in nodes_of(nodes) {
-            let applied = self.nodes[node].running().map_or(Index(0), |running| running.replica.applied());
+            let (view, durable) = (self.view(node), self.oracles.durable_end(node));
             let headway = &mut self.nodes[node].headway;
             headway.restart(well_since);
-            let Some(status) = &statuses[node] else { continue };
-            headway.note(now, status, applied);
-            let is_level = Some(status.commit) == commit && status.leader.is_some() && !status.abstaining;
-            let has_all =
-                leaders.contains(&(status.last, status.commit)) && status.durable >= status.last.index;
-            if status.role == RoleName::Leader || has_all {
+            let Some(view) = view else { continue };
+            headway.note(now, view, durable);
+            let is_level = Some(view.commit) == commit && view.leader.is_some() && !view.abstains;
+            // A leader waits for its followers, and so does a follower that has the leader's whole log and commit index. They may
+            // wait as long as any node makes progress.
+            let is_its_leader =
+                |other: &View| other.leads && (other.last, other.commit) == (view.last, view.commit);
+            if view.leads || (views.iter().any(is_its_leader) && durable >= view.last.index) {
                 headway.restart(newest);
             }
             if is_level {

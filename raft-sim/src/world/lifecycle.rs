@@ -97,6 +97,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     }
 
     fn lose_power(&mut self, node: usize) -> Loss {
+        self.tear_sector(node);
         let World { nodes, choices, counts, .. } = self;
         let Node { disk, disk_stream, .. } = &mut nodes[node];
         // Now and then, all unsynced data is lost, or none. If each sector were drawn alone, long losses would be rare.
@@ -256,6 +257,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             deadlines: BTreeMap::new(),
             taken: Vec::new(),
             leads: false,
+            announced: None,
             is_quiet: false,
             seal_from: None,
             rounds: Rounds::default(),

@@ -12,7 +12,7 @@
 //! In some runs, there is no majority for a long time before the healing. Everything that grows with the time without a leader is
 //! large then, and must do no harm.
 
-use raft_core::{PeerProgress, RoleName, Term};
+use raft_core::{Index, Term};
 
 use super::World;
 use super::bad_link::{BadLink, Verdict};
@@ -181,8 +181,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// The deadline of a stage that begins now.
     pub(super) fn bound(&self) -> u64 {
         let entries =
-            self.nodes.iter().filter_map(|node| Some(node.running()?.replica.status().last.index.0));
-        let entries = entries.max().unwrap_or(0).max(self.oracles.committed().0);
+            (0..self.nodes.len()).map(|node| self.end_of(node)).fold(self.oracles.committed(), Index::max).0;
         let timeout = self.longest_timeout();
         self.now + timeout * TIMEOUTS_MAX + entries * self.entry_span()
     }
@@ -196,6 +195,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let members = self.members_of(core);
         self.note_advice();
         self.follow_advice(core)?;
+        self.enlarge_disks();
         self.check_headway(members, self.struck.clamp(since, self.now))?;
         self.check_waiting(members)?;
         self.note_leader(members, since);
@@ -208,6 +208,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 if !is_calm || self.now < self.struck {
                     return self.still_waits(deadline, core, "with no new request");
                 }
+                self.size_disks(None);
                 Stage::Asking { deadline: self.bound() }
             }
             Stage::Asking { deadline } => {
@@ -347,7 +348,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// bounded number of times.
     pub(super) fn is_under_repair(&self, node: usize) -> bool {
         let (one, running) = (&self.nodes[node], self.nodes[node].running());
-        let is_damaged = one.damaged && running.is_none_or(|running| running.replica.status().abstaining);
+        let is_damaged = one.damaged && !self.is_at_peace(node);
         is_damaged || self.has_diverged && running.is_none()
     }
 
@@ -369,14 +370,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         let mut common = None;
         for node in nodes_of(core) {
-            let replica = &self.nodes[node].running()?.replica;
-            let status = replica.status();
-            let is_quiet = status.commit == status.last.index && replica.applied() == status.commit;
+            let (replica, view) = (&self.nodes[node].running()?.replica, self.view(node)?);
+            let is_quiet = view.commit == view.last.index && view.applied == view.commit;
             let is_done = replica.pending().is_empty() && replica.is_disk_idle();
-            if status.abstaining || replica.is_damaged() || !is_quiet || !is_done {
+            if view.abstains || replica.is_damaged() || !is_quiet || !is_done {
                 return None;
             }
-            if *common.get_or_insert(status.last) != status.last {
+            if *common.get_or_insert(view.last) != view.last {
                 return None;
             }
         }
@@ -386,22 +386,18 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Whether all nodes of the core have acknowledged the leader's whole log. If an acknowledgement was lost before the healing,
     /// the leader waits for `retransmit_after`, and a write that needs the acknowledgement waits as long.
     fn knows_its_followers(&self, leader: usize, core: u16) -> bool {
-        let Some(running) = self.nodes[leader].running() else { return false };
-        let status = running.replica.status();
-        let is_behind = |peer: &PeerProgress| {
-            peer.matched < status.last.index && nodes_of(core).any(|node| self.members[node] == peer.member)
-        };
-        !status.progress.iter().any(is_behind)
+        let office = self.nodes[leader].running().and_then(|running| running.office.as_ref());
+        let has_all =
+            |node: usize| office.is_some_and(|office| office.acknowledged(node) >= self.end_of(leader));
+        nodes_of(core & !(1 << leader)).all(has_all)
     }
 
     /// The leader of the core, if there is one leader, and the whole core follows it in its term.
     pub(super) fn leadership(&self, core: u16) -> Option<Leadership> {
-        let status = |node: usize| Some(self.nodes[node].running()?.replica.status());
-        let is_leader = |node: &usize| status(*node).is_some_and(|own| own.role == RoleName::Leader);
-        let leader = nodes_of(core).find(is_leader)?;
-        let term = status(leader)?.term;
+        let leader = nodes_of(core).find(|node| self.view(*node).is_some_and(|own| own.leads))?;
+        let term = self.view(leader)?.term;
         let follows = |node: usize| {
-            status(node).is_some_and(|own| own.term == term && own.leader == Some(self.members[leader]))
+            self.view(node).is_some_and(|own| own.term == term && own.leader == Some(self.members[leader]))
         };
         nodes_of(core).all(follows).then_some(Leadership { leader, term })
     }

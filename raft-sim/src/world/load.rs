@@ -31,6 +31,8 @@ use crate::workload::{Ask, Workload};
 const SHARE: u64 = 4;
 /// Cycles for probes, for the disks at both ends, and to learn what the link carries.
 const SPARE_CYCLES: u64 = 16;
+/// Priorities, lost heartbeats and damage that is found late explain so many elections in the stage.
+const ELECTIONS_MAX: u64 = 8;
 /// The padding of a command of the stage.
 const COMMAND_BYTES: u64 = 1_000;
 /// The entry of such a command.
@@ -42,8 +44,9 @@ const OFFER_BYTES_MAX: u64 = 4 << 20;
 #[derive(Clone, Debug)]
 pub(super) struct Load<S: Machine> {
     stream: Stream,
-    /// Any command of the state machine.
+    /// Any command of the state machine, and any query.
     command: Option<S::Command>,
+    query: Option<S::Query>,
     /// Counts the loads. The events of an earlier one are void.
     round: u32,
     /// So many commands with this padding come so often.
@@ -72,7 +75,7 @@ enum Step {
     /// The follower is down, until the log has grown beyond what is kept behind a snapshot.
     Writing,
     /// The others take snapshots.
-    Compacting,
+    Compacting { deadline: u64 },
     /// The follower is back. It has caught up if by `mark.0` it has applied `mark.1`.
     Back { deadline: u64, mark: (u64, Index), has_state: bool },
 }
@@ -81,7 +84,17 @@ impl<S: Machine> Load<S> {
     pub(super) fn new(deployment: &Deployment, choices: &mut Choices) -> Load<S> {
         let (stream, filler) = (choices.stream("load", 0, 0), filler(deployment.state_bytes));
         let rate = (1 + u64::from(deployment.steady_more), Bytes::new(), deployment.steady);
-        Load { stream, command: None, round: 0, rate, offered: 0, filler, stage: None, is_done: false }
+        Load {
+            stream,
+            command: None,
+            query: None,
+            round: 0,
+            rate,
+            offered: 0,
+            filler,
+            stage: None,
+            is_done: false,
+        }
     }
 }
 
@@ -95,6 +108,43 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         if self.deployment.steady > 0 {
             self.plan(self.deployment.steady, Event::Load { round: 0 });
         }
+        if self.deployment.steady_reads > 0 {
+            self.plan(self.deployment.steady_reads, Event::Reads);
+        }
+    }
+
+    /// Each node gets a query, whether or not it has answered the earlier ones. The oracles judge the answers.
+    pub(super) fn offer_reads(&mut self) -> Result<(), Failure> {
+        if self.is_closing() {
+            return Ok(());
+        }
+        self.count_event(Event::Reads, 0);
+        self.plan(self.now + self.deployment.steady_reads, Event::Reads);
+        self.learn_requests();
+        for node in nodes_of(self.addressed()) {
+            let one = &mut self.nodes[node];
+            let (now, is_awake) = (one.clock.at(self.now), self.now >= one.condition.paused_until);
+            if let (true, Some(running), Some(query)) = (is_awake, one.running_mut(), &self.load.query) {
+                let ticket = running.replica.query(now, query.clone());
+                running.tickets.insert(ticket, (STEADY, 0));
+                self.oracles.read_asked(node, ticket);
+                self.counts.tally(Tally::SteadyQueries);
+                self.drain(node)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Commands come to a leader that is about to hand over, if the run has had a load.
+    pub(super) fn begin_load_in_transfer(&mut self) -> Result<(), Failure> {
+        if self.deployment.steady == 0 && self.deployment.catch_up_bytes == 0 {
+            return Ok(());
+        }
+        self.counts.tally(Tally::TransfersUnderLoad);
+        let round = self.load.round + 1;
+        (self.load.round, self.load.rate) =
+            (round, (1, Bytes::new(), self.setup.settings.election_timeout / 32));
+        self.offer_load(round, Event::Load { round })
     }
 
     /// The next commands come: to any member in the chaos, and to the leader in the stage.
@@ -126,13 +176,21 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     }
 
     fn any_command(&mut self) -> Option<S::Command> {
-        if self.load.command.is_none()
-            && let Ask::Command(command) =
-                self.workload.clone().ask(&mut Draw::new(&mut self.choices, self.load.stream), 0)
-        {
-            self.load.command = Some(command);
+        if self.load.command.is_none() {
+            self.learn_requests();
         }
         self.load.command.clone()
+    }
+
+    /// Copies a request of a client, until there is a command and a query.
+    fn learn_requests(&mut self) {
+        if self.load.command.is_some() && self.load.query.is_some() {
+            return;
+        }
+        match self.workload.clone().ask(&mut Draw::new(&mut self.choices, self.load.stream), 0) {
+            Ask::Command(command) => self.load.command = Some(command),
+            Ask::Query(query) => self.load.query = Some(query),
+        }
     }
 
     /// The bytes that a link carries in a cycle, if a sender has so many under way.
@@ -197,22 +255,28 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 self.too_slow(members, &format!("{written} of {offered} steady writes are committed"))
             );
         }
-        if elections > 0 && !self.has_reason_to_elect() {
-            return Err(self.too_slow(members, "steady writes have caused an election"));
+        if elections > ELECTIONS_MAX * u64::from(self.has_reason_to_elect()) {
+            return Err(self.too_slow(members, &format!("steady writes have caused {elections} elections")));
         }
         let others = members & !(1 << follower);
         match stage.step {
             Step::Writing if written > self.setup.settings.trailing_entries + 2 * self.load.rate.0 => {
-                stage.step = Step::Compacting;
+                let deadline = self.bound() + self.state_span();
+                stage.step = Step::Compacting { deadline };
             }
             Step::Writing => {}
-            Step::Compacting => {
+            Step::Compacting { deadline } => {
                 let has_log = |node: &usize| {
                     let running = self.nodes[*node].running();
                     running.is_some_and(|running| running.replica.raft().id_at(stage.committed).is_some())
                 };
                 let by_log = self.deployment.catches_up_by_log;
                 let behind: Vec<usize> = nodes_of(others).filter(|node| !by_log && has_log(node)).collect();
+                if let Some(node) = behind.first().filter(|_| self.now > deadline) {
+                    let what =
+                        format!("n{} takes snapshots under steady writes, and keeps its log", node + 1);
+                    return Err(self.too_slow(members, &what));
+                }
                 behind.iter().try_for_each(|node| self.ask_for_snapshot(*node))?;
                 if behind.is_empty() {
                     let allowed = (SHARE * self.transfer_cycles() + SPARE_CYCLES) * cycle

@@ -55,7 +55,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(Some(Stage::Staying { until, leadership }));
         }
         // One whose log is lost knows nobody, and elects nobody.
-        match nodes_of(lost).find(|node| self.nodes[*node].is_at_peace()) {
+        match nodes_of(lost).find(|node| self.is_at_peace(*node)) {
             None => Ok(None),
             Some(node) => {
                 let state = self.state_of(lost);
@@ -68,7 +68,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// The lost members start from their old disks.
     fn bring_back(&mut self, known: LostQuorum) {
         self.lost_quorum = Some(LostQuorum { are_back: true, ..known });
-        if self.round_trip() > self.setup.settings.election_timeout {
+        let asks_first = self.config(0).raft.recall_timeout.0 > 0;
+        if !asks_first || self.round_trip() > self.setup.settings.election_timeout {
             self.excuse_all(Exemption::TwoEpochs);
         }
         nodes_of(known.lost).for_each(|node| self.bring_up(node));
@@ -129,11 +130,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         Ok(())
     }
 
-    /// The member that is left, if the run loses its quorum. Its disk is whole. The members that come back ask the others before they do
-    /// anything, or else they might elect a leader first.
+    /// The member that is left, if the run loses its quorum. Its disk is whole.
     fn draw_survivor(&mut self, members: u16) -> Option<usize> {
         let voters = self.configuration_of(members).voters.len();
-        if !self.setup.loses_quorum || self.config(0).raft.recall_timeout.0 == 0 || voters < 2 {
+        if !self.setup.loses_quorum || voters < 2 {
             return None;
         }
         let whole: Vec<usize> = nodes_of(members).filter(|node| !self.nodes[*node].damaged).collect();

@@ -14,8 +14,10 @@
 //!
 //! Each other part may exceed its bound by one entry: below the bound, one more entry is accepted, however long it is. A new leader's
 //! first entry and its probe are always accepted.
+//!
+//! The core reports these parts itself. So now and then its whole state is encoded, and must not be much longer than the report.
 
-use raft_core::Memory;
+use raft_core::{Memory, Raft};
 
 use super::World;
 use crate::failure::{Failure, FailureKind};
@@ -26,6 +28,13 @@ use crate::workload::Workload;
 
 /// The most bytes that a probe carries, unless a single entry is longer.
 const PROBE: u64 = 1_024;
+
+/// Events between two encodings of a core.
+const ENCODING_STRIDE: u64 = 2_048;
+/// A log entry may be in a write and in a copy for appends too.
+const COPIES: u64 = 3;
+/// A note about an entry, an append, a term or a request.
+const NOTE: u64 = 48;
 
 /// The memory that a node of this setup may use, if its log has this many terms.
 pub(crate) fn allowed(setup: &Setup, terms: u64) -> Memory {
@@ -94,8 +103,31 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             None if open > open_max => {
                 format!("n{} has {open} open requests, and {open_max} tickets", node + 1)
             }
+            None if self.events.is_multiple_of(ENCODING_STRIDE) => {
+                return self.check_report(node, raft, &has);
+            }
             None => return Ok(()),
         };
+        Err(Failure::new(FailureKind::Liveness, "memory", what))
+    }
+
+    /// A core has nothing large that its report leaves out.
+    fn check_report(&self, node: usize, raft: &Raft, reported: &Memory) -> Result<(), Failure> {
+        let (settings, peers) = (&self.setup.settings, raft.configuration().members().count() as u64);
+        let members = (raft.configurations().len() as u64 + peers + 4)
+            * 2
+            * peers
+            * (self.deployment.address_bytes + 48);
+        let waiting = self.view(node).map_or(0, |view| view.last.index.0.saturating_sub(view.applied.0));
+        let notes = waiting + raft.term().0 + peers * settings.window_appends_max + settings.reads_max;
+        let message = settings.append_bytes_max.max(settings.chunk_bytes_max) + self.setup.entry_bytes_max();
+        let most = COPIES * reported.total() + members + NOTE * notes + 2 * message + (2 << 10);
+        let bytes = postcard::to_allocvec(raft).map_or(0, |bytes| bytes.len() as u64);
+        if bytes <= most {
+            return Ok(());
+        }
+        let what =
+            format!("n{} keeps {bytes} bytes, and reports {}; {most} will do", node + 1, reported.total());
         Err(Failure::new(FailureKind::Liveness, "memory", what))
     }
 }

@@ -79,6 +79,8 @@ pub(crate) struct Office {
     votes_took: u64,
     /// By node: its boot, and when its last answer arrived.
     heard: Vec<Option<(Boot, u64)>>,
+    /// By node: the highest index that it has acknowledged in that boot.
+    acknowledged: Vec<Index>,
     /// When a batch of its log was synced.
     synced: Option<u64>,
     /// The index of its configuration, and when that or one of the members last changed: from then on, others count.
@@ -112,6 +114,11 @@ impl Office {
         self.heard.get(node).copied().flatten()
     }
 
+    /// The highest index that a node's last process has acknowledged.
+    pub(super) fn acknowledged(&self, node: usize) -> Index {
+        self.acknowledged[node]
+    }
+
     /// The leader handled a message.
     pub(super) fn note_answer(&mut self, from: usize, now: u64, envelope: &Answer) {
         if envelope.term != self.term || !envelope.is_answer {
@@ -120,7 +127,9 @@ impl Office {
         if let Some(heard) = self.heard.get_mut(from)
             && heard.is_none_or(|(boot, _)| boot <= envelope.boot)
         {
-            *heard = Some((envelope.boot, now));
+            let is_same = heard.replace((envelope.boot, now)).is_some_and(|(boot, _)| boot == envelope.boot);
+            let before = if is_same { self.acknowledged[from] } else { Index(0) };
+            self.acknowledged[from] = before.max(envelope.matched);
         }
     }
 
@@ -157,12 +166,19 @@ pub(super) struct Answer {
     boot: Boot,
     /// The message proves that its sender recognises the leader.
     is_answer: bool,
+    /// What it acknowledges; 0 if it is no acknowledgement.
+    matched: Index,
 }
 
 impl Answer {
     pub(super) fn of(envelope: &Envelope, boot: Boot) -> Answer {
         let is_answer = is_sign_of_life(&envelope.message) && envelope.to_boot == boot;
-        Answer { term: envelope.message.term(), boot: envelope.from_boot, is_answer }
+        let matched = if let Message::AppendAcknowledgement(answer) = &envelope.message {
+            answer.matched
+        } else {
+            Index(0)
+        };
+        Answer { term: envelope.message.term(), boot: envelope.from_boot, is_answer, matched }
     }
 }
 
@@ -184,9 +200,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// A leader asks its successor to campaign. If nobody asked the leader for that, and the successor has no higher priority, its state
     /// must be damaged, or its disk must have stood still for [`STALL_QUARTERS`] of its patience.
-    pub(super) fn check_reason(&mut self, node: usize, gives_way: bool) -> Result<(), Failure> {
+    pub(super) fn check_reason(&mut self, node: usize, preferred: Option<Member>) -> Result<(), Failure> {
         let (now, clock, timeout) = (self.now, self.nodes[node].clock, self.nodes[node].election_timeout);
-        let is_excepted = gives_way || self.is_removed(node);
         let Some(running) = self.nodes[node].running().filter(|running| !running.replica.is_damaged()) else {
             return Ok(());
         };
@@ -199,8 +214,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.note_stalled();
             return Ok(());
         }
-        if is_excepted || office.is_excused || running.handover.is_some() {
+        if self.is_removed(node) || office.is_excused || running.handover.is_some() {
             return Ok(());
+        }
+        if let Some(to) = preferred {
+            return if running.lost_time { Ok(()) } else { self.check_preferred(node, to) };
         }
         let what = format!(
             "n{} hands over in {}: its disk is at work since {waited} us ago, and the batch before took {took} us",
@@ -253,6 +271,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 had_quorum: now,
                 votes_took: now - running.campaigns_since.unwrap_or(now),
                 heard: vec![None; nodes],
+                acknowledged: vec![Index(0); nodes],
                 synced: None,
                 configured: (Index(0), now),
                 removed: None,
@@ -266,7 +285,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(());
         };
         // A late answer may tell a leader that its disk is a copy. Whether that is true is judged when it stops.
-        let is_copy = self.nodes[node].repeats_boots && !self.nodes[node].is_at_peace();
+        let is_copy = running.replica.status().abstaining && self.nodes[node].repeats_boots;
         if is_removed || is_copy {
             return Ok(());
         }

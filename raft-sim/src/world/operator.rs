@@ -194,7 +194,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let others = self.members_of((1u16 << self.nodes.len()) - 1) & !leader;
         let retired = nodes_of(first_of(others, from)).next();
         // The others must be able to remove it.
-        let Some(node) = retired.filter(|node| self.may_lose(*node, VoteDecision::Refused)) else {
+        let Some(node) = retired.filter(|node| self.may_strike(*node, VoteDecision::Refused)) else {
             return Ok(());
         };
         self.crash(node, Crash::Kill { down: Some(until - self.now) })?;
@@ -453,7 +453,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         };
         let change = self.operator.under_way.remove(place);
         let members = self.members_of((1u16 << self.nodes.len()) - 1);
-        let abstains = |node: usize| self.nodes[node].running().is_some() && !self.nodes[node].is_at_peace();
+        let abstains = |node: usize| self.view(node).is_some_and(|view| view.abstains);
         let has_abstainer = nodes_of(members).any(abstains);
         self.watch.marks.see(Mark::AbstainerInChange, has_abstainer);
         if outcome == ChangeOutcome::Done {

@@ -60,7 +60,9 @@ impl Outcomes {
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A state machine applied a command.
     pub(super) fn note_applied(&mut self, node: usize, applied: &Applied) -> Result<(), Failure> {
-        self.oracles.responded(applied.index, applied.response_bytes);
+        if !self.is_really_wrong(applied.differs) {
+            self.oracles.responded(applied.index, applied.response_bytes);
+        }
         let Some(attempt) = self.outcomes.get_mut(applied.attempt) else {
             return Err(untrue(format!("n{} applies a command of a session that never existed", node + 1)));
         };

@@ -7,7 +7,7 @@
 use raft_core::Member;
 
 use super::World;
-use super::liveness::{Leadership, Phase, Stage};
+use super::liveness::Leadership;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::schedule::nodes_of;
@@ -44,12 +44,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.claims_within(members, leader).is_some_and(|within| within > most)
     }
 
-    /// A leader asks a node to succeed it. If only a priority is the reason, the node must be able to win: otherwise each request costs
+    /// A leader asks a node to succeed it, and only a priority is the reason. The node must be able to win: otherwise each request costs
     /// an election, and the leader must name the timeout to raise instead.
     pub(super) fn check_preferred(&self, leader: usize, to: Member) -> Result<(), Failure> {
-        if !matches!(self.phase, Phase::Closing { stage: Stage::Preferring { .. }, .. }) {
-            return Ok(());
-        }
         let Deployment { far, far_distance, .. } = self.deployment;
         let is_apart = |node: &usize| {
             ((far >> *node) ^ (far >> leader)) & 1 == 1 && self.priority(*node) > self.priority(leader)

@@ -17,12 +17,12 @@ const FORWARDS_MAX: u64 = 4_096;
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A node refuses the request of a client, which is still among its open ones.
     pub(super) fn check_refusal(&self, node: usize, ticket: Ticket, why: &Refused) -> Result<(), Failure> {
-        let Some(running) = self.nodes[node].running() else { return Ok(()) };
+        let Some((running, view)) = self.nodes[node].running().zip(self.view(node)) else { return Ok(()) };
         let (replica, settings) = (&running.replica, &self.setup.settings);
-        let (status, open) = (replica.status(), running.tickets.len() as u64);
+        let open = running.tickets.len() as u64;
         let leads = replica.raft().is_leader();
         let is_true = match why {
-            Refused::NotLeader(known) => !leads && *known == status.leader,
+            Refused::NotLeader(known) => !leads && *known == replica.raft().leader(),
             Refused::TooLarge { bytes, bytes_max } => {
                 bytes > bytes_max && *bytes_max == settings.command_bytes_max
             }
@@ -30,11 +30,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             // A leader also counts what the others ask of it.
             Refused::Busy(Limit::Reads) => leads || open > settings.reads_max,
             Refused::Busy(Limit::Proposals | Limit::Handover) => leads,
-            Refused::Busy(Limit::UncommittedBytes) => leads && status.commit < status.last.index,
+            Refused::Busy(Limit::UncommittedBytes) => leads && view.commit < view.last.index,
             Refused::Busy(Limit::UnsyncedBytes) => {
                 replica.raft().memory().unsynced >= settings.unsynced_bytes_max
             }
-            Refused::Busy(Limit::OldestWrite(age)) => status.oldest_write == Some(*age),
+            Refused::Busy(Limit::OldestWrite(age)) => replica.status().oldest_write == Some(*age),
             Refused::Busy(Limit::DiskReserve) => running.reserve_from.is_some(),
             Refused::Busy(Limit::Forwards) => ticket.0 >= FORWARDS_MAX,
             Refused::Busy(Limit::OfLeader) => settings.forwarding,
@@ -68,7 +68,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(());
         };
         let raft = running.replica.raft();
-        let commit = raft.status().commit;
+        let commit = self.commit_of(node);
         let is_true = match reason {
             MembershipRefused::UnderWay => {
                 self.operator.waits_for(1 << node) || raft.configuration().is_joint()

@@ -13,11 +13,12 @@ use crate::workload::Workload;
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A node's host says whether there is room beside the reserve.
     pub(super) fn tell_room(&mut self, node: usize) {
-        let is_low = self.now < self.nodes[node].condition.low_until;
+        let is_low = self.now < self.nodes[node].condition.low_until || self.is_nearly_full(node);
+        let end = self.end_of(node);
         let Some(running) = self.nodes[node].running_mut() else { return };
         if is_low != running.reserve_from.is_some() {
             running.replica.handle_disk_low(is_low);
-            running.reserve_from = is_low.then(|| running.replica.status().last.index);
+            running.reserve_from = is_low.then_some(end);
         }
     }
 

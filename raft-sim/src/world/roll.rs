@@ -102,6 +102,7 @@ fn named(configuration: &Configuration, members: &[Member]) -> u16 {
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Looks at the configurations of a node's log.
     pub(super) fn note_configurations(&mut self, node: usize) -> Result<(), Failure> {
+        let commit = self.commit_of(node);
         let World { nodes, members, roll, counts, struck, now, waste, watch, .. } = self;
         let Some(running) = nodes[node].running() else { return Ok(()) };
         let raft = running.replica.raft();
@@ -135,7 +136,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             && is_other
             && latest.1.is_joint()
             && raft.id_at(latest.0).is_some_and(|entry| entry.term == raft.term());
-        roll.note(node, members, log, running.replica.status().commit);
+        roll.note(node, members, log, commit);
         for (other, member) in members.iter().enumerate() {
             if roll.committed.1.names(*member) && watch.overlaps.has(Situation::Renewal, other) {
                 watch.ended(Situation::Renewal, other);
@@ -153,13 +154,15 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// A process begins with the configurations that its disk kept.
     pub(super) fn note_restored(&mut self, node: usize) {
-        let World { nodes, members, roll, counts, .. } = self;
-        let Some(running) = nodes[node].running() else { return };
+        self.update_view(node);
+        let Some(running) = self.nodes[node].running() else { return };
+        let commit = self.commit_of(node);
+        let World { members, roll, counts, .. } = self;
         let (known, me) = (running.replica.raft().configuration(), members[node]);
         if known.is_voter(me) && !roll.live().any(|live| live.names(me)) {
             counts.add(Effect::BackAfterRemoval);
         }
-        roll.note(node, members, running.replica.raft().configurations(), running.replica.status().commit);
+        roll.note(node, members, running.replica.raft().configurations(), commit);
     }
 
     /// Whether every configuration that may still decide something elects a leader, if the nodes vote in this way.
@@ -184,7 +187,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// Whether a fault may strike the disk of a node, so that it votes in this way from now on.
     pub(super) fn may_strike(&self, node: usize, vote: VoteDecision) -> bool {
-        (self.deployment.is_reckless && !self.is_closing()) || self.may_lose(node, vote)
+        self.is_reckless() || self.may_lose(node, vote)
+    }
+
+    /// Whether faults strike now that no Raft can survive.
+    pub(super) fn is_reckless(&self) -> bool {
+        self.deployment.is_reckless && !self.is_closing()
     }
 
     /// Whether the disk of a node is whole, or may be damaged again.
@@ -212,7 +220,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let Some(running) = self.nodes[node].running().filter(|_| self.setup.has_changes()) else {
             return false;
         };
-        let (log, commit) = (running.replica.raft().configurations(), running.replica.status().commit);
+        let (log, commit) = (running.replica.raft().configurations(), self.commit_of(node));
         let committed = log.partition_point(|(index, _)| *index <= commit).saturating_sub(1);
         !log[committed..].iter().any(|(_, configuration)| configuration.is_voter(self.members[node]))
     }

@@ -15,7 +15,7 @@ use crate::counts::Tally;
 use crate::disk::SECTOR;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
-use crate::node::Process;
+use crate::node::{Node, Process};
 use crate::workload::Workload;
 
 /// Identity, founding configuration and hard state.
@@ -26,14 +26,15 @@ const BATCH: u64 = 3 * SECTOR as u64;
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// By how many bytes a full disk is too small for an operation; 0 if it has room.
     pub(super) fn shortfall(&self, node: usize, op: &DiskOp) -> u64 {
-        let (disk, condition) = (&self.nodes[node].disk, &self.nodes[node].condition);
+        let Node { disk, condition, capacity, .. } = &self.nodes[node];
+        let room = if self.now < condition.full_until { condition.room.min(*capacity) } else { *capacity };
         let bytes = match op {
-            _ if self.now >= condition.full_until => 0,
+            _ if room == u64::MAX => 0,
             DiskOp::Create { bytes, .. } => *bytes,
             DiskOp::Write { file, offset, bytes } if disk.is_end(file, *offset) => bytes.len() as u64,
             DiskOp::Write { .. } | DiskOp::Sync { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => 0,
         };
-        if bytes == 0 { 0 } else { (disk.used() + bytes).saturating_sub(condition.room) }
+        if bytes == 0 { 0 } else { (disk.used() + bytes).saturating_sub(room) }
     }
 
     /// An operation fails, since the disk is too small by so many bytes.

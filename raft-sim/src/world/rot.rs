@@ -9,6 +9,7 @@ use super::{World, first_member};
 use crate::counts::{Effect, Tally};
 use crate::disk::SECTOR;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
+use crate::exemptions::Exemption;
 use crate::failure::Failure;
 use crate::machine::Machine;
 use crate::oracle::is_quorum;
@@ -58,7 +59,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     }
 
     /// Whether enough others are undamaged to repair this node: they elect a leader, perhaps with the vote of one damaged node.
-    fn may_rot(&self, node: usize) -> bool {
+    pub(super) fn may_rot(&self, node: usize) -> bool {
         let vote = if self.was_alone(node) { VoteDecision::Refused } else { VoteDecision::GrantedUnchecked };
         self.may_damage(node) && self.may_strike(node, vote)
     }
@@ -89,7 +90,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// A file that may rot before a restart: a segment, a snapshot, or a copy of the hard state.
     fn rotting_file(&self, node: usize, pick: u64) -> Option<String> {
         let disk = &self.nodes[node].disk;
-        // Only one of the two copies may rot. A node with two damaged copies refuses to start, and other tests cover this.
+        // A node with two damaged copies refuses to start: see `flaky.rs`.
         let copy = HARD_STATE_FILES[node % 2];
         if pick.is_multiple_of(4) && disk.durable(copy).is_some() {
             return Some(copy.to_owned());
@@ -134,17 +135,25 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let Some(file) = file.filter(|file| pick >> 60 == 3 && !HARD_STATE_FILES.contains(file)) else {
             return false;
         };
-        self.is_vouched_for(node) && self.nodes[node].disk.lose(file)
+        self.may_vanish(node) && self.nodes[node].disk.lose(file)
+    }
+
+    /// Whether data may vanish from a disk without a trace. If nothing vouches for it, only a reckless deployment has that.
+    fn may_vanish(&mut self, node: usize) -> bool {
+        let is_vouched_for = self.is_vouched_for(node);
+        let is_silent = !is_vouched_for && self.is_reckless();
+        if is_silent {
+            self.counts.tally(Tally::SilentLosses);
+            self.excuse_all(Exemption::SilentLoss);
+        }
+        is_vouched_for || is_silent
     }
 
     fn rot_sector(&mut self, node: usize, file: Option<String>, pick: u64) -> bool {
         let Some(file) = file else { return false };
-        // The other copy of the hard state vouches for this one.
-        let is_vouched_for = HARD_STATE_FILES.contains(&file.as_str()) || self.is_vouched_for(node);
         let is_lost_write =
             is_of_last_writes(pick) && self.last_segment(node).is_some_and(|last| last == file);
-        let disk = &mut self.nodes[node].disk;
-        let Some(bytes) = disk.durable(&file) else { return false };
+        let Some(bytes) = self.nodes[node].disk.durable(&file) else { return false };
         // Sectors with data; the rest of a file is zeros.
         let used: Vec<u64> = (0..)
             .zip(bytes.chunks(SECTOR))
@@ -158,11 +167,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let (stream, choices) = (self.fault_stream, &mut self.choices);
         let (bit, how) = (choices.below(stream, 8 * SECTOR as u64) as usize, choices.below(stream, 8));
         let how = if is_lost_write { 7 } else { how };
-        if is_vouched_for && how >= 5 {
-            self.counts.add(Effect::RotZeros);
-        }
-        disk.rot(&file, sector, &mut |bytes| match how {
-            5.. if is_vouched_for => bytes.fill(0),
+        // The other copy of the hard state vouches for this one.
+        let is_zeros = how >= 5 && (HARD_STATE_FILES.contains(&file.as_str()) || self.may_vanish(node));
+        self.counts.add_many(Effect::RotZeros, is_zeros.into());
+        self.nodes[node].disk.rot(&file, sector, &mut |bytes| match how {
+            _ if is_zeros => bytes.fill(0),
             4.. => bytes.fill(0xff),
             _ => bytes[bit / 8] ^= 1 << (bit % 8),
         })

@@ -40,8 +40,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     pub(super) fn check_rounds(&mut self, node: usize) -> Result<(), Failure> {
         let Some(running) = self.nodes[node].running_mut() else { return Ok(()) };
         let Some((leader, term, round)) = running.rounds.asked.take() else { return Ok(()) };
-        let (status, answered) = (running.replica.status(), running.rounds.answered);
-        let follows = (status.term, status.leader) == (term, Some(leader));
+        let answered = running.rounds.answered;
+        let follows = self.view(node).is_some_and(|view| (view.term, view.leader) == (term, Some(leader)));
         if !follows || answered >= (term, round) {
             return Ok(());
         }

@@ -32,6 +32,7 @@ pub(crate) struct Copy {
     node: usize,
     member: Member,
     disk: VirtualDisk,
+    is_damaged: bool,
 }
 
 /// A node that runs on an old copy of its disk, until it has noticed.
@@ -54,12 +55,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Copies the disks of these nodes. The copies replace the disks when the fault ends.
     pub(super) fn copy_disks(&mut self, fault: u32, target: Target, until: u64) {
         for node in self.targets(target) {
-            if self.nodes[node].damaged {
+            if !self.may_damage(node) {
                 self.counts.add(Effect::SetBacksSkipped);
                 continue;
             }
             let (member, disk) = (self.members[node], self.nodes[node].disk.clone());
-            self.copies.push(Copy { fault, node, member, disk });
+            self.copies.push(Copy { fault, node, member, disk, is_damaged: self.nodes[node].damaged });
         }
         self.plan(until, Event::FaultEnds { fault });
     }
@@ -70,7 +71,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             std::mem::take(&mut self.copies).into_iter().partition(|copy: &Copy| copy.fault == fault);
         self.copies = others;
         let ours: Vec<Copy> = ours;
-        for Copy { node, member, disk, .. } in ours {
+        for Copy { node, member, disk, is_damaged, .. } in ours {
             let one = &self.nodes[node];
             let is_same = self.members[node] == member;
             let is_spared = self.may_damage(node) && self.may_strike(node, VoteDecision::GrantedUnchecked);
@@ -79,8 +80,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 continue;
             }
             self.crash(node, Crash::Kill { down: None })?;
-            // Copying a disk takes longer than any datagram.
-            self.network.silence(node);
+            if self.is_reckless() {
+                self.excuse_all(Exemption::UnnoticedRollback); // Its promises may still be on their way.
+            } else {
+                self.network.silence(node);
+            }
             let is_cloned = self.choices.below(self.fault_stream, CLONED) == 0 && !self.nodes[node].damaged;
             self.trace(Some(node), if is_cloned { "cloned" } else { "set back" }, String::new);
             self.counts.add(Effect::SetBacks);
@@ -89,7 +93,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             if is_cloned {
                 self.start_twin(node)?;
             } else {
-                (self.nodes[node].disk, self.nodes[node].rot_unread) = (disk, false);
+                (self.nodes[node].disk, self.nodes[node].rot_unread) = (disk, is_damaged);
+                if is_damaged {
+                    self.counts.tally(Tally::DamagedBackups);
+                    self.oracles.rotted(node);
+                }
             }
             (self.nodes[node].damaged, self.nodes[node].was_set_back) = (true, true);
             self.nodes[node].repeats_boots = true;
@@ -126,11 +134,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let is_followed =
             raft.leader() == Some(self.members[from]) && raft.configuration().names(self.members[from]);
         let is_own = raft.id_at(commit).is_some_and(|entry| entry.term == term);
-        if is_followed
-            && is_own
-            && raft.feature_level() >= FeatureLevel::DURABLE_COMMITS
-            && raft.status().commit >= commit
-        {
+        let is_promise = is_followed && is_own && raft.feature_level() >= FeatureLevel::DURABLE_COMMITS;
+        self.update_view(to);
+        if is_promise && self.commit_of(to) >= commit {
             self.oracles.took(self.members[to], self.members[from], LogId { term, index: commit });
         }
     }
@@ -139,7 +145,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     pub(super) fn note_told(&mut self, (from, to): (usize, usize), envelope: &Envelope) {
         let Message::RecallAnswer(answer) = &envelope.message else { return };
         let Some(running) = self.nodes[to].running() else { return };
-        let (boot, last) = (running.replica.raft().boot(), running.replica.status().last.index);
+        let (boot, last) = (running.replica.raft().boot(), self.end_of(to));
         if !self.oracles.is_answer_to(to, answer.nonce) || envelope.to_boot != boot {
             return; // An earlier start had asked.
         }

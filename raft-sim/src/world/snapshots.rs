@@ -42,7 +42,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let Some(running) = self.nodes[node].running_mut() else { return Ok(()) };
         let replica = &running.replica;
         let digests = (replica.state().true_digest(), replica.sessions().digest());
-        let last = job.last();
+        let (last, differs) = (job.last(), replica.state().differs());
         if running.too_long == Some(last.index) {
             return Err(wasted(format!(
                 "n{} writes its snapshot of {last} again, which was too long",
@@ -51,7 +51,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         self.longest_snapshot = self.longest_snapshot.max(written.meta().length * 9 / 8 + (16 << 10));
         running.writing = Some(Writing { job: Job { ops, next: 0 }, written });
-        self.oracles.froze(node, last, digests)?;
+        self.oracles.froze_as(node, last, Some(digests).filter(|_| !self.is_really_wrong(differs)))?;
         self.trace(Some(node), "snapshot", || format!("of {last}"));
         self.plan_writing(node);
         Ok(())
@@ -249,7 +249,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.counts.tally_many(Tally::WrongStatesCopied, is_wrong.into());
         self.note_new_state(node);
         self.counts.add(if before.0 == 0 { Effect::RestoredAtStart } else { Effect::RestoredRunning });
-        self.oracles.restored(node, applied, digests)?;
+        self.oracles.restored_as(node, applied, Some(digests).filter(|_| !self.is_really_wrong(is_wrong)))?;
         self.fingerprint.add(applied.0);
         self.trace(Some(node), "restored", || format!("{applied}"));
         Ok(has_failed)

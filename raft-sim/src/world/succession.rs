@@ -1,6 +1,6 @@
 //! The last stage of runs with transfers of leadership: nothing strikes any more, and the leader is asked to hand over to a healthy
 //! voter. That voter must lead the very next term. During the chaos, a transfer may fail for many reasons, so only this stage finds a
-//! core whose transfers never work (thesis §3.10).
+//! core whose transfers never work (thesis §3.10). In runs with a steady load, the load goes on meanwhile.
 
 use super::World;
 use super::liveness::Leadership;
@@ -35,10 +35,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let voters = &self.configuration_of(members).voters;
         let is_healthy = |node: &usize| {
             let votes = voters.contains(self.members[*node]);
-            votes && *node != before.leader && !self.nodes[*node].damaged && self.nodes[*node].is_at_peace()
+            votes && *node != before.leader && !self.nodes[*node].damaged && self.is_at_peace(*node)
         };
         let is_due = has_transfers && self.can_vote_in_time();
         let Some(to) = nodes_of(members).find(is_healthy).filter(|_| is_due) else { return Ok(None) };
+        self.begin_load_in_transfer()?;
         let (id, now) = (self.members[to].id, self.nodes[before.leader].clock.at(self.now));
         if let Some(running) = self.nodes[before.leader].running_mut()
             && let Err(why) = running.replica.transfer_leadership(now, Some(id))
@@ -49,16 +50,17 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.note_handover(before.leader, now);
         self.trace(Some(before.leader), "last transfer", || format!("to {id}"));
         self.drain(before.leader)?;
-        let deadline = self.now + TIMEOUTS_MAX * self.longest_timeout() + self.entry_span();
+        let deadline =
+            self.now + TIMEOUTS_MAX * (self.longest_timeout() + self.round_trip()) + self.entry_span();
         Ok(Some(Succession { to, before, deadline }))
     }
 
-    /// Whether the votes are there before the old leader goes on, after an election timeout. The successor writes its vote, and then
-    /// the voters write theirs: two syncs each. On slower disks the first attempt may fail.
+    /// Whether one election can succeed: the successor writes its vote, and then the voters write theirs, two syncs each. With slower
+    /// disks or longer links the first attempt may fail.
     fn can_vote_in_time(&self) -> bool {
-        let disk = &self.setup.disk;
+        let (disk, timeout) = (&self.setup.disk, self.setup.settings.election_timeout);
         let synced = SYNCS * (disk.sync_latency + disk.write_latency) + 4 * disk.sync_steady;
-        synced + 2 * self.round_trip() < self.setup.settings.election_timeout
+        synced + self.round_trip() < timeout
     }
 
     /// Whether the successor leads.

@@ -28,6 +28,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             }
             self.watch.marks.see(Mark::WipedInChange, self.operator.is_busy());
             self.crash(node, Crash::Kill { down: Some(down) })?;
+            self.ruin(node)?;
             self.replace_disk(node);
             self.note_quorum();
             is_lost = true;

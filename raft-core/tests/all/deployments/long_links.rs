@@ -249,6 +249,21 @@ fn without_a_reorder_buffer_entries_are_sent_once_when_the_losses_are_over() {
     assert!(after < before + before / 10, "{before} bytes before the losses, and {after} after them");
 }
 
+/// The successor needs a round trip to catch up, and its request for a vote comes another one later.
+#[test]
+fn the_leadership_is_handed_over_under_steady_writes() {
+    for round_trip_ms in [2, 120, 200, 280] {
+        let mut cluster = Deployment::led(3, round_trip_ms, ReplicaConfig::default());
+        cluster.syncs_take = (1..=3).map(|id| (id, Span::from_millis(5))).collect();
+        write_until(&mut cluster, |cluster| cluster.at(1).applied().0 > 100);
+        let (now, term) = (cluster.now, cluster.at(1).raft().term());
+        cluster.at(1).transfer_leadership(now, Some(member(2).id)).unwrap();
+        let took = write_until(&mut cluster, |cluster| cluster.leader().is_some_and(|id| id != 1));
+        assert_eq!((cluster.leader(), cluster.at(2).raft().term()), (Some(2), term.next()));
+        assert!(took < 3 * round_trip_ms + 30, "{took} ms at a round trip of {round_trip_ms}");
+    }
+}
+
 #[test]
 fn a_voter_that_is_too_far_for_an_election_does_not_get_the_leadership() {
     let mut cluster = Deployment::local(3);

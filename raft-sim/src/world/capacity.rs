@@ -1,0 +1,57 @@
+//! Disks that are too small. An operation that does not fit fails, and the host tells the core when only an eighth is left. Only the node's
+//! own removals make room, until the operator has seen that error or that warning, and doubles the size.
+//!
+//! That takes the operator a while in the chaos. When the healed core has caught up, all disks become large enough for the other stages.
+
+use super::World;
+use crate::counts::Tally;
+use crate::machine::Machine;
+use crate::workload::Workload;
+
+/// The host keeps this part of its disk in reserve.
+const RESERVE_PART: u64 = 8;
+/// In the chaos, the operator takes so many election timeouts.
+const DELAY_TIMEOUTS: u64 = 8;
+
+impl<S: Machine, W: Workload<S>> World<S, W> {
+    /// Gives all disks this size; none means that they have no limit.
+    pub(super) fn size_disks(&mut self, bytes: Option<u64>) {
+        for node in 0..self.nodes.len() {
+            (self.nodes[node].capacity, self.nodes[node].short_since) = (bytes.unwrap_or(u64::MAX), None);
+            self.tell_room(node);
+        }
+    }
+
+    /// Whether only the reserve of a disk is left.
+    pub(super) fn is_nearly_full(&self, node: usize) -> bool {
+        let one = &self.nodes[node];
+        one.capacity < u64::MAX && one.disk.used() > one.capacity - one.capacity / RESERVE_PART
+    }
+
+    /// An operation has ended that may have changed the use of a disk, or has found no room.
+    pub(super) fn note_use(&mut self, node: usize, is_too_small: bool) {
+        if self.nodes[node].capacity == u64::MAX {
+            return;
+        }
+        self.counts.tally_many(Tally::DisksTooSmall, is_too_small.into());
+        if is_too_small || self.is_nearly_full(node) {
+            self.nodes[node].short_since.get_or_insert(self.now);
+        }
+        self.tell_room(node);
+    }
+
+    /// The operator looks at what the hosts have said.
+    pub(crate) fn enlarge_disks(&mut self) {
+        let delay = if self.is_healed() { 0 } else { DELAY_TIMEOUTS * self.setup.settings.election_timeout };
+        for node in 0..self.nodes.len() {
+            let Some(since) = self.nodes[node].short_since else { continue };
+            self.struck = self.struck.max(self.now);
+            if self.now >= since + delay {
+                let capacity = self.nodes[node].capacity.saturating_mul(2);
+                (self.nodes[node].capacity, self.nodes[node].short_since) = (capacity, None);
+                self.trace(Some(node), "disk enlarged", || format!("to {capacity} bytes"));
+                self.note_use(node, false);
+            }
+        }
+    }
+}
