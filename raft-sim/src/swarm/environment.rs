@@ -86,7 +86,7 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     }
     if !wishes.is_users {
         draw_disasters(setup, &mut deployment, d);
-        if origin == Origin::Fitted && setup.voters >= 3 && one_in(d, 24) {
+        if origin == Origin::Fitted && setup.voters >= 3 && one_in(d, 16) {
             prefer_far_voter(setup, &mut deployment, d);
         }
         if origin != Origin::Defaults {
@@ -224,6 +224,12 @@ fn draw_machines(
     deployment.steady_reads = if one_in(d, 8) { d.log_uniform(timeout / 8, timeout) } else { 0 };
     let diverges = setup.faults.iter().any(|fault| matches!(fault.what, FaultKind::Diverge(..)));
     deployment.has_wrong_answers = one_in(d, 12) && diverges;
+    if deployment.catches_up_by_log && one_in(d, 3) {
+        // The same as a log that is longer than the default cache: it comes from a slow disk, and over a near link with losses.
+        (setup.settings.cache_bytes_max, setup.disk.read_latency) = (64 << 10, d.between(5_000, 20_000));
+        setup.network.noise.loss_ppm = d.between(10_000, 30_000) as u32;
+        (deployment.distance, deployment.far, deployment.far_distance) = (0, 0, 0);
+    }
     if origin == Origin::Defaults && setup.lives == 1 && one_in(d, 64) {
         // Each start reads whole segments, so these runs are short.
         (setup.settings.segment_bytes, setup.events) =
@@ -236,6 +242,9 @@ fn prefer_far_voter(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw
     let (node, timeout) = (d.below(setup.voters.into()) as u8, setup.settings.election_timeout);
     (deployment.far, deployment.far_distance) = (1 << node, d.between(timeout + 1, 2 * timeout));
     setup.priorities = (0..setup.nodes()).map(|other| u8::from(other == node)).collect();
+    // It gets the leadership only while it has all committed entries.
+    setup.load.think = u64::from(setup.load.clients) * 8 * timeout;
+    setup.faults.retain(|fault| fault.at > 24 * timeout);
 }
 
 /// A limit that the state outgrows, always or now and then.

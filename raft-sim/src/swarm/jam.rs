@@ -34,7 +34,7 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices) {
 
     // Clients request more than the links take, and each append carries one command.
     let load = &mut setup.load;
-    (load.clients, load.think, load.latency, load.padding) = (24, timeout / 100, timeout / 1_000, padding);
+    (load.clients, load.think, load.latency, load.padding) = (48, timeout / 100, timeout / 1_000, padding);
     (load.timeout, load.attempts, load.weights) = (2 * timeout, 6, [90, 0, 0, 0, 10]);
     let settings = &mut setup.settings;
     (settings.heartbeat_interval, settings.retransmit_min) = (timeout / 5, repeat);

@@ -206,6 +206,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(());
         };
         let Some(office) = &running.office else { return Ok(()) };
+        if let Some(to) = preferred.filter(|_| self.is_preferring()) {
+            self.check_preferred(node, to)?;
+        }
         let (took, worked) = (running.batches.took, running.batches.since.max(office.synced.unwrap_or(0)));
         let patience = patience(clock.span(took), timeout) / 4 * STALL_QUARTERS;
         let waited = clock.span(now - worked);

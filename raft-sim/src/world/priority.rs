@@ -7,7 +7,7 @@
 use raft_core::Member;
 
 use super::World;
-use super::liveness::Leadership;
+use super::liveness::{Leadership, Phase, Stage};
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::schedule::nodes_of;
@@ -42,6 +42,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     pub(super) fn claims_are_rare(&self, members: u16, leader: usize) -> bool {
         let most = (CLAIMS * CLAIM_TIMEOUTS * self.longest_timeout()) << LOST_MAX;
         self.claims_within(members, leader).is_some_and(|within| within > most)
+    }
+
+    /// Whether nothing is left to happen but that a voter with a higher priority takes over.
+    pub(super) fn is_preferring(&self) -> bool {
+        matches!(self.phase, Phase::Closing { stage: Stage::Preferring { .. }, .. })
     }
 
     /// A leader asks a node to succeed it, and only a priority is the reason. The node must be able to win: otherwise each request costs

@@ -6,7 +6,7 @@
 //! | entries sent again | without a fault, in runs of [`LONG_TIMEOUTS`] and more | [`REPEATS_MAX`] times the bytes sent once: no append is lost, and none is retransmitted more often before the leader gives up its window |
 //! | messages | without a fault | see [`messages_max`] |
 //! | digests of states | without a fault | one from each node to each other one, every `digest_every` entries |
-//! | bytes that a full link dropped | always, where links have a limited rate | [`REPEATS_MAX`] times the bytes that the link took, with one window for each leader: a leader that loses more has fewer appends under way |
+//! | bytes that a full link dropped | always, where links have a limited rate | [`REPEATS_MAX`] times the bytes that the link took, or [`JAM_DROPS_MAX`] times, with one window for each leader: a leader that loses more has fewer appends under way |
 //! | bytes read again | always | one batch for each read after the first: the end of a read can cut a batch |
 //! | snapshots | always | none for a follower that has acknowledged, to this leader in this term, all entries of the snapshot, unless it asked for one |
 //! | snapshots begun anew | always | no new snapshot replaces one that a live follower is receiving, before `pinned_bytes_max` were applied after the old one |
@@ -24,10 +24,13 @@ use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::measures::Measure;
 use crate::node::Running;
+use crate::swarm::Mode;
 use crate::workload::Workload;
 
 /// The most retransmissions of an append, before a leader treats the follower as unknown.
 const REPEATS_MAX: u64 = 3;
+/// If full queues are the only fault, they drop at most so many times what they take.
+const JAM_DROPS_MAX: u64 = 2;
 /// The overhead of an append in bytes: the frames of its datagrams, and its own fields.
 const FRAME: u64 = 200;
 /// Entries that are sent again are judged only in runs of at least this many election timeouts.
@@ -344,7 +347,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         for (ends, passed, overflowed) in self.network.overflows().filter(|(.., overflowed)| *overflowed > 0)
         {
             let offices = self.waste.links.get(&ends).map_or(0, |link| link.offices);
-            let allowed = REPEATS_MAX * (passed + offices.max(1) * burst);
+            let times = if self.setup.mode == Mode::Jam { JAM_DROPS_MAX } else { REPEATS_MAX };
+            let allowed = times * (passed + offices.max(1) * burst);
             self.measures.note(Measure::Overflow, overflowed * 100 / allowed);
             if overflowed > allowed && overflowed <= allowed * queuefuls {
                 self.counts.exempt(Exemption::LongCommand);
