@@ -86,7 +86,7 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     }
     if !wishes.is_users {
         draw_disasters(setup, &mut deployment, d);
-        if origin == Origin::Fitted && setup.voters >= 3 && one_in(d, 16) {
+        if origin == Origin::Fitted && setup.voters >= 3 && one_in(d, 12) {
             prefer_far_voter(setup, &mut deployment, d);
         }
         if origin != Origin::Defaults {
@@ -242,9 +242,10 @@ fn prefer_far_voter(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw
     let (node, timeout) = (d.below(setup.voters.into()) as u8, setup.settings.election_timeout);
     (deployment.far, deployment.far_distance) = (1 << node, d.between(timeout + 1, 2 * timeout));
     setup.priorities = (0..setup.nodes()).map(|other| u8::from(other == node)).collect();
-    // It gets the leadership only while it has all committed entries.
+    // It asks only a leader that has lasted, and only while it has all committed entries.
+    (setup.crash.action_ppm, setup.crash.disk_ppm) = (0, 0);
     setup.load.think = u64::from(setup.load.clients) * 8 * timeout;
-    setup.faults.retain(|fault| fault.at > 24 * timeout);
+    setup.faults.retain(|fault| fault.at > 40 * timeout);
 }
 
 /// A limit that the state outgrows, always or now and then.
