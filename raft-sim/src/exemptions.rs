@@ -20,7 +20,7 @@ exemptions! {
         "Clocks break the bound on drift that the nodes were told, so a read under a lease can be stale. \
          The run counts the stale read, its client asks again, and all other rules still hold.",
     UnnoticedRollback "unnoticed-rollback" 50
-        "A disk is set back, and no member that answers in time has heard a promise that it lacks, such as a leader's last commit; or a promise is still on its way. The node may then break \
+        "A disk is set back, and no member that answers in time has heard a promise that it lacks, such as a leader's last commit; or a promise arrives only afterwards. The node may then break \
          that promise. The run goes on; if a rule about the cluster fails afterwards, the run ends there.",
     SilentLoss "silent-loss" 30
         "A disk loses the end of its log before anything vouches for it, or reports a sync that it has not done. No recovery can tell that \

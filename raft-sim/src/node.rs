@@ -55,6 +55,8 @@ pub(crate) struct Node<S: Machine> {
     pub(crate) was_set_back: bool,
     /// Its disk was set back or cloned once, so it may take boot numbers that were used before.
     pub(crate) repeats_boots: bool,
+    /// The generation of its first process after the last rollback.
+    pub(crate) rolled_back: u32,
     /// It runs on an old copy of its disk, and has not noticed.
     pub(crate) set_back: Option<Box<SetBack>>,
     /// It has stopped because its state differed, and no new fault has struck the state since.
@@ -219,6 +221,7 @@ impl<S: Machine> Node<S> {
             was_full: false,
             was_set_back: false,
             repeats_boots: false,
+            rolled_back: 0,
             set_back: None,
             has_differed: false,
             started: false,

@@ -51,6 +51,7 @@ use raft_core::replica::Ticket;
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{Configuration, Epoch, Index, LogId, Member, ReadBasis, Term};
 
+pub(crate) use self::apply::OTHERS_APPLIED;
 use self::ghost::Ghost;
 use self::member_model::MemberModel;
 use self::paper::Paper;

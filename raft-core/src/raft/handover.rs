@@ -2,7 +2,7 @@
 //! campaign at once. If no new leader comes within an election timeout and a round trip, the leader goes on.
 //!
 //! An entry that the leader appends while the successor's requests for votes are under way costs the successor the election, and the
-//! cluster its leader. So after it has asked, the leader waits for a round trip and half an election timeout at least.
+//! cluster its leader. So after it has asked, the leader waits for more than a round trip.
 //!
 //! A leader also hands over when it was removed, when a voter with a higher priority asks for the leadership, when its disk stands
 //! still while those of the others get on, and when its state machine is damaged.
@@ -210,6 +210,11 @@ impl Leader {
         must_leave.then(|| self.handover.map_or(node.now, |handover| handover.deadline))
     }
 
+    /// When the successor's requests for votes should have come.
+    fn answer_due(&self, node: &Node, handover: &Handover) -> Option<Instant> {
+        Some(handover.asked?.plus(self.distance(node, handover.to)).plus(node.config.retransmit_after))
+    }
+
     /// Ends a transfer that took too long, or whose reason is gone.
     pub(super) fn expire_handover(&mut self, node: &Node) {
         // A message may come between the deadline and its tick. That tick must still find the deadline.
@@ -217,9 +222,8 @@ impl Leader {
             return;
         }
         let is_stalled = self.is_stalled(node);
-        let is_asked = |handover: &Handover| {
-            handover.asked.is_some_and(|asked| node.now < asked.plus(node.config.retransmit_after))
-        };
+        let is_asked =
+            |handover: &Handover| self.answer_due(node, handover).is_some_and(|due| node.now < due);
         self.handover = self.handover.filter(|handover| {
             let is_needed = !handover.is_for_disk || is_stalled || is_asked(handover);
             is_needed && node.now < handover.held_until
@@ -230,10 +234,10 @@ impl Leader {
     pub(super) fn handover_deadline(&self, node: &Node) -> Option<Instant> {
         let handover = self.handover?;
         let again = handover.asked.map(|asked| asked.plus(node.config.retransmit_after));
+        let answer = self.answer_due(node, &handover).filter(|_| handover.is_for_disk);
         // If it is overdue, the request waits for the successor's log, and no longer for the time.
-        let again = again.filter(|again| *again > node.now);
-        let end = self.handover_end(node, handover);
-        Some(again.map_or(end, |again| again.min(end)))
+        let coming = again.into_iter().chain(answer).filter(|at| *at > node.now);
+        Some(coming.fold(self.handover_end(node, handover), Instant::min))
     }
 
     /// The request to campaign, once the successor has the whole log.

@@ -51,6 +51,7 @@ tallies! {
     RuinedDisks "starts refused for a lost identity or hard state",
     SilentLosses "losses that nothing on the disk shows",
     DamagedBackups "disks replaced by a damaged copy",
+    LatePromises "promises that arrived after a rollback of their sender",
     WrongAnswers "answers from a wrong state",
     FarPriorities "runs with a preferred voter that is too far away",
     LongSegments "runs with segments of the default size",

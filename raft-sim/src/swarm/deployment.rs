@@ -54,7 +54,8 @@ pub(crate) struct Deployment {
     pub(crate) catch_up_bytes: u64,
     /// That follower is back while the others still have the entries that it lacks.
     pub(crate) catches_up_by_log: bool,
-    /// Disks decay, are set back and are wiped even if the others can't repair them, or nobody can notice it.
+    /// Faults strike that no Raft can survive: disks decay, are set back and are wiped even if the others can't repair them, or nobody can
+    /// notice it.
     pub(crate) is_reckless: bool,
     /// Disks decay and are set back before their last damage is repaired.
     pub(crate) damages_again: bool,

@@ -152,6 +152,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(None);
         }
         self.record_received(to, id);
+        self.note_late_promise(from, self.network.packet(id).generation, &envelope.message);
         self.check_early_tick(to)?;
         let boot = self.nodes[to].running().map(|running| running.replica.raft().boot());
         let is_own =

@@ -6,6 +6,7 @@ use crate::exemptions::Exemption;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::node::Node;
+use crate::oracle::OTHERS_APPLIED;
 use crate::workload::Workload;
 
 /// Rules that each node can keep by itself, whatever the others have lost.
@@ -24,8 +25,10 @@ const OF_ONE_NODE: [&str; 12] = [
     "wire-checksum",
 ];
 
-/// Rules that wrong responses break: they have other lengths, so other sessions expire, and other commands are applied.
-const OF_SESSIONS: [&str; 3] = ["apply-order", "outcome", "session-table"];
+/// Whether wrong responses can explain a failure: they have other lengths, so other sessions expire, and other commands are applied.
+fn is_of_sessions(Failure { oracle, what, .. }: &Failure) -> bool {
+    oracle == "session-table" || (oracle == "apply-order" && what.contains(OTHERS_APPLIED))
+}
 
 /// What has struck a run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -98,7 +101,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             Some(Exemption::QuorumLost)
         } else if is_of_progress && self.excuses.is_advised {
             Some(Exemption::ShortTimeout)
-        } else if OF_SESSIONS.contains(&failure.oracle.as_str()) && self.has_wrong_data() {
+        } else if is_of_sessions(failure) && self.has_wrong_data() {
             Some(Exemption::WrongAnswers)
         } else {
             self.excuses.all.filter(|_| is_of_cluster)

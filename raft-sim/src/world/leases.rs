@@ -35,13 +35,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.setup.excuses_stale_reads && self.oracles.is_stale(node, ticket)
     }
 
-    /// A clock is set back now. A host notices that only if the clock shows less than at its last reading. Where clocks keep the bound of
-    /// the leases, the host has just read it.
+    /// A clock is set back now. A host notices that only if the clock shows less than at its last reading. With leases, the host has just
+    /// read it, unless the deployment is reckless and its clocks break the bound anyway.
     pub(super) fn read_clock(&mut self, node: usize) -> bool {
         let (now, shown) = (self.now, self.nodes[node].clock.at(self.now));
-        if self.setup.settings.lease_drift_ppm.is_none()
-            || (self.setup.excuses_stale_reads && !self.setup.keeps_leases())
-        {
+        let is_unnoticed = self.is_reckless() && self.setup.excuses_stale_reads && !self.setup.keeps_leases();
+        if self.setup.settings.lease_drift_ppm.is_none() || is_unnoticed {
             return true;
         }
         let is_paused = now < self.nodes[node].condition.paused_until;

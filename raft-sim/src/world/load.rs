@@ -143,7 +143,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.counts.tally(Tally::TransfersUnderLoad);
         let round = self.load.round + 1;
         (self.load.round, self.load.rate) =
-            (round, (1, Bytes::new(), self.setup.settings.election_timeout / 32));
+            (round, (1, Bytes::new(), self.setup.settings.election_timeout.div_ceil(32)));
         self.offer_load(round, Event::Load { round })
     }
 

@@ -133,7 +133,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// The member that is left, if the run loses its quorum. Its disk is whole.
     fn draw_survivor(&mut self, members: u16) -> Option<usize> {
         let voters = self.configuration_of(members).voters.len();
-        if !self.setup.loses_quorum || voters < 2 {
+        // Without the rollback check, those who come back may elect a leader before they ask anybody.
+        let is_careful = self.config(0).raft.recall_timeout.0 == 0 && !self.deployment.is_reckless;
+        if !self.setup.loses_quorum || is_careful || voters < 2 {
             return None;
         }
         let whole: Vec<usize> = nodes_of(members).filter(|node| !self.nodes[*node].damaged).collect();

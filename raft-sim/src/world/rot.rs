@@ -135,18 +135,32 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let Some(file) = file.filter(|file| pick >> 60 == 3 && !HARD_STATE_FILES.contains(file)) else {
             return false;
         };
-        self.may_vanish(node) && self.nodes[node].disk.lose(file)
+        let Some(is_silent) = self.vanishing(node, file) else { return false };
+        let is_lost = self.nodes[node].disk.lose(file);
+        self.note_silent_loss(is_lost && is_silent);
+        is_lost
     }
 
-    /// Whether data may vanish from a disk without a trace. If nothing vouches for it, only a reckless deployment has that.
-    fn may_vanish(&mut self, node: usize) -> bool {
-        let is_vouched_for = self.is_vouched_for(node);
-        let is_silent = !is_vouched_for && self.is_reckless();
-        if is_silent {
+    /// Whether a recovery may take missing data of this file for data that never existed. None if they do not vanish in this run.
+    fn vanishing(&self, node: usize, file: &str) -> Option<bool> {
+        // The other copy of the hard state vouches for this one.
+        if HARD_STATE_FILES.contains(&file) || self.is_vouched_for(node) {
+            return Some(false);
+        }
+        let disk = &self.nodes[node].disk;
+        let has_header = |name: &str| {
+            disk.durable(name).is_some_and(|bytes| bytes.iter().take(SECTOR).any(|byte| *byte != 0))
+        };
+        let is_later = |name: &str| name.starts_with(SEGMENTS) && name > file && has_header(name);
+        let is_end = file.starts_with(SEGMENTS) && !disk.durable_names().any(is_later);
+        (if is_end { self.is_reckless() } else { self.deployment.damages_again }).then_some(is_end)
+    }
+
+    fn note_silent_loss(&mut self, has_struck: bool) {
+        if has_struck {
             self.counts.tally(Tally::SilentLosses);
             self.excuse_all(Exemption::SilentLoss);
         }
-        is_vouched_for || is_silent
     }
 
     fn rot_sector(&mut self, node: usize, file: Option<String>, pick: u64) -> bool {
@@ -167,13 +181,14 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let (stream, choices) = (self.fault_stream, &mut self.choices);
         let (bit, how) = (choices.below(stream, 8 * SECTOR as u64) as usize, choices.below(stream, 8));
         let how = if is_lost_write { 7 } else { how };
-        // The other copy of the hard state vouches for this one.
-        let is_zeros = how >= 5 && (HARD_STATE_FILES.contains(&file.as_str()) || self.may_vanish(node));
-        self.counts.add_many(Effect::RotZeros, is_zeros.into());
-        self.nodes[node].disk.rot(&file, sector, &mut |bytes| match how {
-            _ if is_zeros => bytes.fill(0),
+        let zeros = if how >= 5 { self.vanishing(node, &file) } else { None };
+        self.counts.add_many(Effect::RotZeros, zeros.is_some().into());
+        let has_struck = self.nodes[node].disk.rot(&file, sector, &mut |bytes| match how {
+            _ if zeros.is_some() => bytes.fill(0),
             4.. => bytes.fill(0xff),
             _ => bytes[bit / 8] ^= 1 << (bit % 8),
-        })
+        });
+        self.note_silent_loss(has_struck && zeros == Some(true));
+        has_struck
     }
 }

@@ -80,9 +80,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 continue;
             }
             self.crash(node, Crash::Kill { down: None })?;
-            if self.is_reckless() {
-                self.excuse_all(Exemption::UnnoticedRollback); // Its promises may still be on their way.
-            } else {
+            self.nodes[node].rolled_back = self.nodes[node].generation;
+            // Mostly, copying a disk takes longer than any datagram.
+            if !self.is_reckless() {
                 self.network.silence(node);
             }
             let is_cloned = self.choices.below(self.fault_stream, CLONED) == 0 && !self.nodes[node].damaged;
@@ -138,6 +138,14 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.update_view(to);
         if is_promise && self.commit_of(to) >= commit {
             self.oracles.took(self.members[to], self.members[from], LogId { term, index: commit });
+        }
+    }
+
+    /// A message of a node's process with this generation arrives. If a rollback came in between, the node can't know of its promise.
+    pub(super) fn note_late_promise(&mut self, from: usize, generation: u32, message: &Message) {
+        if generation < self.nodes[from].rolled_back && message.promised_term().is_some() {
+            self.counts.tally(Tally::LatePromises);
+            self.excuse_all(Exemption::UnnoticedRollback);
         }
     }
 

@@ -264,6 +264,25 @@ fn the_leadership_is_handed_over_under_steady_writes() {
     }
 }
 
+/// The leader asks for a successor because its disk stands still, and the disk gets on before the successor's request is back.
+#[test]
+fn a_short_stall_on_a_long_link_costs_one_election_at_most() {
+    for stall_ms in (300..700).step_by(25) {
+        let mut cluster = Deployment::led(3, 280, ReplicaConfig::default());
+        let term = cluster.at(1).raft().term();
+        cluster.syncs_take.insert(1, Span::from_millis(stall_ms));
+        cluster.propose(1, filler(10));
+        cluster.run(1);
+        cluster.syncs_take.clear();
+        for _ in 0..3_000 {
+            cluster.propose(1, filler(10));
+            cluster.run(1);
+        }
+        let leader = cluster.elect();
+        assert!(cluster.at(leader).raft().term() <= term.next(), "after a stall of {stall_ms} ms");
+    }
+}
+
 #[test]
 fn a_voter_that_is_too_far_for_an_election_does_not_get_the_leadership() {
     let mut cluster = Deployment::local(3);

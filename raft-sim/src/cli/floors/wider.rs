@@ -44,6 +44,7 @@ const SHARES: &[(Tally, Needs, u64)] = &[
     (Tally::RuinedDisks, |_| true, 1),
     (Tally::SilentLosses, |_| true, 1),
     (Tally::DamagedBackups, |_| true, 1),
+    (Tally::LatePromises, |_| true, 1),
     (Tally::WrongAnswers, |_| true, 1),
     (Tally::FarPriorities, |_| true, 1),
     (Tally::LongSegments, |_| true, 1),

@@ -19,8 +19,9 @@ use crate::exit::Exit;
 use crate::failure::{Failure, FailureBody, Kind};
 use crate::report::{Introduction, Invitation, MemberReport};
 
-/// The longest wait for another leader after a handover, in election timeouts. The core gives up after one.
-const HANDOVER_TIMEOUTS: u32 = 3;
+/// The longest wait for another leader after a handover, in election timeouts. The core gives up after one, or after three and a half on
+/// the longest links.
+const HANDOVER_TIMEOUTS: u32 = 4;
 
 /// Why another node is asked.
 const LEADER_ONLY: &str = "only the leader changes the cluster";
