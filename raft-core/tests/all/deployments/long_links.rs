@@ -266,21 +266,16 @@ fn the_leadership_is_handed_over_under_steady_writes() {
 
 /// The leader asks for a successor because its disk stands still, and the disk gets on before the successor's request is back.
 #[test]
-fn a_short_stall_on_a_long_link_costs_one_election_at_most() {
-    for stall_ms in (300..700).step_by(25) {
-        let mut cluster = Deployment::led(3, 280, ReplicaConfig::default());
-        let term = cluster.at(1).raft().term();
-        cluster.syncs_take.insert(1, Span::from_millis(stall_ms));
-        cluster.propose(1, filler(10));
-        cluster.run(1);
-        cluster.syncs_take.clear();
-        for _ in 0..3_000 {
-            cluster.propose(1, filler(10));
-            cluster.run(1);
-        }
-        let leader = cluster.elect();
-        assert!(cluster.at(leader).raft().term() <= term.next(), "after a stall of {stall_ms} ms");
-    }
+fn a_successor_wins_although_the_leaders_disk_has_recovered() {
+    let mut cluster = Deployment::led(3, 240, ReplicaConfig::default());
+    let term = cluster.at(1).raft().term();
+    cluster.syncs_take.insert(1, Span::from_millis(260));
+    cluster.propose(1, filler(10));
+    cluster.run(250);
+    cluster.syncs_take.clear();
+    write_until(&mut cluster, |cluster| cluster.leader().is_some_and(|id| id != 1));
+    let leader = cluster.elect();
+    assert_eq!(cluster.at(leader).raft().term(), term.next());
 }
 
 #[test]
