@@ -22,7 +22,7 @@ exemptions! {
     UnnoticedRollback "unnoticed-rollback" 50
         "A disk is set back, and no member that answers in time has heard a promise that it lacks, such as a leader's last commit; or a promise arrives only afterwards. The node may then break \
          that promise. The run goes on; if a rule about the cluster fails afterwards, the run ends there.",
-    SilentLoss "silent-loss" 30
+    SilentLoss "silent-loss" 10
         "A disk loses the end of its log before anything vouches for it, or reports a sync that it has not done. No recovery can tell that \
          from a crash. The run goes on; if a rule about the cluster fails afterwards, the run ends there.",
     QuorumLost "quorum-lost" 100
@@ -37,10 +37,10 @@ exemptions! {
     WrongMajority "wrong-majority" 30
         "A majority has one wrong state: the only voter, or voters to which a snapshot has spread it. A copy counts after a restart, or after \
          several digests. They stop a right replica, and the run ends there.",
-    WrongAnswers "wrong-answers" 70
+    WrongAnswers "wrong-answers" 40
         "A state is wrong, and answers clients before digests have shown that. The history of the clients is judged up to the first such \
          answer. If wrong responses make other sessions expire, the run ends there. All other rules still hold.",
-    ShortTimeout "short-timeout" 70
+    ShortTimeout "short-timeout" 90
         "A round trip or four syncs take longer than `election_timeout`, or two round trips and four syncs longer than `proposal_timeout`. \
          That is never so with the default settings. No progress is demanded, if a node says that one of the two must be raised.",
     LongCommand "long-command" 40

@@ -204,6 +204,8 @@ pub(crate) struct World<S: Machine, W> {
     has_grown: bool,
     /// A client has sent a command to a follower of the healed core, and to its leader.
     has_written: [bool; 2],
+    /// How many of the rare long commands were sent.
+    long_commands: u64,
     /// The longest snapshot that a node has written.
     longest_snapshot: u64,
     /// A link of the healed core was bad.
@@ -284,6 +286,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             has_raised_limit: false,
             has_grown: false,
             has_written: [false; 2],
+            long_commands: 0,
             longest_snapshot: 0,
             now: 0,
             steps_at_now: 0,

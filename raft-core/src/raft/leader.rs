@@ -22,9 +22,9 @@ use crate::types::{Boot, FeatureLevel, Index, Instant, LogId, Member, Round, Spa
 
 /// Proposals are refused once the oldest write is behind by more than the election timeout divided by this number.
 const UNSYNCED_TIMEOUT_SHARE: u64 = 2;
-/// On a healthy disk, a batch may take this many times as long as the batch before it: a batch that begins a segment has six
-/// syncs, and most other batches have one.
-const LONGEST_BATCH: u64 = 8;
+/// A disk counts as stalled after this many times as long as its last batch took, and a leader looks for a successor after three
+/// quarters of that. A batch that begins a segment has six syncs, the hard state adds two, and most other batches have one.
+const LONGEST_BATCH: u64 = 12;
 /// The longest wait for a disk, in election timeouts, however long its last write took.
 const DISK_TIMEOUTS_MAX: u64 = 4;
 
@@ -148,6 +148,7 @@ impl Leader {
     pub(super) fn note_restart(&mut self, from: Sender) {
         if let Some(peer) = self.peer_mut(from.member).filter(|peer| from.boot > peer.boot) {
             peer.handle_new_boot(from.boot);
+            peer.is_starting = true;
         }
     }
 
@@ -180,6 +181,7 @@ impl Leader {
         let asked = self.round;
         if let Some(peer) = self.peer_answered(node, from, m.round) {
             peer.feature_level = m.feature_level;
+            peer.handle_started();
             if m.is_quiet && m.round <= asked {
                 peer.quiet = peer.quiet.max(m.round);
             } else if m.round > peer.quiet {

@@ -120,6 +120,8 @@ pub(crate) struct Progress {
     pub(crate) advanced: Option<Instant>,
     /// The peer abstains until it has acknowledged this index: see `abstention.rs`.
     pub(crate) repaired_at: Index,
+    /// The peer has asked what is known of it, and has answered no heartbeat since.
+    pub(crate) is_starting: bool,
     /// Whether the peer gets messages twice while it catches up.
     pub(crate) doubling: Doubling,
 }
@@ -171,6 +173,7 @@ impl Progress {
             heard: now,
             advanced: None,
             repaired_at: Index(0),
+            is_starting: false,
             doubling: Doubling::default(),
         }
     }
@@ -182,6 +185,13 @@ impl Progress {
         self.probe();
         self.commit_told = Index(0);
         self.feature_level = FeatureLevel::default();
+    }
+
+    /// The peer answers a heartbeat. During its rollback check it dropped all that came, so a probe goes out again without a timeout.
+    pub(crate) fn handle_started(&mut self) {
+        if core::mem::take(&mut self.is_starting) && matches!(self.mode, Mode::Probe { sent: Some(_) }) {
+            self.probe();
+        }
     }
 
     /// Whether the peer has said that it abstains, and has not acknowledged what ends that.

@@ -35,8 +35,9 @@ pub(crate) fn committed(
         );
     };
     let from = ghost.committed.end().next();
-    // What is on a disk now comes first: a log that was lost may have had other entries there.
-    let present = models.iter().map(|model| &model.image.log);
+    // A log that was lost may have had other entries there, and together with those that are about to be replaced they may look like a
+    // quorum. So the speaker's own disk comes first, and then what is on a disk now.
+    let present = std::iter::once(speaker).chain(models).map(|model| &model.image.log);
     let remembered = models.iter().flat_map(|model| &model.remembered);
     let mut candidates = present.chain(remembered).filter_map(|log| log.slice(from, commit));
     let Some(entries) = candidates.find(|entries| is_held(&by, models, from, entries)) else {

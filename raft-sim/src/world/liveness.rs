@@ -183,7 +183,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let entries =
             (0..self.nodes.len()).map(|node| self.end_of(node)).fold(self.oracles.committed(), Index::max).0;
         let timeout = self.longest_timeout();
-        self.now + timeout * TIMEOUTS_MAX + entries * self.entry_span()
+        self.now + timeout * TIMEOUTS_MAX + self.entries_span(entries)
     }
 
     /// Goes on to the next stage of the second phase if the present stage is over. Returns true after the last stage.

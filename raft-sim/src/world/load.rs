@@ -135,9 +135,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         Ok(())
     }
 
-    /// Commands come to a leader that is about to hand over, if the run has had a load.
+    /// Commands come to a leader that is about to hand over, if the run has had a load, and disks write any entry within an election timeout.
     pub(super) fn begin_load_in_transfer(&mut self) -> Result<(), Failure> {
-        if self.deployment.steady == 0 && self.deployment.catch_up_bytes == 0 {
+        let is_slow = self.cycle() > self.round_trip() + self.setup.settings.election_timeout;
+        if is_slow || (self.deployment.steady == 0 && self.deployment.catch_up_bytes == 0) {
             return Ok(());
         }
         self.counts.tally(Tally::TransfersUnderLoad);
@@ -310,7 +311,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                     deadline = self.now + log + SPARE_CYCLES * cycle + 3 * timeout;
                 }
                 stage.is_rebuilt |= self.is_under_repair(follower);
-                let earlier = u64::from(stage.is_rebuilt) * stage.committed.0 * self.entry_span();
+                let earlier = self.entries_span(u64::from(stage.is_rebuilt) * stage.committed.0);
                 if self.now
                     > deadline + earlier + elections * (SHARE * self.transfer_cycles() * cycle + spare)
                 {
@@ -342,12 +343,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         SHARE * (moved + piece * bytes.div_ceil(self.setup.settings.chunk_bytes_max))
     }
 
-    /// Whether links, disks, priorities or earlier damage can end a leadership in the healed core.
+    /// Whether links, priorities or earlier damage can end a leadership in the healed core.
     fn has_reason_to_elect(&self) -> bool {
         let Self { setup, .. } = self;
         setup.network.noise != crate::swarm::Noise::default()
             || setup.network.bytes_per_second > 0
-            || setup.disk.sync_steady > 0
             || !setup.priorities.is_empty()
             || self.has_diverged
             || self.counts.get(Effect::RotUnnoticed) + self.counts.get(Effect::SetBacks) > 0

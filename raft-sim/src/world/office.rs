@@ -18,9 +18,9 @@ use crate::machine::Machine;
 use crate::oracle::quorum_value;
 use crate::workload::Workload;
 
-/// A batch that begins a segment has six syncs, and most batches have one. A batch may therefore take this many times as long as
-/// the one before it, on a disk that is as fast as ever.
-const BATCHES: u64 = 8;
+/// A leader waits for a batch this many times as long as the one before it took. One that begins a segment has up to eight syncs, and
+/// most have one.
+const BATCHES: u64 = 12;
 /// No leader waits longer for its disk than this many election timeouts.
 pub(super) const PATIENCE_TIMEOUTS: u64 = 4;
 

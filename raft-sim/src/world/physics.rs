@@ -31,15 +31,26 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// receives one of them in each such time.
     pub(super) fn entry_span(&self) -> u64 {
         let (network, settings) = (&self.setup.network, &self.setup.settings);
-        let is_lossy = network.noise.loss_ppm > 0;
-        let longer = self.setup.load.padding.saturating_sub(settings.append_bytes_max);
-        let further_tries = (self.queuefuls() - 1) * if is_lossy { LOSSY_TRIES } else { 1 };
-        let long_command = takes(longer, network.bytes_per_second)
-            + further_tries * 4 * settings.retransmit_after.max(self.round_trip());
         // Of three messages one arrives (see `mild_ppm_max`), and of three answers two. A loss costs the longest wait of a
         // leader.
         let vain = 4 * settings.retransmit_after.max(2 * self.round_trip()) + network.noise.spike;
-        self.cycle() + long_command + if is_lossy { vain } else { 0 }
+        self.cycle() + self.long_command_span() + if network.noise.loss_ppm > 0 { vain } else { 0 }
+    }
+
+    /// The time for so many entries, of which few are long if long commands are rare.
+    pub(super) fn entries_span(&self, entries: u64) -> u64 {
+        let short =
+            if self.deployment.long_ppm > 0 { entries.saturating_sub(self.long_commands + 2) } else { 0 };
+        entries * self.entry_span() - short * self.long_command_span()
+    }
+
+    /// What the longest command takes beyond another entry.
+    fn long_command_span(&self) -> u64 {
+        let (network, settings) = (&self.setup.network, &self.setup.settings);
+        let longer = self.setup.load.padding.saturating_sub(settings.append_bytes_max);
+        let further_tries = (self.queuefuls() - 1) * if network.noise.loss_ppm > 0 { LOSSY_TRIES } else { 1 };
+        takes(longer, network.bytes_per_second)
+            + further_tries * 4 * settings.retransmit_after.max(self.round_trip())
     }
 
     /// How many times the longest command fills the queue of a link. Hosts send a message at once, so it needs as many tries.
@@ -48,8 +59,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         if network.bytes_per_second == 0 { 1 } else { longest.div_ceil(network.queue_bytes.max(1)).max(1) }
     }
 
-    /// A client sends a command of so many bytes.
+    /// A client sends one of the rare long commands.
     pub(super) fn note_command_bytes(&mut self, bytes: u64) {
+        self.long_commands += 1;
         if self.queuefuls() > 1 && bytes > self.setup.network.queue_bytes {
             self.counts.exempt(Exemption::LongCommand);
         }

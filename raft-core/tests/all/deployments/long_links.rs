@@ -278,6 +278,20 @@ fn a_successor_wins_although_the_leaders_disk_has_recovered() {
     assert_eq!(cluster.at(leader).raft().term(), term.next());
 }
 
+/// A batch that begins a segment takes many syncs, on any disk.
+#[test]
+fn a_batch_of_eight_slow_syncs_costs_no_election() {
+    let mut cluster = Deployment::local(3);
+    let term = cluster.at(1).raft().term();
+    cluster.syncs_take = (1..=3).map(|id| (id, Span::from_millis(70))).collect();
+    cluster.write(1, "b");
+    cluster.run(200);
+    cluster.syncs_take.insert(1, Span::from_millis(8 * 70));
+    cluster.write(1, "c");
+    cluster.run(1_000);
+    assert_eq!((cluster.leader(), cluster.at(1).raft().term()), (Some(1), term));
+}
+
 #[test]
 fn a_voter_that_is_too_far_for_an_election_does_not_get_the_leadership() {
     let mut cluster = Deployment::local(3);

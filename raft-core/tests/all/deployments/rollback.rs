@@ -11,6 +11,21 @@ fn is_set_back(cluster: &mut Deployment, id: u64) -> bool {
     matches!(cluster.at(id).stopped(), Some(StopReason::SetBack { .. }))
 }
 
+/// The leader's first probe comes while the server still waits for another member, and is dropped.
+#[test]
+fn a_server_catches_up_as_soon_as_its_rollback_check_is_over() {
+    let seldom = Span::from_millis(300);
+    let config = Config { retransmit_min: seldom, retransmit_after: seldom, ..Config::default() };
+    let mut cluster = Deployment::led(3, 2, settings(config));
+    cluster.crash(3);
+    cluster.write(1, "b");
+    cluster.far = Some((2, Span::from_millis(5)));
+    cluster.start(3);
+    let applied = cluster.at(1).applied();
+    let took = cluster.run_until(|cluster| cluster.at(3).applied() == applied);
+    assert!(took < 100, "{took} ms");
+}
+
 /// Only servers 1 and 2 have "b". If one of them forgot it unnoticed, it could elect server 3.
 #[test]
 fn a_directory_that_is_set_back_within_a_term_loses_no_write() {
