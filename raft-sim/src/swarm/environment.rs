@@ -2,7 +2,7 @@
 //!
 //! | seeds | settings | links, disks and commands |
 //! |---|---|---|
-//! | 11 of 24 | the defaults; a quarter of these take snapshots more often | from here |
+//! | 12 of 24 | the defaults; a quarter of these take snapshots more often | from here |
 //! | 3 of 24 | every limit from its minimum up | from here |
 //! | the others | every limit from its minimum up | as fast and short as such limits need: `swarm.rs` |
 
@@ -31,7 +31,7 @@ pub(super) enum Origin {
 pub(super) fn origin(choices: &mut Choices) -> Origin {
     let stream = choices.stream("environment", 0, 0);
     match choices.below(stream, 24) {
-        0..=9 => Origin::Fitted,
+        0..=8 => Origin::Fitted,
         13..=15 => Origin::Independent,
         _ => Origin::Defaults,
     }
