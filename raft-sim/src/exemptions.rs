@@ -42,7 +42,8 @@ exemptions! {
          answer. If wrong responses make other sessions expire, the run ends there. All other rules still hold.",
     ShortTimeout "short-timeout" 90
         "A round trip or four syncs take longer than `election_timeout`, or two round trips and four syncs longer than `proposal_timeout`. \
-         That is never so with the default settings. No progress is demanded, if a node says that one of the two must be raised.",
+         That is never so with the default settings. No progress is demanded, if a node says that one of the two must be raised. \
+         If only the sum of a round trip and the syncs is too long, only a priority may go unheeded.",
     LongCommand "long-command" 40
         "A command is longer than the queue of a link, and hosts send a message at once. It must still get through. But it needs a try \
          for each time that it fills the queue, more on a lossy link, and the bounds of time and of dropped bytes grow with that.",

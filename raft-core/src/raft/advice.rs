@@ -4,8 +4,9 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::Raft;
+use super::leader::Leader;
 use super::role::Role;
+use super::{Node, Raft};
 use crate::types::{Member, Span};
 
 /// A command at a follower takes up to so many round trips, and as many writes.
@@ -111,13 +112,26 @@ impl fmt::Display for Advice {
     }
 }
 
+impl Leader {
+    /// The time in which the peers that still answer make a majority. A near one that has fallen silent is no help.
+    fn present_round_trip(&self, node: &Node) -> Span {
+        let link = |member: Member| self.peer(member).map_or(Span(0), |peer| peer.round_trip.link());
+        let heard =
+            self.peers.iter().map(|(member, _)| *member).filter(|member| self.is_heard(node, *member));
+        let (longest, timeout) = (heard.map(link).max().unwrap_or_default(), node.config.election_timeout.0);
+        let takes =
+            |member| if self.is_heard(node, member) { link(member) } else { link(member).max(longest) };
+        Span(timeout - node.configuration().quorum_value(|member| timeout.saturating_sub(takes(member).0)))
+    }
+}
+
 impl Raft {
     /// What an operator should change, by what this node has met lately. Ask now and then.
     #[must_use]
     pub fn advice(&self) -> Option<Advice> {
         let (round_trip, overtaken) = match &self.role {
             Role::Leader(leader) => {
-                (leader.round_trip(&self.node).max(leader.claimants_round_trip()), leader.overtaken)
+                (leader.present_round_trip(&self.node).max(leader.claimants_round_trip()), leader.overtaken)
             }
             Role::Follower(follower) if follower.leader.is_some() => (Span(0), None),
             Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => {

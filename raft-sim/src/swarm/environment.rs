@@ -243,7 +243,9 @@ fn prefer_far_voter(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw
     (deployment.far, deployment.far_distance) = (1 << node, d.between(timeout + 1, 2 * timeout));
     setup.priorities = (0..setup.nodes()).map(|other| u8::from(other == node)).collect();
     // It asks only a leader that has lasted, and only while it has all committed entries.
-    (setup.crash.action_ppm, setup.crash.disk_ppm) = (0, 0);
+    if setup.mode == Mode::Swarm {
+        (setup.crash.action_ppm, setup.crash.disk_ppm) = (0, 0);
+    }
     setup.load.think = u64::from(setup.load.clients) * 8 * timeout;
     setup.faults.retain(|fault| fault.at > 40 * timeout);
 }

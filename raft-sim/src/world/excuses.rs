@@ -79,12 +79,20 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let prevents_elections = round_trip.max(syncs) > settings.election_timeout;
         let prevents_commands = 2 * round_trip + syncs > settings.proposal_timeout;
         if (prevents_elections || prevents_commands) && !self.excuses.is_advised {
-            let running = self.nodes.iter().filter_map(Node::running);
-            let mut named = running.filter_map(|running| running.replica.advice()?.setting());
-            // A node names one setting at a time.
-            self.excuses.is_advised =
-                named.any(|name| name == "election_timeout" || name == "proposal_timeout");
+            self.excuses.is_advised = self.names_a_timeout();
         }
+    }
+
+    fn names_a_timeout(&self) -> bool {
+        let running = self.nodes.iter().filter_map(Node::running);
+        let mut named = running.filter_map(|running| running.replica.advice()?.setting());
+        // A node names one setting at a time.
+        named.any(|name| name == "election_timeout" || name == "proposal_timeout")
+    }
+
+    /// Whether a voter with a priority may lose one election after the other, and a node says why.
+    fn may_lose_elections(&self) -> bool {
+        !self.can_vote_in_time() && self.names_a_timeout()
     }
 
     fn has_wrong_data(&self) -> bool {
@@ -99,7 +107,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let exemption = if is_stuck && self.excuses.is_quorum_lost && !self.can_elect_among(self.reachable())
         {
             Some(Exemption::QuorumLost)
-        } else if is_of_progress && self.excuses.is_advised {
+        } else if (is_of_progress && self.excuses.is_advised)
+            || (failure.oracle == "priority" && self.may_lose_elections())
+        {
             Some(Exemption::ShortTimeout)
         } else if is_of_sessions(failure) && self.has_wrong_data() {
             Some(Exemption::WrongAnswers)

@@ -57,7 +57,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// Whether one election can succeed: the successor writes its vote, and then the voters write theirs, two syncs each. With slower
     /// disks or longer links the first attempt may fail.
-    fn can_vote_in_time(&self) -> bool {
+    pub(super) fn can_vote_in_time(&self) -> bool {
         let (disk, timeout) = (&self.setup.disk, self.setup.settings.election_timeout);
         let synced = SYNCS * (disk.sync_latency + disk.write_latency) + 4 * disk.sync_steady;
         synced + self.round_trip() < timeout

@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x10a8_c33a_f3dd_660a, 0x1daf_3bb4_2e3e_ad7f),
-    (1, 0x237d_91f5_eef6_8087, 0xd458_a42f_2ac6_aca9),
-    (2, 0x4d22_e484_e18a_0353, 0x837a_df3c_4b2f_3738),
-    (3, 0x9875_afb4_1d5b_b449, 0x5e48_e1cf_936b_2d21),
-    (4, 0xa279_be5f_de15_7664, 0xe21d_6245_9d65_c9d5),
-    (5, 0x55c6_e10f_ca14_a7c8, 0x0492_7eea_1136_ff4b),
-    (6, 0x54ef_bce4_9e92_fcae, 0xd45d_a2a4_c28a_7673),
-    (7, 0x84a6_90da_bbed_8dbc, 0x05b5_b7ea_1805_1d9b),
-    (8, 0x4757_4d67_ce12_eeda, 0x5c12_7c9a_9d05_1f02),
-    (9, 0xc076_22d0_62e9_646b, 0x3c71_0b0b_15b2_a714),
-    (1_000_003, 0x3e3f_a511_3fb0_6e95, 0x09cb_04df_4874_fd36),
-    (u64::MAX, 0x540b_af51_5647_092d, 0x1ab1_e70c_7124_2736),
+    (0, 0x640f_80b4_fb87_a769, 0xf12b_584b_ff26_ef37),
+    (1, 0x9345_8300_78fd_9f36, 0x0437_c6fd_2286_f98e),
+    (2, 0x1c2b_1a97_ef20_7bef, 0xfaf0_f5ee_e2f0_ef81),
+    (3, 0xda5b_2ce6_4528_36d3, 0xc3e4_f5a0_bcfb_647c),
+    (4, 0x8908_4b31_130f_6d5c, 0x7d07_eaa5_af7e_9527),
+    (5, 0xf028_0789_bab9_d0df, 0xda59_a081_c40b_4528),
+    (6, 0xe3e8_680b_c9a1_a4c5, 0xf277_8f80_ea5e_284a),
+    (7, 0xd956_8466_46a1_51c1, 0x69c8_a5fa_8690_af6f),
+    (8, 0x3891_2f55_71c8_eb3e, 0x6c4d_85ff_0b5f_550d),
+    (9, 0xebbd_5fa7_a5b8_00c4, 0x7247_e523_720d_e4c7),
+    (1000003, 0x3e3f_a511_3fb0_6e95, 0x09cb_04df_4874_fd36),
+    (18446744073709551615, 0x2c86_fe86_5a85_2f09, 0xb267_6170_41d8_ede0),
 ];
 
 #[test]

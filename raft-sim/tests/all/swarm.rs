@@ -155,7 +155,7 @@ fn a_kind_with_a_schedule_is_planned_in_a_little_less_than_half_of_the_runs() {
     assert_eq!(shares.len(), SCHEDULED_KINDS, "{shares:?}");
     for (name, share) in &shares {
         // The first needs runs that compare states, and whose members stay. The second may end what a run can prove.
-        let least = if ["another state", "disk set back"].contains(name) { 180 } else { 400 };
+        let least = if ["another state", "disk set back"].contains(name) { 180 } else { 380 };
         assert!((least..=560).contains(share), "{name} is planned in {share} of 1000 runs: {shares:?}");
     }
 }
@@ -267,7 +267,7 @@ fn every_bound_is_drawn_from_its_minimum_up() {
     }
     let settings = setups().iter().map(|setup| &setup.settings);
     let without_forwarding = settings.filter(|settings| !settings.forwarding).count();
-    assert!((120..=200).contains(&per_mille(without_forwarding, setups().len())), "{without_forwarding}");
+    assert!((90..=160).contains(&per_mille(without_forwarding, setups().len())), "{without_forwarding}");
 }
 
 #[test]

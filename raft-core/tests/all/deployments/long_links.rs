@@ -293,6 +293,18 @@ fn a_batch_of_eight_slow_syncs_costs_no_election() {
 }
 
 #[test]
+fn a_leader_that_needs_a_far_voter_names_the_timeout() {
+    let mut cluster = Deployment::local(3);
+    cluster.far = Some((3, Span::from_millis(120)));
+    cluster.run(2_000);
+    assert_eq!(cluster.at(1).advice(), None);
+    cluster.crash(2);
+    cluster.run(2_000);
+    assert_eq!(cluster.leader(), Some(1));
+    assert_eq!(cluster.at(1).advice().and_then(|advice| advice.setting()), Some("election_timeout"));
+}
+
+#[test]
 fn a_voter_that_is_too_far_for_an_election_does_not_get_the_leadership() {
     let mut cluster = Deployment::local(3);
     let term = cluster.at(1).raft().term();
