@@ -199,6 +199,11 @@ impl Progress {
         self.matched < self.repaired_at
     }
 
+    /// Whether what the peer catches up on is sent twice now.
+    pub(crate) fn is_doubled(&self, now: Instant, config: &Config) -> bool {
+        self.doubling.is_on(self.round_trip.link(), now, config)
+    }
+
     /// Frees spare capacity.
     pub(crate) fn shrink_to_fit(&mut self) {
         if let Mode::Pipeline(window) = &mut self.mode {

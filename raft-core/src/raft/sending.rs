@@ -57,9 +57,7 @@ impl Leader {
         let round = self.round;
         self.peers.iter_mut().find_map(|(member, peer)| {
             let message = next_message(node, peer, round)?;
-            if peer.doubling.is_on(peer.round_trip.link(), node.now, &node.config)
-                && is_catching_up(&message, node.commit)
-            {
+            if peer.is_doubled(node.now, &node.config) && is_catching_up(&message, node.commit) {
                 self.second_copy = Some(Box::new((*member, message.clone())));
             }
             Some((*member, message))

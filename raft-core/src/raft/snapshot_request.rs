@@ -104,6 +104,7 @@ impl Leader {
         match self.requesters.iter_mut().find(|requester| requester.member == from.member) {
             Some(requester) => {
                 requester.progress.round_trip.heartbeats = heartbeats;
+                requester.progress.doubling.note_link(heartbeats.took());
                 (requester.least, requester.boot) = (m.least, from.boot);
                 requester.progress.heard = node.now;
             }
@@ -144,7 +145,7 @@ impl Leader {
 
     /// The next piece of a requested snapshot.
     pub(super) fn poll_requested(&mut self, node: &Node) -> Option<(Member, Message)> {
-        let Leader { peers, requesters, round, .. } = self;
+        let Leader { peers, requesters, round, second_copy, .. } = self;
         requesters.iter_mut().find_map(|requester| {
             let member = requester.member;
             // A follower that lacks entries gets a snapshot for its log, which replaces its state too.
@@ -154,7 +155,11 @@ impl Leader {
                 return None;
             }
             requester.begin(node.snapshot.as_deref());
-            chunk_message(node, &mut requester.progress, *round).map(|message| (member, message))
+            let piece = chunk_message(node, &mut requester.progress, *round)?;
+            if requester.progress.is_doubled(node.now, &node.config) {
+                *second_copy = Some(Box::new((member, piece.clone())));
+            }
+            Some((member, piece))
         })
     }
 }

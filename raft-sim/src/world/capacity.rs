@@ -40,8 +40,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.tell_room(node);
     }
 
-    /// The operator looks at what the hosts have said.
-    pub(crate) fn enlarge_disks(&mut self) {
+    /// The operator looks at what the hosts have said. Returns whether a disk was too small until now.
+    pub(crate) fn enlarge_disks(&mut self) -> bool {
+        let is_short = self.nodes.iter().any(|node| node.short_since.is_some());
         let delay = if self.is_healed() { 0 } else { DELAY_TIMEOUTS * self.setup.settings.election_timeout };
         for node in 0..self.nodes.len() {
             let Some(since) = self.nodes[node].short_since else { continue };
@@ -53,5 +54,6 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 self.note_use(node, false);
             }
         }
+        is_short
     }
 }

@@ -195,7 +195,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let members = self.members_of(core);
         self.note_advice();
         self.follow_advice(core)?;
-        self.enlarge_disks();
+        if self.enlarge_disks() {
+            // The fault has lasted until now.
+            self.phase =
+                Phase::Closing { core, stage: Stage::Resting { deadline: self.bound() }, since, converged };
+            return Ok(false);
+        }
         self.check_headway(members, self.struck.clamp(since, self.now))?;
         self.check_waiting(members)?;
         self.note_leader(members, since);
