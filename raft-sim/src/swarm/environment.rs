@@ -222,6 +222,10 @@ fn draw_machines(
     }
     let timeout = setup.settings.election_timeout;
     deployment.steady_reads = if one_in(d, 8) { d.log_uniform(timeout / 8, timeout) } else { 0 };
+    // A steady load uses up events, and the clients whose history is judged need their share.
+    if wishes.events.is_none() && setup.lives == 1 && setup.events < 50_000 {
+        setup.events *= if deployment.steady_reads > 0 { 3 } else { 1 + u64::from(deployment.steady > 0) };
+    }
     let diverges = setup.faults.iter().any(|fault| matches!(fault.what, FaultKind::Diverge(..)));
     deployment.has_wrong_answers = one_in(d, 12) && diverges;
     if deployment.catches_up_by_log && one_in(d, 3) {
