@@ -17,8 +17,10 @@ use crate::world::handover::Handover;
 use crate::world::headway::Headway;
 use crate::world::office::{Batches, Office};
 use crate::world::promises::Recall;
+use crate::world::rejoining::Rejoining;
 use crate::world::rounds::Rounds;
 use crate::world::set_back::SetBack;
+use crate::world::stalls::Writes;
 
 /// One node.
 #[derive(Clone, Debug)]
@@ -129,8 +131,10 @@ pub(crate) struct Running<S: Machine> {
     pub(crate) rounds: Rounds,
     /// The progress of its disk with its batches.
     pub(crate) batches: Batches,
-    /// The reading of its clock when the batch under way began.
-    pub(crate) batch_began: Option<Instant>,
+    /// How long its writes have waited for the disk.
+    pub(crate) writes: Writes,
+    /// Set if it started after the healing, until its leader has sent it something.
+    pub(crate) rejoining: Option<Rejoining>,
     /// The term in which it agreed to step down, and when it must have done so by its clock.
     pub(crate) steps_down: Option<(Term, Instant)>,
     /// The visible part of its leadership, while it leads.

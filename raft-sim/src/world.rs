@@ -47,6 +47,7 @@ mod quiescence;
 mod receiving;
 mod records;
 mod refusals;
+pub(crate) mod rejoining;
 mod reserve;
 mod roll;
 mod room;
@@ -55,7 +56,7 @@ pub(crate) mod rounds;
 pub(crate) mod set_back;
 mod slab;
 mod snapshots;
-mod stalls;
+pub(crate) mod stalls;
 mod state_damage;
 mod succession;
 mod throughput;
@@ -512,6 +513,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let is_sealed = sealed_at.is_some_and(|at| at <= now);
         if is_sealed {
             running.seal_from = None;
+            running.writes.ask_for_seal();
             running.replica.seal();
             self.counts.add(Effect::Seals);
         }

@@ -24,6 +24,7 @@ tallies! {
     SteadyCommands "commands of clients that do not wait",
     CaughtUp "followers that caught up from a snapshot under steady writes",
     CaughtUpByLog "followers that caught up from the log under steady writes",
+    Rejoined "nodes that started after the healing, and waited for entries",
     LargeClusters "runs with more than 7 voters",
     SlowRestores "states that took long to restore",
     WrongLeaders "wrong states of a leader that followers ask for",

@@ -50,11 +50,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 }
                 ReplicaAction::Disk(batch) => {
                     check_batch(node, &batch.ops)?;
-                    let reading = self.nodes[node].clock.at(self.now);
-                    if let Some(running) = self.nodes[node].running_mut() {
-                        running.batches.begin(self.now);
-                        running.batch_began = Some(reading);
-                    }
+                    self.note_batch(node, &batch.ops);
                     self.nodes[node].job = Some(Job { ops: batch.ops, next: 0 });
                     self.begin_op(node)?;
                 }
@@ -73,6 +69,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             }
         }
         self.oracles.check_paper(node)?;
+        self.note_writes(node);
         self.note_stop(node)?;
         self.check_memory(node)?;
         self.check_handover(node)?;
@@ -266,7 +263,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         running.recall.end();
         running.office.iter_mut().for_each(Office::note_hidden_time);
         (running.heard_leader, running.handover) = (None, None);
-        (running.batch_began, running.steps_down) = (None, None);
+        running.steps_down = None;
+        running.writes.end_batch();
         running.deadlines.clear();
         running.batches.excuse();
         if running.handed_over_in == Some(running.replica.raft().term()) {

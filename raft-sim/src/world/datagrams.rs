@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::elections::term_of_leader;
 use super::lifecycle::Crash;
 use super::office::Answer;
+use super::rejoining::OfLeader;
 use super::{Event, Planned, World};
 use crate::counts::Effect;
 use crate::failure::{Failure, FailureKind};
@@ -159,7 +160,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             (envelope.to, Some(envelope.to_boot)) == (self.members[to], boot) && !self.is_foreign(&envelope);
         let answered =
             if let Message::PreVoteAnswer(answer) = &envelope.message { Some(answer.round) } else { None };
+        let of_leader = OfLeader::of(&envelope.message).filter(|_| !self.is_foreign(&envelope));
         let is_piece = self.take((from, to), now, envelope);
+        if let Some(message) = of_leader {
+            self.check_rejoining((from, to), message)?;
+        }
         if let Some(round) = answered.filter(|_| is_own && !self.setup.has_set_backs()) {
             self.check_advised((from, to), round)?;
         }
@@ -196,6 +201,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let told = if let Message::StateDigest(digest) = envelope.message { Some(digest) } else { None };
         if matches!(envelope.message, Message::RecallAnswer(_)) {
             running.recall.end();
+            running.office.iter_mut().for_each(|office| office.told = Some(self.now));
         }
         let (from_boot, to_boot) = (envelope.from_boot, envelope.to_boot);
         let is_promise =

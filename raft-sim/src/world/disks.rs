@@ -12,6 +12,11 @@ use crate::machine::Machine;
 use crate::node::{Node, Process};
 use crate::workload::Workload;
 
+/// Whether a batch holds a part of the log.
+pub(super) fn is_of_log(ops: &[DiskOp]) -> bool {
+    ops.iter().any(|op| matches!(op, DiskOp::Sync { file } if file.starts_with(SEGMENTS)))
+}
+
 impl<S: Machine, W: Workload<S>> World<S, W> {
     /// Starts the next operation of a node's job, or ends the job.
     pub(super) fn begin_op(&mut self, node: usize) -> Result<(), Failure> {
@@ -170,11 +175,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     fn job_done(&mut self, node: usize) -> Result<(), Failure> {
         let job = self.nodes[node].job.take();
-        let is_of_log = |op: &DiskOp| matches!(op, DiskOp::Sync { file } if file.starts_with(SEGMENTS));
-        let is_of_log = job.is_some_and(|job| job.ops.iter().any(is_of_log));
+        let is_of_log = job.is_some_and(|job| is_of_log(&job.ops));
         let now = self.now;
         if let Some(running) = self.nodes[node].running_mut() {
-            running.batch_began = None;
+            running.writes.end_batch();
             running.batches.end(now, is_of_log);
             running.office.iter_mut().filter(|_| is_of_log).for_each(|office| office.note_sync(now));
         }

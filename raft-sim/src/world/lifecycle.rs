@@ -10,6 +10,7 @@ use raft_core::{Index, RestoreError};
 use super::office::Batches;
 use super::promises::Recall;
 use super::rounds::Rounds;
+use super::stalls::Writes;
 use super::{Event, World};
 use crate::counts::{Effect, Tally};
 use crate::disk::Loss;
@@ -262,7 +263,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             seal_from: None,
             rounds: Rounds::default(),
             batches: Batches::default(),
-            batch_began: None,
+            writes: Writes::default(),
+            rejoining: self.rejoining(),
             steps_down: None,
             office: None,
             campaigns_since: None,

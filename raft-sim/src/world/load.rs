@@ -135,10 +135,14 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         Ok(())
     }
 
-    /// Commands come to a leader that is about to hand over, if the run has had a load, and disks write any entry within an election timeout.
+    /// Whether the run has a steady load, in the chaos or after it.
+    pub(super) fn has_load(&self) -> bool {
+        self.deployment.steady > 0 || self.deployment.catch_up_bytes > 0
+    }
+
+    /// Commands come to a leader that is about to hand over, if the run has had a load.
     pub(super) fn begin_load_in_transfer(&mut self) -> Result<(), Failure> {
-        let is_slow = self.cycle() > self.round_trip() + self.setup.settings.election_timeout;
-        if is_slow || (self.deployment.steady == 0 && self.deployment.catch_up_bytes == 0) {
+        if !self.has_load() {
             return Ok(());
         }
         self.counts.tally(Tally::TransfersUnderLoad);

@@ -87,6 +87,8 @@ pub(crate) struct Office {
     configured: (Index, u64),
     /// When it was first seen as a leader that the cluster has removed.
     removed: Option<u64>,
+    /// When a member last told it what it has heard of it.
+    pub(super) told: Option<u64>,
     /// The leader's clock jumped ahead or changed its rate, so the time that it counted is not visible.
     pub(super) is_excused: bool,
     /// More time has passed than the leader counted: it was quiet, or its clock was set back.
@@ -278,6 +280,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
                 synced: None,
                 configured: (Index(0), now),
                 removed: None,
+                told: None,
                 is_excused: false,
                 hides_time: false,
             };
@@ -288,7 +291,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(());
         };
         // A late answer may tell a leader that its disk is a copy. Whether that is true is judged when it stops.
-        let is_copy = running.replica.status().abstaining && self.nodes[node].repeats_boots;
+        let is_copy = office.told == Some(now) && self.nodes[node].repeats_boots;
         if is_removed || is_copy {
             return Ok(());
         }

@@ -34,7 +34,10 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             Refused::Busy(Limit::UnsyncedBytes) => {
                 replica.raft().memory().unsynced >= settings.unsynced_bytes_max
             }
-            Refused::Busy(Limit::OldestWrite(age)) => replica.status().oldest_write == Some(*age),
+            Refused::Busy(Limit::OldestWrite(age)) => {
+                let now = self.nodes[node].clock.at(self.now);
+                running.lost_time || running.writes.busy_since.is_some_and(|since| now.since(since) >= *age)
+            }
             Refused::Busy(Limit::DiskReserve) => running.reserve_from.is_some(),
             Refused::Busy(Limit::Forwards) => ticket.0 >= FORWARDS_MAX,
             Refused::Busy(Limit::OfLeader) => settings.forwarding,

@@ -94,9 +94,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.plan_writing(node);
             return Ok(());
         }
-        let before = running.replica.status().snapshot;
+        let before = running.replica.raft().snapshot_last();
         running.replica.handle_snapshot_written(now, &writing.written);
-        let is_taken = running.replica.status().snapshot == writing.written.meta().last;
+        let is_taken = running.replica.raft().snapshot_last() == writing.written.meta().last;
         let meta = writing.written.meta();
         if limit.is_some_and(|most| meta.length > most) {
             self.counts.tally(Tally::SnapshotsTooLong);

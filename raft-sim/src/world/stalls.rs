@@ -2,14 +2,69 @@
 //!
 //! Each stall of a run ends, and then the cluster works again. So the rules for progress do not notice a leader that sits it out.
 
+use raft_core::journal::DiskOp;
+use raft_core::{Instant, LogId, Term};
+
 use super::World;
+use super::disks::is_of_log;
 use super::office::PATIENCE_TIMEOUTS;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
+use crate::node::Running;
 use crate::oracle::is_quorum;
 use crate::workload::Workload;
 
+/// How long the writes of a process have waited, by its clock. A seal is a batch, but no write: the core does not see it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Writes {
+    /// Since when the disk has worked without a break.
+    pub(super) busy_since: Option<Instant>,
+    /// Since when a write has waited for the batch under way.
+    waiting_since: Option<Instant>,
+    /// The host has asked for a seal since the last break.
+    may_seal: bool,
+    /// While that batch may be a seal: the term and the end of the log at its beginning. A change of them is a write.
+    sealed: Option<(Term, LogId)>,
+}
+
+impl Writes {
+    pub(super) fn ask_for_seal(&mut self) {
+        self.may_seal = true;
+    }
+
+    /// The batch is done, or the clock no longer shows when it began.
+    pub(super) fn end_batch(&mut self) {
+        (self.waiting_since, self.sealed) = (None, None);
+    }
+}
+
 impl<S: Machine, W: Workload<S>> World<S, W> {
+    /// A batch begins.
+    pub(super) fn note_batch(&mut self, node: usize, ops: &[DiskOp]) {
+        let (reading, view) = (self.nodes[node].clock.at(self.now), self.view(node));
+        let Some(running) = self.nodes[node].running_mut() else { return };
+        running.batches.begin(self.now);
+        let writes = &mut running.writes;
+        writes.busy_since.get_or_insert(reading);
+        writes.sealed =
+            view.filter(|_| writes.may_seal && !is_of_log(ops)).map(|view| (view.term, view.last));
+        writes.waiting_since = writes.sealed.is_none().then_some(reading);
+    }
+
+    /// A node has no action left.
+    pub(super) fn note_writes(&mut self, node: usize) {
+        let sealed = self.nodes[node].running().and_then(|running| running.writes.sealed);
+        let has_written = |sealed| self.view(node).is_some_and(|view| (view.term, view.last) != sealed);
+        let waiting_since = sealed.is_some_and(has_written).then(|| self.nodes[node].clock.at(self.now));
+        let is_idle = self.nodes[node].job.is_none();
+        let Some(Running { writes, .. }) = self.nodes[node].running_mut() else { return };
+        if is_idle {
+            *writes = Writes::default();
+        } else if waiting_since.is_some() {
+            (writes.waiting_since, writes.sealed) = (waiting_since, None);
+        }
+    }
+
     /// A node handled a tick.
     pub(super) fn check_stalled_leader(&self, node: usize) -> Result<(), Failure> {
         let Some(running) = self.nodes[node].running().filter(|running| running.leads) else { return Ok(()) };
@@ -32,10 +87,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         Err(Failure::new(FailureKind::Invariant, "stalled-disk", what))
     }
 
-    /// For how long one batch has kept a write of the core waiting, by the node's clock. The batch itself may be a seal, which the core does not see.
+    /// For how long one batch has kept a write waiting.
     fn stall_of(&self, node: usize) -> Option<u64> {
-        let running = self.nodes[node].running()?;
-        let span = self.nodes[node].clock.at(self.now).since(running.batch_began?);
-        Some(span.min(running.replica.status().oldest_write?).0)
+        let since = self.nodes[node].running()?.writes.waiting_since?;
+        Some(self.nodes[node].clock.at(self.now).since(since).0)
     }
 }

@@ -5,6 +5,7 @@
 use super::World;
 use super::liveness::Leadership;
 use crate::counts::Effect;
+use crate::exemptions::Exemption;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
 use crate::schedule::{FaultKind, nodes_of};
@@ -37,15 +38,14 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             let votes = voters.contains(self.members[*node]);
             votes && *node != before.leader && !self.nodes[*node].damaged && self.is_at_peace(*node)
         };
-        let is_due = has_transfers && self.can_vote_in_time();
-        let Some(to) = nodes_of(members).find(is_healthy).filter(|_| is_due) else { return Ok(None) };
+        let Some(to) = nodes_of(members).find(is_healthy).filter(|_| has_transfers) else { return Ok(None) };
         self.begin_load_in_transfer()?;
         let (id, now) = (self.members[to].id, self.nodes[before.leader].clock.at(self.now));
         if let Some(running) = self.nodes[before.leader].running_mut()
             && let Err(why) = running.replica.transfer_leadership(now, Some(id))
         {
             let what = format!("n{} does not hand over to n{}: {why}", before.leader + 1, to + 1);
-            return Err(Failure::new(FailureKind::Liveness, "transfer", what));
+            return self.fail_transfer(what).map(|()| None);
         }
         self.note_handover(before.leader, now);
         self.trace(Some(before.leader), "last transfer", || format!("to {id}"));
@@ -75,6 +75,16 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(false);
         }
         let what = format!("n{} was to succeed n{}: {}", to + 1, before.leader + 1, self.state_of(members));
-        Err(Failure::new(FailureKind::Liveness, "transfer", what))
+        self.fail_transfer(what).map(|()| true)
+    }
+
+    /// A transfer has failed. Only links and disks that are too slow for the election timeout explain that.
+    fn fail_transfer(&mut self, what: String) -> Result<(), Failure> {
+        let is_batch_slow = self.cycle() > self.round_trip() + self.setup.settings.election_timeout;
+        if self.can_vote_in_time() && !(self.has_load() && is_batch_slow) {
+            return Err(Failure::new(FailureKind::Liveness, "transfer", what));
+        }
+        self.counts.exempt(Exemption::SlowTransfer);
+        Ok(())
     }
 }

@@ -14,7 +14,7 @@
 use std::collections::BTreeMap;
 
 use raft_core::message::{Envelope, Message};
-use raft_core::{Boot, Index, LogId, Term, WaitsFor};
+use raft_core::{Boot, Index, LogId, Term};
 
 use super::World;
 use super::office::is_sign_of_life;
@@ -296,11 +296,11 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// A node handled a message.
     pub(super) fn note_took(&mut self, from: usize, to: usize, envelope: &Envelope) {
-        let waits = |running: &Running<S>| running.replica.status().waits_for == WaitsFor::Recall;
+        let waits = |running: &Running<S>| running.announced.is_none_or(|change| change.leader.is_none());
         if matches!(envelope.message, Message::SnapshotChunk(_))
             && self.nodes[to].running().is_some_and(waits)
         {
-            return; // It drops what its leader sends, until the others have told what they heard of it.
+            return; // It may drop what its leader sends, until the others have told what they heard of it.
         }
         // A leader refuses the requests of an incarnation that its configuration has replaced.
         let replaces = |running: &Running<S>| {

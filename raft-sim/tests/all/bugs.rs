@@ -85,6 +85,7 @@ const ORACLES: [&str; 76] = [
     "repeatable-run",
     "silent-waking",
     "slow-answer",
+    "slow-start",
     "snapshot-allocated",
     "stalled-disk",
     "standstill",

@@ -340,7 +340,8 @@ fn every_size_of_cluster_and_of_run_is_drawn() {
         *sizes.entry(setup.voters).or_default() += 1;
     }
     assert!((1..=7).all(|voters| sizes.get(&voters).is_some_and(|runs| *runs > 100)), "{sizes:?}");
-    let is_long = |setup: &&Setup| setup.events >= 80_000 && setup.mode != Mode::Losses;
+    // A short run with a steady load has up to 108,000 events.
+    let is_long = |setup: &&Setup| setup.events >= 110_000 && setup.mode != Mode::Losses;
     let long = setups().iter().filter(is_long).count();
     assert!((25..=60).contains(&per_mille(long, setups().len())), "{long} long runs");
     // Where throughput before and after losses is compared, the load is steady.
