@@ -44,7 +44,7 @@ exemptions! {
         "A round trip or four syncs take longer than `election_timeout`, or two round trips and four syncs longer than `proposal_timeout`. \
          That is never so with the default settings. No progress is demanded, if a node says that one of the two must be raised. \
          If only the sum of a round trip and the syncs is too long, only a priority may go unheeded.",
-    SlowTransfer "slow-transfer" 40
+    SlowTransfer "slow-transfer" 10
         "A round trip and the syncs of an election may take longer than `election_timeout`, or under load the longest batch may. \
          The last transfer of the leadership is tried all the same, and fails. All other rules still hold.",
     LongCommand "long-command" 40

@@ -108,6 +108,8 @@ pub(crate) struct Progress {
     pub(crate) round: Round,
     /// The highest round sent in a heartbeat.
     pub(crate) round_asked: Round,
+    /// That round when the last probe left.
+    round_probed: Round,
     /// The highest round in which the peer said that it is quiet.
     pub(crate) quiet: Round,
     /// The latest feature level that the peer knows.
@@ -120,7 +122,7 @@ pub(crate) struct Progress {
     pub(crate) advanced: Option<Instant>,
     /// The peer abstains until it has acknowledged this index: see `abstention.rs`.
     pub(crate) repaired_at: Index,
-    /// The peer has asked what is known of it, and has answered no heartbeat since.
+    /// The peer may be in its rollback check: it has answered no heartbeat and no probe since it asked what is known of it.
     pub(crate) is_starting: bool,
     /// Whether the peer gets messages twice while it catches up.
     pub(crate) doubling: Doubling,
@@ -167,6 +169,7 @@ impl Progress {
             pace: Pace::default(),
             round: Round(0),
             round_asked: Round(0),
+            round_probed: Round(0),
             quiet: Round(0),
             feature_level: FeatureLevel::default(),
             commit_told: Index(0),
@@ -187,9 +190,16 @@ impl Progress {
         self.feature_level = FeatureLevel::default();
     }
 
-    /// The peer answers a heartbeat. During its rollback check it dropped all that came, so a probe goes out again without a timeout.
-    pub(crate) fn handle_started(&mut self) {
-        if core::mem::take(&mut self.is_starting) && matches!(self.mode, Mode::Probe { sent: Some(_) }) {
+    /// Whether an answer to this round is the peer's first one, although a probe left in an earlier round: it was down, or in its rollback
+    /// check.
+    pub(crate) fn has_missed_beginning(&self, round: Round) -> bool {
+        self.boot == Boot(0) && self.round_probed < round
+    }
+
+    /// The peer answers a heartbeat. If it has just started, it missed all that came before, so a probe goes out again without a timeout.
+    pub(crate) fn handle_started(&mut self, has_missed: bool) {
+        let has_missed = core::mem::take(&mut self.is_starting) || has_missed;
+        if has_missed && matches!(self.mode, Mode::Probe { sent: Some(_) }) {
             self.probe();
         }
     }
@@ -248,7 +258,7 @@ impl Progress {
     pub(crate) fn sent(&mut self, want: Want, last: Index, bytes: u64, at: Instant) {
         let append = Sent { first: want.first, last, bytes, at, first_at: at, repeats: 0, is_lost: false };
         match &mut self.mode {
-            Mode::Probe { sent } => *sent = Some(append),
+            Mode::Probe { sent } => (*sent, self.round_probed) = (Some(append), self.round_asked),
             Mode::Pipeline(window) if want.is_repeat => {
                 let lost = window.appends.iter_mut().find(|sent| sent.is_lost);
                 let sent = lost.expect("a repeat is wanted only while one is lost");
@@ -279,7 +289,7 @@ impl Progress {
     /// The peer holds all entries through `matched` durably. Returns whether that is new.
     pub(crate) fn acknowledge(&mut self, matched: Index, now: Instant) -> bool {
         let (news, is_same) = (matched > self.matched, matched == self.matched);
-        self.matched = self.matched.max(matched);
+        (self.matched, self.is_starting) = (self.matched.max(matched), false);
         if news {
             self.advanced = Some(now);
         }
@@ -397,6 +407,7 @@ impl Progress {
         let after = hint.map_or(Index(1), Index::next);
         self.next = after.min(refused).max(self.matched.next());
         self.probe();
+        self.is_starting = false;
     }
 
     /// The peer has appends beyond `through`, but lacks the entries after `after` through there: they are late, or lost. Returns

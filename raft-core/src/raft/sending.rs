@@ -69,7 +69,8 @@ impl Leader {
 fn next_message(node: &mut Node, peer: &mut Progress, round: Round) -> Option<Message> {
     let want = peer.wants(&node.config, node.log.last().index);
     match want {
-        Some(want) if want.first <= node.log.base().index && is_silent(node, peer) => {}
+        // A peer in its rollback check would drop the pieces.
+        Some(want) if want.first <= node.log.base().index && (peer.is_starting || is_silent(node, peer)) => {}
         Some(want) if want.first <= node.log.base().index => {
             // The log no longer has the entries that the peer needs. The base is above 0, so there is a snapshot at or above it.
             let snapshot =

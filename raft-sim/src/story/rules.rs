@@ -230,7 +230,7 @@ pub const RULES: &[Rule] = &[
     rule("slow-answer", "Response too slow",
         "A healthy server answers each request in time.", OWN, "world/answers.rs"),
     rule("slow-start", "Restarted follower waits for a timer",
-        "On links that lose nothing, a server that has started gets the entries that it lacks at once.",
+        "On links that lose nothing, a server that has started gets what it lacks after its first heartbeat.",
         OWN, "world/rejoining.rs"),
     rule("late-answer", "Follower answered too late",
         "A follower answers each heartbeat round of its leader at once.", OWN, "world/rounds.rs"),

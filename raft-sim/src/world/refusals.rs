@@ -36,7 +36,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             }
             Refused::Busy(Limit::OldestWrite(age)) => {
                 let now = self.nodes[node].clock.at(self.now);
-                running.lost_time || running.writes.busy_since.is_some_and(|since| now.since(since) >= *age)
+                let has_lasted = |since| running.lost_time || now.since(since) >= *age;
+                age.0 >= self.nodes[node].election_timeout / 2
+                    && running.writes.busy_since.is_some_and(has_lasted)
             }
             Refused::Busy(Limit::DiskReserve) => running.reserve_from.is_some(),
             Refused::Busy(Limit::Forwards) => ticket.0 >= FORWARDS_MAX,

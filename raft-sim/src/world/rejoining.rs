@@ -1,10 +1,10 @@
-//! A node that starts in the healed core and lacks committed entries gets them without a timer, if the links lose nothing.
+//! A node that starts in the healed core and lacks committed entries waits for no retransmission, if the links lose nothing.
 //!
 //! During its rollback check, it drops what its leader sends. Then it answers a heartbeat. Within a [cycle](World::cycle) from there,
-//! and the time of a slow sync and a slow read, entries or a piece of a snapshot must arrive.
+//! and the time of a slow sync and a slow read, entries, a piece of a snapshot or the next probe must arrive.
 
-use raft_core::Term;
 use raft_core::message::Message;
+use raft_core::{Index, Term};
 
 use super::World;
 use crate::counts::Tally;
@@ -18,22 +18,34 @@ use crate::workload::Workload;
 pub(crate) enum Rejoining {
     /// It follows nobody yet.
     Started,
-    /// It has followed the leader of this term since then, and has got nothing of what it lacks.
-    Follows { term: Term, since: u64 },
+    /// It follows the leader of this term, and has waited since then. Its log still ends there.
+    Follows { term: Term, since: u64, end: Index },
 }
 
 /// The parts of a leader's message that count here.
 #[derive(Clone, Copy)]
 pub(super) struct OfLeader {
     term: Term,
-    is_heartbeat: bool,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Heartbeat,
+    Append,
+    Piece,
 }
 
 impl OfLeader {
     pub(super) fn of(message: &Message) -> Option<OfLeader> {
-        let is_heartbeat = matches!(message, Message::Heartbeat(_));
-        let is_data = matches!(message, Message::Append(_) | Message::SnapshotChunk(_));
-        (is_heartbeat || is_data).then(|| OfLeader { term: message.term(), is_heartbeat })
+        let kind = if matches!(message, Message::Heartbeat(_)) {
+            Kind::Heartbeat
+        } else if matches!(message, Message::Append(_)) {
+            Kind::Append
+        } else {
+            matches!(message, Message::SnapshotChunk(_)).then_some(Kind::Piece)?
+        };
+        Some(OfLeader { term: message.term(), kind })
     }
 }
 
@@ -57,21 +69,30 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         if (raft.leader(), raft.term()) != (Some(self.members[from]), message.term) {
             return Ok(());
         }
-        let next = match rejoining {
-            Rejoining::Follows { term, since } if term == message.term => {
-                self.check_unfed(to, self.now - since)?;
-                self.counts.tally_many(Tally::Rejoined, (!message.is_heartbeat).into());
-                Some(rejoining)
+        let is_named = self.nodes[from]
+            .running()
+            .is_some_and(|leader| leader.replica.raft().configuration().names(self.members[to]));
+        self.update_view(to);
+        let (term, since, end) = (message.term, self.now, self.end_of(to));
+        let next = match (rejoining, message.kind) {
+            _ if !is_named => None,
+            (Rejoining::Follows { term: before, .. }, _) if before != term => None,
+            (Rejoining::Follows { since: before, end: had, .. }, kind) => {
+                self.check_unfed(to, since - before)?;
+                let is_fed = kind == Kind::Piece || end != had;
+                self.counts.tally_many(Tally::Rejoined, is_fed.into());
+                // A probe that brings nothing is a step too.
+                let since = if kind == Kind::Heartbeat { before } else { since };
+                (!is_fed).then_some(Rejoining::Follows { term, since, end })
             }
-            Rejoining::Follows { .. } => None,
-            Rejoining::Started => {
+            (Rejoining::Started, Kind::Heartbeat) => {
                 let is_in_core = self.reachable() >> from & self.reachable() >> to & 1 == 1;
-                let is_due = is_in_core && self.end_of(to) < self.commit_of(from);
-                is_due.then_some(Rejoining::Follows { term: message.term, since: self.now })
+                (is_in_core && end < self.commit_of(from)).then_some(Rejoining::Follows { term, since, end })
             }
+            (Rejoining::Started, Kind::Append | Kind::Piece) => None,
         };
         if let Some(running) = self.nodes[to].running_mut() {
-            running.rejoining = next.filter(|_| message.is_heartbeat);
+            running.rejoining = next;
         }
         Ok(())
     }

@@ -23,7 +23,9 @@ pub(crate) struct Writes {
     waiting_since: Option<Instant>,
     /// The host has asked for a seal since the last break.
     may_seal: bool,
-    /// While that batch may be a seal: the term and the end of the log at its beginning. A change of them is a write.
+    /// The term and the end of the log when the last batch began. A change of them is a write.
+    written: Option<(Term, LogId)>,
+    /// The same, while the batch under way may be a seal, and no write waits for it.
     sealed: Option<(Term, LogId)>,
 }
 
@@ -46,8 +48,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         running.batches.begin(self.now);
         let writes = &mut running.writes;
         writes.busy_since.get_or_insert(reading);
-        writes.sealed =
-            view.filter(|_| writes.may_seal && !is_of_log(ops)).map(|view| (view.term, view.last));
+        let present = view.map(|view| (view.term, view.last));
+        let is_same = std::mem::replace(&mut writes.written, present) == present;
+        writes.sealed = present.filter(|_| writes.may_seal && is_same && !is_of_log(ops));
         writes.waiting_since = writes.sealed.is_none().then_some(reading);
     }
 
@@ -59,7 +62,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let is_idle = self.nodes[node].job.is_none();
         let Some(Running { writes, .. }) = self.nodes[node].running_mut() else { return };
         if is_idle {
-            *writes = Writes::default();
+            *writes = Writes { written: writes.written, ..Writes::default() };
         } else if waiting_since.is_some() {
             (writes.waiting_since, writes.sealed) = (waiting_since, None);
         }

@@ -45,7 +45,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             && let Err(why) = running.replica.transfer_leadership(now, Some(id))
         {
             let what = format!("n{} does not hand over to n{}: {why}", before.leader + 1, to + 1);
-            return self.fail_transfer(what).map(|()| None);
+            return self.fail_transfer(what, false).map(|()| None);
         }
         self.note_handover(before.leader, now);
         self.trace(Some(before.leader), "last transfer", || format!("to {id}"));
@@ -75,13 +75,13 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(false);
         }
         let what = format!("n{} was to succeed n{}: {}", to + 1, before.leader + 1, self.state_of(members));
-        self.fail_transfer(what).map(|()| true)
+        let is_batch_slow = self.cycle() > self.round_trip() + self.setup.settings.election_timeout;
+        self.fail_transfer(what, self.has_load() && is_batch_slow).map(|()| true)
     }
 
     /// A transfer has failed. Only links and disks that are too slow for the election timeout explain that.
-    fn fail_transfer(&mut self, what: String) -> Result<(), Failure> {
-        let is_batch_slow = self.cycle() > self.round_trip() + self.setup.settings.election_timeout;
-        if self.can_vote_in_time() && !(self.has_load() && is_batch_slow) {
+    fn fail_transfer(&mut self, what: String, waits_for_batch: bool) -> Result<(), Failure> {
+        if self.can_vote_in_time() && !waits_for_batch {
             return Err(Failure::new(FailureKind::Liveness, "transfer", what));
         }
         self.counts.exempt(Exemption::SlowTransfer);

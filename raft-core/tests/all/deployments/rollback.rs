@@ -26,6 +26,64 @@ fn a_server_catches_up_as_soon_as_its_rollback_check_is_over() {
     assert!(took < 100, "{took} ms");
 }
 
+/// The same with a snapshot, of which several pieces are sent at once.
+#[test]
+fn a_server_gets_its_snapshot_as_soon_as_its_rollback_check_is_over() {
+    let seldom = Span::from_millis(300);
+    let config =
+        Config { retransmit_min: seldom, retransmit_after: seldom, trailing_entries: 4, ..Config::default() };
+    let mut cluster = Deployment::led(3, 2, settings(config));
+    cluster.crash(3);
+    cluster.pad_and_compact(256);
+    cluster.loses = |envelope| matches!(envelope.message, Message::SnapshotChunk(_));
+    cluster.start(3);
+    cluster.run(150);
+    cluster.loses = |_| false;
+    cluster.far = Some((2, Span::from_millis(5)));
+    cluster.start(3);
+    let applied = cluster.at(1).applied();
+    let took = cluster.run_until(|cluster| cluster.at(3).applied() >= applied);
+    assert!(took < 150, "{took} ms");
+}
+
+/// The leader has never heard of this server, and the server asks nobody.
+#[test]
+fn a_server_that_was_down_at_the_election_catches_up_after_its_first_heartbeat() {
+    let seldom = Span::from_millis(300);
+    let config = Config {
+        retransmit_min: seldom,
+        retransmit_after: seldom,
+        recall_timeout: Span(0),
+        ..Config::default()
+    };
+    let mut cluster = Deployment::led(3, 2, settings(config));
+    cluster.crash(3);
+    cluster.make_leader(2);
+    cluster.start(3);
+    let applied = cluster.at(2).applied();
+    let took = cluster.run_until(|cluster| cluster.at(3).applied() >= applied);
+    assert!(took < 100, "{took} ms");
+}
+
+/// The new leader was a follower when the server asked it. Server 4 never answers.
+#[test]
+fn a_server_catches_up_with_a_leader_that_was_elected_during_its_rollback_check() {
+    let seldom = Span::from_millis(300);
+    let config = Config { retransmit_min: seldom, retransmit_after: seldom, ..Config::default() };
+    let mut cluster = Deployment::led(5, 2, settings(config));
+    cluster.crash(5);
+    cluster.write(1, "b");
+    cluster.crash(4);
+    cluster.start(5);
+    cluster.run(5);
+    let now = cluster.now;
+    cluster.at(1).transfer_leadership(now, Some(NodeId(2))).unwrap();
+    let applied = cluster.at(1).applied();
+    let took = cluster.run_until(|cluster| cluster.at(5).applied() >= applied);
+    assert_eq!(cluster.leader(), Some(2));
+    assert!(took < 200, "{took} ms");
+}
+
 /// Only servers 1 and 2 have "b". If one of them forgot it unnoticed, it could elect server 3.
 #[test]
 fn a_directory_that_is_set_back_within_a_term_loses_no_write() {
