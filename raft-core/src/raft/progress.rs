@@ -196,10 +196,10 @@ impl Progress {
         self.boot == Boot(0) && self.round_probed < round
     }
 
-    /// The peer answers a heartbeat. If it has just started, it missed all that came before, so a probe goes out again without a timeout.
+    /// The peer answers a heartbeat. If it has just started, it missed all that came before, and gets that again without a timeout.
     pub(crate) fn handle_started(&mut self, has_missed: bool) {
         let has_missed = core::mem::take(&mut self.is_starting) || has_missed;
-        if has_missed && matches!(self.mode, Mode::Probe { sent: Some(_) }) {
+        if has_missed && matches!(self.mode, Mode::Probe { sent: Some(_) } | Mode::Snapshot(_)) {
             self.probe();
         }
     }

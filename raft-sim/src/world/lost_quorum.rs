@@ -30,7 +30,8 @@ pub(crate) struct LostQuorum {
     /// As bits.
     pub(super) lost: u16,
     founder: usize,
-    are_back: bool,
+    /// Since when they are back.
+    back: Option<u64>,
 }
 
 impl<S: Machine, W: Workload<S>> World<S, W> {
@@ -43,20 +44,23 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         members: u16,
         leadership: Leadership,
     ) -> Result<Option<Stage>, Failure> {
-        let Some(known @ LostQuorum { lost, are_back, .. }) = self.lost_quorum else {
+        let Some(known @ LostQuorum { lost, back, .. }) = self.lost_quorum else {
             let Some(left) = self.draw_survivor(members) else { return Ok(None) };
             self.found_anew(members, left)?;
             return Ok(Some(Stage::Asking { deadline: self.bound() }));
         };
-        if !are_back {
+        let Some(back) = back else {
             self.hide_founder(members, lost);
             self.bring_back(known);
             let until = self.now + STAY_TIMEOUTS * self.longest_timeout();
             return Ok(Some(Stage::Staying { until, leadership }));
-        }
+        };
+        // A member recovers, asks the others, and writes what it has learned.
+        let until = back + STAY_TIMEOUTS * self.longest_timeout() + 3 * self.cycle();
         // One whose log is lost knows nobody, and elects nobody.
         match nodes_of(lost).find(|node| self.is_at_peace(*node)) {
             None => Ok(None),
+            Some(_) if self.now < until => Ok(Some(Stage::Staying { until, leadership })),
             Some(node) => {
                 let state = self.state_of(lost);
                 let what = format!("n{} is back, and goes on in an epoch that is over: {state}", node + 1);
@@ -67,7 +71,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
 
     /// The lost members start from their old disks.
     fn bring_back(&mut self, known: LostQuorum) {
-        self.lost_quorum = Some(LostQuorum { are_back: true, ..known });
+        self.lost_quorum = Some(LostQuorum { back: Some(self.now), ..known });
         let asks_first = self.config(0).raft.recall_timeout.0 > 0;
         if !asks_first || self.round_trip() > self.setup.settings.election_timeout {
             self.excuse_all(Exemption::TwoEpochs);
@@ -110,7 +114,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
     /// While the cluster of the new epoch grows, its processes end, until the lost members are back.
     pub(super) fn disturb_regrowth(&mut self, members: u16) -> Result<(), Failure> {
         let growing = self.operator.wants(REGROWTH);
-        let Some(lost) = self.lost_quorum.filter(|lost| growing && !lost.are_back) else { return Ok(()) };
+        let Some(lost) = self.lost_quorum.filter(|lost| growing && lost.back.is_none()) else {
+            return Ok(());
+        };
         let all: Vec<usize> = nodes_of(members).collect();
         let is_there = |node: &usize| self.nodes[*node].running().is_some();
         match self.choices.below(self.fault_stream, DISTURBED) {
@@ -156,7 +162,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Err(Failure::new(FailureKind::Invariant, "epoch", what));
         };
         self.oracles.founded_anew(left, anew.epoch);
-        self.lost_quorum = Some(LostQuorum { epoch: anew.epoch, lost, founder: left, are_back: false });
+        self.lost_quorum = Some(LostQuorum { epoch: anew.epoch, lost, founder: left, back: None });
         let client = &mut self.clients[0];
         (client.finished, client.closing) = (false, 0);
         self.grow_again(left, lost)
