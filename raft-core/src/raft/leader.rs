@@ -179,10 +179,9 @@ impl Leader {
 
     pub(super) fn handle_heartbeat_answer(&mut self, node: &mut Node, from: Sender, m: &HeartbeatAnswer) {
         let asked = self.round;
-        let has_missed = self.peer(from.member).is_some_and(|peer| peer.has_missed_beginning(m.round));
         if let Some(peer) = self.peer_answered(node, from, m.round) {
             peer.feature_level = m.feature_level;
-            peer.handle_started(has_missed);
+            peer.handle_started(m.round);
             if m.is_quiet && m.round <= asked {
                 peer.quiet = peer.quiet.max(m.round);
             } else if m.round > peer.quiet {

@@ -124,6 +124,8 @@ pub(crate) struct Progress {
     pub(crate) repaired_at: Index,
     /// The peer may be in its rollback check: it has answered no heartbeat and no probe since it asked what is known of it.
     pub(crate) is_starting: bool,
+    /// The peer has answered no probe of this leader, and no heartbeat that left after one.
+    is_new: bool,
     /// Whether the peer gets messages twice while it catches up.
     pub(crate) doubling: Doubling,
 }
@@ -177,6 +179,7 @@ impl Progress {
             advanced: None,
             repaired_at: Index(0),
             is_starting: false,
+            is_new: true,
             doubling: Doubling::default(),
         }
     }
@@ -190,17 +193,15 @@ impl Progress {
         self.feature_level = FeatureLevel::default();
     }
 
-    /// Whether an answer to this round is the peer's first one, although a probe left in an earlier round: it was down, or in its rollback
-    /// check.
-    pub(crate) fn has_missed_beginning(&self, round: Round) -> bool {
-        self.boot == Boot(0) && self.round_probed < round
-    }
-
-    /// The peer answers a heartbeat. If it has just started, it missed all that came before, and gets that again without a timeout.
-    pub(crate) fn handle_started(&mut self, has_missed: bool) {
-        let has_missed = core::mem::take(&mut self.is_starting) || has_missed;
-        if has_missed && matches!(self.mode, Mode::Probe { sent: Some(_) } | Mode::Snapshot(_)) {
-            self.probe();
+    /// The peer answers a heartbeat of this round. If it has just started, it missed all that came before, and gets that again without
+    /// a timeout. A new leader can tell that only by a round that has overtaken its probe.
+    pub(crate) fn handle_started(&mut self, round: Round) {
+        let is_overtaken = self.is_new && self.round_probed < round;
+        if core::mem::take(&mut self.is_starting) || is_overtaken {
+            self.is_new = false;
+            if matches!(self.mode, Mode::Probe { sent: Some(_) } | Mode::Snapshot(_)) {
+                self.probe();
+            }
         }
     }
 
@@ -289,7 +290,8 @@ impl Progress {
     /// The peer holds all entries through `matched` durably. Returns whether that is new.
     pub(crate) fn acknowledge(&mut self, matched: Index, now: Instant) -> bool {
         let (news, is_same) = (matched > self.matched, matched == self.matched);
-        (self.matched, self.is_starting) = (self.matched.max(matched), false);
+        self.matched = self.matched.max(matched);
+        (self.is_starting, self.is_new) = (false, false);
         if news {
             self.advanced = Some(now);
         }
@@ -407,7 +409,7 @@ impl Progress {
         let after = hint.map_or(Index(1), Index::next);
         self.next = after.min(refused).max(self.matched.next());
         self.probe();
-        self.is_starting = false;
+        (self.is_starting, self.is_new) = (false, false);
     }
 
     /// The peer has appends beyond `through`, but lacks the entries after `after` through there: they are late, or lost. Returns
@@ -504,6 +506,35 @@ fn note_loss(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::membership::Configuration;
+    use crate::snapshot::SnapshotMeta;
+    use crate::types::LogId;
+
+    #[test]
+    fn a_snapshot_begins_anew_only_for_a_peer_that_has_missed_it() {
+        let configuration = Configuration::of_voters([]);
+        let snapshot = SnapshotMeta { last: LogId::default(), configuration, length: 100, digest: 0 };
+        let mut peer = Progress::new(Index(1), Instant(0));
+        peer.mode = Mode::Snapshot(Box::new(Transfer::new(snapshot)));
+        peer.handle_started(Round(0));
+        assert!(matches!(peer.mode, Mode::Snapshot(_)));
+        peer.handle_started(Round(1));
+        assert!(matches!(peer.mode, Mode::Probe { sent: None }));
+    }
+
+    #[test]
+    fn an_answer_to_a_late_heartbeat_does_not_hide_that_a_probe_was_missed() {
+        let config = Config::default();
+        let mut peer = Progress::new(Index(1), Instant(0));
+        peer.round_asked = Round(5);
+        for (round, is_repeated) in [(4, false), (5, false), (6, true), (7, false)] {
+            if let Some(want) = peer.wants(&config, Index(1)) {
+                peer.sent(want, Index(1), 100, Instant(1));
+            }
+            peer.handle_started(Round(round));
+            assert_eq!(peer.wants(&config, Index(1)).is_some(), is_repeated, "round {round}");
+        }
+    }
 
     #[test]
     fn an_idle_window_frees_its_memory() {

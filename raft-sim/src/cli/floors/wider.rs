@@ -17,7 +17,7 @@ const SHARES: &[(Tally, Needs, u64)] = &[
     (Tally::SteadyCommands, |_| true, 222),
     (Tally::CaughtUp, |_| true, 88),
     (Tally::CaughtUpByLog, |_| true, 33),
-    (Tally::Rejoined, |_| true, 20),
+    (Tally::Rejoined, |_| true, 73),
     (Tally::LargeClusters, |_| true, 15),
     (Tally::SlowRestores, |_| true, 651),
     (Tally::WrongLeaders, |_| true, 17),
