@@ -156,6 +156,8 @@ pub(crate) struct Running<S: Machine> {
     pub(crate) writing: Option<Writing>,
     /// Work on incoming snapshots, beside the batches.
     pub(crate) receiving: Option<Job>,
+    /// The last operation of that work has waited for the node's own snapshot.
+    pub(crate) is_receiving_late: bool,
     /// The files of incoming snapshots.
     pub(crate) incoming: BTreeSet<String>,
     /// The reads under way, by number. If the node led when it requested a read, its term is there too.

@@ -55,6 +55,7 @@ tallies! {
     LatePromises "promises that arrived after a rollback of their sender",
     WrongAnswers "answers from a wrong state",
     FarPriorities "runs with a preferred voter that is too far away",
+    RacingSnapshots "incoming snapshots that waited for the node's own",
     LongSegments "runs with segments of the default size",
     LeasesAndTransfers "runs with leases and transfers",
     LeasesAndQuiescence "runs with leases and quiescence",

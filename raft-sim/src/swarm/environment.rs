@@ -98,7 +98,7 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     // Only an operator can give the new epoch other members than its founder.
     setup.loses_quorum |= one_in(d, 4) && deployment.is_managed;
     if origin == Origin::Fitted && !wishes.is_users {
-        openings::draw(setup, d);
+        openings::draw(setup, &mut deployment, d);
     }
     let stream = d.stream("environment", 3, 0);
     draw_machines(setup, &mut deployment, &mut d.of(stream), origin, wishes);

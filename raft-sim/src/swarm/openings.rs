@@ -1,6 +1,6 @@
 //! Some runs begin with a few faults in an order that chance hardly ever finds. The drawn faults follow.
 
-use super::{Mode, Setup, one_in};
+use super::{Deployment, Mode, Setup, one_in};
 use crate::choices::Draw;
 use crate::schedule::{Change, Fault, FaultKind, Shape, Target};
 
@@ -11,13 +11,14 @@ const TIMEOUTS: u64 = 28;
 type Move = (u64, u64, FaultKind);
 
 /// Replaces the first faults of some runs.
-pub(super) fn draw(setup: &mut Setup, d: &mut Draw<'_>) {
+pub(super) fn draw(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
     if setup.voters < 3 || setup.lives > 1 {
         return;
     }
     let moves = match setup.spares {
         0 if one_in(d, 8) => wrong_state(setup, d),
         1.. if setup.mode == Mode::Swarm && one_in(d, 3) => unknown_leader(setup),
+        _ if setup.mode == Mode::Swarm && one_in(d, 6) => racing_snapshots(setup, deployment),
         _ => return,
     };
     let timeout = setup.settings.election_timeout;
@@ -51,4 +52,12 @@ fn unknown_leader(setup: &mut Setup) -> Vec<Move> {
         (8, 6, FaultKind::Change(Change::To { voters: (2 << newcomer) - 1, learners: 0 })),
         (14, 3, FaultKind::Transfer(Some(newcomer))),
     ]
+}
+
+/// Leaders come back with a tail, and get a snapshot while they take one of their own.
+fn racing_snapshots(setup: &mut Setup, deployment: &mut Deployment) -> Vec<Move> {
+    // A node that has just taken a snapshot has nothing to cover by another one.
+    (setup.settings.trailing_entries, setup.settings.snapshot_after_bytes) = (0, 64 << 10);
+    deployment.has_racing_snapshots = true;
+    [4, 12, 20].map(|at| (at, 5, FaultKind::Overtake)).to_vec()
 }

@@ -283,6 +283,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             started_from,
             too_long: None,
             lost_time: false,
+            is_receiving_late: false,
         }));
         self.prepare_state(node);
         self.note_restored(node);

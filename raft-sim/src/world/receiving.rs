@@ -4,7 +4,7 @@ use raft_core::journal::{DiskOp, ReceiveJob};
 
 use super::lifecycle::Crash;
 use super::{Event, World};
-use crate::counts::Effect;
+use crate::counts::{Effect, Tally};
 use crate::disk::SECTOR;
 use crate::disk_ops::{bytes_of, is_sync};
 use crate::failure::Failure;
@@ -42,7 +42,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         generation: u32,
         event: Event,
     ) -> Result<(), Failure> {
-        if !self.is_op_over(node, generation, event) {
+        if !self.is_op_over(node, generation, event) || self.awaits_own_snapshot(node)? {
             return Ok(());
         }
         self.count_event(event, generation.into());
@@ -91,6 +91,41 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         self.watch.installed(node, &before, &after);
         self.drain(node)
+    }
+
+    /// Whether an incoming snapshot, of which only the last sync is missing, waits for one that the node takes now. It is then
+    /// installed while the batch that records the other one is under way, and that batch still speaks of the old tail.
+    fn awaits_own_snapshot(&mut self, node: usize) -> Result<bool, Failure> {
+        if !self.deployment.has_racing_snapshots {
+            return Ok(false);
+        }
+        let has_tail = self.view(node).is_some_and(|view| view.last.index > view.commit);
+        let is_due = has_tail && !self.is_closing();
+        let Some(running) = self.nodes[node].running_mut() else { return Ok(false) };
+        let is_ending = |job: &Job| {
+            job.next + 1 == job.ops.len() && job.ops.iter().any(|op| matches!(op, DiskOp::Sync { .. }))
+        };
+        let has_waited = std::mem::take(&mut running.is_receiving_late);
+        if has_waited || !is_due || !running.receiving.as_ref().is_some_and(is_ending) {
+            return Ok(false);
+        }
+        let generation = self.nodes[node].generation;
+        self.ask_for_snapshot(node)?;
+        if self.nodes[node].generation != generation {
+            return Ok(true);
+        }
+        let Some(running) = self.nodes[node].running_mut() else { return Ok(true) };
+        running.is_receiving_late = running.writing.is_some();
+        Ok(running.is_receiving_late)
+    }
+
+    /// The node's own snapshot is written. An incoming one that has waited for it goes on.
+    pub(super) fn resume_receiving(&mut self, node: usize) {
+        if self.nodes[node].running().is_some_and(|running| running.is_receiving_late) {
+            self.counts.tally(Tally::RacingSnapshots);
+            let generation = self.nodes[node].generation;
+            self.plan(self.now + 1, Event::ReceivingDone { node: node as u8, generation });
+        }
     }
 
     /// The state that a process leaves if it ends during this work: a part of the present write.

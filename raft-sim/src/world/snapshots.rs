@@ -116,6 +116,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.check_replaced(node, before)?;
             self.send_old_snapshot(node);
         }
+        self.resume_receiving(node);
         self.drain(node)
     }
 
