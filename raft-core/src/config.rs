@@ -64,6 +64,7 @@ pub struct Config {
     /// Unacknowledged chunks of a snapshot to one follower.
     pub chunks_in_flight_max: usize,
     /// Entries that stay in the log although a snapshot covers them, so that a follower that lags a little needs no snapshot.
+    /// Those that are more than 8 MiB before the end of the log go all the same, unless `cache_bytes_max` is too small to tell.
     pub trailing_entries: u64,
     /// While a follower receives a snapshot, or catches up on entries that it covers, no newer one replaces it until this many
     /// bytes of later entries are applied. It should hold all that clients write during one transfer.

@@ -50,6 +50,7 @@ use crate::config::ConfigError;
 use crate::error::RestoreError;
 
 pub use directory::{Directory, ReadBytes, ReadFailed, perform};
+pub(crate) use found_anew::found_anew_by;
 pub use found_anew::{FoundAnewError, FoundedAnew, found_anew};
 pub use identity::initialise;
 pub use index::LoadPlan;

@@ -7,10 +7,12 @@ pub mod command;
 mod config;
 mod digests;
 mod forward;
+mod found_ahead;
 mod membership;
 mod plain;
 pub mod recording;
 mod request;
+mod room;
 pub mod sessions;
 #[cfg(doc)]
 mod snapshots;
@@ -30,8 +32,10 @@ use serde::de::DeserializeOwned;
 pub use self::action::{ActionOf, ReplicaAction};
 pub use self::begin_with::begin_with;
 pub use self::config::ReplicaConfig;
+pub use self::found_ahead::found_anew_ahead;
 pub use self::plain::{Plain, PlainMachine};
 pub use self::request::{Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
+pub use self::room::DiskUse;
 pub use self::snapshots::{LoadJob, LoadOutcome, RestoreJob, RestoredState, SnapshotJob};
 pub use self::state_machine::StateMachine;
 pub use self::stop::StopReason;
@@ -93,6 +97,8 @@ pub struct Replica<S: StateMachine> {
     snapshotting: bool,
     /// The host requested a snapshot.
     snapshot_wanted: bool,
+    /// The disk had no room for the last snapshot, and the host has not requested another one since.
+    is_snapshot_put_off: bool,
     /// The last snapshot was too long.
     refused: Option<snapshots::TooLong>,
     /// The host said that the state is damaged. A snapshot of the leader replaces it. Until then, it answers no query.
@@ -138,6 +144,7 @@ impl<S: StateMachine> Replica<S> {
             restoring: None,
             snapshotting: false,
             snapshot_wanted: false,
+            is_snapshot_put_off: false,
             refused: None,
             is_damaged: false,
             stopped: None,
@@ -248,7 +255,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// The disk has less room than the host keeps in reserve, or has enough again. While it has too little, this node refuses proposals,
-    /// also those that it would forward. See [`Raft::handle_disk_low`].
+    /// also those that it would forward, but for commands that [free room](StateMachine::frees_room). See [`Raft::handle_disk_low`].
     pub fn handle_disk_low(&mut self, is_low: bool) {
         self.raft.handle_disk_low(is_low);
     }
@@ -455,7 +462,7 @@ impl<S: StateMachine> Replica<S> {
         }
         if self.raft.is_leader() {
             let bytes = self.encode(command)?;
-            let id = self.raft.propose(now, bytes)?;
+            let id = self.propose_to_core(now, bytes)?;
             self.tickets.insert(ticket, Waiting::Logged(id));
             return Ok(());
         }
@@ -463,7 +470,7 @@ impl<S: StateMachine> Replica<S> {
         let other = leader.filter(|leader| *leader != self.raft.identity().member);
         match other {
             Some(to) if self.config.forwarding => {
-                self.raft.check_disk_reserve()?;
+                self.check_disk_for(command)?;
                 self.forward(self.now, ticket, to, command)
             }
             Some(_) | None => {

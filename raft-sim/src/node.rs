@@ -169,6 +169,8 @@ pub(crate) struct Running<S: Machine> {
     pub(crate) started_from: Index,
     /// The last index of a snapshot that was too long, unless its host has asked for another one since.
     pub(crate) too_long: Option<Index>,
+    /// The bytes of the snapshot that was put off, until the disk has room for so many.
+    pub(crate) put_off: Option<u64>,
     /// Its clock was set back.
     pub(crate) lost_time: bool,
 }

@@ -285,6 +285,7 @@ fn take_step<S: Machine, W: Workload<S>>(world: &mut World<S, W>, steps: &mut u6
             if steps.is_multiple_of(4 * LOOK_EVERY) {
                 world.note_advice();
                 world.enlarge_disks();
+                world.retry_snapshots()?;
                 world.check_calm()?;
                 world.part_laggard();
                 world.want_late_news()?;

@@ -84,7 +84,8 @@ impl core::error::Error for FoundAnewError {}
 /// operations that are returned, then start the member as ever. `random` is a random number: two members that are founded anew by mistake
 /// get different epochs.
 ///
-/// All sessions expire. This is also the way back to a backup: restore one directory, and found the cluster anew from it.
+/// All sessions expire. The indexes of lost entries are used again: if clients see them, take
+/// [`found_anew_ahead`](crate::replica::found_anew_ahead). This is also the way back to a backup: restore one directory, and found the cluster anew from it.
 ///
 /// Members that come back from the dead stop as soon as they reach a member of the new epoch, **also if they were well and only cut off**.
 /// If that was a mistake, shut the new cluster down, and found it anew once more from the best of them. Those that reach no member of the new epoch may go on as a
@@ -92,10 +93,16 @@ impl core::error::Error for FoundAnewError {}
 ///
 /// # Errors
 /// Nothing is to be written: see [`FoundAnewError`].
-pub fn found_anew(
+pub fn found_anew(journal: Journal, restored: &Restored, random: u64) -> Result<FoundedAnew, FoundAnewError> {
+    found_anew_by(journal, restored, random, |_, _| ())
+}
+
+/// The same. `edit` may change the write that makes the member the only one.
+pub(crate) fn found_anew_by(
     mut journal: Journal,
     restored: &Restored,
     random: u64,
+    edit: impl FnOnce(&mut Journal, &mut Write),
 ) -> Result<FoundedAnew, FoundAnewError> {
     let before = restored.configuration().clone();
     let (identity, old) = (restored.identity(), restored.hard_state());
@@ -118,11 +125,12 @@ pub fn found_anew(
     let entry =
         Entry { term, index: last.index.next(), payload: Payload::Configuration(Box::new(configuration)) };
     // A damaged member abstains until it is alone: in the old epoch its vote would be worth nothing.
-    let alone = Write {
+    let mut alone = Write {
         hard_state: Some(HardState { term, vote: None, abstaining: old.abstaining }),
         append: vec![entry].into(),
         ..Write::default()
     };
+    edit(&mut journal, &mut alone);
     let at_peace = Write { hard_state: Some(HardState { term, ..HardState::default() }), ..Write::default() };
     // A damaged log may end before the commit index, which must not come to mean the new entries there.
     let covered = restored.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);

@@ -222,6 +222,17 @@ impl Journal {
         }
     }
 
+    /// A plan was not carried out, and has left no file.
+    pub(crate) fn give_up_snapshot(&mut self) {
+        self.snapshots.planned = None;
+    }
+
+    /// About how many bytes are left in the last segment after all queued writes.
+    pub(crate) fn segment_room(&self) -> u64 {
+        let queued: u64 = self.queue.iter().map(|persist| entries_size(&persist.write.append)).sum();
+        self.position.bytes.saturating_sub(self.position.offset as u64 + queued)
+    }
+
     /// Takes a piece of an incoming snapshot. A poisoned journal drops it.
     ///
     /// # Panics

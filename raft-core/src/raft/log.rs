@@ -172,6 +172,13 @@ impl Log {
         self.sum_of(self.count_before(through.next())).saturating_sub(self.sum_of(self.count_before(from)))
     }
 
+    /// The last entry that more than so many bytes of the log begin with, if the entries in memory show that.
+    pub(crate) fn before_last_bytes(&self, bytes: u64) -> Option<Index> {
+        let above = self.bytes().checked_sub(bytes).filter(|above| *above > 0)?;
+        let count = self.cache.partition_point(|cached| cached.sum < self.sum_before + above);
+        self.cache.get(count).map(|cached| cached.entry.index)
+    }
+
     /// How many of the entries in memory are before an index.
     fn count_before(&self, index: Index) -> usize {
         let count = index.0.saturating_sub(self.cached_from().0);

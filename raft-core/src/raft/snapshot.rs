@@ -9,6 +9,9 @@ use crate::membership::Configuration;
 use crate::snapshot::{Discard, SnapshotMeta};
 use crate::types::{Index, LogId};
 
+/// Trailing entries stay only within so many bytes of the end of the log: a thousand long ones would fill a disk.
+const TRAILING_BYTES_MAX: u64 = 8 << 20;
+
 impl Raft {
     /// Takes a snapshot of the host's state machine. The snapshot is complete, checked and synced, and so is its directory. The
     /// entries that it covers are discarded, except for `trailing_entries`, and for those that a follower is catching up on.
@@ -110,6 +113,8 @@ impl Node {
     /// `trailing_entries`, and for those that the disk does not have yet: they must still be written. Those after `needed` stay too.
     pub(super) fn compact(&mut self, snapshot: SnapshotMeta, needed: Option<Index>) {
         let kept = Index(snapshot.last.index.0.saturating_sub(self.config.trailing_entries));
+        let too_old = self.log.before_last_bytes(TRAILING_BYTES_MAX);
+        let kept = too_old.map_or(kept, |too_old| kept.max(too_old.min(snapshot.last.index)));
         let kept = kept.min(self.durability.log_durable()).min(needed.unwrap_or(kept));
         let through = self.log.id_at(kept.max(self.log.base().index)).unwrap_or(self.log.base());
         self.durability.discard(Discard { snapshot: snapshot.clone(), through });

@@ -59,7 +59,7 @@ impl<I> SnapshotJob<I> {
     /// this file, so the operations may run in parallel with the batches.
     ///
     /// # Errors
-    /// `perform` failed: call `handle_disk_failed`. Or the state machine wrote different bytes the second time: call
+    /// `perform` failed: call `handle_disk_failed`, or `handle_snapshot_put_off` if there was only no room. Or the state machine wrote different bytes the second time: call
     /// `handle_snapshot_failed`.
     pub fn write<E>(
         &self,
@@ -102,10 +102,10 @@ pub(super) fn read_content<S: StateMachine>(
 /// A snapshot to read into a state machine, on any thread. Pass the result to `handle_restored`.
 #[derive(Clone, Debug)]
 pub struct RestoreJob {
-    plan: RestorePlan,
+    pub(super) plan: RestorePlan,
     pub(super) last: LogId,
-    sessions_max: usize,
-    session_bytes_max: u64,
+    pub(super) sessions_max: usize,
+    pub(super) session_bytes_max: u64,
 }
 
 /// The state and the sessions that a snapshot contains.
@@ -178,6 +178,7 @@ impl<S: StateMachine> Replica<S> {
     /// new to cover, no snapshot is being written or restored, and no follower is receiving the current one.
     pub fn take_snapshot(&mut self) {
         self.snapshot_wanted = true;
+        self.is_snapshot_put_off = false;
     }
 
     /// The state of this node's state machine is damaged, and its disk is whole: requests a snapshot of the leader, which replaces the
@@ -231,6 +232,7 @@ impl<S: StateMachine> Replica<S> {
         if !is_wanted
             || !is_new
             || self.snapshotting
+            || self.is_snapshot_put_off
             || self.is_damaged
             || self.restoring.is_some()
             || self.raft.is_snapshot_pinned()

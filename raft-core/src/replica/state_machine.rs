@@ -41,4 +41,14 @@ pub trait StateMachine {
     fn digest(&self) -> Option<u64> {
         None
     }
+    /// Whether a command never makes the state larger, and may make it smaller: a deletion. Such a command is taken also while
+    /// the disk is [low](super::Replica::handle_disk_low), so that users can make room.
+    fn frees_room(_command: &Self::Command) -> bool {
+        false
+    }
+    /// About how many bytes [`write`](StateMachine::write) would write now, if that is cheap to tell. A host keeps room for the
+    /// next snapshot by it, and takes one when the state has shrunk: see [`Replica::disk_use`](super::Replica::disk_use).
+    fn snapshot_bytes(&self) -> Option<u64> {
+        None
+    }
 }

@@ -55,6 +55,7 @@ tallies! {
     LatePromises "promises that arrived after a rollback of their sender",
     WrongAnswers "answers from a wrong state",
     FarPriorities "runs with a preferred voter that is too far away",
+    SnapshotsPutOff "snapshots that a host put off for lack of room",
     RacingSnapshots "incoming snapshots that waited for the node's own",
     LongSegments "runs with segments of the default size",
     LeasesAndTransfers "runs with leases and transfers",

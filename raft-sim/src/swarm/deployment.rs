@@ -50,6 +50,8 @@ pub(crate) struct Deployment {
     pub(crate) has_flaky_disks: bool,
     /// A node with a tail takes a snapshot while another one comes in, and its disk finishes the former just before the latter.
     pub(crate) has_racing_snapshots: bool,
+    /// A host whose disk is too small for its own snapshot goes on without it. Otherwise its process ends.
+    pub(crate) puts_off_snapshots: bool,
     /// A wrong state has wrong data, and not only a wrong digest.
     pub(crate) has_wrong_answers: bool,
     /// After the healing, a follower must catch up on a state of so many bytes under steady writes. 0: there is no such stage.
@@ -171,6 +173,7 @@ impl Deployment {
             ("a slow state machine".to_owned(), Deployment { apply_time: 0, ..same() }),
             ("small disks".to_owned(), Deployment { disk_bytes: None, ..same() }),
             ("flaky disks".to_owned(), Deployment { has_flaky_disks: false, ..same() }),
+            ("snapshots that are put off".to_owned(), Deployment { puts_off_snapshots: false, ..same() }),
             ("racing snapshots".to_owned(), Deployment { has_racing_snapshots: false, ..same() }),
             ("wrong answers".to_owned(), Deployment { has_wrong_answers: false, ..same() }),
             ("damage beyond repair".to_owned(), Deployment { is_reckless: false, ..same() }),

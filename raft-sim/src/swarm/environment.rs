@@ -216,6 +216,7 @@ fn draw_machines(
 ) {
     deployment.has_flaky_disks = one_in(d, 6);
     deployment.disk_bytes = one_in(d, 6).then(|| d.log_uniform(64 << 10, 2 << 20));
+    deployment.puts_off_snapshots = deployment.disk_bytes.is_some_and(|bytes| bytes % 2 == 1);
     deployment.apply_time = if one_in(d, 12) { d.log_uniform(10, 10_000) } else { 0 };
     if wishes.is_users {
         return;

@@ -5,6 +5,7 @@
 
 use super::World;
 use crate::counts::Tally;
+use crate::failure::Failure;
 use crate::machine::Machine;
 use crate::workload::Workload;
 
@@ -38,6 +39,34 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             self.nodes[node].short_since.get_or_insert(self.now);
         }
         self.tell_room(node);
+    }
+
+    /// Whether a host goes on whose own snapshot has found no room.
+    pub(super) fn is_put_off(&self, node: usize) -> bool {
+        self.deployment.puts_off_snapshots && self.now >= self.nodes[node].condition.full_until
+    }
+
+    /// A host goes on without its snapshot of so many bytes.
+    pub(super) fn put_off_snapshot(&mut self, node: usize, bytes: u64) -> Result<(), Failure> {
+        self.counts.tally(Tally::SnapshotsPutOff);
+        self.trace(Some(node), "snapshot put off", || format!("no room for {bytes} bytes"));
+        let Some(running) = self.nodes[node].running_mut() else { return Ok(()) };
+        running.replica.handle_snapshot_put_off();
+        running.put_off = Some(bytes);
+        self.resume_receiving(node);
+        self.drain(node)
+    }
+
+    /// The hosts ask for the snapshots that they have put off, where there is room now.
+    pub(crate) fn retry_snapshots(&mut self) -> Result<(), Failure> {
+        for node in 0..self.nodes.len() {
+            let one = &self.nodes[node];
+            let put_off = one.running().and_then(|running| running.put_off);
+            if put_off.is_some_and(|bytes| one.capacity.saturating_sub(one.disk.used()) >= bytes) {
+                self.ask_for_snapshot(node)?;
+            }
+        }
+        Ok(())
     }
 
     /// The operator looks at what the hosts have said. Returns whether a disk was too small until now.

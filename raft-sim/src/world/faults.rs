@@ -269,7 +269,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         }
         if let Some(running) = self.nodes[node].running_mut() {
             running.replica.take_snapshot();
-            running.too_long = None;
+            (running.too_long, running.put_off) = (None, None);
         }
         self.drain(node)?;
         if self.nodes[node].running().is_some_and(is_writing) {

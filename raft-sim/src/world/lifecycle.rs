@@ -282,6 +282,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             copied: (0, Index(0)),
             started_from,
             too_long: None,
+            put_off: None,
             lost_time: false,
             is_receiving_late: false,
         }));

@@ -195,6 +195,7 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         let members = self.members_of(core);
         self.note_advice();
         self.follow_advice(core)?;
+        self.retry_snapshots()?;
         if self.enlarge_disks() {
             // The fault has lasted until now.
             self.phase =

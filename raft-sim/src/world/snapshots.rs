@@ -82,8 +82,12 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(());
         };
         let op = writing.job.ops[writing.job.next].clone();
-        if let Some(effect) = self.end_op(node, &op)? {
-            return self.disk_failed(node, effect);
+        match (self.end_op(node, &op)?, &op) {
+            (None, _) => {}
+            (Some(Effect::DiskFull), DiskOp::Create { bytes, .. }) if self.is_put_off(node) => {
+                return self.put_off_snapshot(node, *bytes);
+            }
+            (Some(effect), _) => return self.disk_failed(node, effect),
         }
         writing.job.next += 1;
         let is_done = writing.job.next == writing.job.ops.len();

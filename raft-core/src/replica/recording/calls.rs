@@ -180,6 +180,12 @@ impl<S: StateMachine> Recorder<S> {
         self.replica.handle_snapshot_written(now, written);
     }
 
+    /// See [`Replica::handle_snapshot_put_off`](crate::replica::Replica::handle_snapshot_put_off).
+    pub fn handle_snapshot_put_off(&mut self) {
+        self.note(self.replica.reading, || Event::NoRoom(u64::MAX));
+        self.replica.handle_snapshot_put_off();
+    }
+
     /// See [`Replica::handle_snapshot_failed`](crate::replica::Replica::handle_snapshot_failed).
     pub fn handle_snapshot_failed(&mut self, now: Instant, what: &str) {
         self.note(now, || Event::SnapshotFailed(Cow::Borrowed(what)));

@@ -28,7 +28,7 @@ pub enum Event<'a> {
     BatchDone,
     /// `handle_receive_done`
     ReceiveDone,
-    /// `handle_no_room`, after so many operations.
+    /// `handle_no_room`, after so many operations. With `u64::MAX`: `handle_snapshot_put_off`.
     NoRoom(u64),
     /// `handle_disk_failed`
     DiskFailed,

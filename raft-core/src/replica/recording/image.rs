@@ -34,6 +34,7 @@ pub(super) struct Image {
     restoring: Option<LogId>,
     snapshotting: bool,
     snapshot_wanted: bool,
+    is_snapshot_put_off: bool,
     refused: Option<TooLong>,
     is_damaged: bool,
 }
@@ -60,6 +61,7 @@ impl Image {
             restoring: replica.restoring,
             snapshotting: replica.snapshotting,
             snapshot_wanted: replica.snapshot_wanted,
+            is_snapshot_put_off: replica.is_snapshot_put_off,
             refused: replica.refused,
             is_damaged: replica.is_damaged,
         })
@@ -98,6 +100,7 @@ impl Image {
             restoring: self.restoring,
             snapshotting: self.snapshotting,
             snapshot_wanted: self.snapshot_wanted,
+            is_snapshot_put_off: self.is_snapshot_put_off,
             refused: self.refused,
             is_damaged: self.is_damaged,
             stopped: None,

@@ -57,6 +57,7 @@ impl<S: StateMachine<Query = ()>> Player<S> {
             Event::Tick => replica.tick(now),
             Event::BatchDone => replica.handle_batch_done(now),
             Event::ReceiveDone => replica.handle_receive_done(now),
+            Event::NoRoom(u64::MAX) => replica.handle_snapshot_put_off(),
             Event::NoRoom(performed) => replica.handle_no_room(now, performed as usize),
             Event::DiskFailed => replica.handle_disk_failed(now),
             Event::DiskLow(is_low) => replica.handle_disk_low(is_low),

@@ -48,6 +48,7 @@ const SHARES: &[(Tally, Needs, u64)] = &[
     (Tally::LatePromises, |_| true, 22),
     (Tally::WrongAnswers, |_| true, 15),
     (Tally::FarPriorities, |_| true, 24),
+    (Tally::SnapshotsPutOff, |_| true, 4),
     (Tally::RacingSnapshots, |_| true, 15),
     (Tally::LongSegments, |_| true, 5),
     (Tally::LeasesAndTransfers, |_| true, 87),

@@ -1,0 +1,69 @@
+//! A disk that fills: what a host needs to know to keep room, and what goes on while there is little.
+
+use bytes::Bytes;
+
+use super::command::{ReplicaCommand, decode_all};
+use super::{Replica, StateMachine};
+use crate::error::Refused;
+use crate::types::{Instant, LogId};
+
+/// What a session adds to a snapshot beside its responses, at most.
+const SESSION_BYTES: u64 = 64;
+
+/// The room that a replica takes on its disk, and will take. All in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DiskUse {
+    /// The current snapshot. It stays on the disk until the next one is whole.
+    pub snapshot: u64,
+    /// A snapshot that is taken now. Without [`StateMachine::snapshot_bytes`], all commands since the current one count as new data.
+    pub next_snapshot: u64,
+    /// What the log can grow by before it needs another file.
+    pub segment_room: u64,
+}
+
+impl<S: StateMachine> Replica<S> {
+    /// The room that this replica takes on its disk, and will take.
+    #[must_use]
+    pub fn disk_use(&self) -> DiskUse {
+        let snapshot = self.journal.snapshot().map_or(0, |snapshot| snapshot.length);
+        let sessions = self.sessions.bytes() + SESSION_BYTES * self.sessions.count() as u64;
+        let next_snapshot = match self.state.snapshot_bytes() {
+            // The state is empty until the snapshot is read.
+            Some(_) if self.applied < self.raft.snapshot_last().index => snapshot,
+            Some(state) => state.saturating_add(sessions),
+            None => snapshot.saturating_add(self.raft.applied_since_snapshot()),
+        };
+        DiskUse { snapshot, next_snapshot, segment_room: self.journal.segment_room() }
+    }
+
+    /// The disk had no room for a [`SnapshotJob`](super::SnapshotJob), and the host has removed its file. The node goes on with its
+    /// log, and takes no snapshot before the host calls [`take_snapshot`](Replica::take_snapshot).
+    pub fn handle_snapshot_put_off(&mut self) {
+        (self.snapshotting, self.is_snapshot_put_off) = (false, true);
+        self.journal.give_up_snapshot();
+    }
+
+    /// Proposes an encoded [`ReplicaCommand`] to the core.
+    pub(super) fn propose_to_core(&mut self, now: Instant, command: Bytes) -> Result<LogId, Refused> {
+        let is_low = self.raft.check_disk_reserve().is_err();
+        let passes =
+            is_low && ReplicaCommand::decode(&command).is_ok_and(|command| frees_room::<S>(&command));
+        self.raft.handle_disk_low(is_low && !passes);
+        let proposed = self.raft.propose(now, command);
+        self.raft.handle_disk_low(is_low);
+        proposed
+    }
+
+    /// Whether the disk lets this node forward a command.
+    pub(super) fn check_disk_for(&self, command: &ReplicaCommand<'_>) -> Result<(), Refused> {
+        self.raft
+            .check_disk_reserve()
+            .or_else(|refused| if frees_room::<S>(command) { Ok(()) } else { Err(refused) })
+    }
+}
+
+fn frees_room<S: StateMachine>(command: &ReplicaCommand<'_>) -> bool {
+    let ReplicaCommand::Command { body, .. } = command else { return false };
+    decode_all(body).is_ok_and(|command| S::frees_room(&command))
+}
