@@ -7,6 +7,7 @@ pub mod checker;
 pub mod cluster;
 pub mod core_steps;
 pub mod disk;
+pub mod history_read;
 pub mod journal_recover;
 pub mod wire_decode;
 
@@ -14,10 +15,11 @@ pub mod wire_decode;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
-pub const TARGETS: [Target; 5] = [
+pub const TARGETS: [Target; 6] = [
     ("checker", checker::run),
     ("cluster", cluster::run),
     ("core_steps", core_steps::run),
+    ("history_read", history_read::run),
     ("journal_recover", journal_recover::run),
     ("wire_decode", wire_decode::run),
 ];

@@ -23,6 +23,7 @@ mod history;
 mod interner;
 pub mod kv;
 mod model;
+mod multi_register;
 mod part;
 mod problem;
 mod report;
@@ -31,8 +32,8 @@ mod zones;
 
 pub use counterexample::{Counterexample, ShownOperation};
 pub use files::{
-    FileModel, InputError, InputProblem, check_file, check_history, export, export_edn, read_file,
-    read_history,
+    FileModel, HistoryFile, HistoryModel, InputError, InputProblem, check_file, check_history, export,
+    export_edn, read_file, read_history,
 };
 pub use history::{Event, EventKind, History, HistoryError, OperationId, Outcome, ProcessId, Record, Stamp};
 pub use model::{Access, Call, Model, Register, Seen};

@@ -17,6 +17,7 @@ use crate::trace::{Trace, header};
 use crate::why::Why;
 
 pub use history::of_history;
+pub(crate) use history::of_operations;
 
 const HTML: &str = include_str!("page/page.html");
 const CSS: &str = include_str!("page/page.css");
@@ -63,7 +64,7 @@ fn page(title: &str, header: &str, trace: &Trace, story: Option<&StoryOfPage>, w
     let mut packed = GzEncoder::new(Vec::new(), Compression::default());
     let written = write_data(&mut packed, header, trace, story, why).and_then(|()| packed.finish());
     let data = STANDARD.encode(written.expect("a Vec takes all bytes"));
-    let title = title.replace('&', "&amp;").replace('<', "&lt;");
+    let title = title.replace('&', "&amp;").replace('<', "&lt;").replace('{', "&#123;");
     // The longest part comes last, so that it is copied once.
     let parts = [("title", &*title), ("css", CSS), ("script", &SCRIPTS.concat()), ("data", &data)];
     parts.iter().fold(HTML.to_owned(), |html, (name, part)| html.replace(&format!("{{{{{name}}}}}"), part))

@@ -1,31 +1,184 @@
-//! Histories in files: in three foreign formats, and in our own.
+//! Histories in files: in Jepsen's formats, and in our own. The content tells the format, and the name of a file does not.
 
+mod bytes;
 mod edn;
-mod edn_value;
-mod etcd;
-mod jepsen;
+mod events;
+mod export;
 mod jsonl;
+mod meanings;
+mod pairs;
 
 use std::fmt;
-use std::io::Read;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-pub use jepsen::export_edn;
+pub use export::export_edn;
 pub use jsonl::export;
 
-use super::history::HistoryError;
+use super::history::{HistoryError, Outcome};
 use super::kv::{KvHistory, KvModel, stats};
+use super::multi_register::{MultiRegister, TransactionHistory};
 use super::report::Report;
 use super::{Budget, check};
+use crate::{page, text_file};
 
-/// The format of a file, and the model to check it against.
+/// What the clients of a recorded history used.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum HistoryModel {
+    /// Strings by key, each initially empty: `:get`, `:put` and `:append`. A history of registers is taken too.
+    Kv,
+    /// The same, checked as one object.
+    KvNopart,
+    /// Registers, initially nil: `:read`, `:write` and `:cas`.
+    Register,
+    /// A lock, initially free: `:acquire` and `:release`.
+    Mutex,
+    /// Registers that a `:txn` reads and writes at once. One that was never written reads as nil or 0.
+    MultiRegister,
+}
+
+impl std::str::FromStr for HistoryModel {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<HistoryModel, String> {
+        match name {
+            "kv" => Ok(HistoryModel::Kv),
+            "kv-nopart" => Ok(HistoryModel::KvNopart),
+            "etcd" | "register" | "cas-register" => Ok(HistoryModel::Register),
+            "mutex" => Ok(HistoryModel::Mutex),
+            "multi-register" => Ok(HistoryModel::MultiRegister),
+            other => Err(format!(
+                "no model is called {other:?}; use kv, kv-nopart or etcd, or mutex or multi-register"
+            )),
+        }
+    }
+}
+
+impl From<FileModel> for HistoryModel {
+    fn from(model: FileModel) -> HistoryModel {
+        match model {
+            FileModel::Kv => HistoryModel::Kv,
+            FileModel::KvNopart => HistoryModel::KvNopart,
+            FileModel::Etcd => HistoryModel::Register,
+        }
+    }
+}
+
+/// A history that was read from a file, with its model.
+///
+/// ```
+/// use raft_sim::check::{HistoryFile, HistoryModel};
+///
+/// let text = "0 :invoke :acquire nil\n0 :ok :acquire nil\n1 :invoke :acquire nil\n1 :ok :acquire nil\n";
+/// let report = HistoryFile::parse(text.into(), HistoryModel::Mutex)?.check();
+/// assert!(report.verdict.violation().is_some());
+/// # Ok::<(), raft_sim::check::InputError>(())
+/// ```
+#[derive(Clone, Debug)]
+pub struct HistoryFile(Content);
+
+#[derive(Clone, Debug)]
+enum Content {
+    Keys(KvHistory, KvModel),
+    Transactions(TransactionHistory),
+}
+
+impl HistoryFile {
+    /// Reads a file in UTF-8 or UTF-16, which may be compressed with gzip. `docs/histories.md` has the formats and the limits.
+    ///
+    /// # Errors
+    /// The file can't be read, or is no history of this model.
+    pub fn read(path: impl AsRef<Path>, model: HistoryModel) -> Result<HistoryFile, InputError> {
+        let path = path.as_ref();
+        let problem = InputProblem::Unreadable;
+        let bytes = bytes::read(path).map_err(|error| InputError {
+            path: path.into(),
+            line: None,
+            problem: problem(error),
+        })?;
+        HistoryFile::parse(bytes, model).map_err(|error| InputError { path: path.into(), ..error })
+    }
+
+    /// Reads the content of a file that is not compressed.
+    ///
+    /// # Errors
+    /// It is no history of this model.
+    pub fn parse(bytes: Vec<u8>, model: HistoryModel) -> Result<HistoryFile, InputError> {
+        let text = text_file::decode(bytes).map_err(|(line, what)| malformed(line, what));
+        text.and_then(|text| content(&text, model)).map(HistoryFile).map_err(in_memory)
+    }
+
+    /// The number of operations, and of those that were answered.
+    #[must_use]
+    pub fn operations(&self) -> (usize, usize) {
+        fn count<O, A>(history: &super::History<O, A>) -> (usize, usize) {
+            let answered =
+                history.records().iter().filter(|record| matches!(record.outcome, Outcome::Ok { .. }));
+            (history.len(), answered.count())
+        }
+        match &self.0 {
+            Content::Keys(history, _) => count(history),
+            Content::Transactions(history) => count(history),
+        }
+    }
+
+    /// Checks the history, with the default budget.
+    #[must_use]
+    pub fn check(&self) -> Report {
+        match &self.0 {
+            Content::Keys(history, model) => check_history(history, model),
+            Content::Transactions(history) => check(MultiRegister, history, Budget::default()),
+        }
+    }
+
+    /// The page of the history and of its check.
+    #[must_use]
+    pub fn page(&self, title: &str, report: &Report) -> String {
+        match &self.0 {
+            Content::Keys(history, model) => page::of_history(title, history, model, report),
+            Content::Transactions(history) => {
+                page::of_operations(title, history, &MultiRegister, report, |_| None)
+            }
+        }
+    }
+}
+
+fn content(text: &str, model: HistoryModel) -> LineResult<Content> {
+    let (history, kv_model) = if jsonl::is_it(text) {
+        if matches!(model, HistoryModel::Mutex | HistoryModel::MultiRegister) {
+            return Err(malformed(1, "a history in JSON has keys and values; use --model kv"));
+        }
+        jsonl::read(text)?
+    } else {
+        let events = events::read(text)?;
+        match model {
+            HistoryModel::Kv | HistoryModel::KvNopart
+                if events.is_empty() || meanings::are_of_strings(&events) =>
+            {
+                (meanings::strings(&events)?, KvModel::starting_with(""))
+            }
+            HistoryModel::Kv | HistoryModel::KvNopart | HistoryModel::Register => {
+                (meanings::registers(&events)?, KvModel::new())
+            }
+            HistoryModel::Mutex => (meanings::mutex(&events)?, KvModel::starting_with(meanings::FREE)),
+            HistoryModel::MultiRegister => return meanings::transactions(&events).map(Content::Transactions),
+        }
+    };
+    Ok(Content::Keys(
+        history,
+        if model == HistoryModel::KvNopart { kv_model.without_parts() } else { kv_model },
+    ))
+}
+
+/// The models of [`read_file`]. [`HistoryModel`] has more.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FileModel {
     /// Strings by key, checked key by key.
     Kv,
     /// The same, checked as one object.
     KvNopart,
-    /// A log of Jepsen's etcd test: one register.
+    /// Registers, as in Jepsen's etcd test.
     Etcd,
 }
 
@@ -67,6 +220,11 @@ pub enum InputProblem {
 impl fmt::Display for InputProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            InputProblem::Unreadable(error)
+                if matches!(error.kind(), ErrorKind::FileTooLarge | ErrorKind::OutOfMemory) =>
+            {
+                write!(f, "can't be read: {error}; split the history by key")
+            }
             InputProblem::Unreadable(error) => {
                 write!(f, "can't be read: {error}; check the path and the format")
             }
@@ -96,8 +254,13 @@ impl From<HistoryError> for InputProblem {
 /// The result of a reader of lines. An error has the number of the line, and its problem.
 type LineResult<T> = Result<T, (u64, InputProblem)>;
 
-/// A decompressed file can't be larger: 4 GiB.
-const FILE_BYTES_MAX: u64 = 1 << 32;
+fn malformed(line: u64, what: impl Into<String>) -> (u64, InputProblem) {
+    (line, InputProblem::Malformed(what.into()))
+}
+
+fn in_memory((line, problem): (u64, InputProblem)) -> InputError {
+    InputError { path: PathBuf::from("(memory)"), line: Some(line), problem }
+}
 
 /// Reads and checks a file, with the default budget.
 ///
@@ -115,33 +278,15 @@ pub fn check_history(history: &KvHistory, model: &KvModel) -> Report {
     Report { stats: stats(history), ..report }
 }
 
-/// Reads a file. A file whose name ends in `.gz` is decompressed. If the rest of the name ends in `.jsonl`, the file is in our
-/// own format (see [`export`]), and if it ends in `.edn`, the file is Jepsen's `history.edn` (see [`export_edn`]), whatever the model is. All other files are in the format of the model.
+/// Reads a file, as [`HistoryFile::read`] does.
 ///
 /// # Errors
 /// The file can't be read, or is no history.
 pub fn read_file(path: impl AsRef<Path>, model: FileModel) -> Result<(KvHistory, KvModel), InputError> {
-    let path = path.as_ref();
-    let text = read_text(path).map_err(|error| InputError {
-        path: path.to_owned(),
-        line: None,
-        problem: InputProblem::Unreadable(error),
-    })?;
-    let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let jsonl = name.trim_end_matches(".gz").ends_with(".jsonl");
-    let read = if jsonl {
-        jsonl::read(&text)
-    } else if name.trim_end_matches(".gz").ends_with(".edn")
-        || (model == FileModel::Etcd && jepsen::is_it(&text))
-    {
-        jepsen::read(&text).map(|history| (history, KvModel::new()))
-    } else {
-        read_lines(&text, model)
-    };
-    let (history, kv_model) =
-        read.map_err(|(line, problem)| InputError { path: path.to_owned(), line: Some(line), problem })?;
-    let whole = model == FileModel::KvNopart;
-    Ok((history, if whole { kv_model.without_parts() } else { kv_model }))
+    match HistoryFile::read(path, model.into())?.0 {
+        Content::Keys(history, model) => Ok((history, model)),
+        Content::Transactions(_) => unreachable!("no `FileModel` has transactions"),
+    }
 }
 
 /// Reads a history in our own format from memory.
@@ -149,27 +294,5 @@ pub fn read_file(path: impl AsRef<Path>, model: FileModel) -> Result<(KvHistory,
 /// # Errors
 /// The text is no history.
 pub fn read_history(text: &str) -> Result<(KvHistory, KvModel), InputError> {
-    jsonl::read(text).map_err(|(line, problem)| InputError {
-        path: PathBuf::from("(memory)"),
-        line: Some(line),
-        problem,
-    })
-}
-
-fn read_lines(text: &str, model: FileModel) -> LineResult<(KvHistory, KvModel)> {
-    match model {
-        FileModel::Kv | FileModel::KvNopart => Ok((edn::read(text)?, KvModel::starting_with(""))),
-        FileModel::Etcd => Ok((etcd::read(text)?, KvModel::new())),
-    }
-}
-
-fn read_text(path: &Path) -> std::io::Result<String> {
-    let file = std::fs::File::open(path)?;
-    let mut text = String::new();
-    if path.extension().is_some_and(|extension| extension == "gz") {
-        flate2::read::GzDecoder::new(file).take(FILE_BYTES_MAX).read_to_string(&mut text)?;
-    } else {
-        file.take(FILE_BYTES_MAX).read_to_string(&mut text)?;
-    }
-    Ok(text)
+    jsonl::read(text).map_err(in_memory)
 }

@@ -143,7 +143,7 @@ impl fmt::Display for HistoryStats {
             self.operations, self.ok, self.failed, self.pending, self.concurrency_max
         )?;
         if let Some(reads) = self.reads_of_others {
-            write!(f, "; {reads} reads saw another process's write")?;
+            write!(f, "; at least {reads} reads saw another process's write")?;
         }
         Ok(())
     }

@@ -1,28 +1,29 @@
 //! `check`: decides whether a recorded history is linearizable.
 
-use std::io::Write as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 use clap::Args;
 use indicatif::ProgressBar;
-use raft_sim::check::kv::{KvHistory, KvModel};
-use raft_sim::check::{FileModel, Outcome, Report, check_history, read_file};
+use raft_sim::check::{HistoryFile, HistoryModel, Report};
 use raft_sim::failure::FailureKind;
-use raft_sim::page::of_history;
 
-use super::{create, out, parse_duration};
+use super::output::{Output, check_distinct};
+use super::{out, parse_duration};
 
 /// A recorded history, and its model.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CheckArguments {
-    /// The file of the history, such as Jepsen's history.edn; it may be compressed (`.gz`)
+    /// The history: Jepsen's history.edn, history.txt or jepsen.log, or what `replay --history` wrote. It may be compressed
+    /// with gzip
     file: PathBuf,
-    /// The store that the clients used. kv: strings by key, each initially empty, one EDN map a line; kv-nopart: the same, but
-    /// all keys are checked as one object; etcd: one register, initially nil, a Jepsen log
-    #[arg(long, value_name = "kv|kv-nopart|etcd")]
-    model: FileModel,
+    /// What the clients used. kv: strings by key, each initially empty; kv-nopart: the same, but all keys are checked as one
+    /// object; etcd or register: registers with :read, :write and :cas, initially nil; mutex: a lock; multi-register:
+    /// transactions on registers
+    #[arg(long, value_name = "kv|kv-nopart|etcd|mutex|multi-register")]
+    model: HistoryModel,
     /// Give up after this time, with exit code 9
     #[arg(long = "for", value_parser = parse_duration, value_name = "TIME", default_value = "10m")]
     time: Duration,
@@ -33,21 +34,18 @@ pub(crate) struct CheckArguments {
 
 pub(crate) fn main(arguments: &CheckArguments) -> Result<u8, String> {
     let CheckArguments { file, model, time, html } = arguments;
-    let mut html = html.as_ref().map(create).transpose()?;
-    let (history, model) = read_file(file, *model).map_err(|error| error.to_string())?;
-    if !history.records().iter().any(|record| matches!(record.outcome, Outcome::Ok { .. })) {
+    check_distinct([Some(&**file), html.as_deref()])?;
+    let html = html.as_deref().map(Output::at).transpose()?;
+    let history = Arc::new(HistoryFile::read(file, *model).map_err(|error| error.to_string())?);
+    if let (all, 0) = history.operations() {
         return Err(format!(
-            "{}: none of {} operations was answered, so there is nothing to check; is this the format of --model?",
+            "{}: none of {all} operations was answered, so there is nothing to check; is this the format of --model?",
             file.display(),
-            history.len()
         ));
     }
-    let report = check_in_time(history.clone(), model.clone(), *time)?;
-    if let Some(page) = &mut html {
-        let name = file.file_name().unwrap_or_default().to_string_lossy();
-        let text = of_history(&name, &history, &model, &report);
-        let written = page.write_all(text.as_bytes()).and_then(|()| page.flush());
-        written.map_err(|error| format!("can't write the page: {error}"))?;
+    let report = check_in_time(Arc::clone(&history), *time)?;
+    if let Some(page) = html {
+        page.write(&history.page(&file.file_name().unwrap_or_default().to_string_lossy(), &report))?;
     }
     out!("{report}");
     Ok(report.verdict.exit_code())
@@ -55,11 +53,12 @@ pub(crate) fn main(arguments: &CheckArguments) -> Result<u8, String> {
 
 /// Checks a history, and shows that it goes on. If the time is up, the program ends as undecided.
 #[allow(clippy::disallowed_methods, reason = "the check has one thread; this one only waits for it")]
-fn check_in_time(history: KvHistory, model: KvModel, time: Duration) -> Result<Report, String> {
-    let bar = ProgressBar::new_spinner().with_message(format!("checks {} operations", history.len()));
+fn check_in_time(history: Arc<HistoryFile>, time: Duration) -> Result<Report, String> {
+    let bar =
+        ProgressBar::new_spinner().with_message(format!("checks {} operations", history.operations().0));
     bar.enable_steady_tick(Duration::from_millis(200));
     let (done, result) = channel();
-    std::thread::spawn(move || done.send(check_history(&history, &model)));
+    std::thread::spawn(move || done.send(history.check()));
     let report = result.recv_timeout(time);
     bar.finish_and_clear();
     match report {

@@ -43,7 +43,7 @@ pub(crate) struct ReplayArguments {
     /// Write what happened as JSON lines
     #[arg(long, value_name = "FILE")]
     jsonl: Option<PathBuf>,
-    /// Write the clients' operations, as `check` reads them; in Jepsen's format if the name ends in .edn
+    /// Write the clients' operations, as `check` reads them; as EDN if the name ends in .edn
     #[arg(long, value_name = "FILE.jsonl|FILE.edn")]
     history: Option<PathBuf>,
     /// Write a log for ShiViz, with vector clocks
@@ -125,7 +125,7 @@ fn history_for(file: &Path, report: &RunReport) -> Result<String, String> {
     if text.is_empty() {
         return Err("this run has no history: no client asked for anything in it".to_owned());
     }
-    if file.extension().is_none_or(|extension| extension != "edn") {
+    if file.extension().is_none_or(|extension| !extension.eq_ignore_ascii_case("edn")) {
         return Ok(text);
     }
     let (history, _) = read_history(&text).map_err(|error| error.to_string())?;

@@ -118,9 +118,6 @@ pub(crate) fn main(arguments: &RunArguments) -> Result<u8, String> {
     let mut results = hunt.results.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
     // The scheduling of the cores decides which seeds above the first catch were run.
     results.finish(hunt.lowest_caught.into_inner());
-    if let Some(junit) = results.junit.take() {
-        junit.end().map_err(|error| format!("can't write the JUnit file: {error}"))?;
-    }
     if let Some(error) = results.error {
         return Err(error);
     }
@@ -137,6 +134,10 @@ pub(crate) fn main(arguments: &RunArguments) -> Result<u8, String> {
         other_build: None,
         details: arguments.details,
     });
+    if let Some(junit) = results.junit {
+        let lacks_coverage = exit == FailureKind::Gate.exit_code();
+        junit.end(lacks_coverage).map_err(|error| format!("can't write the JUnit file: {error}"))?;
+    }
     Ok(if is_interrupted && exit == EXIT_OK { EXIT_INTERRUPTED } else { exit })
 }
 
@@ -251,7 +252,7 @@ impl Results {
 }
 
 fn begin_junit(path: &PathBuf) -> Result<Junit, String> {
-    Junit::begin(create(path)?).map_err(|error| format!("can't write the JUnit file: {error}"))
+    Junit::begin(create(path)?.into_parts().0).map_err(|error| format!("can't write the JUnit file: {error}"))
 }
 
 fn progress_bar(seeds: &Range<u64>, time: Option<Duration>) -> ProgressBar {

@@ -32,6 +32,15 @@ pub(crate) fn read_path(path: &Path) -> Option<Result<explore::Path, String>> {
     Some(text_file::parse(path, &text, "a file of steps"))
 }
 
+/// The command that repeats a run, if a `Check` wrote its file. Those of release 0.1.0 are known by their folder.
+fn command_of_check(path: &Path, text: &str) -> Option<String> {
+    let setup: serde_json::Value = serde_json::from_str(text).ok()?;
+    let path = std::path::absolute(path).ok()?;
+    let is_in_folder = path.parent().is_some_and(|folder| folder.ends_with("raft-sim-runs"));
+    let by_folder = || is_in_folder.then(|| format!("RAFT_SIM_REPLAY={} cargo test", hint::path(&path)));
+    setup["again"].as_str().map(str::to_owned).or_else(by_folder)
+}
+
 /// Reads a printed setup, which may have been edited.
 pub(crate) fn read(path: &Path) -> Result<Plan, String> {
     let (file, program) = (path.display(), hint::program());
@@ -43,6 +52,11 @@ pub(crate) fn read(path: &Path) -> Result<Plan, String> {
         return Err(format!(
             "{file} has steps that `explore` found, and no setup: `{program} replay {}` shows them",
             hint::path(path)
+        ));
+    }
+    if let Some(again) = command_of_check(path, &text) {
+        return Err(format!(
+            "{file} is a run of a `Check`, and only its test has the state machine for it; repeat it in that project:\n{again}"
         ));
     }
     let plan = text_file::parse_plan(path, &text).map_err(|error| format!("{error}\n{compare}"))?;

@@ -2,15 +2,26 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::kv::{KvHistory, KvModel, Operation};
-use crate::check::{Call, Counterexample, EventKind, Model, Outcome, ProcessId, Report, Verdict};
+use crate::check::kv::{KvHistory, KvModel};
+use crate::check::{Call, Counterexample, EventKind, History, Model, Outcome, ProcessId, Report, Verdict};
 use crate::story::{StoryOfPage, ends_of};
 use crate::trace::{OperationEnd, Record, Trace, What, header_of_history};
 
 /// The page of a history and of its check.
 #[must_use]
 pub fn of_history(name: &str, history: &KvHistory, model: &KvModel, report: &Report) -> String {
-    let trace = records(history, model);
+    of_operations(name, history, model, report, |operation| Some(operation.key.to_string()))
+}
+
+/// The same for any model. `key` names what an operation is on.
+pub(crate) fn of_operations<M: Model>(
+    name: &str,
+    history: &History<M::Operation, M::Answer>,
+    model: &M,
+    report: &Report,
+    key: fn(&M::Operation) -> Option<String>,
+) -> String {
+    let trace = records(history, model, key);
     let story = match &report.verdict {
         Verdict::Violation(found) => Some(contradiction(&trace, found)),
         Verdict::Linearizable { .. } => None,
@@ -28,19 +39,22 @@ fn contradiction(trace: &Trace, found: &Counterexample) -> StoryOfPage {
 }
 
 /// Calls and ends as records. A client that has a new name after an unknown outcome keeps its place.
-fn records(history: &KvHistory, model: &KvModel) -> Trace {
+fn records<M: Model>(
+    history: &History<M::Operation, M::Answer>,
+    model: &M,
+    key: fn(&M::Operation) -> Option<String>,
+) -> Trace {
     let mut trace = Trace::new(true);
     let mut lanes = Lanes::default();
     for (place, event) in (1..).zip(history.events()) {
         let number = event.id.index();
         let record = &history.records()[number];
         let client = lanes.of(record.process);
-        let Operation { key, .. } = &record.operation;
         let operation = number as u64;
         let words = |answer| model.describe(Call { operation: &record.operation, answer });
         let (time, what) = match (event.kind, &record.outcome) {
             (EventKind::Invoke, _) => {
-                let key = Some(key.to_string());
+                let key = key(&record.operation);
                 (record.call.time, What::Called { client, operation, key, asks: words(None) })
             }
             (EventKind::End, Outcome::Ok { answer, at }) => {

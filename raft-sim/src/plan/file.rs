@@ -54,6 +54,9 @@ pub(super) struct Read {
     version: u64,
     #[serde(default)]
     deployment: Deployment,
+    /// In the file of a [`Check`](crate::Check): the command that repeats its run.
+    #[serde(default, rename = "again")]
+    _again: Option<String>,
     seed: u64,
     mode: Mode,
     #[serde(default = "one")]

@@ -162,6 +162,8 @@ pub const RULES: &[Rule] = &[
         "A replica changes nothing but its own state.", OWN, "user/replay.rs"),
     rule("snapshot-restores-state", "Snapshot is incomplete",
         "A state that is restored from a snapshot behaves like the original.", "Raft §7", "user/replay.rs"),
+    rule("unencodable-command", "Command can't be encoded",
+        "A command is read back from the bytes that postcard makes of it.", OWN, "user/kit.rs"),
     rule("repeatable-run", "Run is not reproducible",
         "The same seed gives the same run, in every process.", OWN, "user/leaks.rs"),
     rule("specification", "Response violates the specification",

@@ -89,11 +89,13 @@ pub(super) fn write_page(file: &Path, recorded: &RunReport, why: Option<&Why>) -
     Ok(page)
 }
 
-/// Writes a plan, to be repeated.
+/// Writes a plan, to be repeated. It has the command for that, so that `raft-sim` does not run it with its own state machine.
 pub(super) fn write_plan(file: &Path, plan: &Plan) -> Result<(), String> {
+    let again = serde_json::Value::from(command(file, test_name().as_deref()));
+    let text = plan.to_text().replacen('{', &format!("{{\n  \"again\": {again},"), 1);
     file.parent()
         .map_or(Ok(()), fs::create_dir_all)
-        .and_then(|()| fs::write(file, plan.to_text()))
+        .and_then(|()| fs::write(file, text))
         .map_err(|error| format!("the setup of the run can't be written to {}: {error}", file.display()))
 }
 
@@ -108,5 +110,6 @@ fn command(file: &Path, test: Option<&str>) -> String {
     let release = if cfg!(debug_assertions) { "" } else { " --release" };
     let test = test.map(|test| format!(" -- --exact {test}")).unwrap_or_default();
     // The quotes are for folders with spaces in their names.
-    format!("{REPLAY}='{}' cargo test{release}{package}{test}", file.display())
+    let file = file.display().to_string().replace('\'', "'\\''");
+    format!("{REPLAY}='{file}' cargo test{release}{package}{test}")
 }

@@ -1,7 +1,11 @@
 //! The user's clients and rules in a run: records what clients see and what replicas apply, and judges it.
 
+use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::calls::{call, take_panicked};
 use super::clients::{Clients, Operation};
@@ -128,6 +132,11 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
 
     /// Replays the log alone, to find what is wrong with the state machine itself.
     fn replay(&self) -> Result<(), Failure> {
+        for operation in self.operations.iter().filter(|operation| operation.outcome.answer().is_none()) {
+            if let Ask::Command(command) = &operation.operation {
+                check_encoding(command)?;
+            }
+        }
         let mut queries: Vec<S::Query> = Vec::new();
         let mut known: Vec<String> = Vec::new();
         for operation in self.operations.iter().rev() {
@@ -265,6 +274,23 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
             Err(panic) => panicked(take_panicked().unwrap_or("apply"), &panic_message(panic.as_ref())),
         }
     }
+}
+
+/// A replica refuses a command that does not come back from its bytes, as often as its client tries.
+fn check_encoding<C: Serialize + DeserializeOwned + Debug>(command: &C) -> Result<(), Failure> {
+    let bytes = postcard::to_extend(command, Vec::new());
+    let why = match bytes.and_then(|bytes| postcard::take_from_bytes::<C>(&bytes).map(|(_, rest)| rest.len()))
+    {
+        Ok(0) => return Ok(()),
+        Ok(left) => format!("{left} of its bytes are not read back"),
+        Err(error) => error.to_string(),
+    };
+    let what = format!(
+        "the command {} can't be encoded and read back with postcard ({why}), so every replica refuses it as `Unencodable`. Use \
+         no type that needs a self-describing format: `serde_json::Value`, `untagged`, `flatten`, `skip_serializing_if`",
+        short(command)
+    );
+    Err(Failure::new(FailureKind::Invariant, "unencodable-command", what))
 }
 
 /// The user's own code panicked.

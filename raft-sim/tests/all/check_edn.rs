@@ -1,4 +1,4 @@
-//! Histories in Jepsen's format: a run's history gets the same verdict in both formats, right or wrong.
+//! Histories as EDN: a run's history gets the same verdict in both formats, right or wrong.
 
 use std::path::Path;
 

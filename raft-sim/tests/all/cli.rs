@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use serde_json::Value;
 
-use crate::program::{Folder, raft_sim, short_run};
+use crate::program::{Ended, Folder, SIMULATOR, raft_sim, short_run};
 
 fn history(name: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/histories").join(name);
@@ -330,6 +331,31 @@ fn check_says_where_a_file_is_malformed() {
     raft_sim(&["check", words(&ours), "--model", "kv"]).assert_refused(&[":1: "]);
     for path in [malformed, unzipped, ours] {
         fs::remove_file(path).expect("the file can be removed");
+    }
+}
+
+#[test]
+fn check_keeps_its_input_and_refuses_what_is_too_large_under_a_cap_on_memory() {
+    let folder = Folder::new("limits");
+    let text = "0 :invoke :read nil\n0 :ok :read nil\n";
+    let file = folder.write("{{data}}.txt", text);
+    raft_sim(&["check", &file, "--model", "etcd", "--html", &file]).assert_refused(&["named twice"]);
+    raft_sim(&["check", &file, "--model", "etcd", "--html", &folder.path("page.html")]).exits(0);
+    assert!(fs::read_to_string(folder.path("page.html")).expect("it is written").contains("data}}.txt"));
+
+    let sparse = |name: &str, bytes: u64| {
+        fs::File::create(folder.path(name)).and_then(|file| file.set_len(bytes)).expect("it takes no room");
+        folder.path(name)
+    };
+    let cases = [
+        (sparse("huge", 5 << 30), "more than 4 GiB"),
+        (sparse("large", 3 << 30), "no memory"),
+        (folder.write("deep", "{".repeat(1 << 20)), "inside of each other"),
+        (folder.write("wide", format!("{{:value [{}]}}", "1 ".repeat(20 << 20))), "values in one event"),
+    ];
+    for (file, problem) in cases.iter().filter(|_| cfg!(target_os = "linux")) {
+        let script = "ulimit -v 500000; exec \"$0\" check \"$1\" --model etcd";
+        Ended::of(Command::new("sh").args(["-c", script, SIMULATOR, file])).assert_refused(&[problem]);
     }
 }
 

@@ -65,8 +65,11 @@ fn a_hunt_takes_its_flags_and_writes_its_fields() {
     assert_eq!((&new["v"], &new["seed"]), (&1.into(), &1.into()));
     assert_like(new["fingerprint"].as_str().expect("a hash is text"), "%");
 
+    // The counts are an addition.
+    let xml = folder.read("run.xml");
+    let (head, rest) = xml.split_once(" tests=\"1\" failures=\"0\"").expect("the suite has counts");
     assert_eq!(
-        folder.read("run.xml"),
+        format!("{head}{}", &rest[rest.find('>').expect("the tag ends")..]),
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites><testsuite name=\"raft-sim\">\n\
          <testcase classname=\"raft-sim\" name=\"seed 1\"/>\n</testsuite></testsuites>\n"
     );

@@ -230,3 +230,33 @@ fn long_a_right_machine_passes_in_clusters_of_every_size_with_all_faults_or_none
         }
     }
 }
+
+/// A command that postcard writes, and can't read.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Documents;
+
+impl PlainMachine for Documents {
+    type Command = serde_json::Value;
+    type Response = ();
+    type Query = ();
+    type Answer = ();
+
+    fn apply(&mut self, _: serde_json::Value) {}
+
+    fn query(&self, (): ()) {}
+}
+
+#[test]
+fn a_command_that_cant_be_encoded_is_named_and_only_its_test_replays_it() {
+    let message =
+        failure(Check::plain(Documents, |_| serde_json::json!(1), |_| ()).nodes(1).events(1_000).seeds(0..1));
+    assert!(message.contains("unencodable-command") && message.contains("Number(1)"), "{message}");
+    #[cfg(feature = "cli")]
+    {
+        let again =
+            message.lines().find_map(|line| line.strip_prefix("again: ")).expect("it says how").trim();
+        let text = std::fs::read(again.split('\'').nth(1).expect("it names the file")).expect("it is there");
+        let folder = crate::program::Folder::new("users");
+        crate::program::raft_sim(&["replay", &folder.write("copy.json", text)]).assert_refused(&[again]);
+    }
+}

@@ -1,126 +1,411 @@
-//! Key-value histories, one EDN map a line: `{:process 1, :type :invoke, :f :put, :key "a", :value "b"}`.
+//! Reads EDN (<https://github.com/edn-format/edn>), with what Clojure's printer adds: `##Inf`, ratios, hexadecimal numbers, and maps
+//! with a namespace.
 
-use std::collections::BTreeMap;
+use std::fmt;
 
-use super::{InputProblem, LineResult};
-use crate::check::history::{OperationId, ProcessId};
-use crate::check::kv::{Action, Answer, KvHistory, Operation};
+/// Values inside of values, at most: a file can't exhaust the stack.
+const DEPTH_MAX: u32 = 64;
+/// Values in one event, at most: a short file can't exhaust the memory.
+const VALUES_MAX: u32 = 1 << 20;
 
-/// Reads a history. Blank lines are skipped; all others must be events.
-pub(super) fn read(text: &str) -> LineResult<KvHistory> {
-    let mut history = KvHistory::new();
-    let mut open: BTreeMap<ProcessId, OperationId> = BTreeMap::new();
-    for (number, line) in (1u64..).zip(text.lines()) {
-        if line.trim().is_empty() {
-            continue;
+/// A value. Two values are equal if EDN takes them for equal.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Edn {
+    Nil,
+    Text(String),
+    /// In decimal digits, of any length.
+    Integer(String),
+    /// With its colon.
+    Keyword(String),
+    /// A symbol, a truth value, a character, or a number that is no integer, each in one spelling.
+    Atom(String),
+    /// A vector or a list.
+    List(Vec<Edn>),
+    /// In order.
+    Set(Vec<Edn>),
+    /// In the order of the keys.
+    Map(Vec<(Edn, Edn)>),
+    Tagged(String, Box<Edn>),
+}
+
+impl Edn {
+    /// The word, if it is a keyword.
+    pub(super) fn keyword(&self) -> Option<&str> {
+        if let Edn::Keyword(word) = self { Some(word) } else { None }
+    }
+
+    /// The number, if it is an integer of this type.
+    pub(super) fn integer<N: std::str::FromStr>(&self) -> Option<N> {
+        if let Edn::Integer(digits) = self { digits.parse().ok() } else { None }
+    }
+
+    /// The elements, if it is a list. Otherwise none.
+    pub(super) fn elements(&self) -> &[Edn] {
+        if let Edn::List(elements) = self { elements } else { &[] }
+    }
+
+    /// Its beginning, for an error message.
+    pub(super) fn short(&self) -> String {
+        short(&self.to_string())
+    }
+}
+
+fn short(text: &str) -> String {
+    text.char_indices().nth(60).map_or_else(|| text.to_owned(), |(end, _)| format!("{}...", &text[..end]))
+}
+
+/// Different values have different texts.
+impl fmt::Display for Edn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let joined = |values: &[Edn]| values.iter().map(Edn::to_string).collect::<Vec<_>>().join(" ");
+        match self {
+            Edn::Nil => f.write_str("nil"),
+            Edn::Text(text) => write!(f, "\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
+            Edn::Integer(word) | Edn::Keyword(word) | Edn::Atom(word) => f.write_str(word),
+            Edn::List(values) => write!(f, "[{}]", joined(values)),
+            Edn::Set(values) => write!(f, "#{{{}}}", joined(values)),
+            Edn::Map(fields) => {
+                let fields: Vec<String> =
+                    fields.iter().map(|(key, value)| format!("{key} {value}")).collect();
+                write!(f, "{{{}}}", fields.join(", "))
+            }
+            Edn::Tagged(tag, value) => write!(f, "#{tag} {value}"),
         }
-        let event = parse(line).map_err(|what| (number, InputProblem::Malformed(what)))?;
-        apply(&mut history, &mut open, &event).map_err(|problem| (number, problem))?;
     }
-    Ok(history)
 }
 
-struct Event<'a> {
-    process: ProcessId,
-    kind: &'a str,
-    verb: &'a str,
-    key: &'a str,
-    value: Option<&'a str>,
+/// Reads one value after the other. After an error, [`line`](Reader::line) is where it was found.
+pub(super) struct Reader<'a> {
+    rest: &'a str,
+    line: u64,
+    values_left: u32,
 }
 
-fn apply(
-    history: &mut KvHistory,
-    open: &mut BTreeMap<ProcessId, OperationId>,
-    event: &Event<'_>,
-) -> Result<(), InputProblem> {
-    let operation = operation(event).map_err(InputProblem::Malformed)?;
-    if event.kind == "invoke" {
-        open.insert(event.process, history.invoke_next(event.process, operation)?);
-        return Ok(());
+impl<'a> Reader<'a> {
+    pub(super) fn new(text: &'a str) -> Reader<'a> {
+        Reader { rest: text, line: 1, values_left: VALUES_MAX }
     }
-    let Some(id) = open.remove(&event.process) else {
-        let what =
-            format!("process {} ends an operation that it never called; add its :invoke", event.process);
-        return Err(InputProblem::Malformed(what));
-    };
-    if history.records()[id.index()].operation != operation {
-        let what = format!("process {} ends another operation than it called", event.process);
-        return Err(InputProblem::Malformed(what));
+
+    pub(super) fn line(&self) -> u64 {
+        self.line
     }
-    match event.kind {
-        "ok" => {
-            let answer = match operation.action {
-                Action::Get => Answer::got(event.value),
-                Action::Put(_)
-                | Action::Append(_)
-                | Action::Delete
-                | Action::CompareAndSet { .. }
-                | Action::Increment(_) => Answer::done(),
+
+    /// What is not read yet.
+    pub(super) fn rest(&self) -> &'a str {
+        self.rest
+    }
+
+    /// The first character of the next value, or the bracket that closes a list. None at the end.
+    pub(super) fn peek(&mut self) -> Result<Option<char>, String> {
+        self.values_left = VALUES_MAX;
+        self.skip(0)
+    }
+
+    /// Goes past the bracket that [`peek`](Reader::peek) has returned. So a long list need not be read at once.
+    pub(super) fn pass_bracket(&mut self) {
+        self.take(1);
+    }
+
+    /// The next value.
+    pub(super) fn next_value(&mut self) -> Result<Edn, String> {
+        self.values_left = VALUES_MAX;
+        self.value(0)
+    }
+
+    fn take(&mut self, bytes: usize) -> &'a str {
+        let (taken, rest) = self.rest.split_at(bytes);
+        self.line += taken.bytes().filter(|byte| *byte == b'\n').count() as u64;
+        self.rest = rest;
+        taken
+    }
+
+    fn take_until(&mut self, is_end: impl Fn(char) -> bool) -> &'a str {
+        self.take(self.rest.find(is_end).unwrap_or(self.rest.len()))
+    }
+
+    fn token(&mut self) -> &'a str {
+        self.take_until(|letter| is_blank(letter) || "\";()[]{}\\".contains(letter))
+    }
+
+    /// Skips white space, comments and discarded values, and returns the next character.
+    fn skip(&mut self, depth: u32) -> Result<Option<char>, String> {
+        loop {
+            self.take_until(|letter| !is_blank(letter));
+            if self.rest.starts_with(';') {
+                self.take_until(|letter| letter == '\n' || letter == '\r');
+            } else if self.rest.starts_with("#_") {
+                self.take(2);
+                self.value(depth + 1)?;
+            } else {
+                return Ok(self.rest.chars().next());
+            }
+        }
+    }
+
+    fn value(&mut self, depth: u32) -> Result<Edn, String> {
+        if depth > DEPTH_MAX {
+            return Err(format!(
+                "more than {DEPTH_MAX} values inside of each other; an event may have no more"
+            ));
+        }
+        let too_many = || format!("more than {VALUES_MAX} values in one event; an event may have no more");
+        self.values_left = self.values_left.checked_sub(1).ok_or_else(too_many)?;
+        match self.skip(depth)? {
+            None => Err("the text ends where a value should be".to_owned()),
+            Some('"') => self.text(),
+            Some('\\') => self.character(),
+            Some('[') => self.elements(']', depth).map(Edn::List),
+            Some('(') => self.elements(')', depth).map(Edn::List),
+            Some('{') => self.map(None, depth),
+            Some('#') => self.dispatch(depth),
+            Some(closing @ (']' | ')' | '}')) => Err(format!("expected a value, and found `{closing}`")),
+            Some(_) => word(self.token()),
+        }
+    }
+
+    /// A value that begins with `#`.
+    fn dispatch(&mut self, depth: u32) -> Result<Edn, String> {
+        self.take(1);
+        if self.rest.starts_with('{') {
+            let mut values = self.elements('}', depth)?;
+            values.sort();
+            return match values.windows(2).find(|pair| pair[0] == pair[1]) {
+                Some(pair) => Err(format!("a set has {} twice", pair[0].short())),
+                None => Ok(Edn::Set(values)),
             };
-            history.ok_next(id, answer)?;
         }
-        "fail" => history.fail(id)?,
-        _ => history.unknown(id)?,
-    }
-    Ok(())
-}
-
-fn operation(event: &Event<'_>) -> Result<Operation, String> {
-    let value = || event.value.ok_or_else(|| format!("a :{} needs a :value in quotes", event.verb));
-    match event.verb {
-        "get" => Ok(Operation::get(event.key)),
-        "put" => Ok(Operation::put(event.key, value()?)),
-        "append" => Ok(Operation::append(event.key, value()?)),
-        other => Err(format!("unknown :f :{other}; expected :get, :put or :append")),
-    }
-}
-
-fn parse(line: &str) -> Result<Event<'_>, String> {
-    let inside = line.trim().strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
-    let mut rest = inside.ok_or("expected one map {...} a line")?;
-    let (mut process, mut kind, mut verb, mut key) = (None, None, None, None);
-    let mut value = None;
-    loop {
-        rest = rest.trim_start_matches([' ', ',', '\t']);
-        if rest.is_empty() {
-            break;
-        }
-        let (name, after) = token(rest)?;
-        let (item, after) = token(after.trim_start())?;
-        rest = after;
-        match name {
-            ":process" => process = item.parse().ok().map(ProcessId),
-            ":type" => kind = item.strip_prefix(':'),
-            ":f" => verb = item.strip_prefix(':'),
-            ":key" => key = quoted(item),
-            ":value" => value = quoted(item),
-            // The checker does not need other fields, such as :time.
-            _ => {}
+        match self.token() {
+            number @ ("#Inf" | "#-Inf" | "#NaN") => Ok(Edn::Atom(format!("#{number}"))),
+            space if space.len() > 1 && space.starts_with(':') && self.skip(depth)? == Some('{') => {
+                self.map(Some(space), depth)
+            }
+            tag if tag.starts_with(char::is_alphabetic) => {
+                Ok(Edn::Tagged(tag.to_owned(), Box::new(self.value(depth + 1)?)))
+            }
+            other => Err(format!("`#{}` is no EDN", short(other))),
         }
     }
-    let kind = kind.filter(|kind| matches!(*kind, "invoke" | "ok" | "fail" | "info"));
-    Ok(Event {
-        process: process.ok_or("expected :process and a number")?,
-        kind: kind.ok_or("expected :type and one of :invoke, :ok, :fail, :info")?,
-        verb: verb.ok_or("expected :f and the name of an operation")?,
-        key: key.ok_or("expected :key and a string in quotes")?,
-        value,
-    })
+
+    fn elements(&mut self, closing: char, depth: u32) -> Result<Vec<Edn>, String> {
+        let line = self.line;
+        self.take(1);
+        let mut values = Vec::new();
+        loop {
+            match self.skip(depth)? {
+                None => {
+                    self.line = line;
+                    return Err(format!("the closing `{closing}` is missing; is the file cut off?"));
+                }
+                Some(next) if next == closing => break,
+                Some(_) => values.push(self.value(depth + 1)?),
+            }
+        }
+        self.take(1);
+        Ok(values)
+    }
+
+    /// `space` is the namespace of keywords that have none, with its colon.
+    fn map(&mut self, space: Option<&str>, depth: u32) -> Result<Edn, String> {
+        let mut values = self.elements('}', depth)?.into_iter();
+        let mut fields = Vec::new();
+        while let Some(key) = values.next() {
+            let value = values.next().ok_or_else(|| format!("the key {} has no value", key.short()))?;
+            let bare = key.keyword().filter(|word| !word.contains('/'));
+            let spaced = space.zip(bare).map(|(space, word)| Edn::Keyword(format!("{space}/{}", &word[1..])));
+            fields.push((spaced.unwrap_or(key), value));
+        }
+        fields.sort();
+        match fields.windows(2).find(|pair| pair[0].0 == pair[1].0) {
+            Some(pair) => Err(format!("a map has the key {} twice", pair[0].0.short())),
+            None => Ok(Edn::Map(fields)),
+        }
+    }
+
+    fn text(&mut self) -> Result<Edn, String> {
+        let line = self.line;
+        self.take(1);
+        let mut text = String::new();
+        loop {
+            text += self.take_until(|letter| letter == '"' || letter == '\\');
+            if self.rest.starts_with('"') {
+                self.take(1);
+                return Ok(Edn::Text(text));
+            }
+            let Some(escape) = self.rest.chars().nth(1) else {
+                self.line = line;
+                return Err("a string has no closing quote".to_owned());
+            };
+            text.push(self.escaped(escape)?);
+        }
+    }
+
+    /// Reads an escape in a string, of which this is the character after the backslash.
+    fn escaped(&mut self, escape: char) -> Result<char, String> {
+        if escape == 'u' {
+            // A character beyond 16 bits is two escapes.
+            let mut units = std::iter::from_fn(|| {
+                let unit = unit(self.rest.strip_prefix("\\u")?.get(..4)?)?;
+                self.take(6);
+                Some(unit)
+            });
+            let letter = char::decode_utf16(&mut units).next().and_then(Result::ok);
+            return letter.ok_or_else(|| "a `\\u` in a string is no character".to_owned());
+        }
+        let known =
+            [('n', '\n'), ('t', '\t'), ('r', '\r'), ('b', '\u{8}'), ('f', '\u{c}'), ('"', '"'), ('\\', '\\')];
+        let unknown = || format!("a string has the unknown escape `\\{escape}`; write a backslash as `\\\\`");
+        let (_, letter) = known.into_iter().find(|(name, _)| *name == escape).ok_or_else(unknown)?;
+        self.take(2);
+        Ok(letter)
+    }
+
+    fn character(&mut self) -> Result<Edn, String> {
+        self.take(1);
+        let first = self.rest.chars().next().ok_or("the text ends with a backslash")?;
+        self.take(first.len_utf8());
+        let name = format!("{first}{}", self.token());
+        let code = match &*name {
+            _ if name.len() == first.len_utf8() => Some(first.into()),
+            "newline" => Some(10),
+            "return" => Some(13),
+            "space" => Some(32),
+            "tab" => Some(9),
+            "backspace" => Some(8),
+            "formfeed" => Some(12),
+            other => other.strip_prefix('u').and_then(unit).map(u32::from),
+        };
+        let code = code.ok_or_else(|| format!("`\\{}` is no character", short(&name)))?;
+        Ok(Edn::Atom(format!("\\u{code:04x}")))
+    }
 }
 
-/// Splits off a word or a string; strings have no escapes.
-fn token(text: &str) -> Result<(&str, &str), String> {
-    if let Some(inside) = text.strip_prefix('"') {
-        let end = inside.find('"').ok_or("a string has no closing quote")?;
-        return Ok(text.split_at(end + 2));
-    }
-    let end = text.find([' ', ',', '\t']).unwrap_or(text.len());
-    if end == 0 {
-        return Err("a field has no value".to_owned());
-    }
-    Ok(text.split_at(end))
+fn is_blank(letter: char) -> bool {
+    letter.is_whitespace() || letter == ','
 }
 
-fn quoted(item: &str) -> Option<&str> {
-    item.strip_prefix('"')?.strip_suffix('"')
+/// Four hexadecimal digits.
+fn unit(digits: &str) -> Option<u16> {
+    let is_plain = digits.len() == 4 && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
+    u16::from_str_radix(digits, 16).ok().filter(|_| is_plain)
+}
+
+/// A number, a keyword, a symbol, or nil.
+fn word(token: &str) -> Result<Edn, String> {
+    let is_number =
+        token.strip_prefix(['+', '-']).unwrap_or(token).starts_with(|first: char| first.is_ascii_digit());
+    let read = match token {
+        "nil" => Some(Edn::Nil),
+        _ if is_number => number(token),
+        // Clojure prints `...` in place of what it leaves out.
+        ":" | "..." => None,
+        _ if token.starts_with("::")
+            || token.contains(|letter: char| letter.is_control() || "^@`~".contains(letter)) =>
+        {
+            None
+        }
+        _ if token.starts_with(':') => Some(Edn::Keyword(token.to_owned())),
+        _ => Some(Edn::Atom(token.to_owned())),
+    };
+    read.ok_or_else(|| format!("`{}` is no value of EDN", short(token).escape_debug()))
+}
+
+fn number(token: &str) -> Option<Edn> {
+    let (sign, unsigned) =
+        token.strip_prefix('-').map_or(("", token.trim_start_matches('+')), |rest| ("-", rest));
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|digit| digit.is_ascii_digit());
+    let whole = unsigned.strip_suffix('N').unwrap_or(unsigned);
+    let hexadecimal = whole.strip_prefix("0x").filter(|digits| !digits.starts_with('+'));
+    let hexadecimal = hexadecimal.and_then(|digits| Some(u128::from_str_radix(digits, 16).ok()?.to_string()));
+    match hexadecimal.as_deref().unwrap_or(whole) {
+        "0" => return Some(Edn::Integer("0".to_owned())),
+        // EDN forbids a leading zero, and Clojure takes it for octal.
+        digits if is_digits(digits) => {
+            return (!digits.starts_with('0')).then(|| Edn::Integer(format!("{sign}{digits}")));
+        }
+        _ => {}
+    }
+    if let Some((above, below)) = unsigned.split_once('/') {
+        return (is_digits(above) && is_digits(below)).then(|| Edn::Atom(format!("{sign}{unsigned}")));
+    }
+    let exact = unsigned.strip_suffix('M');
+    let value: f64 = exact.unwrap_or(unsigned).parse().ok()?;
+    Some(Edn::Atom(if exact.is_some() { format!("{sign}{unsigned}") } else { format!("{sign}{value:?}") }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(text: &str) -> Result<Edn, String> {
+        let mut reader = Reader::new(text);
+        let value = reader.next_value()?;
+        reader.peek()?.map_or(Ok(value), |next| Err(format!("{next} is left")))
+    }
+
+    /// Clojure 1.11's `clojure.edn/read-string` takes the spellings of a row for equal, and the rows for different.
+    #[test]
+    fn spellings_of_one_value_are_equal_and_others_are_not() {
+        let rows: [&[&str]; 18] = [
+            &["1", "+1", "1N", "0x1", "#_2 1", "#_ #_ 2 3 1 ; one"],
+            &["0", "-0"],
+            &["\"1\""],
+            &["1.0", "1e0", "10E-1", "1."],
+            &["1.0M"],
+            &["1/2"],
+            &["\\1", "\\u0031"],
+            &["\\newline", "\\u000a"],
+            &["\"a\\nb\"", "\"a\nb\"", "\"a\\u000Ab\""],
+            &["\"anb\""],
+            &["\"\\ud83d\\ude00\"", "\"\u{1f600}\""],
+            &[":a"],
+            &["a"],
+            &["[1 2]", "(1,2)", "[1 #_[3] 2 #_4]"],
+            &["#{1 2}", "#{2 1}"],
+            &["{:a/b 1 :c/d \\]}", "#:a{:c/d \\] :b 1}"],
+            &["##Inf"],
+            &["#inst \"2020\""],
+        ];
+        let mut values = Vec::new();
+        for row in rows {
+            let value = read(row[0]).unwrap();
+            for spelling in row.iter().copied().chain([&*value.to_string()]) {
+                assert_eq!(read(spelling).as_ref(), Ok(&value), "{spelling}");
+            }
+            assert!(!values.contains(&value), "{value}");
+            values.push(value);
+        }
+    }
+
+    #[test]
+    fn what_is_no_edn_is_refused() {
+        let (deep, discards) = ("[".repeat(100_000), "#_".repeat(100_000));
+        let wide = format!("[{}]", "1 ".repeat(VALUES_MAX as usize));
+        let wrong = [
+            "",
+            "[1",
+            "[1)",
+            "{1}",
+            "{1 2 1 3}",
+            "#{1 1}",
+            "\"a",
+            "\"\\q\"",
+            "\"\\ud83d\"",
+            "\\name",
+            "01",
+            "1x",
+            ":",
+            "::a",
+            "#1",
+            "##One",
+            "[1 ...]",
+            "[#_]",
+            "\0",
+            &deep,
+            &discards,
+            &wide,
+        ];
+        for text in wrong {
+            assert!(read(text).is_err(), "{}", short(text));
+        }
+    }
 }

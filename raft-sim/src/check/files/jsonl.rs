@@ -65,6 +65,20 @@ enum Answer {
     Sum { value: i64, version: Option<u64> },
 }
 
+impl Answer {
+    /// Whether an action can have an answer of this kind.
+    fn fits(&self, action: &kv::Action) -> bool {
+        match self {
+            Answer::Got { .. } => *action == kv::Action::Get,
+            Answer::Sum { .. } => matches!(action, kv::Action::Increment(_)),
+            Answer::Done { .. } => !matches!(action, kv::Action::Get | kv::Action::Increment(_)),
+            Answer::Mismatch { .. } | Answer::MismatchUnseen => {
+                matches!(action, kv::Action::CompareAndSet { .. })
+            }
+        }
+    }
+}
+
 /// Writes a history in our own format, which [`super::read_file`] reads. The head of this source file describes the format.
 pub fn export(history: &KvHistory, model: &KvModel) -> String {
     let mut text = String::new();
@@ -98,8 +112,13 @@ fn push(text: &mut String, line: &impl Serialize) {
     text.push('\n');
 }
 
+/// Whether a text begins with an object of JSON. No event in EDN has a string as its first key, or no key at all.
+pub(super) fn is_it(text: &str) -> bool {
+    text.trim_start().strip_prefix('{').is_some_and(|inside| inside.trim_start().starts_with(['"', '}']))
+}
+
 pub(super) fn read(text: &str) -> LineResult<(KvHistory, KvModel)> {
-    let mut lines = (1u64..).zip(text.lines());
+    let mut lines = (1u64..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
     let expected = format!("expected a first line with \"format\":\"{FORMAT}\",\"version\":{VERSION}");
     let (number, first) = lines.next().ok_or_else(|| (1, InputProblem::Malformed(expected.clone())))?;
     // Another version may have other fields.
@@ -120,9 +139,6 @@ pub(super) fn read(text: &str) -> LineResult<(KvHistory, KvModel)> {
     let mut history = History::new();
     let mut ids = BTreeMap::new();
     for (number, line) in lines {
-        if line.trim().is_empty() {
-            continue;
-        }
         let line = serde_json::from_str(line)
             .map_err(|error| (number, InputProblem::Malformed(format!("no event: {error}"))))?;
         apply(&mut history, &mut ids, line).map_err(|problem| (number, problem))?;
@@ -151,7 +167,16 @@ fn apply(
             let operation = kv::Operation { key: key.into(), action: action.into() };
             ids.insert(id, history.invoke(ProcessId(process), operation, stamp(at))?);
         }
-        Line::Ok { id, at, answer } => history.ok(find(ids, id)?, answer.into(), stamp(at))?,
+        Line::Ok { id, at, answer } => {
+            let called = find(ids, id)?;
+            if !answer.fits(&history.records()[called.index()].operation.action) {
+                let what = format!(
+                    "the answer of operation {id} is of another action than it called; correct one of them"
+                );
+                return Err(InputProblem::Malformed(what));
+            }
+            history.ok(called, answer.into(), stamp(at))?;
+        }
         Line::Fail { id } => history.fail(find(ids, id)?)?,
         Line::Unknown { id } => history.unknown(find(ids, id)?)?,
     }
