@@ -112,8 +112,9 @@ pub struct DiskConfig {
     pub warn_after: Duration,
     /// An operation that takes longer stops the node. A leader that can't write its log steps down long before that.
     pub stop_after: Duration,
-    /// Bytes of the disk that are kept in reserve. With less free space, the node takes no new commands;
-    /// votes, reads and replication from a leader continue. 0 turns this off.
+    /// Bytes of the disk that are kept in reserve, beside the room for the next snapshot. With less, the node takes only commands
+    /// that [free room](raft_core::replica::StateMachine::frees_room); votes, reads and replication from a leader continue. It
+    /// should be three segments or more. 0 turns this off.
     pub reserve_bytes: u64,
     /// For tests: makes the disk slow, or makes it fail.
     pub faults: Faults,

@@ -43,7 +43,11 @@ const DESCRIPTIONS: &[(Kind, &str, &str)] = &[
     (Kind::Histogram, "raft_disk_sync_seconds", "The time of the slowest sync of each batch."),
     (Kind::Counter, "raft_datagrams_in_total", "Datagrams that arrived, valid or not."),
     (Kind::Counter, "raft_datagrams_out_total", "Datagrams handed to the kernel."),
-    (Kind::Counter, "raft_datagrams_unsent_total", "Datagrams for which the kernel had no room."),
+    (
+        Kind::Counter,
+        "raft_datagrams_unsent_total",
+        "Datagrams that the kernel did not take: no room, too large, or no route.",
+    ),
     (Kind::Counter, "raft_receive_errors_total", "Failed reads from the socket."),
     (Kind::Counter, "raft_dropped_total", "Received datagrams and messages that were dropped, by reason."),
     (

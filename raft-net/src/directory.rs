@@ -14,6 +14,8 @@
 //! that lists all members. If a crash interrupts `bootstrap`, call it again. If a crash interrupts `generate`, wipe the directory
 //! and call it again. A member that comes later gets its directory from [`generate`] and [`join`].
 
+mod anew;
+mod beginning;
 pub(crate) mod lock;
 mod migration;
 mod read;
@@ -46,6 +48,9 @@ use crate::secure::{ClusterSecret, KeyError, PrivateKey};
 
 #[doc(hidden)]
 pub use crate::compat::directory::*;
+pub(crate) use anew::found_anew_with;
+pub use anew::{FoundAnew, found_anew};
+pub use beginning::found_with;
 pub use record::{FoundingRecord, MemberRecord};
 
 const PRIVATE_KEY: &str = "private-key";
@@ -149,48 +154,6 @@ fn found_from(
     let voters = founding.members.iter().map(|record| record.member);
     let voters = Configuration { feature_level: founding.feature_level, ..Configuration::of_voters(voters) };
     initialise(directory, founding, &voters, secret)
-}
-
-/// Creates the directory of the only member of a new cluster whose log begins with `state`, as if all entries through `last` had been
-/// applied to it: a backup is restored. The directory keeps the secret.
-///
-/// The directory must not exist. After a crash, a directory beside it is left, whose name ends in `.part`: remove it.
-///
-/// # Errors
-/// [`DirectoryError`].
-pub fn found_with<S: StateMachine>(
-    directory: &Path,
-    (id, address): (NodeId, Option<SocketAddr>),
-    secret: &ClusterSecret,
-    (state, last): (&S, LogId),
-) -> Result<FoundingRecord, DirectoryError> {
-    // Without a slash at the end, which would put the part inside.
-    let directory: &Path = &directory.components().collect::<PathBuf>();
-    if directory.exists() {
-        return Err(DirectoryError::NotEmpty(directory.to_path_buf()));
-    }
-    let mut name = directory.as_os_str().to_owned();
-    name.push(".part");
-    let part = PathBuf::from(name);
-    let member = MemberRecord { address, ..generate(&part, id)? };
-    let founding = FoundingRecord::new(vec![member]).map_err(DirectoryError::Founding)?;
-    found_alone(&part, &founding, secret)?;
-    let lock = lock::take(&part)?;
-    let Inspected { recovery, .. } =
-        inspect(&part, &JournalConfig::default(), OnDamage::Refuse, None, |_, _| Ok(()))?;
-    let mut files = DataFiles::new(part.clone(), lock, Faults::default())
-        .map_err(|error| failed(&part, "open", error))?;
-    let refused = |what: String| failed(&part, "write the state", io::Error::other(what));
-    disk::perform(&mut files, recovery.ops()).map_err(refused)?;
-    let (journal, restored) = recovery.finish();
-    let mut perform = |op| disk::perform(&mut files, &[op]).map(|_| ());
-    begin_with((journal, &restored), state, last, &mut perform)
-        .map_err(|error| refused(error.to_string()))?;
-    drop(files);
-    let parent = directory.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let finish = || fs::rename(&part, directory).and_then(|()| File::open(parent)?.sync_all());
-    finish().map_err(|error| failed(directory, "create", error))?;
-    Ok(founding)
 }
 
 /// Prepares a generated directory for a cluster that runs already. A node that starts from it waits until
@@ -346,73 +309,6 @@ pub fn verify(
     Ok(Verified { founding, report, restored: recovery.finish().1 })
 }
 
-/// What founding a cluster anew from a directory would mean. Nothing has changed before [`perform`](FoundAnew::perform).
-pub struct FoundAnew {
-    /// What is kept, and what may be lost. Show it to somebody who can decide.
-    pub report: FoundedAnew,
-    directory: PathBuf,
-    founding: FoundingRecord,
-    files: DataFiles,
-    repairs: Vec<DiskOp>,
-}
-
-impl std::fmt::Debug for FoundAnew {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("FoundAnew").field("report", &self.report).finish_non_exhaustive()
-    }
-}
-
-/// For a cluster that lost most of its voters for ever: makes the member of this directory the only one, in a new epoch. See
-/// [`journal::found_anew`].
-///
-/// # Errors
-/// [`DirectoryError`]: among others, the directory is served, or the member is the only voter already.
-pub fn found_anew(directory: &Path, config: &JournalConfig) -> Result<FoundAnew, DirectoryError> {
-    found_anew_with(directory, config, None)
-}
-
-pub(crate) fn found_anew_with(
-    directory: &Path,
-    config: &JournalConfig,
-    translate: Option<Translate>,
-) -> Result<FoundAnew, DirectoryError> {
-    if !exists(directory, PRIVATE_KEY) {
-        return Err(DirectoryError::NotInitialised(directory.to_path_buf()));
-    }
-    let lock = lock::take(directory)?;
-    let Inspected { recovery, mut founding, .. } =
-        inspect(directory, config, OnDamage::Abstain, translate, |_, _| Ok(()))?;
-    let files = DataFiles::new(directory.to_path_buf(), lock, Faults::default())
-        .map_err(|error| failed(directory, "open", error))?;
-    let repairs = recovery.ops().to_vec();
-    let (journal, restored) = recovery.finish();
-    let report = journal::found_anew(journal, &restored, random()?)
-        .map_err(|error| DirectoryError::FoundAnew { directory: directory.to_path_buf(), error })?;
-    // The lost members may come back. This one must know their keys, to tell them that their epoch is over.
-    for (member, contact) in &report.before.addresses {
-        if let Ok(Contact { public, address, .. }) = contact.parse() {
-            founding.members.retain(|known| known.member.id != member.id && known.public != public);
-            founding.members.push(MemberRecord { member: *member, public, address: Some(address) });
-        }
-    }
-    Ok(FoundAnew { report, directory: directory.to_path_buf(), founding, files, repairs })
-}
-
-impl FoundAnew {
-    /// Founds the cluster anew. After a crash in between, begin again.
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub fn perform(mut self) -> Result<(), DirectoryError> {
-        write_twice(&self.directory, MEMBERS, self.founding.to_string().as_bytes())?;
-        for ops in [&self.repairs, &self.report.ops] {
-            disk::perform(&mut self.files, ops)
-                .map_err(|what| DirectoryError::Founding(format!("it was not written: {what}")))?;
-        }
-        Ok(())
-    }
-}
-
 struct Inspected {
     reader: DataReader,
     key: PrivateKey,
@@ -484,16 +380,25 @@ fn read_private_key(directory: &Path) -> Result<(Member, PrivateKey), DirectoryE
 }
 
 fn make_empty(directory: &Path) -> Result<(), DirectoryError> {
+    let absent: Vec<&Path> =
+        directory.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists()).collect();
     let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
-    made.map_err(|error| failed(directory, "create", error))?;
+    made.and_then(|()| absent.into_iter().try_for_each(sync_parent))
+        .map_err(|error| failed(directory, "create", error))?;
     for entry in fs::read_dir(directory).map_err(|error| failed(directory, "list", error))? {
         let name = entry.map_err(|error| failed(directory, "list", error))?.file_name();
-        // What a crash of `generate` may leave.
-        if name != lock::NAME && name != TEMPORARY {
+        // What a crash of `generate` may leave, and what the root of a new volume has.
+        if name != lock::NAME && name != TEMPORARY && name != "lost+found" {
             return Err(DirectoryError::NotEmpty(directory.to_path_buf()));
         }
     }
     Ok(())
+}
+
+/// Makes the name of a file or directory durable.
+fn sync_parent(path: &Path) -> io::Result<()> {
+    File::open(path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))?
+        .sync_all()
 }
 
 /// Whether there is a copy of a small file.

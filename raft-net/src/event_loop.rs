@@ -12,10 +12,13 @@ mod engine;
 mod peers;
 mod receiving;
 mod request;
+mod room;
+mod sending;
 mod violations;
 mod votes;
 mod watchdog;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_core::compat::Translate;
@@ -31,7 +34,7 @@ use crate::config::{NodeConfig, RecordConfig};
 use crate::contact::Contact;
 use crate::counters::Counters;
 use crate::directory::{self, Opened};
-use crate::disk::{Disk, Jobs, room};
+use crate::disk::{self, Disk, Jobs};
 use crate::error::{StartError, StopReason};
 use crate::recording::Recording;
 use crate::secure::{Secure, SecureConfig, SessionLimits, Transmit};
@@ -41,6 +44,7 @@ use crate::udp::{BufferBytes, UdpTransport};
 use engine::{Engine, Parts};
 use peers::Peers;
 pub(crate) use request::Request;
+use room::Room;
 use watchdog::Watchdog;
 
 /// The most requests that are handled before their actions are performed.
@@ -58,6 +62,7 @@ pub(crate) async fn start<S>(
     config: NodeConfig,
     state: S,
     requests: mpsc::Receiver<Request<S>>,
+    contacts: watch::Sender<BTreeMap<Member, Contact>>,
     translate: Option<Translate>,
 ) -> Result<watch::Receiver<NodeStatus>, StartError>
 where
@@ -116,11 +121,14 @@ where
     }
 
     let no_thread = |error| StartError::System(format!("no thread for the disk: {error}"));
-    let jobs = Jobs::start(&files, reader).map_err(no_thread)?;
+    let (reserve_bytes, segment_bytes) = (config.disk.reserve_bytes, config.journal.segment_bytes);
+    let jobs =
+        Jobs::start(&files, reader, reserve_bytes.min(segment_bytes.saturating_mul(2))).map_err(no_thread)?;
     let threads = [files.activity()].into_iter().chain(jobs.activities());
     let watchdog = Watchdog::new(&config.disk, threads);
     let disk = Disk::start(files).map_err(no_thread)?;
-    let room = room::watch(config.directory, config.disk.reserve_bytes).map_err(no_thread)?;
+    let space =
+        (reserve_bytes > 0).then(|| disk::room::watch(config.directory)).transpose().map_err(no_thread)?;
     let (recording, replica) = Recording::start(config.record.map(|record| (record, build)), replica, clock);
     let parts = Parts {
         replica,
@@ -134,7 +142,8 @@ where
         counters: Counters::new(identity.member.id),
         watchdog,
         disk_timeouts: config.disk,
-        room,
+        room: Room::new(space, reserve_bytes, segment_bytes),
+        contacts,
     };
     let (engine, status) = Engine::new(parts);
     let span = tracing::info_span!("raft", node = identity.member.id.0);
@@ -326,9 +335,6 @@ where
             return;
         }
         let report = self.udp.try_send_all(&self.outbox);
-        if let Some((address, error)) = &report.error {
-            tracing::debug!(%address, %error, "sending failed");
-        }
         self.engine.note_sent(&report);
         if self.outbox.len() == BURST_MAX {
             self.paused_until = Some(Instant::now() + PAUSE);

@@ -1,13 +1,15 @@
 //! The handle of a node.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use raft_core::compat::Translate;
 use raft_core::replica::{SessionId, SessionRequest, StateMachine};
-use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Target};
+use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Member, NodeId, Target};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::config::NodeConfig;
+use crate::contact::Contact;
 use crate::directory::FoundingRecord;
 use crate::error::{ChangeError, ProposeError, QueryError, StartError, StopReason, Stopped};
 use crate::event_loop::{self, Request};
@@ -44,11 +46,12 @@ pub struct FeatureLevels {
 pub struct Node<S: StateMachine> {
     requests: mpsc::Sender<Request<S>>,
     status: watch::Receiver<NodeStatus>,
+    contacts: watch::Receiver<BTreeMap<Member, Contact>>,
 }
 
 impl<S: StateMachine> Clone for Node<S> {
     fn clone(&self) -> Node<S> {
-        Node { requests: self.requests.clone(), status: self.status.clone() }
+        Node { requests: self.requests.clone(), status: self.status.clone(), contacts: self.contacts.clone() }
     }
 }
 
@@ -77,8 +80,9 @@ where
         translate: Option<Translate>,
     ) -> Result<Node<S>, StartError> {
         let (requests, inbox) = mpsc::channel(config.requests_max.max(1));
-        let status = event_loop::start(config, state, inbox, translate).await?;
-        Ok(Node { requests, status })
+        let (told, contacts) = watch::channel(BTreeMap::new());
+        let status = event_loop::start(config, state, inbox, told, translate).await?;
+        Ok(Node { requests, status, contacts })
     }
 
     /// Applies a command. A follower forwards it to the leader, unless forwarding is turned off.
@@ -250,6 +254,13 @@ where
     #[must_use]
     pub fn watch_status(&self) -> watch::Receiver<NodeStatus> {
         self.status.clone()
+    }
+
+    /// What another member last said of itself. After a member has moved, this is newer than its [`Contact`] in the configuration.
+    /// Members that have a [`note`](NodeConfig::note) tell it each second, from feature level 2 on.
+    #[must_use]
+    pub fn contact_of(&self, member: Member) -> Option<Contact> {
+        self.contacts.borrow().get(&member).cloned()
     }
 
     /// The peers and the sessions with them. Empty after the node has stopped.

@@ -38,7 +38,7 @@ pub struct NodeStatus {
     pub safety_broken: Vec<SafetyProof>,
     /// The node was a member of the cluster, and is none any more.
     pub is_removed: bool,
-    /// Why the node stopped. None while it runs.
+    /// Why the node stopped. None while it runs. A node that has stopped shows as a follower without a leader.
     pub stopped: Option<StopReason>,
 }
 

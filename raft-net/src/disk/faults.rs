@@ -35,7 +35,9 @@ struct Switches {
     fails_at: AtomicU64,
     is_full: AtomicBool,
     failed: AtomicU64,
-    /// Operations that were tried after the first failure. Must stay 0.
+    /// Those of them after which a node may go on: there was no room for a snapshot.
+    harmless: AtomicU64,
+    /// Operations that were tried after the first other failure. Must stay 0.
     after_failure: AtomicU64,
 }
 
@@ -88,7 +90,7 @@ impl Faults {
         self.0.failed.load(Ordering::SeqCst)
     }
 
-    /// How many operations were tried after the first failure. A correct node tries none.
+    /// How many operations were tried after the first failure, unless a snapshot had no room. A correct node tries none.
     #[must_use]
     pub fn tried_after_failure(&self) -> u64 {
         self.0.after_failure.load(Ordering::SeqCst)
@@ -96,7 +98,7 @@ impl Faults {
 
     pub(super) fn before(&self, op: &DiskOp) -> io::Result<()> {
         let switches = &self.0;
-        if switches.failed.load(Ordering::SeqCst) > 0 {
+        if switches.failed.load(Ordering::SeqCst) > switches.harmless.load(Ordering::SeqCst) {
             switches.after_failure.fetch_add(1, Ordering::SeqCst);
         }
         // Only the file of a received snapshot is created empty.
@@ -109,8 +111,10 @@ impl Faults {
             return Err(io::ErrorKind::StorageFull.into());
         }
         if switches.performed.fetch_add(1, Ordering::SeqCst) + 1 == switches.fails_at.load(Ordering::SeqCst) {
-            switches.failed.fetch_add(1, Ordering::SeqCst);
             let is_full = switches.is_full.load(Ordering::SeqCst);
+            let is_of_snapshot = matches!(op, DiskOp::Create { file, .. } | DiskOp::Write { file, .. } | DiskOp::Sync { file } if file.starts_with("snapshot-"));
+            switches.harmless.fetch_add(u64::from(is_full && is_of_snapshot), Ordering::SeqCst);
+            switches.failed.fetch_add(1, Ordering::SeqCst);
             return Err(if is_full {
                 io::ErrorKind::StorageFull.into()
             } else {

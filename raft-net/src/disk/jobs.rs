@@ -5,7 +5,7 @@ use std::io;
 use std::sync::mpsc;
 use std::thread;
 
-use raft_core::journal::{ReceiveJob, SnapshotWriteError, WrittenSnapshot};
+use raft_core::journal::{DiskOp, ReceiveJob, SnapshotWriteError, WrittenSnapshot};
 use raft_core::replica::{LoadJob, LoadOutcome, RestoreJob, RestoredState, SnapshotJob, StateMachine};
 use raft_core::snapshot::SourceError;
 use tokio::sync::mpsc as answers;
@@ -17,6 +17,8 @@ use super::{Activity, describe, perform_one};
 pub(crate) enum JobDone<S: StateMachine> {
     /// A snapshot is complete and synced.
     Written(WrittenSnapshot),
+    /// The disk has no room for a snapshot of so many bytes. It has left no file.
+    PutOff(u64),
     /// An operation on the disk failed.
     DiskFailed(String),
     /// The snapshot could not be written because of the state machine.
@@ -65,8 +67,9 @@ impl<S> Jobs<S>
 where
     S: StateMachine + Send + 'static,
 {
-    /// Starts the threads. The directory stays locked until both writing threads have ended.
-    pub(crate) fn start(journal: &DataFiles, reader: DataReader) -> io::Result<Jobs<S>> {
+    /// Starts the threads. The directory stays locked until both writing threads have ended. A long snapshot leaves `spare_bytes` of
+    /// the disk to the log.
+    pub(crate) fn start(journal: &DataFiles, reader: DataReader, spare_bytes: u64) -> io::Result<Jobs<S>> {
         let mut files = journal.for_another_thread("raft-snapshots")?;
         let mut incoming_files = journal.for_another_thread("raft-incoming")?;
         let activities = [files.activity(), incoming_files.activity(), reader.activity()];
@@ -78,7 +81,7 @@ where
         thread::Builder::new().name(String::from("raft-snapshots")).spawn(move || {
             let _alarm = Alarm(written.clone());
             while let Ok(job) = to_write.recv() {
-                let done = write::<S>(&mut files, &job);
+                let done = write::<S>(&mut files, &job, spare_bytes);
                 files.close_synced();
                 if written.send(done).is_err() {
                     break;
@@ -156,10 +159,40 @@ impl<S: StateMachine> Jobs<S> {
     }
 }
 
-fn write<S: StateMachine>(files: &mut DataFiles, job: &SnapshotJob<S::Image>) -> JobDone<S> {
-    match job.write(&mut |op| perform_one(files, &op)) {
+/// Why a snapshot's file was not written.
+enum Unwritten {
+    NoRoom,
+    Failed(String),
+}
+
+fn write<S: StateMachine>(
+    files: &mut DataFiles,
+    job: &SnapshotJob<S::Image>,
+    spare_bytes: u64,
+) -> JobDone<S> {
+    let (mut name, mut length) = (String::new(), 0);
+    let written = job.write(&mut |op| {
+        if let DiskOp::Create { file, bytes } = &op {
+            (name, length) = (file.clone(), *bytes);
+            // A short one is the way out of a full disk, and needs little to spare.
+            let needed = bytes.saturating_add(spare_bytes.min(*bytes));
+            if fs4::available_space(files.directory()).is_ok_and(|free| free < needed) {
+                return Err(Unwritten::NoRoom);
+            }
+        }
+        match files.perform_if_room(&op) {
+            Ok(has_room) => has_room.then_some(()).ok_or(Unwritten::NoRoom),
+            Err(error) => Err(Unwritten::Failed(format!("{}: {error}", describe(&op, files)))),
+        }
+    });
+    match written {
         Ok(written) => JobDone::Written(written),
-        Err(SnapshotWriteError::Disk(what)) => JobDone::DiskFailed(what),
+        Err(SnapshotWriteError::Disk(Unwritten::NoRoom)) if files.directory().join(&name).exists() => {
+            perform_one(files, &DiskOp::Remove { file: name })
+                .map_or_else(JobDone::DiskFailed, |()| JobDone::PutOff(length))
+        }
+        Err(SnapshotWriteError::Disk(Unwritten::NoRoom)) => JobDone::PutOff(length),
+        Err(SnapshotWriteError::Disk(Unwritten::Failed(what))) => JobDone::DiskFailed(what),
         Err(SnapshotWriteError::Content(what)) => JobDone::Unwritable(what),
     }
 }

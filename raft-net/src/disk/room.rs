@@ -1,48 +1,54 @@
-//! Watches how much room the disk has left, so that a node refuses new writes before its disk is full.
+//! Measures how much room the disk has left.
 
-use std::path::PathBuf;
-use std::thread;
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io, thread};
 
 use tokio::sync::watch;
 
-/// How often the room is measured.
-const EVERY: Duration = Duration::from_secs(1);
+/// How often the room is measured. A fast disk takes some ten MiB meanwhile.
+const EVERY: Duration = Duration::from_millis(100);
+/// A removed snapshot gives its room back a moment later. So the best of so many measurements counts.
+const REMEMBERED: usize = 4;
 
-/// Starts a thread that tells whether less than `reserve_bytes` are left. The question can take long on a disk that hangs, so it has a
-/// thread of its own, which ends soon after the receiver is dropped. Without a reserve, there is no thread.
-pub(crate) fn watch(directory: PathBuf, reserve_bytes: u64) -> std::io::Result<watch::Receiver<bool>> {
-    let (sender, receiver) = watch::channel(false);
-    if reserve_bytes > 0 {
-        thread::Builder::new().name(String::from("raft-room")).spawn(move || {
-            while !sender.is_closed() {
-                // If the system does not tell, the disk's own errors will.
-                if let Ok(left) = fs4::available_space(&directory) {
-                    sender.send_if_modified(|is_low| {
-                        let before = *is_low;
-                        *is_low = is_low_now(before, left, reserve_bytes);
-                        *is_low != before
-                    });
-                }
-                thread::sleep(EVERY);
+/// The room on a disk, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Space {
+    /// What is free.
+    pub(crate) free: u64,
+    /// What would be free without the node's snapshots. This stays the same while one replaces another.
+    pub(crate) without_snapshots: u64,
+}
+
+impl Space {
+    /// If the system does not tell, the disk's own errors will.
+    const UNKNOWN: Space = Space { free: u64::MAX, without_snapshots: u64::MAX };
+}
+
+/// Starts a thread that measures. That can take long on a disk that hangs, so it has a thread of its own, which ends soon after the
+/// receiver is dropped.
+pub(crate) fn watch(directory: PathBuf) -> io::Result<watch::Receiver<Space>> {
+    let (sender, receiver) = watch::channel(Space::UNKNOWN);
+    thread::Builder::new().name(String::from("raft-room")).spawn(move || {
+        let mut latest = VecDeque::new();
+        while !sender.is_closed() {
+            if let Ok(free) = fs4::available_space(&directory) {
+                latest.truncate(REMEMBERED - 1);
+                latest.push_front(free.saturating_add(snapshot_bytes(&directory)));
+                sender.send_replace(Space {
+                    free,
+                    without_snapshots: latest.iter().copied().fold(0, u64::max),
+                });
             }
-        })?;
-    }
+            thread::sleep(EVERY);
+        }
+    })?;
     Ok(receiver)
 }
 
-/// There is enough again only with a quarter more than the reserve: a snapshot alone must not switch this back and forth.
-fn is_low_now(is_low: bool, left: u64, reserve_bytes: u64) -> bool {
-    left < if is_low { reserve_bytes.saturating_add(reserve_bytes / 4) } else { reserve_bytes }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn it_takes_more_room_to_be_well_again() {
-        assert!(!is_low_now(false, 100, 100) && is_low_now(false, 99, 100));
-        assert!(is_low_now(true, 124, 100) && !is_low_now(true, 125, 100));
-    }
+fn snapshot_bytes(directory: &Path) -> u64 {
+    let files = fs::read_dir(directory).into_iter().flatten().flatten();
+    let snapshots = files.filter(|file| file.file_name().as_encoded_bytes().starts_with(b"snapshot-"));
+    snapshots.filter_map(|file| Some(file.metadata().ok()?.len())).sum()
 }

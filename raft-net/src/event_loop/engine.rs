@@ -1,6 +1,7 @@
 //! The part of the event loop that never waits: events go in, replies and datagrams come out.
 
 mod members;
+mod room;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,7 +13,9 @@ use raft_core::message::{Envelope, Message};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{OutcomeOf, ReplicaAction, StateMachine, Ticket};
 use raft_core::wire::{Decoder, Encoder};
-use raft_core::{ChangeId, FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span, Violation};
+use raft_core::{
+    ChangeId, FeatureLevel, Index, Instant, Limit, Member, Refused, RoleChange, RoleName, Span, Violation,
+};
 use tokio::sync::watch;
 
 use self::members::{ASIDE, Attempt, Change};
@@ -20,14 +23,17 @@ use super::advising::Advising;
 use super::peers::Peers;
 use super::receiving::Receiving;
 use super::request::{Request, Waiter, outcome_name};
+use super::room::Room;
+use super::sending::Sending;
 use super::violations::{Telling, Violations, kind_of};
 use super::votes::Votes;
 use super::watchdog::Watchdog;
 use crate::clock::{Clock, micros};
 use crate::config::DiskConfig;
+use crate::contact::Contact;
 use crate::counters::Counters;
 use crate::disk::{Answer, BatchReport, Disk, JobDone, Jobs};
-use crate::error::{ChangeError, StopReason};
+use crate::error::{ChangeError, ProposeError, StopReason};
 use crate::recording::Recording;
 use crate::secure::{Secure, Transmit, WentBack};
 use crate::status::{DiskFigures, LogLine, NetworkFigures, NodeStatus, Proven, SafetyProof};
@@ -38,9 +44,6 @@ const PUBLISH_EVERY: Span = Span(10_000);
 
 /// After this idle time, the journal writes a record that marks its last batch as durable.
 const SEAL_AFTER: Span = Span(1_000_000);
-
-/// How often a leader whose disk is nearly full tries to hand over.
-const HANDOVER_EVERY: Span = Span(10_000_000);
 
 /// The most entries of the log in one answer.
 const LOG_LINES_MAX: usize = 10_000;
@@ -58,7 +61,8 @@ pub(super) struct Parts<S: StateMachine> {
     pub(super) counters: Counters,
     pub(super) watchdog: Watchdog,
     pub(super) disk_timeouts: DiskConfig,
-    pub(super) room: watch::Receiver<bool>,
+    pub(super) room: Room,
+    pub(super) contacts: watch::Sender<BTreeMap<Member, Contact>>,
 }
 
 /// Owns all state of a node.
@@ -75,10 +79,12 @@ pub(super) struct Engine<S: StateMachine> {
     counters: Counters,
     watchdog: Watchdog,
     disk_timeouts: DiskConfig,
-    /// Whether the disk has less room than its reserve.
-    room: watch::Receiver<bool>,
-    /// A leader whose disk is nearly full tries to hand over then.
-    handover_due: Instant,
+    room: Room,
+    /// The replica was told that the disk is low.
+    refuses: bool,
+    /// What the peers say of themselves, and when this node tells them next.
+    contacts: watch::Sender<BTreeMap<Member, Contact>>,
+    introduce_at: Instant,
     waiters: BTreeMap<Ticket, Waiter<S>>,
     changes: BTreeMap<ChangeId, Change>,
     attempts: Vec<Attempt>,
@@ -93,6 +99,7 @@ pub(super) struct Engine<S: StateMachine> {
     durable: Index,
     network: NetworkFigures,
     receiving: Receiving,
+    sending: Sending,
     /// Messages that were dropped after their session accepted them, by reason.
     dropped: BTreeMap<&'static str, u64>,
     violations: Violations,
@@ -118,6 +125,7 @@ impl<S: StateMachine> Engine<S> {
             watchdog,
             disk_timeouts,
             room,
+            contacts,
         } = parts;
         let raft = replica.status();
         let identity = replica.raft().identity();
@@ -151,7 +159,9 @@ impl<S: StateMachine> Engine<S> {
             watchdog,
             disk_timeouts,
             room,
-            handover_due: Instant(0),
+            refuses: false,
+            contacts,
+            introduce_at: Instant(0),
             waiters: BTreeMap::new(),
             changes: BTreeMap::new(),
             attempts: Vec::new(),
@@ -164,6 +174,7 @@ impl<S: StateMachine> Engine<S> {
             durable,
             network: NetworkFigures::default(),
             receiving: Receiving::default(),
+            sending: Sending::default(),
             dropped: BTreeMap::new(),
             violations: Violations::default(),
             advising: Advising::default(),
@@ -211,6 +222,10 @@ impl<S: StateMachine> Engine<S> {
     fn handle_message(&mut self, now: Instant, envelope: Envelope) {
         self.network.messages_in += 1;
         self.is_published = false;
+        self.room.note_heard(now, envelope.from);
+        if !self.has_room_for(&envelope.message) {
+            return self.drop_message("no_room");
+        }
         if let Message::VoteAnswer(answer) = &envelope.message {
             self.votes.note(answer.term, answer.decision.is_granted(), envelope.from);
         }
@@ -258,6 +273,9 @@ impl<S: StateMachine> Engine<S> {
         self.is_published = false;
         let now = self.clock.now();
         match request {
+            Request::Propose { reply, .. } if self.refuses && !self.takes(0) => {
+                drop(reply.send(Err(ProposeError::Refused(Refused::Busy(Limit::DiskReserve)))));
+            }
             Request::Propose { request, command, reply } => {
                 let ticket = self.replica.propose(now, request, command);
                 self.waiters.insert(ticket, Waiter::Propose(reply));
@@ -344,10 +362,12 @@ impl<S: StateMachine> Engine<S> {
             JobDone::Written(written) => {
                 let meta = written.meta();
                 tracing::info!(last = %meta.last, bytes = meta.length, "a snapshot is durable");
+                self.room.note_snapshot_ended(now, false);
                 self.disk.snapshots += 1;
                 self.disk.snapshot_bytes_last = meta.length;
                 self.replica.handle_snapshot_written(now, &written);
             }
+            JobDone::PutOff(bytes) => self.put_snapshot_off(now, bytes),
             JobDone::DiskFailed(what) => self.handle_disk_failed(now, what),
             JobDone::Received => self.replica.handle_receive_done(now),
             JobDone::NoRoom(what, performed) => {
@@ -396,29 +416,9 @@ impl<S: StateMachine> Engine<S> {
             self.stopped.get_or_insert(StopReason::DiskStalled(self.disk_timeouts.stop_after));
         }
         self.look_for_room(now);
+        self.introduce(now);
         if let Some(advice) = self.advising.poll_news(now, || self.replica.advice()) {
             tracing::warn!(setting = advice.setting(), "advice: {advice}");
-        }
-    }
-
-    /// Tells the replica when the reserve of the disk is touched, and when there is room again.
-    fn look_for_room(&mut self, now: Instant) {
-        let is_low = *self.room.borrow();
-        // Others may have room. If they have not, nothing is lost by asking.
-        if is_low && self.handover_due <= now && self.replica.raft().is_leader() {
-            self.handover_due = now.plus(HANDOVER_EVERY);
-            let _ = self.replica.transfer_leadership(now, None);
-        }
-        if is_low == self.disk.is_low {
-            return;
-        }
-        self.disk.is_low = is_low;
-        self.is_published = false;
-        self.replica.handle_disk_low(is_low);
-        if is_low {
-            tracing::warn!("the disk is nearly full: this node takes no new commands");
-        } else {
-            tracing::info!("the disk has room again: this node takes commands");
         }
     }
 
@@ -437,6 +437,7 @@ impl<S: StateMachine> Engine<S> {
                 ReplicaAction::Disk(batch) => disk.perform(batch),
                 ReplicaAction::TakeSnapshot(job) => {
                     tracing::info!(last = %job.last(), "writes a snapshot");
+                    self.room.note_snapshot_begun(self.clock.now());
                     jobs.write(job);
                 }
                 ReplicaAction::Receive(job) => jobs.receive(job),
@@ -511,6 +512,7 @@ impl<S: StateMachine> Engine<S> {
     }
 
     pub(super) fn note_sent(&mut self, report: &SendReport) {
+        self.sending.note(self.clock.now(), report);
         self.network.datagrams_out += report.sent as u64;
         self.network.datagrams_unsent += (report.would_block + report.too_large + report.failed) as u64;
     }
@@ -536,8 +538,10 @@ impl<S: StateMachine> Engine<S> {
         self.replica.is_disk_idle()
     }
 
-    /// Drops the channels of all open requests. A caller that waits for a command gets an unknown outcome.
+    /// Drops the channels of all open requests. A caller that waits for a command gets an unknown outcome. The status shows no
+    /// office from now on, although the disk may take long to close.
     pub(super) fn fail_waiters(&mut self) {
+        self.status.send_modify(end_office);
         self.waiters.clear();
         self.changes.clear();
         self.attempts.clear();
@@ -602,7 +606,27 @@ impl<S: StateMachine> Engine<S> {
                 epoch: status.epoch,
                 boot: status.boot,
             };
+            if status.stopped.is_some() {
+                end_office(status);
+            }
         });
         self.counters.publish(&self.status.borrow());
     }
+}
+
+/// After a panic, or with its runtime, an engine ends without a last status.
+impl<S: StateMachine> Drop for Engine<S> {
+    fn drop(&mut self) {
+        self.status.send_modify(|status| {
+            status.stopped.get_or_insert(StopReason::Broken);
+            end_office(status);
+        });
+        self.counters.publish(&self.status.borrow());
+    }
+}
+
+/// A node that has stopped does not lead, and knows no leader.
+fn end_office(status: &mut NodeStatus) {
+    (status.raft.role, status.raft.leader) = (RoleName::Follower, None);
+    status.raft.progress.clear();
 }

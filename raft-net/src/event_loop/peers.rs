@@ -63,6 +63,10 @@ impl Peers {
         }
     }
 
+    pub(super) fn own_contact(&self) -> &Contact {
+        &self.own_contact
+    }
+
     /// The new table of peers, if the members have changed.
     pub(super) fn update(&mut self, now: Instant, raft: &Raft) -> Option<Vec<Peer>> {
         if !raft.live_configurations().eq(&self.live) {

@@ -229,3 +229,35 @@ fn a_directory_is_founded_in_two_steps_and_only_once() {
     let mode = fs::metadata(path("one").join("private-key")).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
 }
+
+/// Its one command is whether to panic.
+#[derive(serde::Serialize, serde::Deserialize, Clone)]
+struct Fragile;
+
+impl raft_core::replica::PlainMachine for Fragile {
+    type Command = bool;
+    type Response = ();
+    type Query = ();
+    type Answer = ();
+
+    fn apply(&mut self, panics: bool) {
+        assert!(!panics, "this panic is meant");
+    }
+
+    fn query(&self, (): ()) {}
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_has_panicked_or_was_shut_down_does_not_say_that_it_leads() {
+    for (panics, reason) in [(true, StopReason::Broken), (false, StopReason::Shutdown)] {
+        let cluster = Cluster::initialised(1);
+        let node = Node::start(cluster.config(NodeId(1)), raft_core::replica::Plain(Fragile)).await.unwrap();
+        node.watch_status().wait_for(|status| status.raft.leader.is_some()).await.unwrap();
+        assert_eq!(node.propose(panics).await.is_err(), panics);
+        node.shutdown().await;
+        for status in [node.status(), node.fresh_status().await] {
+            assert_eq!((status.raft.role, status.raft.leader), (raft_core::RoleName::Follower, None));
+            assert_eq!(status.stopped.as_ref(), Some(&reason));
+        }
+    }
+}

@@ -3,13 +3,15 @@
 use raft_core::replica::StateMachine;
 use raft_core::{
     ChangeId, ChangeOutcome, Configuration, FeatureLevel, Instant, Member, MembershipRefused, NodeId,
-    Refused, Target,
+    Refused, Span, Target,
 };
 use tokio::sync::oneshot;
 
 use super::Engine;
+use crate::contact::Contact;
 use crate::error::ChangeError;
 use crate::event_loop::request::Edit;
+use crate::event_loop::room::is_due;
 use crate::node::FeatureLevels;
 
 /// The first byte of a payload that is for the node and not for its core, whose payloads begin with their version. A node that knows no leader
@@ -17,6 +19,12 @@ use crate::node::FeatureLevels;
 pub(super) const ASIDE: u8 = 0xFF;
 /// The question. Each answer is a member's record.
 const WHO: &str = "who?";
+/// The sender's disk is low.
+pub(super) const LOW: &str = "low";
+/// The sender's own [`Contact`] follows.
+const HERE: &str = "here ";
+/// How often a node tells its peers how it is reached.
+const INTRODUCE_EVERY: Span = Span::from_millis(1_000);
 /// The most changes that wait for the voters. Only one of them can succeed.
 const ATTEMPTS_MAX: usize = 16;
 
@@ -132,7 +140,9 @@ impl<S: StateMachine> Engine<S> {
         if self.is_removed != self.peers.is_removed() {
             self.is_removed = !self.is_removed;
             if self.is_removed {
-                tracing::warn!("this node was removed; to bring it in again, wipe its data directory");
+                tracing::warn!(
+                    "this node was removed; it does nothing until a change of the members brings it in again"
+                );
             }
         }
         let Some(table) = update else { return };
@@ -144,16 +154,43 @@ impl<S: StateMachine> Engine<S> {
         }
     }
 
+    /// Whether all members know [`LOW`] and [`HERE`].
+    pub(super) fn has_further_asides(&self) -> bool {
+        self.replica.raft().feature_level() >= FeatureLevel::DURABLE_COMMITS
+    }
+
+    /// Tells the peers now and then how this node is reached. It may have moved since the log was told.
+    pub(super) fn introduce(&mut self, now: Instant) {
+        let is_wanted = !self.peers.own_contact().note.is_empty() && self.has_further_asides();
+        if is_wanted && is_due(&mut self.introduce_at, now, INTRODUCE_EVERY) {
+            let text = format!("{HERE}{}", self.peers.own_contact());
+            for peer in self.secure.connections().iter().filter(|peer| peer.is_connected()) {
+                self.send_aside(peer.member, &text);
+            }
+        }
+    }
+
     /// Sends a datagram that is for the node at the other end, and not for its core.
-    fn send_aside(&mut self, to: Member, text: &str) {
+    pub(super) fn send_aside(&mut self, to: Member, text: &str) {
         let payload = [&[ASIDE], text.as_bytes()].concat();
         if let Err(error) = self.secure.seal(self.clock.now(), to, &payload) {
             tracing::debug!(%error, "a question or answer about the members can't be sent");
         }
     }
 
-    /// A peer asks who the members are, or answers with one of them.
+    /// A peer tells of itself, asks who the members are, or answers with one of them.
     pub(super) fn handle_aside(&mut self, from: Member, text: &[u8]) {
+        if text == LOW.as_bytes() {
+            return self.room.note_low(self.clock.now(), from);
+        }
+        let contact = |text| std::str::from_utf8(text).ok()?.parse::<Contact>().ok();
+        if let Some(contact) = text.strip_prefix(HERE.as_bytes()).and_then(contact) {
+            let members = self.replica.raft().configuration();
+            return self.contacts.send_modify(|contacts| {
+                contacts.insert(from, contact);
+                contacts.retain(|member, _| members.names(*member));
+            });
+        }
         if text == WHO.as_bytes() {
             let raft = self.replica.raft();
             let record = self.peers.record(raft.identity(), raft.feature_level());

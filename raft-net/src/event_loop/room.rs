@@ -1,0 +1,147 @@
+//! Keeps a node from filling its disk.
+//!
+//! | the disk | the node |
+//! |---|---|
+//! | is *low*: less than the reserve is free, or would be during the next snapshot | takes only commands that free room, tells its leader, and takes a snapshot now and then |
+//! | has no room for another segment of the log | also drops entries that don't fit the last one, as if the network had lost them |
+//!
+//! A leader acts as if it were low when the voters that answer and are not low are no quorum.
+
+use std::collections::BTreeMap;
+
+use raft_core::replica::DiskUse;
+use raft_core::{Configuration, Instant, Member, Span};
+use tokio::sync::watch;
+
+use crate::disk::room::Space;
+
+/// The shortest time between two looks at the room.
+const LOOK_EVERY: Span = Span::from_millis(20);
+/// How often a node that is low tells its leader, and how long that counts. A voter that is silent for so long does not answer.
+const REPORT_EVERY: Span = Span::from_millis(200);
+const REPORT_LASTS: Span = Span::from_millis(1_500);
+/// How often a leader whose disk is low tries to hand over.
+const HANDOVER_EVERY: Span = Span::from_millis(10_000);
+/// The shortest pause before a snapshot that is taken to make room. It is also four times as long as the last snapshot took.
+const SNAPSHOT_PAUSE: Span = Span::from_millis(1_000);
+/// A snapshot is replaced if it is so much longer than twice the state.
+const SHRUNK_BYTES: u64 = 4 << 20;
+/// Entries of up to this size may be deletions, and get the end of the last segment. The others leave room for what is on its way.
+const SHORT_BYTES: u64 = 4 << 10;
+const AFTER_SHORT: u64 = 256 << 10;
+const AFTER_LONG: u64 = 4 << 20;
+
+/// The room on this node's disk, and what it has heard of the others'.
+pub(super) struct Room {
+    /// None without a reserve.
+    space: Option<watch::Receiver<Space>>,
+    reserve_bytes: u64,
+    segment_bytes: u64,
+    is_low: bool,
+    /// When each peer was last heard, and when it last said that it is low.
+    peers: BTreeMap<Member, (Instant, Option<Instant>)>,
+    is_put_off: bool,
+    writes_since: Option<Instant>,
+    look_at: Instant,
+    report_at: Instant,
+    handover_at: Instant,
+    snapshot_at: Instant,
+}
+
+impl Room {
+    pub(super) fn new(space: Option<watch::Receiver<Space>>, reserve_bytes: u64, segment_bytes: u64) -> Room {
+        Room {
+            space,
+            reserve_bytes,
+            segment_bytes,
+            is_low: false,
+            peers: BTreeMap::new(),
+            is_put_off: false,
+            writes_since: None,
+            look_at: Instant(0),
+            report_at: Instant(0),
+            handover_at: Instant(0),
+            snapshot_at: Instant(0),
+        }
+    }
+
+    pub(super) fn is_look_due(&mut self, now: Instant) -> bool {
+        is_due(&mut self.look_at, now, LOOK_EVERY)
+    }
+
+    /// Whether the disk is low now.
+    pub(super) fn look(&mut self, used: DiskUse) -> bool {
+        let Some(space) = self.space.as_ref().map(|space| *space.borrow()) else { return false };
+        // There is enough again only with a quarter more than the reserve: a segment alone must not switch this back and forth.
+        let reserve = self.reserve_bytes.saturating_add(if self.is_low { self.reserve_bytes / 4 } else { 0 });
+        // The next snapshot is beside the current one, and the one after it beside the next.
+        let snapshots = used.next_snapshot.saturating_add(used.snapshot.max(used.next_snapshot));
+        self.is_low = space.free < reserve || space.without_snapshots < reserve.saturating_add(snapshots);
+        self.is_low
+    }
+
+    /// Whether the log can take entries of so many bytes.
+    pub(super) fn takes(&self, bytes: u64, used: impl FnOnce() -> DiskUse) -> bool {
+        // A start needs a segment too.
+        let floor = self.reserve_bytes.clamp(self.segment_bytes, self.segment_bytes.saturating_mul(3));
+        let after = if bytes <= SHORT_BYTES { AFTER_SHORT } else { AFTER_LONG };
+        self.space.as_ref().is_none_or(|space| space.borrow().free >= floor)
+            || used().segment_room >= bytes + after
+    }
+
+    pub(super) fn note_heard(&mut self, now: Instant, peer: Member) {
+        self.peers.entry(peer).or_insert((now, None)).0 = now;
+    }
+
+    pub(super) fn note_low(&mut self, now: Instant, peer: Member) {
+        self.peers.insert(peer, (now, Some(now)));
+    }
+
+    /// Whether a peer answers, and is not low.
+    pub(super) fn has_room(&self, now: Instant, peer: Member) -> bool {
+        let is_recent = |at: Instant| now.since(at) < REPORT_LASTS;
+        self.peers.get(&peer).is_some_and(|(heard, low)| is_recent(*heard) && !low.is_some_and(is_recent))
+    }
+
+    /// Whether a leader's commands would need a voter that is low.
+    pub(super) fn needs_low_peer(&mut self, now: Instant, own: Member, members: &Configuration) -> bool {
+        self.peers.retain(|_, (heard, _)| now.since(*heard) < REPORT_LASTS);
+        let is_one_low = self.peers.keys().any(|peer| !self.has_room(now, *peer));
+        is_one_low && !members.is_quorum(|voter| voter == own || self.has_room(now, voter))
+    }
+
+    pub(super) fn is_report_due(&mut self, now: Instant) -> bool {
+        self.is_low && is_due(&mut self.report_at, now, REPORT_EVERY)
+    }
+
+    pub(super) fn is_handover_due(&mut self, now: Instant) -> bool {
+        self.is_low && is_due(&mut self.handover_at, now, HANDOVER_EVERY)
+    }
+
+    /// Whether to ask for a snapshot now. Deleted data stays on the disk until there is one.
+    pub(super) fn is_snapshot_due(&mut self, now: Instant, used: DiskUse) -> bool {
+        let has_shrunk = used.snapshot > used.next_snapshot.saturating_mul(2).saturating_add(SHRUNK_BYTES);
+        let is_wanted = (self.is_low || self.is_put_off || has_shrunk) && self.writes_since.is_none();
+        is_wanted && is_due(&mut self.snapshot_at, now, SNAPSHOT_PAUSE)
+    }
+
+    pub(super) fn note_snapshot_begun(&mut self, now: Instant) {
+        self.writes_since = Some(now);
+    }
+
+    /// A snapshot is written or put off. Returns whether the one before it was put off.
+    pub(super) fn note_snapshot_ended(&mut self, now: Instant, is_put_off: bool) -> bool {
+        let took = self.writes_since.take().map_or(0, |since| now.since(since).0);
+        self.snapshot_at = now.plus(SNAPSHOT_PAUSE.max(Span(4 * took)));
+        std::mem::replace(&mut self.is_put_off, is_put_off)
+    }
+}
+
+/// Whether a time has come. If so, the next one is set.
+pub(super) fn is_due(at: &mut Instant, now: Instant, every: Span) -> bool {
+    let is_due = *at <= now;
+    if is_due {
+        *at = now.plus(every);
+    }
+    is_due
+}
