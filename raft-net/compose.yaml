@@ -10,7 +10,7 @@
 
 x-node: &node
   image: ${RAFT_KV_IMAGE:-raft-kv}
-  restart: on-failure
+  restart: unless-stopped
   depends_on:
     init:
       condition: service_completed_successfully

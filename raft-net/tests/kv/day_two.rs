@@ -8,14 +8,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::support::cluster::{Cluster, Directory, PROGRAM, eventually, refused, run};
+use crate::support::cluster::{Cluster, Directory, PROGRAM, eventually, refused, said};
 use crate::support::namespaces::skipped;
-
-fn said(arguments: &[&str]) -> String {
-    let output = run(arguments);
-    assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
-}
 
 #[test]
 fn a_backup_from_any_node_becomes_a_new_cluster() {

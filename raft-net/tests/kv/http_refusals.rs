@@ -22,7 +22,7 @@ fn bad_requests_are_told_what_is_wrong() {
         (400, "POST", "/command", vec![], "1.x SET k v"),
         (400, "POST", "/key", vec![], "k=v"),
         (400, "POST", "/key", vec![], "{\"k\":"),
-        (400, "POST", "/key", vec![], "{\"k\":1}"),
+        (400, "POST", "/key", vec![], "{\"k\":[1]}"),
         (400, "POST", "/key", vec![], "{}"),
         (400, "POST", "/key", vec![], "{\"\":\"v\"}"),
         (400, "POST", "/key", vec![("If-Match", "\"x\"")], "{\"k\":\"v\"}"),

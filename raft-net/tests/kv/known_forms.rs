@@ -1,9 +1,11 @@
-//! The examples of other small Raft systems, as their users know them: ORaft (commands and configuration), a store on hashicorp/raft
-//! (keys, setup, shutdown), and a line protocol.
+//! The examples of four other small Raft systems, word for word but for their ports: ORaft, hraftd, raftrs with its line protocol, and
+//! one in Erlang.
+
+use std::process::Command;
 
 use serde_json::json;
 
-use crate::support::cluster::{Answer, Cluster, Lines, eventually, http};
+use crate::support::cluster::{Answer, Cluster, Lines, PROGRAM, eventually, http};
 
 /// Five processes with the configuration files of ORaft. Nobody founds their cluster.
 fn start_with_files_of_oraft() -> Cluster {
@@ -61,16 +63,69 @@ fn the_configuration_and_the_commands_of_oraft() {
     assert_eq!(cluster.ask(1, "GET", "/state", "").json()["role"], "newcomer");
 }
 
+/// The file of ORaft's README has no ports for HTTP, and all nodes share its folders.
+#[test]
+fn the_file_of_the_readme_of_oraft() {
+    let mut cluster = Cluster::unfounded(3);
+    cluster.http.sort_unstable();
+    let ids: Vec<u16> = cluster.http.iter().map(|port| port - 8_180).collect();
+    let nodes: Vec<_> = ids
+        .iter()
+        .zip(&cluster.raft)
+        .map(|(id, port)| json!({"id": id, "host": "localhost", "port": port}))
+        .collect();
+    for (number, id) in (1..).zip(&ids) {
+        let config = json!({
+            "node_id": id, "nodes": nodes, "log_file": "oraft.log", "log_level": "INFO", "state_dir": "state",
+            "election_timeout_millis": 300, "heartbeat_interval_millis": 50,
+        });
+        let file = cluster.directory.write(&format!("conf-{id}.json"), &config.to_string());
+        cluster.launch_with(number, &["--config", file.to_str().unwrap()]);
+    }
+    (1..=3).for_each(|number| cluster.wait_ready(number));
+    assert_eq!(cluster.ask(1, "POST", "/command", "SET a hello").status, 200);
+    assert_eq!(cluster.ask(3, "POST", "/command", "GET a").body, "hello");
+}
+
+#[test]
+fn lone_nodes_by_http_port_as_in_erlang() {
+    let mut cluster = Cluster::unfounded(4);
+    cluster.http = cluster.raft.clone();
+    for id in 1..=4 {
+        let mut command = Command::new(PROGRAM);
+        command.current_dir(cluster.directory.path()).env("HTTP_PORT", cluster.http[id - 1].to_string());
+        // Two random ids might be the same.
+        command.args(["serve", "--election-timeout-ms=1000"]).args((id > 1).then(|| format!("--id={id}")));
+        cluster.launch_command(id, command);
+        cluster.wait_ready(id);
+        assert_eq!(cluster.ask(id, "GET", "/connections", "").json(), json!([]));
+    }
+    // The third one is redundant.
+    for (id, other) in [(1, 2), (1, 3), (1, 3)] {
+        let url = json!({"url": format!("http://localhost:{}/api", cluster.http[other - 1])});
+        assert_eq!(cluster.ask(id, "POST", "/connect", &url.to_string()).status, 200);
+    }
+    // Node 4 stays alone.
+    for (writer, reader) in [(1, 3), (4, 4)] {
+        assert_eq!(cluster.ask(reader, "GET", "/key/a", "").status, 404);
+        assert_eq!(cluster.ask(writer, "POST", "/key", r#"{"a":1}"#).status, 200);
+        let read = eventually("it is read", || cluster.try_ask(reader, "GET", "/key/a"));
+        assert_eq!(read.json(), json!({"a": "1"}));
+        assert!(cluster.ask(reader, "GET", "/log", "").body.contains("SET a 1"));
+    }
+}
+
 #[test]
 fn keys_setup_and_shutdown_of_a_store_on_hashicorp_raft() {
     let mut cluster = Cluster::unfounded(3);
     for id in 1..=3 {
         let (http, raft) = (cluster.http[id - 1], cluster.raft[id - 1]);
-        let data = cluster.directory.path().join(format!("node{id}"));
-        let (http, raft) = (format!("localhost:{http}"), format!("localhost:{raft}"));
-        let id_text = id.to_string();
-        let flags = ["--id", &id_text, "--http", &http, "--raft", &raft, "--data", data.to_str().unwrap()];
-        cluster.launch_with(id, &flags);
+        let line = format!(
+            "-id node{id} -haddr localhost:{http} -raddr localhost:{raft} ./node{id} --election-timeout-ms 1000"
+        );
+        let mut command = Command::new(PROGRAM);
+        command.current_dir(cluster.directory.path()).args(line.split(' '));
+        cluster.launch_command(id, command);
         eventually("it listens", || cluster.try_ask(id, "GET", "/livez"));
     }
     let at = |ports: &[u16]| ports.iter().map(|port| format!("127.0.0.1:{port}")).collect::<Vec<_>>();

@@ -5,7 +5,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 
-use crate::support::cluster::{Cluster, Lines, PROGRAM, allow_many_files, eventually};
+use crate::support::cluster::{Cluster, Lines, PROGRAM, allow_many_files, eventually, memory};
 use crate::support::common::form::short_or_full;
 use crate::support::gate;
 
@@ -69,14 +69,6 @@ fn silent_connections_keep_nobody_out() {
     }
     assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
     drop((silent, dripping, lines));
-}
-
-/// The memory of a process, in MiB.
-#[cfg(target_os = "linux")]
-fn memory(pid: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let line = status.lines().find(|line| line.starts_with("VmRSS")).unwrap();
-    line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() >> 10
 }
 
 #[cfg(target_os = "linux")]

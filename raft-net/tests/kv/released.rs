@@ -4,7 +4,6 @@ use raft_core::replica::recording::Reader;
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::epoch::epochs;
 use crate::support::cluster::{Cluster, eventually, refused, run};
 
 #[path = "../released/archives.rs"]
@@ -126,10 +125,13 @@ fn the_last_node_of_a_cluster_of_b2acc02_is_recovered() {
     let retry = &expected("b2acc02/deletion.json")["retry"];
     let command = retry["command"].as_str().unwrap();
     assert_eq!(cluster.command(2, command).status, 409, "the sessions of the epoch before have expired");
-    // The migration has kept the answer all the same. This is the id under which the new epoch finds it.
-    let (session, rest) = command.split_once('.').unwrap();
-    let session = session.parse::<u64>().unwrap() + (epochs(&cluster.data(2))[0] << 32);
-    assert_eq!(cluster.command(2, &format!("{session}.{rest}")).json(), retry["answer"]);
+    let keys = expected("b2acc02/deletion.json")["keys"].take();
+    let listed = listed(&cluster, 2);
+    assert_eq!(listed.as_array().unwrap().len(), keys.as_object().unwrap().len());
+    for held in listed.as_array().unwrap() {
+        let before = &keys[held["key"].as_str().unwrap()];
+        assert_eq!((&held["value"], &held["version"]), (&before["value"], &before["version"]));
+    }
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! Five processes, a network that loses, delays, reorders and doubles, nodes that are killed, stopped and cut off, whose disks get full or are
-//! lost, that hand the leadership over; and clients whose history is judged by a checker that knows nothing of Raft.
+//! lost, that hand the leadership over; and clients whose history is judged by a checker that knows nothing of Raft. Watchers take part too.
 //!
 //! Each node has a host of its own, as far as this user may make network namespaces: see `torture/hosts.rs`. Otherwise all are on loopback,
 //! and the relay does what it can.
@@ -22,6 +22,7 @@ mod faults;
 mod hosts;
 mod network;
 mod recordings;
+mod watchers;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -36,6 +37,7 @@ use crate::support::relay::Weather;
 use clients::{Clients, Reads};
 use faults::{FaultCounts, Faults};
 use network::{Fates, Network};
+use watchers::Watchers;
 
 const NODES: usize = 5;
 const CLIENTS: u64 = 8;
@@ -72,11 +74,17 @@ fn long_nothing_acknowledged_is_lost_and_the_history_is_linearizable() {
     let nodes: Vec<SocketAddr> = (1..=NODES).map(|id| cluster.address(id)).collect();
     fill_logs(&nodes);
     let clients = Clients::start(&nodes, CLIENTS, seed, Reads::Linearizable);
+    // Release 0.1.0 loses changes of a watch that is cut.
+    let watchers = std::env::var_os("RAFT_KV_TORTURE_OTHER").is_none().then(|| Watchers::start(&nodes, seed));
     let is_enough =
         |faults: &FaultCounts, fates: &Fates| missing(seconds, clients.told(), faults, fates).is_none();
     let (mut faults, mut recoveries) =
         Faults::new(seed).run_for(Duration::from_secs(seconds), is_enough, &mut cluster, &mut network);
     let told = clients.stop();
+    if let Some(compared) = watchers.map(Watchers::check) {
+        println!("watchers     {compared:?}");
+        assert!(compared.changes >= 5 * seconds && compared.connections >= seconds, "an invalid run");
+    }
     for id in 1..=NODES {
         cluster.wait_ready(id);
         eventually("the node takes writes", || {
@@ -194,7 +202,6 @@ fn missing(seconds: u64, told: &clients::Told, faults: &FaultCounts, fates: &Fat
         ("full disks", faults.full, small_disks * seconds / 30),
         ("full disks that refused a write", faults.full_refused, small_disks * seconds / 30),
         ("full disks whose node voted", faults.full_voted, small_disks * seconds / 30),
-        ("full disks that ended a node", faults.full_ended, small_disks * seconds / 120),
         ("links down", faults.links_down, seconds / 15),
         ("partitions", faults.halves + faults.bridges + faults.one_way, seconds / 30),
         ("halves", faults.halves, seconds / 150),

@@ -26,6 +26,8 @@ const DESCRIPTORS_MIN: u64 = 2 * DESCRIPTORS_RESERVED;
 const DESCRIPTORS_MAX: u64 = 16_384;
 /// How long a client may take to read its last answer when the node stops.
 const LAST_ANSWER: Duration = Duration::from_millis(500);
+/// Further connections while all others are busy. They are answered at once, and closed.
+const LOBBY_MAX: usize = 16;
 /// The pause after a failed accept.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -77,6 +79,8 @@ pub(crate) struct Door {
     connections_max: u32,
     permits: Arc<Semaphore>,
     idle: Idle,
+    /// Room for those that come while all are busy, and the idle ones among them. Without it, they wait.
+    lobby: Option<(Arc<Semaphore>, Idle)>,
     stop: watch::Receiver<bool>,
 }
 
@@ -84,7 +88,12 @@ impl Door {
     /// Accepts connections of this listener, so many at a time.
     pub(crate) fn new(listener: TcpListener, connections_max: u32, stop: watch::Receiver<bool>) -> Door {
         let permits = Arc::new(Semaphore::new(connections_max as usize));
-        Door { listener, connections_max, permits, idle: Idle::default(), stop }
+        Door { listener, connections_max, permits, idle: Idle::default(), lobby: None, stop }
+    }
+
+    /// The same door, at which nobody waits: see [`Guest::is_in_lobby`].
+    pub(crate) fn with_lobby(self) -> Door {
+        Door { lobby: Some((Arc::new(Semaphore::new(LOBBY_MAX)), Idle::default())), ..self }
     }
 
     /// The flag that closes this door.
@@ -102,12 +111,12 @@ impl Door {
             };
             match accepted.and_then(|(stream, _)| stream.set_nodelay(true).map(|()| stream)) {
                 Ok(stream) => {
-                    let permit = tokio::select! {
+                    let guest = tokio::select! {
                         biased; // What was accepted is served, if there is room.
-                        permit = make_room(&self.permits, &self.idle) => permit?,
+                        guest = admit(&self.permits, &self.idle, self.lobby.as_ref()) => guest?,
                         () = told(&mut self.stop) => return None,
                     };
-                    return Some((stream, Arc::new(Guest::new(self.idle.clone(), permit))));
+                    return Some((stream, Arc::new(guest)));
                 }
                 Err(error) => {
                     // There are no more file descriptors, or the client left. An immediate retry would not help.
@@ -119,14 +128,30 @@ impl Door {
     }
 }
 
-/// A permit for one more connection, once there is room. The semaphore is never closed, so there always is one.
-async fn make_room(permits: &Arc<Semaphore>, idle: &Idle) -> Option<OwnedSemaphorePermit> {
+/// A place for one more connection, once there is room. The semaphores are never closed, so there always is one.
+async fn admit(
+    permits: &Arc<Semaphore>,
+    idle: &Idle,
+    lobby: Option<&(Arc<Semaphore>, Idle)>,
+) -> Option<Guest> {
+    match (make_room(permits, idle, lobby.is_none()).await, lobby) {
+        (Some(permit), _) => Some(Guest::new(idle.clone(), permit)),
+        (None, Some((permits, idle))) => {
+            Some(Guest::new(idle.clone(), make_room(permits, idle, true).await?).in_lobby())
+        }
+        (None, None) => None,
+    }
+}
+
+/// A permit, for which an idle connection may have to leave. If all are busy, it waits for one to be done, or gives up.
+async fn make_room(permits: &Arc<Semaphore>, idle: &Idle, waits: bool) -> Option<OwnedSemaphorePermit> {
     loop {
         if let Ok(permit) = Arc::clone(permits).try_acquire_owned() {
             return Some(permit);
         }
-        // If all are busy, one of them will be done.
-        idle.ask_one_to_leave();
+        if !idle.ask_one_to_leave() && !waits {
+            return None;
+        }
         if let Ok(permit) = tokio::time::timeout(PAUSE, Arc::clone(permits).acquire_owned()).await {
             return permit.ok();
         }

@@ -1,12 +1,16 @@
 //! The command line.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
+use clap::builder::{PathBufValueParser, StringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+use crate::config::addresses::{host_of, node_id};
 use crate::config::{LogFormat, NodeAddresses};
-use crate::program;
 use crate::service::feature_level::Level;
+use crate::{files, program};
 
 /// A replicated key-value store: HTTP and a line protocol in front of a Raft cluster over UDP.
 #[derive(Debug, Parser)]
@@ -18,7 +22,7 @@ pub(crate) struct Arguments {
 }
 
 const EXIT_CODES: &str = "\
-Exit codes: 0 ok, 1 other, 2 usage or configuration, 3 disk failed, 4 data directory refused (damaged beyond what peers \
+Exit codes: 0 ok, 1 other, 2 usage or configuration, 3 disk failed or full, 4 data directory refused (damaged beyond what peers \
 can repair, not initialised, another node's, in use), 5 address can't be listened on, 6 key does not exist, 7 unavailable and nothing happened, \
 8 outcome unknown, 9 conflict.";
 
@@ -26,12 +30,37 @@ fn after_help() -> String {
     format!("{EXIT_CODES}\n\nTry it: {} demo", program::name())
 }
 
+fn path() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().map(files::of_argument)
+}
+
+fn address() -> impl TypedValueParser<Value = String> {
+    StringValueParser::new().map(|url| host_of(&url).to_owned())
+}
+
+/// The words of the command line. Those of hraftd, as in `-id node1 -haddr A -raddr B DIR`, become those of `serve`.
+pub(crate) fn translated(mut words: Vec<OsString>) -> Vec<OsString> {
+    let flag = |word: &OsString| {
+        let word = word.to_str()?;
+        let (name, value) = word.split_at(word.find('=').unwrap_or(word.len()));
+        let flags = [("-id", "--id"), ("-haddr", "--http"), ("-raddr", "--raft")];
+        flags.iter().find(|(other, _)| *other == name).map(|(_, own)| OsString::from(format!("{own}{value}")))
+    };
+    if words.get(1).and_then(flag).is_some() {
+        words.insert(1, "serve".into());
+    }
+    if words.get(1).is_some_and(|word| word == "serve") {
+        words = words.into_iter().map(|word| flag(&word).unwrap_or(word)).collect();
+    }
+    words
+}
+
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Action {
     /// Start a whole cluster on this machine, and show how to use it.
     Demo(DemoArguments),
-    /// Run one node.
+    /// Run one node. With the variable HTTP_PORT and no flags, a lone one on this machine.
     Serve(Box<ServeArguments>),
     /// Create the data directories of a new cluster: identities, keys and founding record.
     #[command(subcommand)]
@@ -41,6 +70,7 @@ pub(crate) enum Action {
     /// Rebuild the cluster from one survivor after a majority is lost. Shows first what may be lost.
     Recover {
         /// The data directory of a node that does not run. Of those that are left, take the one with the longest log.
+        #[arg(value_parser = path())]
         directory: PathBuf,
         /// Do it.
         #[arg(long)]
@@ -131,7 +161,7 @@ pub(crate) struct DemoArguments {
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=9))]
     pub(crate) nodes: Option<u64>,
     /// Keep the data in this directory for the next time. Without it, the data is deleted at the end.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) data: Option<PathBuf>,
     /// HTTP port of node 1; the other nodes use the next ports.
     #[arg(long, default_value_t = 8001, value_name = "PORT")]
@@ -148,13 +178,16 @@ pub(crate) struct DemoArguments {
 #[derive(Debug, Args)]
 pub(crate) struct ServeArguments {
     /// Configuration file: TOML, or JSON if its name ends in .json. Flags override it.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) config: Option<PathBuf>,
     /// The number of this node.
-    #[arg(long)]
+    #[arg(long, value_parser = node_id)]
     pub(crate) id: Option<u64>,
+    /// The same as --data.
+    #[arg(value_name = "DIR", conflicts_with = "data", value_parser = path())]
+    pub(crate) directory: Option<PathBuf>,
     /// The data directory.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) data: Option<PathBuf>,
     /// Address for HTTP clients.
     #[arg(long, value_name = "HOST:PORT")]
@@ -169,7 +202,7 @@ pub(crate) struct ServeArguments {
     #[arg(long = "node", value_name = "ID=RAFT[,HTTP[,LINE]]")]
     pub(crate) nodes: Vec<NodeAddresses>,
     /// Log file. Without it, the log goes to standard error.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) log_file: Option<PathBuf>,
     /// Log level: error, warn, info, debug or trace.
     #[arg(long, value_name = "LEVEL")]
@@ -189,26 +222,38 @@ pub(crate) struct ServeArguments {
     /// How far the log may grow while a node catches up, before a new snapshot makes it begin anew.
     #[arg(long, value_name = "MIB")]
     pub(crate) pinned_mib: Option<u64>,
+    /// Longest datagram that the node sends: at most the MTU of its links less 48.
+    #[arg(long, value_name = "BYTES")]
+    pub(crate) datagram_bytes_max: Option<u64>,
+    /// What a leader sends to a follower before it waits for an answer. Writes get no faster than this in each round trip.
+    #[arg(long, value_name = "KIB")]
+    pub(crate) window_kib: Option<u64>,
+    /// A write whose outcome is not known after this time is answered as unknown.
+    #[arg(long, value_name = "MS")]
+    pub(crate) write_timeout_ms: Option<u64>,
+    /// A read fails if no majority has confirmed it after this time.
+    #[arg(long, value_name = "MS")]
+    pub(crate) read_timeout_ms: Option<u64>,
     /// Don't forward commands to the leader: redirect clients to it.
     #[arg(long)]
     pub(crate) no_forwarding: bool,
-    /// Free disk space below which the node takes no new commands; 0 turns this off.
+    /// Disk space, beside that for the next snapshot, below which the node takes only deletions; 0 turns this off.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(..=1 << 30))]
     pub(crate) disk_reserve_mib: Option<u64>,
     /// Log format.
     #[arg(long, value_enum, value_name = "FORM")]
     pub(crate) log_format: Option<LogFormat>,
     /// File with the token that clients must send.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) token_file: Option<PathBuf>,
     /// File with the secret that all nodes share.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) secret_file: Option<PathBuf>,
     /// Number of the cluster, 16 hex digits. The data directory must have the same one.
     #[arg(long, value_name = "HEX")]
     pub(crate) cluster: Option<String>,
     /// Record all inputs of the node to this file, and to older ones beside it, for `replay`.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) record: Option<PathBuf>,
     /// Total size of these files.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(8..=1 << 30))]
@@ -225,6 +270,7 @@ pub(crate) struct ServeArguments {
 )]
 pub(crate) struct ReplayArguments {
     /// The file of `serve --record`. The older ones beside it (FILE.1, FILE.2 and so on) come first.
+    #[arg(value_parser = path())]
     pub(crate) file: PathBuf,
     /// Print each event on a line.
     #[arg(long)]
@@ -235,6 +281,7 @@ pub(crate) struct ReplayArguments {
 #[derive(Debug, Args)]
 pub(crate) struct BackupArguments {
     /// The new file.
+    #[arg(value_parser = path())]
     pub(crate) file: PathBuf,
     /// Take what one node has, without asking the others: for a cluster without a majority. The latest writes may be missing.
     #[arg(long)]
@@ -247,15 +294,16 @@ pub(crate) struct BackupArguments {
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArguments {
     /// The file that `backup` wrote.
+    #[arg(value_parser = path())]
     pub(crate) file: PathBuf,
     /// The data directory to create.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) data: PathBuf,
     /// The number of the new node.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) id: u64,
     /// The address at which other nodes will reach it.
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7001")]
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7001", value_parser = address())]
     pub(crate) raft: String,
 }
 
@@ -294,7 +342,7 @@ pub(crate) enum InitAction {
     /// Create all nodes at once: DIR/node-N with the data, DIR/node-N.toml to serve it with, and DIR/cluster-secret for all.
     Cluster {
         /// The directory for all nodes.
-        #[arg(long, value_name = "DIR")]
+        #[arg(long, value_name = "DIR", value_parser = path())]
         data: PathBuf,
         /// A node. Repeat it for every node.
         #[arg(long = "node", value_name = "ID=RAFT[,HTTP[,LINE]]", required = true)]
@@ -306,6 +354,7 @@ pub(crate) enum InitAction {
     /// To create nodes one by one, step 1: write the secret that all nodes share to a new file.
     Secret {
         /// The new file; copy it to every node.
+        #[arg(value_parser = path())]
         file: PathBuf,
     },
     /// Step 2, on each machine: create a data directory with a new key. Prints a line with the public key, for step 3.
@@ -314,22 +363,22 @@ pub(crate) enum InitAction {
         #[arg(long)]
         id: u64,
         /// The data directory. It must be absent or empty.
-        #[arg(long, value_name = "DIR")]
+        #[arg(long, value_name = "DIR", value_parser = path())]
         data: PathBuf,
     },
     /// Step 3, once: print the founding record of all nodes.
     Record {
         /// File with the lines that `init node` printed for all nodes.
-        #[arg(long, value_name = "FILE")]
+        #[arg(long, value_name = "FILE", value_parser = path())]
         members: PathBuf,
     },
     /// Step 4, on each machine: write the founding record to the data directory. Then the node can be served.
     Found {
         /// The data directory that `init node` created.
-        #[arg(long, value_name = "DIR")]
+        #[arg(long, value_name = "DIR", value_parser = path())]
         data: PathBuf,
         /// The founding record, the same on all machines.
-        #[arg(long, value_name = "FILE")]
+        #[arg(long, value_name = "FILE", value_parser = path())]
         record: PathBuf,
     },
 }
@@ -340,6 +389,7 @@ pub(crate) enum JournalAction {
     /// Read the whole directory and check every checksum. Changes nothing.
     Verify {
         /// The data directory of a node that does not run.
+        #[arg(value_parser = path())]
         directory: PathBuf,
         /// Output format.
         #[arg(short, long, default_value = "table")]
@@ -356,15 +406,20 @@ pub(crate) struct ClientArguments {
         env = "RAFT_KV_NODES",
         value_delimiter = ',',
         default_value = "127.0.0.1:8001",
-        value_name = "HOST:PORT"
+        value_name = "HOST:PORT",
+        value_parser = address()
     )]
     pub(crate) nodes: Vec<String>,
     /// File with the token, if the nodes require one.
-    #[arg(long, env = "RAFT_KV_TOKEN_FILE", value_name = "FILE")]
+    #[arg(long, env = "RAFT_KV_TOKEN_FILE", value_name = "FILE", value_parser = path())]
     pub(crate) token_file: Option<PathBuf>,
     /// Output format.
     #[arg(short, long, default_value = "table")]
     pub(crate) output: Output,
+    /// Give up after this time. Without it: 20 s for each node, and 620 s while a new node catches up. For `watch`: how long it
+    /// looks for another node, by default 10 s.
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=1 << 24).map(Duration::from_secs))]
+    pub(crate) timeout: Option<Duration>,
 }
 
 /// The format of results.
@@ -463,10 +518,10 @@ pub(crate) struct BenchArguments {
     #[arg(long)]
     pub(crate) spread: bool,
     /// Directory for the data, on the disk to measure.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) data: Option<PathBuf>,
     /// Record each node to a file of this directory, to see what that costs.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) record: Option<PathBuf>,
     /// Output format.
     #[arg(short, long, default_value = "table")]

@@ -7,21 +7,24 @@
 //! {"keys":1,"digest":"90f1…"}                                     the digest that GET /state showed
 //! ```
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{BufRead, BufReader, BufWriter};
-use std::path::PathBuf;
+use std::io::{BufWriter, Write as _};
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use raft_core::replica::StateMachine;
 use raft_core::{Index, LogId, NodeId, Term};
 use raft_net::directory;
 use raft_net::secure::ClusterSecret;
+use raft_sim::text_file;
 use serde::{Deserialize, Serialize};
 
 use crate::args::{BackupArguments, RestoreArguments};
 use crate::client::{Question, download, read_token};
+use crate::commands::good;
+use crate::config::addresses::resolve;
 use crate::exit::{Exit, Fatal};
+use crate::files::NewFile;
 use crate::print::say;
-use crate::service::members::resolve;
 use crate::store::{Held, Store};
 
 /// The format that this version writes and reads.
@@ -29,7 +32,9 @@ const FORMAT: u64 = 1;
 /// About so many bytes are sent at once.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// So many versions are never used after a restore. Programs that have only floating-point numbers can count on, to 2^53.
+/// A clock that shows less, in microseconds, is not set: this is in 2025.
+const CLOCK_MIN: u64 = 1_750_000_000_000_000;
+/// So many versions are left out after a loss, if the clock is wrong.
 const VERSIONS_SKIPPED: u64 = 1 << 32;
 /// No cluster reaches such a term or version. With one from a damaged file, the new cluster could soon not count on.
 const NUMBER_MAX: u64 = 1 << 62;
@@ -104,13 +109,25 @@ fn digest_of(store: &Store) -> String {
     format!("{:016x}", store.digest().unwrap_or_default())
 }
 
+/// The index at which a cluster goes on that has lost the entries after this one. Clients may still know their versions and
+/// sessions, also those of an earlier restore of the same data. No cluster has a million entries a second, so the microseconds since
+/// 1970 are above all of them; and below 2^53, which programs with only floating-point numbers can count to.
+pub(crate) fn index_after_loss(last: u64) -> Index {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
+    let now = u64::try_from(now).ok().filter(|now| *now > last.max(CLOCK_MIN));
+    Index(now.unwrap_or(last.saturating_add(VERSIONS_SKIPPED)))
+}
+
+fn read_file(file: &Path) -> Result<(Head, Store), String> {
+    read(&text_file::read_up_to(file, u64::MAX).map_err(|error| error.to_string())?)
+}
+
 /// Reads a whole backup. The error names the line.
-fn read(input: impl BufRead) -> Result<(Head, Store), String> {
-    let mut lines = (1u64..).zip(input.lines()).map(|(number, line)| {
-        line.map(|line| (number, line)).map_err(|error| format!("line {number}: {error}"))
-    });
-    let (_, first) = lines.next().ok_or("it is empty")??;
-    let head: Head = serde_json::from_str(&first).map_err(|_| "line 1: this is no backup of raft-kv")?;
+fn read(text: &str) -> Result<(Head, Store), String> {
+    let mut lines = (1u64..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
+    let (number, first) = lines.next().ok_or("it is empty")?;
+    let head: Head =
+        serde_json::from_str(first).map_err(|_| format!("line {number}: this is no backup of raft-kv"))?;
     if head.format != FORMAT {
         return Err(format!("line 1: its format is {}, and this version reads {FORMAT}", head.format));
     }
@@ -118,22 +135,26 @@ fn read(input: impl BufRead) -> Result<(Head, Store), String> {
         return Err(format!("line 1: term {} and index {} can't be right", head.term, head.index));
     }
     let mut pairs = Vec::new();
-    for next in lines {
-        let (number, text) = next?;
-        if let Ok(Pair { key, value, version }) = serde_json::from_str(&text) {
+    while let Some((number, text)) = lines.next() {
+        if let Ok(Pair { key, value, version }) = serde_json::from_str(text) {
             if version > NUMBER_MAX {
                 return Err(format!("line {number}: version {version} can't be right"));
             }
             pairs.push((key.into_owned(), Held { value: value.into_owned(), version }));
             continue;
         }
-        let end: End = serde_json::from_str(&text).map_err(|error| format!("line {number}: {error}"))?;
+        let end: End = serde_json::from_str(text).map_err(|error| format!("line {number}: {error}"))?;
         let count = pairs.len() as u64;
         let store = Store::of_pairs(pairs.into_iter());
         if (count, store.len() as u64, digest_of(&store)) != (end.keys, end.keys, end.digest) {
             return Err(String::from("its content has changed: the digest at its end is another one"));
         }
-        return Ok((head, store));
+        return match lines.next() {
+            Some((number, _)) => {
+                Err(format!("line {number}: it goes on after its end; give each backup a file of its own"))
+            }
+            None => Ok((head, store)),
+        };
     }
     Err(String::from("it is cut off: its last line is missing"))
 }
@@ -145,41 +166,28 @@ pub(crate) async fn take(arguments: BackupArguments) -> Result<(), Fatal> {
     if file.exists() {
         return Err(refused(String::from("it exists already; choose another name")));
     }
-    let mut name = file.clone().into_os_string();
-    name.push(".part");
-    let part = PathBuf::from(name);
     let io = |error: std::io::Error| refused(error.to_string());
-    let out = OpenOptions::new().create(true).truncate(true).write(true).open(&part).map_err(io)?;
+    // It has all keys and values.
+    let new = NewFile::begin(&file, 0o600).map_err(io)?;
     let token = read_token(client.token_file.as_deref())?;
-    let question = Question::get(if stale { "/backup?consistency=stale" } else { "/backup" });
-    let taken = async {
-        let mut out = BufWriter::new(out);
-        download(&client.nodes, token.as_deref(), &question, &mut out).await?;
-        let out = out.into_inner().map_err(|error| io(error.into_error()))?;
-        out.sync_all().map_err(io)?;
-        let (head, store) = read(BufReader::new(File::open(&part).map_err(io)?)).map_err(refused)?;
-        fs::rename(&part, &file).map_err(io)?;
-        Ok((head, store))
-    };
-    match taken.await {
-        Ok((head, store)) => {
-            let (keys, digest) = (store.len(), digest_of(&store));
-            say(format!("{}: {keys} keys, through entry {}, digest {digest}\n", file.display(), head.index));
-            Ok(())
-        }
-        Err(error) => {
-            let _ = fs::remove_file(&part);
-            Err(error)
-        }
-    }
+    let question =
+        Question::get(if stale { "/backup?consistency=stale" } else { "/backup" }).within(client.timeout);
+    let mut out = BufWriter::new(&new.file);
+    download(&client.nodes, token.as_deref(), &question, &mut out).await?.map(good).transpose()?;
+    out.flush().map_err(io)?;
+    drop(out);
+    let (head, store) = read_file(&new.part).map_err(refused)?;
+    new.finish().map_err(io)?;
+    let (keys, digest) = (store.len(), digest_of(&store));
+    say(format!("{}: {keys} keys, through entry {}, digest {digest}\n", file.display(), head.index));
+    Ok(())
 }
 
 /// `restore`: creates the data directory of a new cluster's only node from a backup.
 pub(crate) async fn restore(arguments: RestoreArguments) -> Result<(), Fatal> {
     let RestoreArguments { file, data, id, raft } = arguments;
     let refused = |what: String| Fatal::new(Exit::Other, format!("{}: {what}", file.display()));
-    let input = File::open(&file).map_err(|error| refused(error.to_string()))?;
-    let (head, store) = read(BufReader::new(input)).map_err(refused)?;
+    let (head, store) = read_file(&file).map_err(refused)?;
     let address = resolve(&raft).await.ok_or_else(|| {
         Fatal::new(
             Exit::Usage,
@@ -187,11 +195,8 @@ pub(crate) async fn restore(arguments: RestoreArguments) -> Result<(), Fatal> {
         )
     })?;
     let secret = ClusterSecret::generate().map_err(|error| Fatal::new(Exit::Other, error.to_string()))?;
-    // The old cluster may have gone on after the backup. Clients may still know its versions and sessions, which must not be used again.
-    let newest = store.newest().max(head.index);
-    let last = LogId { term: Term(head.term), index: Index(newest.saturating_add(VERSIONS_SKIPPED)) };
-    directory::found_with(&data, (NodeId(id), Some(address)), &secret, (&store, last))
-        .map_err(|error| Fatal::new(Exit::Directory, error.to_string()))?;
+    let last = LogId { term: Term(head.term), index: index_after_loss(store.newest().max(head.index)) };
+    directory::found_with(&data, (NodeId(id), Some(address)), &secret, (&store, last))?;
     let (keys, data) = (store.len(), data.display());
     say(format!(
         "{data}: {keys} keys, in a new cluster with one node. Start it:\n\n\
@@ -217,7 +222,7 @@ mod tests {
     fn what_is_written_reads_back() {
         for count in [0, 1, 5_000] {
             let (store, text) = backup(count);
-            let (head, again) = read(text.as_bytes()).unwrap();
+            let (head, again) = read(&text).unwrap();
             assert_eq!((head.index, &again), (count, &store));
         }
     }
@@ -226,24 +231,25 @@ mod tests {
     fn a_backup_that_was_cut_or_changed_is_refused() {
         let (_, text) = backup(200);
         let cut = &text[..text.len() / 2];
-        assert!(read(cut.as_bytes()).is_err());
+        assert!(read(cut).is_err());
         let whole_lines = &text[..=text[..text.len() - 1].rfind('\n').unwrap()];
-        assert!(read(whole_lines.as_bytes()).unwrap_err().contains("cut off"));
+        assert!(read(whole_lines).unwrap_err().contains("cut off"));
         let changed = text.replacen("\"version\":7", "\"version\":8", 1);
-        assert!(read(changed.as_bytes()).unwrap_err().contains("digest"));
+        assert!(read(&changed).unwrap_err().contains("digest"));
         for huge in ["\"index\":200", "\"term\":3", "\"version\":7"] {
             let changed =
                 text.replacen(huge, &format!("{}:{}", huge.split_once(':').unwrap().0, u64::MAX), 1);
-            assert!(read(changed.as_bytes()).unwrap_err().contains("can't be right"));
+            assert!(read(&changed).unwrap_err().contains("can't be right"));
         }
+        assert!(read(&text.repeat(2)).unwrap_err().contains("after its end"));
         let twice = text.replacen("key-7\"", "key-8\"", 1);
-        assert!(read(twice.as_bytes()).is_err());
+        assert!(read(&twice).is_err());
         assert!(
-            read(&b"{\"raft-kv-backup\":2,\"cluster\":\"\",\"term\":1,\"index\":1}\n"[..])
+            read("{\"raft-kv-backup\":2,\"cluster\":\"\",\"term\":1,\"index\":1}\n")
                 .unwrap_err()
                 .contains("format is 2")
         );
-        assert!(read(&b"hello\n"[..]).unwrap_err().contains("no backup"));
-        assert!(read(&b""[..]).is_err());
+        assert!(read("hello\n").unwrap_err().contains("no backup"));
+        assert!(read("").is_err());
     }
 }

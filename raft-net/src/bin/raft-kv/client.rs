@@ -12,7 +12,10 @@ use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
+use crate::config::addresses::{host_of, port_of};
 use crate::exit::{Exit, Fatal};
+use crate::failure::Kind;
+use crate::files;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longer than a node takes to answer that an outcome is unknown.
@@ -21,6 +24,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const NEWCOMER_TIMEOUT: Duration = Duration::from_secs(620);
 /// How often a machine is asked whether it is still there, while its answer is awaited.
 const ALIVE_EVERY: Duration = Duration::from_secs(5);
+/// The leader may change while a request follows it.
+const REDIRECTS_MAX: usize = 3;
 /// The most bytes of an answer.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
@@ -44,6 +49,11 @@ impl Question {
     /// A GET request.
     pub(crate) fn get(path: impl Into<String>) -> Question {
         Question::new(Method::GET, path, String::new())
+    }
+
+    /// The same request, with another patience if one is given.
+    pub(crate) fn within(self, patience: Option<Duration>) -> Question {
+        Question { patience: patience.unwrap_or(self.patience), ..self }
     }
 
     /// The same request, whose answer comes when a new node has caught up.
@@ -85,34 +95,58 @@ pub(crate) enum NoAnswer {
 
 /// Sends a request to one node.
 pub(crate) async fn ask(node: &str, token: Option<&str>, question: &Question) -> Result<Answer, NoAnswer> {
-    let not_sent = |why: &dyn std::fmt::Display| NoAnswer::NotSent(format!("{node}: {why}"));
-    let unknown = |why: &dyn std::fmt::Display| NoAnswer::Unknown(format!("{node}: {why}"));
-    let stream = match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(node)).await {
-        Ok(Ok(stream)) => stream,
-        Ok(Err(error)) => return Err(not_sent(&error)),
-        Err(_) => return Err(not_sent(&"no connection in 2 s")),
+    in_time(node, question.patience, async { whole(node, begin(node, token, question).await?).await }).await
+}
+
+/// Sends a request to one node. Returns the body of a success as it comes, or else the whole answer.
+pub(crate) async fn stream(
+    node: &str,
+    token: Option<&str>,
+    question: &Question,
+) -> Result<Result<Incoming, Answer>, NoAnswer> {
+    let exchange = async {
+        let response = begin(node, token, question).await?;
+        if response.status() == 200 {
+            Ok(Ok(response.into_body()))
+        } else {
+            whole(node, response).await.map(Err)
+        }
     };
+    in_time(node, question.patience, exchange).await
+}
+
+async fn in_time<T>(
+    node: &str,
+    patience: Duration,
+    exchange: impl Future<Output = Result<T, NoAnswer>>,
+) -> Result<T, NoAnswer> {
+    let late = |_| Err(NoAnswer::Unknown(format!("{node}: no answer in {patience:?}")));
+    tokio::time::timeout(patience, exchange).await.unwrap_or_else(late)
+}
+
+/// Sends a request, and returns the beginning of the answer.
+async fn begin(node: &str, token: Option<&str>, question: &Question) -> Result<Response<Incoming>, NoAnswer> {
+    let not_sent = |why: &dyn std::fmt::Display| NoAnswer::NotSent(format!("{node}: {why}"));
+    if port_of(node).is_none() {
+        return Err(not_sent(&"write HOST:PORT or http://HOST:PORT; raft-kv does not speak TLS"));
+    }
+    let stream = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(node)).await;
+    let stream = stream.map_err(|_| not_sent(&"no connection in 2 s"))?.map_err(|error| not_sent(&error))?;
     notice_silence(&stream).map_err(|error| not_sent(&error))?;
     let request = request(node, token, question).map_err(|error| not_sent(&error))?;
-    let exchange = async {
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        let driver = tokio::spawn(connection);
-        let response = sender.send_request(request).await?;
-        let status = response.status().as_u16();
-        let location = response.headers().get(header::LOCATION).and_then(|value| value.to_str().ok());
-        let location = location.map(String::from);
-        let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
-        driver.abort();
-        Ok::<_, hyper::Error>((status, location, body))
-    };
-    match tokio::time::timeout(question.patience, exchange).await {
-        Ok(Ok((status, location, Ok(body)))) => {
-            Ok(Answer { node: node.to_owned(), status, location, body: body.to_bytes() })
-        }
-        Ok(Ok((_, _, Err(error)))) => Err(unknown(&error)),
-        Ok(Err(error)) => Err(unknown(&error)),
-        Err(_) => Err(unknown(&format!("no answer in {:?}", question.patience))),
-    }
+    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
+    let (mut sender, connection) = handshake.map_err(|error| not_sent(&error))?;
+    // It ends with the body, or when nobody waits for that.
+    tokio::spawn(connection);
+    sender.send_request(request).await.map_err(|error| NoAnswer::Unknown(format!("{node}: {error}")))
+}
+
+async fn whole(node: &str, response: Response<Incoming>) -> Result<Answer, NoAnswer> {
+    let (head, body) = response.into_parts();
+    let location = head.headers.get(header::LOCATION).and_then(|value| value.to_str().ok()).map(String::from);
+    let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
+    let body = body.map_err(|error| NoAnswer::Unknown(format!("{node}: {error}")))?.to_bytes();
+    Ok(Answer { node: node.to_owned(), status: head.status.as_u16(), location, body })
 }
 
 /// Ends the connection if the other machine does not answer any more, or its link is down.
@@ -140,64 +174,39 @@ fn request(
     request.body(Full::new(Bytes::from(question.body.clone())))
 }
 
-/// Writes the body of an answer to `out`, from the first node that has one.
+/// Writes the body of an answer to `out`, from the first node that has one. Returns a node's answer if that is no success.
 pub(crate) async fn download(
     nodes: &[String],
     token: Option<&str>,
     question: &Question,
     out: &mut impl std::io::Write,
-) -> Result<(), Fatal> {
-    let mut failures = Vec::new();
+) -> Result<Option<Answer>, Fatal> {
+    let (mut refusal, mut failures) = (None, Vec::new());
     for node in nodes {
         let broken = |why: &dyn std::fmt::Display| {
             Fatal::new(Exit::Other, format!("{node}: the answer broke off: {why}"))
         };
-        let response = match begin(node, token, question).await {
-            Ok(response) => response,
-            Err(why) => {
-                failures.push(why);
-                continue;
+        match stream(node, token, question).await {
+            Ok(Ok(mut body)) => {
+                while let Some(frame) = tokio::time::timeout(question.patience, body.frame())
+                    .await
+                    .map_err(|error| broken(&error))?
+                {
+                    if let Some(piece) = frame.map_err(|error| broken(&error))?.data_ref() {
+                        out.write_all(piece)
+                            .map_err(|error| Fatal::io("the answer can't be written", &error))?;
+                    }
+                }
+                return Ok(None);
             }
-        };
-        let status = response.status().as_u16();
-        let mut body = response.into_body();
-        if status != 200 {
-            let text =
-                Limited::new(body, ANSWER_BYTES_MAX).collect().await.map_err(|error| broken(&error))?;
-            let text = String::from_utf8_lossy(&text.to_bytes()).trim_end().to_owned();
-            failures.push(format!("{node}: {text}"));
-            continue;
+            Ok(Err(answer)) => refusal = refusal.or(Some(answer)),
+            Err(NoAnswer::NotSent(why) | NoAnswer::Unknown(why)) => failures.push(why),
         }
-        while let Some(frame) =
-            tokio::time::timeout(ANSWER_TIMEOUT, body.frame()).await.map_err(|error| broken(&error))?
-        {
-            if let Some(piece) = frame.map_err(|error| broken(&error))?.data_ref() {
-                out.write_all(piece).map_err(|error| Fatal::io("the answer can't be written", &error))?;
-            }
-        }
-        return Ok(());
     }
-    Err(nobody_answers(&failures))
+    refusal.map(Some).ok_or_else(|| nobody_answers(&failures))
 }
 
-/// Sends a request, and returns the beginning of the answer.
-async fn begin(node: &str, token: Option<&str>, question: &Question) -> Result<Response<Incoming>, String> {
-    let request = request(node, token, question).map_err(|error| format!("{node}: {error}"))?;
-    let exchange = async {
-        let stream = TcpStream::connect(node).await.map_err(|error| error.to_string())?;
-        let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
-        let (mut sender, connection) = handshake.map_err(|error| error.to_string())?;
-        // It ends with the body.
-        tokio::spawn(connection);
-        sender.send_request(request).await.map_err(|error| error.to_string())
-    };
-    match tokio::time::timeout(ANSWER_TIMEOUT, exchange).await {
-        Ok(answer) => answer.map_err(|error| format!("{node}: {error}")),
-        Err(_) => Err(format!("{node}: no answer in 20 s")),
-    }
-}
-
-/// Tries the nodes in order until one answers. Follows a redirect to the leader.
+/// Tries the nodes in order until one can handle the request. Follows redirects to the leader.
 ///
 /// A request that was sent and not answered is not sent again: it may have had an effect.
 pub(crate) async fn ask_any(
@@ -205,26 +214,27 @@ pub(crate) async fn ask_any(
     token: Option<&str>,
     question: &Question,
 ) -> Result<Answer, Fatal> {
-    let mut failures = Vec::new();
+    let (mut refusal, mut failures) = (None, Vec::new());
     for node in nodes {
         let mut answer = ask(node, token, question).await;
-        if let Ok(Answer { status: 307, location: Some(location), .. }) = &answer {
-            let leader = location.strip_prefix("http://").and_then(|rest| rest.split('/').next());
-            if let Some(leader) = leader.map(String::from) {
-                answer = ask(&leader, token, question).await;
-            }
+        for _ in 0..REDIRECTS_MAX {
+            let Ok(Answer { status: 307, location: Some(leader), .. }) = &answer else { break };
+            answer = ask(host_of(leader), token, question).await;
         }
         match answer {
+            Ok(answer) if Kind::exit_of_status(answer.status) == Exit::Unavailable => refusal = Some(answer),
             Ok(answer) => return Ok(answer),
             Err(NoAnswer::NotSent(why)) => failures.push(why),
             Err(NoAnswer::Unknown(why)) if question.method == Method::GET => failures.push(why),
-            Err(NoAnswer::Unknown(why)) => {
-                let what = format!("{why}; the command was sent, and may or may not be applied");
-                return Err(Fatal::new(Exit::Unknown, what));
-            }
+            Err(NoAnswer::Unknown(why)) => return Err(unknown(&why)),
         }
     }
-    Err(nobody_answers(&failures))
+    refusal.ok_or_else(|| nobody_answers(&failures))
+}
+
+/// A command has no answer.
+pub(crate) fn unknown(why: &str) -> Fatal {
+    Fatal::new(Exit::Unknown, format!("{why}; the command was sent, and may or may not be applied"))
 }
 
 /// Sends a request to one node, and waits for the answer until the timeout.
@@ -234,19 +244,17 @@ pub(crate) async fn ask_within(
     token: Option<&str>,
     question: &Question,
 ) -> Result<Answer, NoAnswer> {
-    match tokio::time::timeout(timeout, ask(node, token, question)).await {
-        Ok(answer) => answer,
-        Err(_) => Err(NoAnswer::Unknown(format!("{node}: no answer in {timeout:?}"))),
-    }
+    ask(node, token, &Question { patience: timeout, ..question.clone() }).await
 }
 
-/// Sends a request to all nodes at once. Returns the first successful answer, or else another one. A node that hangs causes no
+/// Sends a request to all nodes at once. Returns the first good answer, or else another one. A node that hangs causes no
 /// delay if another one answers.
 pub(crate) async fn ask_fastest(
     timeout: Duration,
     nodes: &[String],
     token: Option<&str>,
     question: &Question,
+    is_good: impl Fn(&Answer) -> bool,
 ) -> Result<Answer, Fatal> {
     let mut asked = JoinSet::new();
     for node in nodes {
@@ -256,7 +264,7 @@ pub(crate) async fn ask_fastest(
     let (mut other, mut failures) = (None, Vec::new());
     while let Some(answer) = asked.join_next().await {
         match answer {
-            Ok(Ok(answer)) if (200..300).contains(&answer.status) => return Ok(answer),
+            Ok(Ok(answer)) if is_good(&answer) => return Ok(answer),
             Ok(Ok(answer)) => other = Some(answer),
             Ok(Err(NoAnswer::NotSent(why) | NoAnswer::Unknown(why))) => failures.push(why),
             Err(died) => failures.push(died.to_string()),
@@ -265,7 +273,8 @@ pub(crate) async fn ask_fastest(
     other.ok_or_else(|| nobody_answers(&failures))
 }
 
-fn nobody_answers(failures: &[String]) -> Fatal {
+/// No node was reached, for these reasons.
+pub(crate) fn nobody_answers(failures: &[String]) -> Fatal {
     let what = format!("no node answers ({}); name running ones with --node HOST:PORT", failures.join("; "));
     Fatal::new(Exit::Unavailable, what)
 }
@@ -273,9 +282,15 @@ fn nobody_answers(failures: &[String]) -> Fatal {
 /// Reads the token from a file.
 pub(crate) fn read_token(file: Option<&Path>) -> Result<Option<String>, Fatal> {
     let Some(file) = file else { return Ok(None) };
-    let text = std::fs::read_to_string(file).map_err(|error| {
+    let text = files::read_text(file).map_err(|error| {
         Fatal::new(Exit::Usage, format!("{}: {error}; check --token-file", file.display()))
     })?;
+    if !text.trim().bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(Fatal::new(
+            Exit::Usage,
+            format!("{}: a token is one word of ASCII; check --token-file", file.display()),
+        ));
+    }
     Ok(Some(String::from(text.trim())))
 }
 

@@ -19,6 +19,7 @@ use std::str::FromStr;
 
 use raft_core::replica::{SessionId, SessionRequest};
 
+use crate::failure::{Failure, Kind};
 use crate::store::{Command, Condition};
 
 /// The most bytes of a key. Keys are names; data belongs in values.
@@ -160,9 +161,15 @@ impl ParseError {
     }
 }
 
+impl From<ParseError> for Failure {
+    fn from(error: ParseError) -> Failure {
+        Failure::new(Kind::BadRequest, error.to_string(), error.hint())
+    }
+}
+
 /// Parses one line.
 pub(crate) fn parse(text: &str) -> Result<Ask, ParseError> {
-    let text = text.trim_matches(|letter: char| letter.is_ascii_whitespace());
+    let text = text.trim_start_matches('\u{feff}').trim_matches(|letter: char| letter.is_ascii_whitespace());
     if text.contains(['\n', '\r']) {
         return Err(ParseError::ManyLines);
     }

@@ -4,10 +4,13 @@
 //!
 //! The files of ORaft, a Raft library in OCaml, work too: some fields have a second name.
 
-mod addresses;
+pub(crate) mod addresses;
+mod links;
+mod source;
 
 use std::fmt;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::ops::RangeInclusive;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -18,9 +21,12 @@ use raft_net::secure::{ClusterSecret, ClusterSecrets};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use addresses::NodeAddresses;
+use addresses::{port_of, preferred};
+use links::Links;
 
-/// The most bytes of a configuration file.
-const FILE_BYTES_MAX: u64 = 1 << 20;
+use crate::files;
+use crate::print::complain;
+
 /// 16 MiB of log.
 const SNAPSHOT_AFTER_KIB: u64 = 16 << 10;
 /// Room for some segments of the journal and a small snapshot.
@@ -73,7 +79,19 @@ pub(crate) struct FileConfig {
     /// How far the log may grow while a node catches up, before a new snapshot makes it begin anew.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) pinned_mib: Option<u64>,
-    /// Room on the disk that is kept in reserve. With less, the node takes no new commands. 0 turns this off.
+    /// The longest datagram that is sent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) datagram_bytes_max: Option<u64>,
+    /// What a leader sends to a follower before it waits for an answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) window_kib: Option<u64>,
+    /// A write whose outcome is not known after this time is answered as unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) write_timeout_ms: Option<u64>,
+    /// A read fails if no majority has confirmed it after this time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) read_timeout_ms: Option<u64>,
+    /// Room on the disk that is kept in reserve. With less, the node takes only deletions. 0 turns this off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) disk_reserve_mib: Option<u64>,
     /// The newest file of the flight recorder, relative to this file. Default: no recording.
@@ -151,6 +169,10 @@ pub(crate) struct Settings {
     pub(crate) snapshot_max_mib: u64,
     /// MiB of log that may follow a snapshot which a node still needs.
     pub(crate) pinned_mib: u64,
+    /// The settings for long or narrow links.
+    pub(crate) links: Links,
+    /// The node was started by `HTTP_PORT` alone, and founds a cluster with its first command.
+    pub(crate) is_lone: bool,
     /// MiB of the disk that are kept in reserve.
     pub(crate) disk_reserve_mib: u64,
     /// The file of the flight recorder, and the room for all its files in MiB.
@@ -181,6 +203,15 @@ pub(crate) struct ConfigError {
     what: String,
     /// The cure.
     cure: String,
+    /// A name has no address, and may get one.
+    is_passing: bool,
+}
+
+impl ConfigError {
+    /// Whether the same settings may work later.
+    pub(crate) fn is_passing(&self) -> bool {
+        self.is_passing
+    }
 }
 
 impl fmt::Display for ConfigError {
@@ -203,62 +234,15 @@ pub(crate) struct Source {
     pub(crate) config: FileConfig,
     file: Option<PathBuf>,
     text: String,
+    is_lone: bool,
 }
 
 impl Source {
-    /// Reads a file: JSON if its name ends in `.json`, or else TOML.
-    pub(crate) fn read(file: &Path) -> Result<Source, ConfigError> {
-        let fault = |line, what: String, cure: &str| ConfigError {
-            file: Some(file.to_path_buf()),
-            line,
-            what,
-            cure: String::from(cure),
-        };
-        let unreadable = |error: std::io::Error| {
-            fault(None, format!("can't be read: {error}"), "check the path after --config")
-        };
-        let bytes = std::fs::metadata(file).map_err(unreadable)?.len();
-        if bytes > FILE_BYTES_MAX {
-            return Err(fault(None, format!("has {bytes} bytes"), "a configuration has at most 1 MiB"));
-        }
-        let text = String::from_utf8(std::fs::read(file).map_err(unreadable)?).map_err(|error| {
-            let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-            let line = valid.iter().filter(|byte| **byte == b'\n').count() + 1;
-            fault(Some(line), String::from("is not UTF-8"), "save the file as UTF-8")
-        })?;
-        // Editors on Windows write a byte order mark.
-        let text = String::from(text.trim_start_matches('\u{feff}'));
-        let config = if file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json")) {
-            serde_json::from_str(&text).map_err(|error| {
-                fault(Some(error.line()), error.to_string(), "raft-net/kv/README.md lists all fields")
-            })?
-        } else {
-            toml::from_str(&text).map_err(|error| {
-                let line =
-                    error.span().map(|span| text[..span.start.min(text.len())].matches('\n').count() + 1);
-                fault(line, String::from(error.message()), "raft-net/kv/README.md lists all fields")
-            })?
-        };
-        let mut source = Source { config, file: Some(file.to_path_buf()), text };
-        // Paths in a file are relative to the file's directory.
-        let folder = file.parent().unwrap_or(Path::new("")).to_path_buf();
-        let config = &mut source.config;
-        let paths = [
-            &mut config.data,
-            &mut config.log_file,
-            &mut config.token_file,
-            &mut config.secret_file,
-            &mut config.record,
-        ];
-        for path in paths.into_iter().flatten().filter(|path| path.as_os_str() != "-") {
-            *path = folder.join(&path);
-        }
-        Ok(source)
-    }
-
     /// Checks all settings, and sets the defaults.
     pub(crate) fn resolve(mut self) -> Result<Settings, ConfigError> {
         self.config.nodes.sort_by_key(|node| node.id);
+        self.complete();
+        self.check_paths()?;
         let config = &self.config;
         self.check_nodes()?;
         let data = config
@@ -327,6 +311,7 @@ impl Source {
         let log_level = level.parse().map_err(|_| {
             self.fault("log_level", &format!("is {level:?}"), "use error, warn, info, debug or trace")
         })?;
+        self.within("record_mib", config.record_mib, 1..=1 << 30)?;
         let (token, secrets, cluster) = (self.token()?, self.secrets()?, self.cluster()?);
         for (field, address) in [("http", Some(http)), ("line", line)] {
             if address.is_some_and(|address| !address.ip().is_loopback()) && token.is_none() {
@@ -352,7 +337,11 @@ impl Source {
             snapshot_after_kib,
             snapshot_max_mib,
             pinned_mib,
-            disk_reserve_mib: config.disk_reserve_mib.unwrap_or(DISK_RESERVE_MIB),
+            links: self.links()?,
+            is_lone: self.is_lone,
+            disk_reserve_mib: self
+                .within("disk_reserve_mib", config.disk_reserve_mib, 0..=1 << 30)?
+                .unwrap_or(DISK_RESERVE_MIB),
             record: config.record.clone().map(|file| (file, config.record_mib.unwrap_or(RECORD_MIB))),
             forwarding: config.forwarding.unwrap_or(true),
             token,
@@ -395,10 +384,7 @@ impl Source {
                 return Err(self.fault(field, &what, "give each its own"));
             }
             for address in all {
-                let port = address
-                    .rsplit_once(':')
-                    .and_then(|(host, port)| port.parse::<u16>().ok().filter(|_| !host.is_empty()));
-                if port.is_none() {
+                if port_of(address).is_none() {
                     let what = format!("is {address:?} in nodes");
                     return Err(self.fault(field, &what, "write HOST:PORT, as 127.0.0.1:7001"));
                 }
@@ -425,6 +411,23 @@ impl Source {
         Ok((election, heartbeat))
     }
 
+    /// A number, if it is given.
+    fn within(
+        &self,
+        field: &str,
+        given: Option<u64>,
+        range: RangeInclusive<u64>,
+    ) -> Result<Option<u64>, ConfigError> {
+        match given {
+            Some(number) if !range.contains(&number) => Err(self.fault(
+                field,
+                &format!("is {number}"),
+                &format!("use {} to {}", range.start(), range.end()),
+            )),
+            Some(_) | None => Ok(given),
+        }
+    }
+
     /// A size in MiB.
     fn mib(&self, field: &str, given: Option<u64>, default_bytes: u64) -> Result<u64, ConfigError> {
         let mib = given.unwrap_or(default_bytes >> 20);
@@ -436,7 +439,7 @@ impl Source {
 
     fn token(&self) -> Result<Option<String>, ConfigError> {
         let Some(file) = &self.config.token_file else { return Ok(None) };
-        let text = std::fs::read_to_string(file).map_err(|error| {
+        let text = files::read_text(file).map_err(|error| {
             let what = format!("{} can't be read: {error}", file.display());
             self.fault("token_file", &what, "write the token into it, readable by this user only")
         })?;
@@ -452,7 +455,7 @@ impl Source {
 
     fn secrets(&self) -> Result<Option<ClusterSecrets>, ConfigError> {
         let Some(file) = &self.config.secret_file else { return Ok(None) };
-        let text = std::fs::read_to_string(file).map_err(|error| {
+        let text = files::read_text(file).map_err(|error| {
             let what = format!("{} can't be read: {error}", file.display());
             self.fault("secret_file", &what, "copy it from another node; `raft-kv init` made it")
         })?;
@@ -465,7 +468,7 @@ impl Source {
                 "it has one secret a line: the current one, and another while it is rotated",
             )
         };
-        let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+        let lines: Vec<&str> = files::lines(&text).collect();
         let read = |line: &str| line.parse::<ClusterSecret>().map_err(|error| wrong(error.to_string()));
         match lines[..] {
             [current] => Ok(Some(ClusterSecrets { current: read(current)?, other: None })),
@@ -487,22 +490,20 @@ impl Source {
 
     /// An address to listen on. A name must be one of this machine.
     fn address(&self, field: &str, text: &str) -> Result<SocketAddr, ConfigError> {
-        let found: Vec<SocketAddr> = text.to_socket_addrs().map(Iterator::collect).unwrap_or_default();
-        // With two addresses of one name, all nodes take the same one.
-        let first = found.iter().find(|address| address.is_ipv4()).or(found.first());
-        first.copied().ok_or_else(|| {
-            self.fault(
+        preferred(text.to_socket_addrs().into_iter().flatten()).ok_or_else(|| {
+            let error = self.fault(
                 field,
                 &format!("is {text:?}, which is no address of this machine"),
                 "to listen, write HOST:PORT, as 127.0.0.1:8001 or 0.0.0.0:8001",
-            )
+            );
+            ConfigError { is_passing: port_of(text).is_some(), ..error }
         })
     }
 
     /// An error for a missing field.
     fn missing(&self, field: &str, cure: &str) -> ConfigError {
         let what = format!("{field} is missing");
-        ConfigError { file: self.file.clone(), line: None, what, cure: String::from(cure) }
+        ConfigError { file: self.file.clone(), line: None, what, cure: String::from(cure), is_passing: false }
     }
 
     /// An error for a field. Its line is the first one that sets the field; if `what` has a value in quotes, the first one that
@@ -522,6 +523,7 @@ impl Source {
             file: self.file.clone(),
             line,
             what: format!("{field} {what}"),
+            is_passing: false,
             cure: String::from(cure),
         }
     }
@@ -530,9 +532,12 @@ impl Source {
 /// Says so if other users of this machine can read a secret.
 fn warn_if_public(file: &Path) {
     let mode = std::fs::metadata(file).map_or(0, |metadata| metadata.permissions().mode());
-    if mode & 0o077 != 0 {
+    // systemd lets the service's user in by an access list, which shows as a right of the group.
+    let is_credential =
+        std::env::var_os("CREDENTIALS_DIRECTORY").is_some_and(|folder| file.starts_with(folder));
+    if mode & 0o077 != 0 && !is_credential {
         // The log does not run yet.
-        eprintln!("raft-kv: other users can read {}; run: chmod 600 {0}", file.display());
+        complain(format!("raft-kv: other users can read {}; run: chmod 600 {0}", file.display()));
     }
 }
 
@@ -541,19 +546,6 @@ fn known_or_new_id(data: &Path) -> u64 {
     let known = directory::member(data).map(|record| record.member.id.0);
     // A cluster refuses a newcomer whose number it has already.
     known.unwrap_or_else(|_| 1_000 + getrandom::u64().unwrap_or_default() % 9_000)
-}
-
-/// Whether a host in an address or a `Host` header is this machine.
-pub(crate) fn is_loopback_host(host: &str) -> bool {
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
-}
-
-/// The host of `HOST:PORT`.
-pub(crate) fn without_port(host: &str) -> &str {
-    host.rsplit_once(':')
-        .filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()))
-        .map_or(host, |(host, _)| host)
 }
 
 #[cfg(test)]

@@ -1,7 +1,10 @@
 //! How the process ends.
 
+use std::io::ErrorKind;
 use std::process::ExitCode;
 
+use raft_core::RestoreError;
+use raft_net::DirectoryError;
 use raft_sim::failure::FailureKind;
 
 /// The exit codes. raft-net/kv/README.md lists them.
@@ -13,12 +16,12 @@ pub(crate) enum Exit {
     Other,
     /// Wrong arguments or configuration.
     Usage,
-    /// The disk failed while the node ran. A restart recovers all durable data.
+    /// The disk failed or is full. Once it works, a start recovers all durable data.
     DiskFailed,
     /// The data directory can't be used: peers can't repair its damage, it is not initialised, it belongs to another node or
     /// cluster, or another process uses it.
     Directory,
-    /// An address can't be listened on.
+    /// An address can't be listened on, or its name is not known yet.
     Address,
     /// The key does not exist.
     NotFound,
@@ -75,5 +78,24 @@ impl Fatal {
     /// An error of the operating system, with the operation that failed.
     pub(crate) fn io(doing: impl std::fmt::Display, error: &std::io::Error) -> Fatal {
         Fatal::new(Exit::Other, format!("{doing}: {error}"))
+    }
+}
+
+/// A failure that may pass gets a code with which a supervisor starts the node again.
+impl From<DirectoryError> for Fatal {
+    fn from(error: DirectoryError) -> Fatal {
+        use ErrorKind::{AlreadyExists, IsADirectory, NotADirectory, NotFound, PermissionDenied};
+        let is_passing = if let DirectoryError::Io { error, .. } = &error {
+            ![AlreadyExists, IsADirectory, NotADirectory, NotFound, PermissionDenied].contains(&error.kind())
+        } else {
+            matches!(error, DirectoryError::Restore { error: RestoreError::Unreadable { .. }, .. })
+        };
+        if is_passing {
+            return Fatal::new(
+                Exit::DiskFailed,
+                format!("{error}; make room on the disk or mend it, then try again"),
+            );
+        }
+        Fatal::new(Exit::Directory, error.to_string())
     }
 }

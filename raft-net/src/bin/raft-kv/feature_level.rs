@@ -3,8 +3,8 @@
 use hyper::Method;
 
 use crate::args::{ClientArguments, Output};
-use crate::client::{Answer, Question, ask_any, read_token};
-use crate::commands::good;
+use crate::client::{Answer, Question};
+use crate::commands::{ask_nodes, good};
 use crate::exit::{Exit, Fatal};
 use crate::failure::FailureBody;
 use crate::print::say;
@@ -24,8 +24,7 @@ pub(crate) async fn run(level: Option<Level>, client: ClientArguments) -> Result
             serde_json::to_string(&WantedLevel { level }).unwrap_or_default(),
         ),
     };
-    let token = read_token(client.token_file.as_deref())?;
-    let answer = ask_any(&client.nodes, token.as_deref(), &question).await?;
+    let answer = ask_nodes(&client, &question).await?;
     check_route(&answer)?;
     let answer = good(answer)?;
     let report: LevelReport = answer.json()?;

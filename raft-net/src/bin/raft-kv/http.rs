@@ -2,6 +2,7 @@
 //! `{"error": ..., "hint": ...}`.
 
 mod command;
+mod conditions;
 mod feature_level;
 mod guard;
 mod keys;
@@ -17,7 +18,7 @@ use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Request, State};
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
+use axum::http::{HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post};
 use bytes::BytesMut;
@@ -25,10 +26,9 @@ use http_body_util::{BodyExt, LengthLimitError, Limited};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::command::RequestId;
 use crate::failure::{Failure, Kind};
 use crate::long;
-use crate::service::members::SetupRequest;
+use crate::service::setup::SetupRequest;
 use crate::service::{Reply, Service};
 
 pub(crate) use guard::{Access, guard, is_same};
@@ -161,7 +161,9 @@ async fn collect(body: Body) -> Result<Bytes, Failure> {
         }
         bytes.extend_from_slice(piece);
     }
-    Ok(bytes.freeze())
+    // A file that an editor of Windows saved, sent by `curl --data-binary @FILE`.
+    let mark = if bytes.starts_with("\u{feff}".as_bytes()) { 3 } else { 0 };
+    Ok(bytes.freeze().slice(mark..))
 }
 
 /// Reads a request's body as JSON.
@@ -174,14 +176,6 @@ pub(crate) async fn read_json<T: DeserializeOwned>(request: Request) -> Result<T
             "raft-net/kv/README.md says what the route takes",
         )
     })
-}
-
-/// The request id in the `Request-Id` header, if there is one.
-fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Failure> {
-    let Some(value) = headers.get("request-id") else { return Ok(None) };
-    let text = value.to_str().unwrap_or("?");
-    let parsed: Result<RequestId, _> = text.parse();
-    parsed.map(Some).map_err(|error| Failure::new(Kind::BadRequest, error.to_string(), error.hint()))
 }
 
 impl IntoResponse for Failure {

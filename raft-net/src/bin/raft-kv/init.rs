@@ -1,33 +1,33 @@
 //! `init`: creates secrets and the data directories of a new cluster.
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use raft_core::NodeId;
-use raft_net::DirectoryError;
 use raft_net::directory::{self, FoundingRecord, MemberRecord};
 use raft_net::secure::ClusterSecret;
+use zeroize::Zeroizing;
 
 use crate::args::InitAction;
 use crate::config::{FileConfig, NodeAddresses};
 use crate::exit::{Exit, Fatal};
-use crate::print::say;
+use crate::files::{self, NewFile};
+use crate::print::{say, try_say};
 use crate::program;
 
 /// The name of the file with the secret that `init cluster` writes.
 const SECRET: &str = "cluster-secret";
-/// The most bytes of a record.
-const RECORD_BYTES_MAX: u64 = 1 << 20;
 
 /// Runs `init`.
 pub(crate) fn run(action: InitAction) -> Result<(), Fatal> {
     match action {
         InitAction::Cluster { data, nodes, if_needed } => {
             // The configuration of a node is written last. So if all of them exist, nothing is missing.
-            if if_needed && nodes.iter().all(|node| config_of(&data, node.id).exists()) {
+            if if_needed
+                && nodes
+                    .iter()
+                    .all(|node| config_of(&data, node.id).metadata().is_ok_and(|file| file.len() > 0))
+            {
                 return Ok(());
             }
             cluster(&data, &nodes)?;
@@ -41,9 +41,16 @@ pub(crate) fn run(action: InitAction) -> Result<(), Fatal> {
             if id == 0 {
                 return Err(Fatal::new(Exit::Usage, "--id: ids are from 1 up"));
             }
-            let record = directory::generate(&data, NodeId(id)).map_err(refused)?;
-            say(format!("{record}\n"));
-            Ok(())
+            // The line can't be had from anywhere else.
+            let record = directory::generate(&data, NodeId(id)).map_err(|error| {
+                let Fatal { exit, what } = error.into();
+                let line = directory::member(&data)
+                    .map_or(String::new(), |record| format!("; its line is:\n{record}"));
+                Fatal::new(exit, what + &line)
+            })?;
+            try_say(format!("{record}\n")).map_err(|error| {
+                Fatal::io(format!("this line can't be written:\n{record}\nstandard output"), &error)
+            })
         }
         InitAction::Record { members } => {
             let text = read(&members)?;
@@ -52,8 +59,8 @@ pub(crate) fn run(action: InitAction) -> Result<(), Fatal> {
                     format!("{}: {what}; it holds the lines that `init node` printed", members.display());
                 Fatal::new(Exit::Usage, what)
             };
-            let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-            let records = lines.map(str::parse::<MemberRecord>).collect::<Result<_, _>>().map_err(wrong)?;
+            let records =
+                text.lines().map(str::parse::<MemberRecord>).collect::<Result<_, _>>().map_err(wrong)?;
             say(FoundingRecord::new(records).map_err(wrong)?.to_string());
             Ok(())
         }
@@ -62,7 +69,7 @@ pub(crate) fn run(action: InitAction) -> Result<(), Fatal> {
                 let what = format!("{}: {what}; it is what `init record` printed", record.display());
                 Fatal::new(Exit::Usage, what)
             })?;
-            directory::bootstrap(&data, &founding).map_err(refused)
+            Ok(directory::bootstrap(&data, &founding)?)
         }
     }
 }
@@ -76,7 +83,7 @@ pub(crate) fn cluster(directory: &Path, nodes: &[NodeAddresses]) -> Result<(), F
     let name = |id: u64| format!("node-{id}");
     let directories: Vec<(NodeId, PathBuf)> =
         nodes.iter().map(|node| (NodeId(node.id), directory.join(name(node.id)))).collect();
-    let founding = directory::initialise_set(&directories).map_err(refused)?;
+    let founding = directory::initialise_set(&directories)?;
     secret(&directory.join(SECRET))?;
     for node in nodes {
         let config = FileConfig {
@@ -91,7 +98,7 @@ pub(crate) fn cluster(directory: &Path, nodes: &[NodeAddresses]) -> Result<(), F
             Fatal::new(Exit::Other, format!("the configuration can't be written: {error}"))
         })?;
         let file = config_of(directory, node.id);
-        std::fs::write(&file, text).map_err(|error| Fatal::io(file.display(), &error))?;
+        NewFile::write(&file, 0o644, text.as_bytes()).map_err(|error| Fatal::io(file.display(), &error))?;
     }
     Ok(())
 }
@@ -105,22 +112,14 @@ pub(crate) fn config_of(directory: &Path, id: u64) -> PathBuf {
 fn secret(file: &Path) -> Result<(), Fatal> {
     let secret = ClusterSecret::generate()
         .map_err(|error| Fatal::new(Exit::Other, format!("the system has no random numbers: {error}")))?;
-    let write = || {
-        let mut opened = File::options().write(true).create_new(true).mode(0o600).open(file)?;
-        writeln!(opened, "{}", *secret.to_text())?;
-        opened.sync_all()
-    };
-    write().map_err(|error| Fatal::io(format!("{}: a new secret can't be written", file.display()), &error))
+    let text = Zeroizing::new(format!("{}\n", *secret.to_text()));
+    NewFile::write(file, 0o600, text.as_bytes())
+        .map_err(|error| Fatal::io(format!("{}: a new secret can't be written", file.display()), &error))
 }
 
+/// The text of a record as it was printed, however it was saved since.
 fn read(file: &Path) -> Result<String, Fatal> {
-    let unreadable = |error| Fatal::new(Exit::Usage, format!("{} can't be read: {error}", file.display()));
-    if std::fs::metadata(file).map_err(unreadable)?.len() > RECORD_BYTES_MAX {
-        return Err(Fatal::new(Exit::Usage, format!("{}: too large to be a record", file.display())));
-    }
-    std::fs::read_to_string(file).map_err(unreadable)
-}
-
-fn refused(error: DirectoryError) -> Fatal {
-    Fatal::new(Exit::Directory, error.to_string())
+    let text = files::read_text(file)
+        .map_err(|error| Fatal::new(Exit::Usage, format!("{} can't be read: {error}", file.display())))?;
+    Ok(files::lines(&text).flat_map(|line| [line, "\n"]).collect())
 }

@@ -13,6 +13,7 @@ mod demo;
 mod exit;
 mod failure;
 mod feature_level;
+mod files;
 mod http;
 mod init;
 mod line;
@@ -28,9 +29,12 @@ mod replay;
 mod report;
 mod serve;
 mod service;
+mod status;
 mod store;
+mod supervisor;
 mod upkeep;
 mod verify;
+mod watch;
 
 use std::process::ExitCode;
 
@@ -38,23 +42,25 @@ use clap::Parser;
 
 use args::{Action, Arguments, JournalAction};
 use exit::{Exit, Fatal};
+use print::{check_said, complain};
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
+    let arguments = Arguments::parse_from(args::translated(std::env::args_os().collect()));
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            eprintln!("raft-kv: the runtime can't start: {error}");
+            complain(format!("raft-kv: the runtime can't start: {error}"));
             return Exit::Other.into();
         }
     };
     let result = runtime.block_on(run(arguments.action));
     // A read of standard input can't be interrupted, and must not delay the end of the process.
     runtime.shutdown_background();
-    match result {
+    log::finish();
+    match result.and_then(|()| check_said()) {
         Ok(()) => Exit::Ok.into(),
         Err(Fatal { exit, what }) => {
-            eprintln!("raft-kv: {what}");
+            complain(format!("raft-kv: {what}"));
             exit.into()
         }
     }
@@ -65,12 +71,12 @@ async fn run(action: Action) -> Result<(), Fatal> {
         Action::Demo(arguments) => demo::run(arguments).await,
         Action::Serve(arguments) => serve::run(*arguments).await,
         Action::Init(action) => init::run(action),
-        Action::Status(arguments) => commands::status(arguments).await,
+        Action::Status(arguments) => status::run(arguments).await,
         Action::Recover { directory, yes } => recover::run(&directory, yes),
         Action::Backup(arguments) => backup::take(arguments).await,
         Action::Restore(arguments) => backup::restore(arguments).await,
         Action::List(arguments) => commands::list(arguments).await,
-        Action::Watch(arguments) => commands::watch(arguments).await,
+        Action::Watch(arguments) => watch::run(arguments).await,
         Action::Members(client) => membership::members(client).await,
         Action::Add { url, client } => membership::add(url, false, client).await,
         Action::Replace { url, client } => membership::add(url, true, client).await,

@@ -10,7 +10,7 @@ use crate::args::{ClientArguments, Output};
 use crate::client::{self, Answer, NoAnswer, Question, read_token};
 use crate::commands::send;
 use crate::exit::Fatal;
-use crate::print::{say, table};
+use crate::print::{complain, say, table};
 use crate::report::MemberReport;
 use crate::service::members::Introduced;
 
@@ -51,9 +51,11 @@ async fn shut_out(id: u64, client: &ClientArguments) -> Result<(), Fatal> {
         let question = Question::new(Method::POST, format!("/members/{id}/ignore"), String::new());
         match client::ask(node, token.as_deref(), &question).await {
             Ok(answer) if answer.status == 200 => {}
-            Ok(Answer { status, .. }) => eprintln!("raft-kv: {node} still listens to it: status {status}"),
+            Ok(Answer { status, .. }) => {
+                complain(format!("raft-kv: {node} still listens to it: status {status}"))
+            }
             Err(NoAnswer::NotSent(why) | NoAnswer::Unknown(why)) => {
-                eprintln!("raft-kv: {node} may still listen to it: {why}");
+                complain(format!("raft-kv: {node} may still listen to it: {why}"));
             }
         }
     }
@@ -86,7 +88,7 @@ async fn tell_progress(client: &ClientArguments) -> Infallible {
         tokio::time::sleep(PROGRESS_EVERY).await;
         match progress(client).await {
             Some(now) if now != told => {
-                eprintln!("{now}");
+                complain(&now);
                 told = now;
             }
             Some(_) | None => {}

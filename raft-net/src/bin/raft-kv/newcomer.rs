@@ -17,6 +17,8 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::{get, post};
+use hyper::service::Service as _;
+use hyper_util::service::TowerToHyperService;
 use raft_core::NodeId;
 use raft_net::DirectoryError;
 use raft_net::directory::{self, FoundingRecord, MemberRecord};
@@ -26,13 +28,15 @@ use tokio::time::Instant;
 
 use crate::accept::Door;
 use crate::config::Settings;
+use crate::config::addresses::resolve;
 use crate::exit::{Exit, Fatal};
 use crate::failure::{Failure, Kind};
 use crate::http::{self, Access, body, json};
 use crate::program::in_hint;
 use crate::report::{Alone, Introduction, Invitation, MemberReport, Waiting};
 use crate::service::Service;
-use crate::service::members::{Introduced, SetupRequest, resolve};
+use crate::service::members::Introduced;
+use crate::service::setup::SetupRequest;
 
 /// The longest wait for the node after its cluster was founded.
 const START_PATIENCE: Duration = Duration::from_secs(30);
@@ -74,13 +78,10 @@ impl Newcomer {
         settings: Settings,
         service: watch::Receiver<Option<Arc<Service>>>,
     ) -> Result<Arc<Newcomer>, Fatal> {
-        let refused = |error: DirectoryError| Fatal::new(Exit::Directory, error.to_string());
         let record = match directory::member(&settings.data) {
             Ok(record) => record,
-            Err(DirectoryError::NotInitialised(data)) => {
-                directory::generate(&data, NodeId(settings.id)).map_err(refused)?
-            }
-            Err(error) => return Err(refused(error)),
+            Err(DirectoryError::NotInitialised(data)) => directory::generate(&data, NodeId(settings.id))?,
+            Err(error) => return Err(error.into()),
         };
         if record.member.id != NodeId(settings.id) {
             let what =
@@ -113,7 +114,13 @@ impl Newcomer {
 
     fn router(self: &Arc<Newcomer>) -> Router {
         let access = Access::new(self.settings.token.clone(), Vec::new);
-        Router::new()
+        let lone = Router::new()
+            .route("/readyz", get(async || "ok\n"))
+            .route("/key/{*key}", get(async || Failure::absent()))
+            .route("/key", post(begin_alone))
+            .route("/command", post(begin_alone));
+        if self.settings.is_lone { lone } else { Router::new() }
+            .route("/connections", get(async || json(&[(); 0])))
             .route("/", get(http::page))
             .route("/state", get(state))
             .route("/member", get(introduce))
@@ -291,13 +298,24 @@ async fn reserve(State(newcomer): State<Arc<Newcomer>>) -> Result<Response, Fail
 async fn setup(State(newcomer): State<Arc<Newcomer>>, request: Request) -> Result<Response, Failure> {
     let bytes = body(request.into_body()).await?;
     let wanted = SetupRequest::parse(&bytes)?;
-    wanted.check_leader(newcomer.settings.id)?;
+    wanted.check(&newcomer.settings).await?;
     newcomer.reserve()?;
     newcomer.found().await?;
-    Ok(json(&newcomer.service().await?.set_up(wanted).await?))
+    Ok(json(&newcomer.service().await?.set_up(&wanted).await?))
+}
+
+/// A lone node founds its cluster with its first command. Until then, it can still be connected to others.
+async fn begin_alone(State(newcomer): State<Arc<Newcomer>>, request: Request) -> Result<Response, Failure> {
+    // Another command may be about to do it.
+    if newcomer.reserve().is_ok() {
+        newcomer.found().await?;
+    }
+    let routes = TowerToHyperService::new(http::router(newcomer.service().await?));
+    let Ok(answer) = routes.call(request).await;
+    Ok(answer)
 }
 
 async fn connect(State(newcomer): State<Arc<Newcomer>>, request: Request) -> Result<Response, Failure> {
-    let Introduced { url, .. } = http::read_json(request).await?;
+    let url = http::read_json::<Introduced>(request).await?.for_connect()?;
     Ok(json(&newcomer.connect(&url).await?))
 }

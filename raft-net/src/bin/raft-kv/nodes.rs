@@ -221,7 +221,7 @@ impl Temporary {
 impl Drop for Temporary {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_dir_all(&self.path) {
-            eprintln!("raft-kv: {} could not be removed: {error}", self.path.display());
+            crate::print::complain(format!("raft-kv: {} could not be removed: {error}", self.path.display()));
         }
     }
 }

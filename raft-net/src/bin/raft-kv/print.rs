@@ -1,11 +1,35 @@
-//! Standard output: prints tables, and does not panic if the reader is gone.
+//! Standard output and standard error. Neither may be taken for granted: a reader may be gone, and a disk full.
 
-use std::io::Write as _;
+use std::io::{self, ErrorKind, Write as _};
+use std::sync::OnceLock;
 
-/// Prints a text. A closed pipe, as in `raft-kv status | head -1`, is not an error.
+use crate::exit::Fatal;
+use crate::log;
+
+/// A longer cell does not move the other rows of its table.
+const ALIGNED_MAX: usize = 80;
+
+/// The first error of [`say`].
+static UNSAID: OnceLock<io::Error> = OnceLock::new();
+
+/// Prints a text. An error is kept for [`check_said`]. A closed pipe, as in `raft-kv status | head -1`, is none.
 pub(crate) fn say(text: impl AsRef<str>) {
-    // There is nowhere to report an error of standard output.
-    let _ = try_say(text);
+    if let Some(error) = try_say(text).err().filter(|error| error.kind() != ErrorKind::BrokenPipe) {
+        let _ = UNSAID.set(error);
+    }
+}
+
+/// Whether all was printed.
+pub(crate) fn check_said() -> Result<(), Fatal> {
+    UNSAID.get().map_or(Ok(()), |error| Err(Fatal::io("it is done, but the output can't be written", error)))
+}
+
+/// Prints a line to standard error, if that can be done.
+pub(crate) fn complain(line: impl AsRef<str>) {
+    let line = format!("{}\n", line.as_ref());
+    if !log::write_to_stderr(&line) {
+        let _ = io::stderr().write_all(line.as_bytes());
+    }
 }
 
 /// Prints a text, for a command that has no end of its own and must notice when the reader is gone.
@@ -19,7 +43,12 @@ pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
     let mut all: Vec<Vec<String>> = vec![head.iter().map(|name| String::from(*name)).collect()];
     all.extend(rows.iter().cloned());
     let width = |column: usize| {
-        all.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max().unwrap_or(0)
+        all.iter()
+            .filter_map(|row| row.get(column))
+            .map(|cell| cell.chars().count())
+            .filter(|width| *width <= ALIGNED_MAX)
+            .max()
+            .unwrap_or(0)
     };
     let widths: Vec<usize> = (0..head.len()).map(width).collect();
     let mut text = String::new();

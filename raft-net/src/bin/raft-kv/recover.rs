@@ -3,18 +3,18 @@
 use std::path::Path;
 
 use raft_core::journal::JournalConfig;
-use raft_net::{DirectoryError, compat};
+use raft_core::replica::ReplicaConfig;
+use raft_net::compat;
 
-use crate::exit::{Exit, Fatal};
+use crate::backup::index_after_loss;
+use crate::exit::Fatal;
 use crate::print::say;
 use crate::program::in_hint;
-use crate::store::early;
+use crate::store::{Store, early};
 
 /// Shows what is kept and what may be lost, and does it only with `is_sure`.
 pub(crate) fn run(path: &Path, is_sure: bool) -> Result<(), Fatal> {
-    let refused = |error: DirectoryError| Fatal::new(Exit::Directory, error.to_string());
-    let anew = compat::found_anew_translating(path, &JournalConfig::default(), early::mark_deletion)
-        .map_err(refused)?;
+    let anew = compat::found_anew_translating(path, &JournalConfig::default(), early::mark_deletion)?;
     say(format!("{}\n\n", anew.report));
     if !is_sure {
         say(in_hint(
@@ -23,7 +23,8 @@ pub(crate) fn run(path: &Path, is_sure: bool) -> Result<(), Fatal> {
         ));
         return Ok(());
     }
-    anew.perform().map_err(refused)?;
+    let ahead = index_after_loss(anew.report.last.index.0);
+    anew.perform_ahead(Store::default(), &ReplicaConfig::default(), ahead)?;
     say(in_hint("Done. Start this node, and bring new ones in: raft-kv serve on each, then raft-kv add.\n"));
     Ok(())
 }

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusBuilder;
-use rustix::process::{Resource, Rlimit, setrlimit};
-use sd_notify::NotifyState;
+use rustix::process::Signal as Number;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -14,26 +13,29 @@ use tokio::sync::watch;
 
 use crate::accept::{Door, bind, connections_max, told};
 use crate::args::ServeArguments;
-use crate::config::{Settings, Source};
+use crate::config::{Settings, Source, addresses};
 use crate::exit::{Exit, Fatal};
 use crate::log::{self, LogFile};
 use crate::newcomer::{Newcomer, listed};
+use crate::print::complain;
 use crate::service::{Service, names};
 use crate::store::{self, Store};
-use crate::{http, line, program, upkeep};
+use crate::{http, line, program, supervisor, upkeep};
 use raft_core::{NodeId, RestoreError, RoleName, Span};
 use raft_net::secure::ClusterSecrets;
 use raft_net::{DirectoryError, Node, NodeConfig, RecordConfig, StartError, StopReason, compat, directory};
 
-/// How often a host name is looked up. A name that is unknown after half a minute is wrong.
+/// How often the node's own name is looked up. After that it ends, and its supervisor may start it again.
 const RESOLVE_TRIES: usize = 30;
 const RESOLVE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs a node until a signal or a client stops it, or until it stops itself.
 pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
     let until_stdin_ends = arguments.until_stdin_ends;
-    keep_no_dumps();
-    let settings = settings(arguments)?;
+    supervisor::keep_no_dumps();
+    // Without a listener, a log that passes the limit on the size of files would end the process.
+    let _too_large = listen(SignalKind::from_raw(Number::XFSZ.as_raw()))?;
+    let settings = settings(arguments).await?;
     let log_file = log::start(&settings)?;
     // This check comes first. Otherwise a second process on one directory would report that its ports are in use.
     check_free(&settings)?;
@@ -75,7 +77,7 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
     });
     let settings = service.settings();
     tracing::info!(node = settings.id, http = %settings.http, raft = %settings.raft, "serving");
-    tell_supervisor(NotifyState::Ready);
+    supervisor::tell("READY=1");
 
     let reason = tokio::select! {
         () = ends.next() => None,
@@ -89,7 +91,7 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
             Err(failure) => tracing::info!(why = failure.body.error, "nobody takes the leadership over"),
         }
     }
-    tell_supervisor(NotifyState::Stopping);
+    supervisor::tell("STOPPING=1");
     service.end_streams();
     stop.send_replace(true);
     // Requests under way are answered first.
@@ -108,21 +110,6 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
             tracing::error!(%reason, "the node stopped itself");
             Err(Fatal::new(exit_of(&reason), reason.to_string()))
         }
-    }
-}
-
-/// A dump of the memory would hold the keys.
-fn keep_no_dumps() {
-    let none = Rlimit { current: Some(0), maximum: Some(0) };
-    if let Err(error) = setrlimit(Resource::Core, none) {
-        eprintln!("raft-kv: a crash may leave the keys in a core dump: {error}");
-    }
-}
-
-/// Tells systemd, if it started this process.
-fn tell_supervisor(state: NotifyState<'_>) {
-    if let Err(error) = sd_notify::notify(false, &[state]) {
-        tracing::warn!(%error, "systemd can't be told");
     }
 }
 
@@ -168,8 +155,7 @@ async fn introduced(
     service: watch::Receiver<Option<Arc<Service>>>,
     ends: &mut Ends,
 ) -> Result<Option<TcpListener>, Fatal> {
-    let refused = |error: DirectoryError| Fatal::new(Exit::Directory, error.to_string());
-    if directory::is_of_cluster(&settings.data).map_err(refused)? {
+    if directory::is_of_cluster(&settings.data)? {
         return Ok(Some(listener));
     }
     // The node opens this one when it belongs to a cluster, which can't be undone.
@@ -183,7 +169,7 @@ async fn introduced(
     let own = listener.into_std().map_err(unusable)?;
     let next = own.try_clone().and_then(TcpListener::from_std).map_err(unusable)?;
     let newcomer = Newcomer::new(settings.clone(), service)?;
-    tell_supervisor(NotifyState::Ready);
+    supervisor::tell("READY=1");
     let door = Door::new(TcpListener::from_std(own).map_err(unusable)?, connections, newcomer.joined());
     tokio::select! {
         () = newcomer.wait(door) => Ok(Some(next)),
@@ -193,20 +179,10 @@ async fn introduced(
 
 /// Checks that no other process serves the directory. If one starts after this check, the start of the node fails.
 fn check_free(settings: &Settings) -> Result<(), Fatal> {
-    let refused = |error: DirectoryError| Fatal::new(Exit::Directory, error.to_string());
-    if directory::is_served(&settings.data).map_err(refused)? {
-        return Err(refused(DirectoryError::Locked(settings.data.clone())));
+    if directory::is_served(&settings.data)? {
+        return Err(DirectoryError::Locked(settings.data.clone()).into());
     }
     Ok(())
-}
-
-fn exit_of_start(error: &StartError) -> Exit {
-    match error {
-        StartError::Config(_) | StartError::NoAddress(_) | StartError::Secure(_) => Exit::Usage,
-        StartError::Directory(_) => Exit::Directory,
-        StartError::Socket(_) => Exit::Address,
-        StartError::System(_) => Exit::Other,
-    }
 }
 
 fn exit_of(reason: &StopReason) -> Exit {
@@ -230,59 +206,57 @@ fn exit_of(reason: &StopReason) -> Exit {
     }
 }
 
-fn settings(arguments: ServeArguments) -> Result<Settings, Fatal> {
-    let mut source = match &arguments.config {
-        Some(file) => Source::read(file).map_err(|error| Fatal::new(Exit::Usage, error.to_string()))?,
-        None => Source::default(),
-    };
-    let config = &mut source.config;
-    config.id = arguments.id.or(config.id);
-    config.data = arguments.data.or(config.data.take());
-    config.http = arguments.http.or(config.http.take());
-    config.raft = arguments.raft.or(config.raft.take());
-    config.line = arguments.line.or(config.line.take());
-    config.log_file = arguments.log_file.or(config.log_file.take());
-    config.log_level = arguments.log_level.or(config.log_level.take());
-    config.election_timeout_ms = arguments.election_timeout_ms.or(config.election_timeout_ms);
-    config.heartbeat_ms = arguments.heartbeat_ms.or(config.heartbeat_ms);
-    config.snapshot_after_kib = arguments.snapshot_after_kib.or(config.snapshot_after_kib);
-    config.snapshot_max_mib = arguments.snapshot_max_mib.or(config.snapshot_max_mib);
-    config.pinned_mib = arguments.pinned_mib.or(config.pinned_mib);
-    config.disk_reserve_mib = arguments.disk_reserve_mib.or(config.disk_reserve_mib);
-    config.record = arguments.record.or(config.record.take());
-    config.record_mib = arguments.record_mib.or(config.record_mib);
-    config.log_format = arguments.log_format.or(config.log_format);
-    config.token_file = arguments.token_file.or(config.token_file.take());
-    config.secret_file = arguments.secret_file.or(config.secret_file.take());
-    config.cluster = arguments.cluster.or(config.cluster.take());
-    if arguments.no_forwarding {
-        config.forwarding = Some(false);
+/// Reads the settings. Names may take a while to appear when machines start together.
+async fn settings(arguments: ServeArguments) -> Result<Settings, Fatal> {
+    let source =
+        Source::of_arguments(arguments).map_err(|error| Fatal::new(Exit::Usage, error.to_string()))?;
+    let mut tries = 1;
+    loop {
+        let error = match source.clone().resolve() {
+            Ok(settings) => return Ok(settings),
+            Err(error) if !error.is_passing() => return Err(Fatal::new(Exit::Usage, error.to_string())),
+            Err(error) => error,
+        };
+        match tries {
+            RESOLVE_TRIES => return Err(Fatal::new(Exit::Address, error.to_string())),
+            1 => complain(format!("raft-kv: {error}; the name is looked up again for {RESOLVE_TRIES} s")),
+            _ => {}
+        }
+        tries += 1;
+        tokio::time::sleep(RESOLVE_PAUSE).await;
     }
-    if !arguments.nodes.is_empty() {
-        config.nodes = arguments.nodes;
-    }
-    source.resolve().map_err(|error| Fatal::new(Exit::Usage, error.to_string()))
 }
 
 async fn start(settings: &Settings) -> Result<(Node<Store>, ClusterSecrets), Fatal> {
     let (config, secrets) = node_config(settings).await?;
     let node = compat::start_translating(config, Store::default(), store::early::mark_deletion).await;
-    let node = node.map_err(|error| {
-        let exit = exit_of_start(&error);
-        let cure = if exit == Exit::Directory && !is_of_later_version(&error) {
-            replacement(settings)
-        } else {
-            String::new()
-        };
-        Fatal::new(exit, format!("{error}{cure}"))
+    let node = node.map_err(|error| match error {
+        StartError::Directory(error) if is_loss(&error) => {
+            Fatal::new(Exit::Directory, format!("{error}{}", replacement(settings)))
+        }
+        StartError::Directory(error) => error.into(),
+        StartError::Config(_) | StartError::NoAddress(_) | StartError::Secure(_) => {
+            Fatal::new(Exit::Usage, error.to_string())
+        }
+        StartError::Socket(_) => Fatal::new(Exit::Address, error.to_string()),
+        StartError::System(what) => Fatal::new(Exit::Other, what),
     })?;
     Ok((node, secrets))
 }
 
-/// Whether nothing is wrong with the directory, but that this version can't read it.
-fn is_of_later_version(error: &StartError) -> bool {
-    let StartError::Directory(DirectoryError::Restore { error, .. }) = error else { return false };
-    matches!(error, RestoreError::Unsupported { .. } | RestoreError::OldVersion { .. })
+/// Whether the directory has lost data that other members have.
+fn is_loss(error: &DirectoryError) -> bool {
+    use RestoreError::{Damaged, HardStateLost, NotInitialised, WrongIdentity};
+    matches!(
+        error,
+        DirectoryError::Damaged { .. }
+            | DirectoryError::Mixed { .. }
+            | DirectoryError::NotInitialised(_)
+            | DirectoryError::Restore {
+                error: Damaged { .. } | HardStateLost { .. } | NotInitialised | WrongIdentity { .. },
+                ..
+            }
+    )
 }
 
 /// How a node goes on whose directory can't be used any more.
@@ -298,8 +272,7 @@ fn replacement(settings: &Settings) -> String {
 
 /// The configuration of the node.
 async fn node_config(settings: &Settings) -> Result<(NodeConfig, ClusterSecrets), Fatal> {
-    let refused = |error: DirectoryError| Fatal::new(Exit::Directory, error.to_string());
-    let kept = directory::kept_secret(&settings.data).map_err(refused)?.map(ClusterSecrets::from);
+    let kept = directory::kept_secret(&settings.data)?.map(ClusterSecrets::from);
     let secrets = settings.secrets.clone().or(kept).ok_or_else(|| {
         let what = "name the file with the secret that all nodes share: --secret-file, or secret_file";
         Fatal::new(Exit::Usage, what)
@@ -325,26 +298,20 @@ async fn node_config(settings: &Settings) -> Result<(NodeConfig, ClusterSecrets)
     config.replica.raft.pinned_bytes_max = settings.pinned_mib << 20;
     config.replica.raft.election_timeout = Span::from_millis(settings.election_timeout_ms);
     config.replica.raft.heartbeat_interval = Span::from_millis(settings.heartbeat_ms);
+    settings.links.apply(&mut config);
     Ok((config, secrets))
 }
 
 /// Looks up this node's own name, which the others are told. Names may take a while to appear when machines start together.
 async fn resolve(address: &str) -> Result<SocketAddr, Fatal> {
-    let mut why = String::from("it has no address");
     for _ in 0..RESOLVE_TRIES {
-        match tokio::net::lookup_host(address).await {
-            Ok(mut found) => {
-                if let Some(address) = found.next() {
-                    return Ok(address);
-                }
-            }
-            Err(error) => why = error.to_string(),
+        if let Some(found) = addresses::look_up(address).await {
+            return Ok(found);
         }
-        tracing::warn!(address, why, "a node's address can't be resolved yet");
+        tracing::warn!(address, "a node's address can't be resolved yet");
         tokio::time::sleep(RESOLVE_PAUSE).await;
     }
-    let what = format!("the node at {address} can't be found: {why}; check the name in nodes");
-    Err(Fatal::new(Exit::Usage, what))
+    Err(Fatal::new(Exit::Address, format!("the node at {address} can't be found; check the name in nodes")))
 }
 
 async fn stdin_ends() {

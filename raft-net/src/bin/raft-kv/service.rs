@@ -8,6 +8,8 @@ mod many;
 pub(crate) mod members;
 pub(crate) mod names;
 mod observe;
+pub(crate) mod setup;
+pub(crate) mod watch;
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -18,7 +20,7 @@ use raft_core::replica::SessionId;
 use raft_net::secure::ClusterSecrets;
 use raft_net::{Node, ProposeError};
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
+use tokio::sync::watch as flag;
 use tokio::time::Instant;
 
 use self::elections::Elections;
@@ -78,7 +80,7 @@ pub(crate) struct Service {
     started: Instant,
     elections: Elections,
     metrics: Option<PrometheusHandle>,
-    stop: watch::Sender<bool>,
+    stop: flag::Sender<bool>,
     writes: Mutex<TimingReport>,
 }
 
@@ -89,8 +91,8 @@ impl Service {
         settings: Settings,
         secrets: ClusterSecrets,
         metrics: Option<PrometheusHandle>,
-    ) -> (Arc<Service>, watch::Receiver<bool>) {
-        let (stop, stopped) = watch::channel(false);
+    ) -> (Arc<Service>, flag::Receiver<bool>) {
+        let (stop, stopped) = flag::channel(false);
         let elections = Elections::watch(node.watch_status());
         (
             Arc::new(Service {
@@ -122,6 +124,7 @@ impl Service {
         let began = Instant::now();
         let deadline = began + LEADER_PATIENCE;
         loop {
+            self.check_member()?;
             let result = match id {
                 None => self.node.propose(command.clone()).await,
                 Some(id) => self.node.propose_in(id.request(), command.clone()).await,
@@ -141,8 +144,11 @@ impl Service {
 
     /// Runs a command of one line.
     pub(crate) async fn run(&self, line: &str) -> Result<(Wants, Reply), Failure> {
-        let ask = command::parse(line)
-            .map_err(|error| Failure::new(Kind::BadRequest, error.to_string(), error.hint()))?;
+        self.answer(command::parse(line)?).await
+    }
+
+    /// Runs a parsed command.
+    pub(crate) async fn answer(&self, ask: Ask) -> Result<(Wants, Reply), Failure> {
         let wants = ask.wants();
         let reply = match ask {
             Ask::Change(id, command) => self.change(id, command).await?,
@@ -156,6 +162,7 @@ impl Service {
     pub(crate) async fn open_session(&self) -> Result<Reply, Failure> {
         let deadline = Instant::now() + LEADER_PATIENCE;
         loop {
+            self.check_member()?;
             match self.node.open_session().await {
                 Ok(session) => return Ok(Reply { session: Some(session.0), ..Reply::default() }),
                 Err(error) => self.wait_or_fail(self.propose_failure(error), deadline).await?,

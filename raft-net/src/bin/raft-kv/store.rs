@@ -112,11 +112,12 @@ type Keys = RedBlackTreeMapSync<String, Held>;
 
 /// The store.
 ///
-/// Invariant: `digest` is the wrapping sum of the digests of all keys in it.
+/// Invariant: `digest` is the wrapping sum of the digests of all keys in it, and `bytes` the sum of their sizes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Store {
     keys: Keys,
     digest: u64,
+    bytes: u64,
     changes: Changes,
 }
 
@@ -124,8 +125,10 @@ impl Store {
     fn set(&mut self, index: Index, key: String, value: String) {
         let held = Held { value, version: index.0 };
         self.digest = self.digest.wrapping_add(digest_of(&key, &held));
+        self.bytes += bytes_of(&key, &held);
         if let Some(before) = self.keys.get(&key) {
             self.digest = self.digest.wrapping_sub(digest_of(&key, before));
+            self.bytes -= bytes_of(&key, before);
         }
         self.changes.push(Change { index: index.0, key: key.clone(), value: Some(held.value.clone()) });
         self.keys.insert_mut(key, held);
@@ -138,7 +141,8 @@ impl Store {
 
     fn of_keys(keys: Keys) -> Store {
         let digest = keys.iter().map(|(key, held)| digest_of(key, held)).fold(0, u64::wrapping_add);
-        let mut store = Store { keys, digest, changes: Changes::default() };
+        let bytes = keys.iter().map(|(key, held)| bytes_of(key, held)).sum();
+        let mut store = Store { keys, digest, bytes, changes: Changes::default() };
         store.changes = Changes::after_snapshot(store.newest());
         store
     }
@@ -192,6 +196,7 @@ impl Store {
         let Some(before) = self.keys.get(key).cloned() else { return Response::NotFound };
         self.keys.remove_mut(key);
         self.digest = self.digest.wrapping_sub(digest_of(key, &before));
+        self.bytes -= bytes_of(key, &before);
         self.changes.push(Change { index: index.0, key: String::from(key), value: None });
         Response::Deleted { version: index.0 }
     }
@@ -270,6 +275,7 @@ impl StateMachine for Store {
                 changes: Changes::default(),
                 keys: self.keys.clone(),
                 digest: self.digest,
+                bytes: self.bytes,
             }),
             Query::List { prefix, after, limit } => self.list(&prefix, after.as_deref(), limit),
             Query::Changes { prefix, after } => Answer::Changes(self.changes.since(after, &prefix)),
@@ -291,6 +297,19 @@ impl StateMachine for Store {
     fn digest(&self) -> Option<u64> {
         Some(self.digest)
     }
+
+    fn frees_room(command: &Command) -> bool {
+        matches!(command, Command::Delete { .. })
+    }
+
+    fn snapshot_bytes(&self) -> Option<u64> {
+        Some(self.bytes)
+    }
+}
+
+/// The bytes of one key in a snapshot, at most: its two lengths and its version take up to 15.
+fn bytes_of(key: &str, held: &Held) -> u64 {
+    (key.len() + held.value.len() + 15) as u64
 }
 
 /// The digest of one key. The sum of these digests does not depend on the order of the commands.

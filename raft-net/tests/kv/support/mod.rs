@@ -10,4 +10,5 @@ pub(crate) mod disk;
 pub(crate) mod gate;
 pub(crate) mod namespaces;
 pub(crate) mod relay;
+pub(crate) mod watcher;
 pub(crate) mod writers;

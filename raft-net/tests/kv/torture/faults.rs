@@ -43,7 +43,7 @@ pub(crate) struct FaultCounts {
     pub(crate) full_refused: u64,
     /// Of them, those whose node voted in a new term meanwhile.
     pub(crate) full_voted: u64,
-    /// Of them, those whose node ended, since there was not a byte left.
+    /// Of them, those whose node ended: the last byte went just before it needed a segment.
     pub(crate) full_ended: u64,
     pub(crate) handovers: u64,
     /// Two halves that do not hear each other.

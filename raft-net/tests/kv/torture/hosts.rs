@@ -14,20 +14,17 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::Ipv4Addr;
 use std::process::{Child, Command, Stdio};
 
-use crate::support::cluster::Directory;
-use crate::support::namespaces::{skipped, succeeds, unshare};
+pub(crate) use crate::support::namespaces::is_inside;
+use crate::support::namespaces::{run_again, skipped, succeeds, unshare_to_mount};
 use crate::support::relay::Relay;
 
 /// The address of the bridge.
 pub(crate) const HUB: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
-/// Set in the process that has the namespace for the bridge.
-const INSIDE: &str = "RAFT_KV_TORTURE_INSIDE";
 
 /// Runs the calling test again as a process with a network namespace of its own, and returns whether it succeeded. None if this is that
 /// process already, or if there can't be one.
 pub(crate) fn run_inside() -> Option<bool> {
-    if let Some(mark) = std::env::var_os(INSIDE) {
-        std::fs::write(mark, "").unwrap();
+    if is_inside() {
         return None;
     }
     let tools: [&[&str]; 3] = [&["ip", "-V"], &["nft", "--version"], &["nsenter", "--version"]];
@@ -38,36 +35,13 @@ pub(crate) fn run_inside() -> Option<bool> {
         ));
         return None;
     }
-    let may_mount = |unshare: &Vec<String>| {
-        let mount = ["mount", "-t", "tmpfs", "tmpfs", "/tmp"];
-        succeeds(&unshare.iter().map(String::as_str).chain(mount).collect::<Vec<_>>())
-    };
-    let Some(unshare) = unshare(&["--net", "--mount"]).filter(may_mount) else {
+    let Some(unshare) = unshare_to_mount(&["--net", "--mount"]) else {
         skipped(
             "full disks and faults on real links: this user may make no namespaces; the relay does what it can",
         );
         return None;
     };
-    let thread = std::thread::current();
-    let test = thread.name().expect("a test's thread has the test's name");
-    let program = std::env::current_exe().unwrap();
-    let mut command = Command::new(&unshare[0]);
-    command.args(&unshare[1..]).arg(program).args(["--exact", test, "--nocapture"]);
-    // A name that matches no test is a success for the test runner, so the process says that it is inside.
-    let folder = Directory::new();
-    let mark = folder.path().join("inside");
-    command.env(INSIDE, &mark);
-    if std::env::args().any(|argument| argument == "--nocapture") {
-        return Some(command.status().unwrap().success() && mark.exists());
-    }
-    let output = command.output().unwrap();
-    println!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    Some(output.status.success() && mark.exists())
-}
-
-/// Whether this process has a network namespace of its own.
-pub(crate) fn is_inside() -> bool {
-    std::env::var_os(INSIDE).is_some()
+    Some(run_again(&unshare))
 }
 
 pub(crate) fn address(id: usize) -> Ipv4Addr {

@@ -39,6 +39,7 @@ pub(crate) struct Guest {
     place: Mutex<Option<Place>>,
     leave: Arc<Notify>,
     is_busy: AtomicBool,
+    is_in_lobby: bool,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -49,10 +50,21 @@ impl Guest {
             place: Mutex::new(None),
             leave: Arc::default(),
             is_busy: AtomicBool::new(false),
+            is_in_lobby: false,
             _permit: permit,
         };
         guest.rest(false);
         guest
+    }
+
+    pub(super) fn in_lobby(mut self) -> Guest {
+        self.is_in_lobby = true;
+        self
+    }
+
+    /// Whether it came while all others were busy. It gets one answer that needs no waiting.
+    pub(crate) fn is_in_lobby(&self) -> bool {
+        self.is_in_lobby
     }
 
     /// Waits until the connection must end. One that has just begun to work stays.

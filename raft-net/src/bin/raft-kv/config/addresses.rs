@@ -1,6 +1,6 @@
 //! The addresses of a node, and their forms: in a file, on the command line, and in the configuration that the cluster keeps.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
@@ -52,7 +52,7 @@ impl FromStr for NodeAddresses {
             format!("{text:?} is not of the form ID=RAFT[,HTTP[,LINE]], as 1=127.0.0.1:7001,127.0.0.1:8001")
         };
         let (id, addresses) = text.split_once('=').ok_or_else(wrong)?;
-        let id = id.parse().map_err(|_| wrong())?;
+        let id = node_id(id).map_err(|_| wrong())?;
         let mut addresses = addresses.split(',').map(String::from);
         let raft = addresses.next().filter(|raft| !raft.is_empty()).ok_or_else(wrong)?;
         let (http, line) = (addresses.next(), addresses.next());
@@ -87,4 +87,63 @@ impl TryFrom<Form> for NodeAddresses {
             .ok_or_else(|| format!("node {id} has no address: write raft = \"HOST:PORT\""))?;
         Ok(NodeAddresses { id, raft, http: http.or_else(|| at(app_port)), line })
     }
+}
+
+/// Whether a host in an address or a `Host` header is this machine.
+pub(crate) fn is_loopback_host(host: &str) -> bool {
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+}
+
+/// The host of `HOST:PORT`.
+pub(crate) fn without_port(host: &str) -> &str {
+    host.rsplit_once(':')
+        .filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()))
+        .map_or(host, |(host, _)| host)
+}
+
+/// The port of `HOST:PORT`. None if a text is not of this form.
+pub(crate) fn port_of(address: &str) -> Option<u16> {
+    let (host, port) = address.rsplit_once(':')?;
+    port.parse().ok().filter(|_| !host.is_empty() && !host.contains(['/', ' ']))
+}
+
+/// `HOST:PORT` of an address that may be written as a URL. Nobody here speaks TLS, so one with `https` stays wrong.
+pub(crate) fn host_of(url: &str) -> &str {
+    let url = url.trim();
+    let is_plain =
+        |scheme: &str| ["http", "udp", "tcp"].iter().any(|plain| scheme.eq_ignore_ascii_case(plain));
+    match url.split_once("://") {
+        Some((scheme, _)) if !is_plain(scheme) => url,
+        parts => parts.map_or(url, |(_, rest)| rest).split(['/', '?', '#']).next().unwrap_or_default(),
+    }
+}
+
+/// Whether two texts name one `HOST:PORT`. All names of loopback are the same.
+pub(crate) fn is_same_host(one: &str, other: &str) -> bool {
+    let is_loopback = |address: &str| is_loopback_host(without_port(address));
+    one == other || (port_of(one) == port_of(other) && is_loopback(one) && is_loopback(other))
+}
+
+/// Of the addresses of one name, a node and its peers all take this one.
+pub(crate) fn preferred(found: impl Iterator<Item = SocketAddr>) -> Option<SocketAddr> {
+    found.min_by_key(SocketAddr::is_ipv6)
+}
+
+/// The address of a name.
+pub(crate) async fn look_up(address: &str) -> Option<SocketAddr> {
+    preferred(tokio::net::lookup_host(address).await.ok()?)
+}
+
+/// An address that others can send to.
+pub(crate) async fn resolve(address: &str) -> Option<SocketAddr> {
+    look_up(address).await.filter(|address| !address.ip().is_unspecified())
+}
+
+/// The number of a node, which may come after a word: `1`, or `node1` as in hraftd.
+pub(crate) fn node_id(text: &str) -> Result<u64, String> {
+    let text = text.trim();
+    let after_word = text.trim_start_matches(|letter: char| letter.is_ascii_alphabetic());
+    let digits = after_word.strip_prefix(['-', '_']).filter(|_| after_word != text).unwrap_or(after_word);
+    digits.parse().map_err(|_| format!("{text:?} is no id of a node; write a number, as 1 or node1"))
 }

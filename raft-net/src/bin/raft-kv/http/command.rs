@@ -2,25 +2,27 @@
 
 use std::sync::Arc;
 
+use axum::body::Body;
 use axum::extract::{Request, State};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 
+use super::conditions::{OfRead, of_change, request_id};
 use super::{answer, body, set_etag};
-use crate::command::Wants;
+use crate::command::{self, Ask, ParseError, Wants};
 use crate::failure::{Failure, Kind};
 use crate::service::{Reply, Service};
+use crate::store::{Command, Condition};
 
 /// `POST /command`.
 pub(super) async fn run(State(service): State<Arc<Service>>, request: Request) -> Response {
-    let wants_json = wants_json(request.headers());
-    match run_text(&service, request).await {
-        Ok((_, reply)) if wants_json => answer(&reply),
+    let (Parts { headers, .. }, content) = request.into_parts();
+    let wants_json = wants_json(&headers);
+    match run_text(&service, &headers, content).await {
         Ok((wants, reply)) => {
-            let text = if wants == Wants::Value { reply.text() } else { String::new() };
-            let mut response = text.into_response();
-            set_etag(&mut response, reply.version);
-            response
+            let response = if wants_json { answer(&reply) } else { as_text(wants, &reply) };
+            if wants == Wants::Value { OfRead::new(&headers).apply(response, false) } else { response }
         }
         Err(failure) if wants_json => failure.into_response(),
         Err(failure) => {
@@ -32,12 +34,50 @@ pub(super) async fn run(State(service): State<Arc<Service>>, request: Request) -
     }
 }
 
-async fn run_text(service: &Service, request: Request) -> Result<(Wants, Reply), Failure> {
-    let bytes = body(request.into_body()).await?;
+fn as_text(wants: Wants, reply: &Reply) -> Response {
+    let mut response = if wants == Wants::Value { reply.text() } else { String::new() }.into_response();
+    set_etag(&mut response, reply.version);
+    response
+}
+
+async fn run_text(service: &Service, headers: &HeaderMap, content: Body) -> Result<(Wants, Reply), Failure> {
+    let bytes = body(content).await?;
     let text = std::str::from_utf8(&bytes).map_err(|_| {
         Failure::new(Kind::BadRequest, "the command is not UTF-8", "send text: curl -d 'SET k v' .../command")
     })?;
-    service.run(text).await
+    service.answer(with_headers(command::parse(text)?, headers)?).await
+}
+
+/// Gives a command the condition and the request id of its headers.
+fn with_headers(mut ask: Ask, headers: &HeaderMap) -> Result<Ask, Failure> {
+    let bad = |error: &str, hint: &str| Err(Failure::new(Kind::BadRequest, error, hint));
+    match &mut ask {
+        // To read twice changes nothing.
+        Ask::Get(_) => return Ok(ask),
+        Ask::OpenSession if request_id(headers)?.is_some() => {
+            return Err(ParseError::NeedlessRequestId.into());
+        }
+        Ask::OpenSession => {}
+        Ask::Change(id, _) => match (*id, request_id(headers)?) {
+            (Some(one), Some(other)) if one != other => {
+                return bad("the command and the header have two request ids", "send one");
+            }
+            (own, header) => *id = own.or(header),
+        },
+    }
+    match (&mut ask, of_change(headers)?) {
+        (_, Condition::Always) => {}
+        (Ask::Change(_, Command::Set { condition, .. } | Command::Delete { condition, .. }), wanted) => {
+            *condition = wanted
+        }
+        _ => {
+            return bad(
+                "this command takes no If-Match or If-None-Match",
+                "nothing happened; only SET, DEL and GET take them",
+            );
+        }
+    }
+    Ok(ask)
 }
 
 /// Whether the client prefers JSON to text. `*/*` does not.

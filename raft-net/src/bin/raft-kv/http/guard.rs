@@ -11,7 +11,9 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
-use crate::config::{NodeAddresses, is_loopback_host, without_port};
+use super::conditions::{OfRead, check_heard};
+use crate::config::NodeAddresses;
+use crate::config::addresses::{is_loopback_host, without_port};
 use crate::failure::{Failure, Kind, LeaderAddress};
 
 /// Who may ask.
@@ -41,7 +43,14 @@ pub(crate) async fn guard(State(access): State<Arc<Access>>, request: Request, n
     let mut response = match check(&access, &request) {
         Err(failure) => return failure.into_response(),
         Ok(()) if is_preflight => StatusCode::NO_CONTENT.into_response(),
-        Ok(()) => next.run(request).await,
+        Ok(()) if request.method().is_safe() => {
+            let conditions = OfRead::new(request.headers());
+            conditions.apply(next.run(request).await, true)
+        }
+        Ok(()) => match check_heard(&request) {
+            Ok(()) => next.run(request).await,
+            Err(failure) => failure.into_response(),
+        },
     };
     if let Some(origin) = origin {
         allow(response.headers_mut(), origin);
@@ -60,7 +69,9 @@ fn check(access: &Access, request: &Request) -> Result<(), Failure> {
     }
     if let Some(origin) = headers.get(header::ORIGIN) {
         let origin = origin.to_str().unwrap_or("");
-        let is_own = host.is_some_and(|host| origin == format!("http://{host}"));
+        // A proxy may have ended TLS.
+        let is_own =
+            host.is_some() && origin.strip_prefix("http://").or(origin.strip_prefix("https://")) == host;
         if !is_own && !is_of_cluster(origin, &(access.nodes)()) {
             let hint = "only the cluster's own status pages may ask from a browser";
             return Err(Failure::new(Kind::Forbidden, format!("the page is a stranger: {origin:?}"), hint));
@@ -89,7 +100,8 @@ fn is_of_cluster(origin: &str, nodes: &[NodeAddresses]) -> bool {
 
 fn shows(headers: &HeaderMap, token: &str) -> bool {
     let shown = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    shown.and_then(|value| value.strip_prefix("Bearer ")).is_some_and(|shown| is_same(shown.trim(), token))
+    let shown = shown.and_then(|value| value.split_once(' '));
+    shown.is_some_and(|(scheme, shown)| scheme.eq_ignore_ascii_case("bearer") && is_same(shown.trim(), token))
 }
 
 /// Compares two texts in a time that depends only on their lengths.
@@ -103,8 +115,9 @@ fn allow(headers: &mut HeaderMap, origin: HeaderValue) {
     headers.insert(header::VARY, HeaderValue::from_static("Origin"));
     let methods = HeaderValue::from_static("GET, POST, PUT, DELETE");
     headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, methods);
-    let allowed =
-        HeaderValue::from_static("authorization, content-type, if-match, if-none-match, request-id");
+    let allowed = HeaderValue::from_static(
+        "authorization, content-type, if-match, if-none-match, last-event-id, request-id",
+    );
     headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, allowed);
     headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("etag, location"));
 }

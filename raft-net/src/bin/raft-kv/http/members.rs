@@ -9,7 +9,8 @@ use axum::response::Response;
 use super::{body, json, read_json};
 use crate::failure::{Failure, Kind};
 use crate::service::Service;
-use crate::service::members::{Introduced, SetupRequest};
+use crate::service::members::Introduced;
+use crate::service::setup::SetupRequest;
 
 /// `GET /member`: who this node is.
 pub(super) async fn introduce(State(service): State<Arc<Service>>) -> Result<Response, Failure> {
@@ -27,7 +28,7 @@ pub(super) async fn connect(
     State(service): State<Arc<Service>>,
     request: Request,
 ) -> Result<Response, Failure> {
-    let Introduced { url, .. } = read_json(request).await?;
+    let url = read_json::<Introduced>(request).await?.for_connect()?;
     Ok(json(&service.connect(&url).await?))
 }
 
@@ -81,7 +82,7 @@ pub(super) async fn set_up(
 ) -> Result<Response, Failure> {
     let bytes = body(request.into_body()).await?;
     let wanted = SetupRequest::parse(&bytes)?;
-    Ok(json(&service.set_up_again(wanted).await?))
+    Ok(json(&service.set_up_again(&wanted).await?))
 }
 
 fn node(id: Result<Path<u64>, PathRejection>) -> Result<u64, Failure> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
+use axum::routing::get_service;
 use hyper::body::{Frame, SizeHint};
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
@@ -15,6 +16,7 @@ use hyper_util::service::TowerToHyperService;
 use tokio::sync::Notify;
 
 use crate::accept::{Door, Guest, told};
+use crate::failure::{Failure, Kind};
 
 /// A connection that is silent for this long is closed.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -25,11 +27,13 @@ const GRACE: Duration = Duration::from_secs(2);
 
 /// Serves until the stop flag is set, and then finishes the requests under way. A connection that has not asked yet gets a moment for
 /// that: clients do not repeat the first request of a connection, and a node that joins a cluster stops its first server while they come.
-pub(crate) async fn serve(mut door: Door, router: Router) {
+pub(crate) async fn serve(door: Door, router: Router) {
+    let (mut door, lobby) = (door.with_lobby(), lobby(router.clone()));
     let mut server = http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT).max_buf_size(BUFFER_BYTES_MAX);
     while let Some((stream, guest)) = door.next().await {
-        let (host, router) = (Arc::clone(&guest), TowerToHyperService::new(router.clone()));
+        let routes = if guest.is_in_lobby() { &lobby } else { &router };
+        let (host, router) = (Arc::clone(&guest), TowerToHyperService::new(routes.clone()));
         let (asked, mut stop) = (Arc::new(Notify::new()), door.stop_flag());
         let asks = Arc::clone(&asked);
         let service = service_fn(move |request| {
@@ -41,7 +45,8 @@ pub(crate) async fn serve(mut door: Door, router: Router) {
                 answer.map(|answer| answer.map(|body| Sending { body, guest }))
             }
         });
-        let connection = server.serve_connection(TokioIo::new(stream), service);
+        let connection =
+            server.keep_alive(!guest.is_in_lobby()).serve_connection(TokioIo::new(stream), service);
         let served = async move {
             let mut connection = pin!(connection);
             tokio::select! {
@@ -62,6 +67,18 @@ pub(crate) async fn serve(mut door: Door, router: Router) {
     if !door.wait_empty(GRACE).await {
         tracing::warn!("requests were still under way after 2 s");
     }
+}
+
+/// The routes while all connections are busy: a supervisor must not take a node for dead because it has many clients.
+fn lobby(router: Router) -> Router {
+    let busy = async || {
+        Failure::new(
+            Kind::Unavailable,
+            "all connections of this node are busy",
+            "nothing happened; slow down and try again",
+        )
+    };
+    Router::new().route_service("/livez", get_service(router)).fallback(busy)
 }
 
 /// The body of an answer. A client that takes it piece by piece is not idle; one that does not read may have to leave.

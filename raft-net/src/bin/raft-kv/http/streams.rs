@@ -1,6 +1,7 @@
 //! Answers that are sent piece by piece.
 
 use std::convert::Infallible;
+use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -8,13 +9,15 @@ use axum::body::{Body, Bytes};
 use hyper::body::Frame;
 use tokio::sync::mpsc;
 
+use crate::service::watch::Piece;
+
 /// A body of pieces that are made when the client is ready for them.
 pub(super) fn of_pieces(pieces: impl Iterator<Item = String> + Send + Unpin + 'static) -> Body {
     Body::new(Pieces(pieces))
 }
 
 /// A body that another task sends. It ends when the sender is dropped.
-pub(super) fn of_channel(pieces: mpsc::Receiver<String>) -> Body {
+pub(super) fn of_channel(pieces: mpsc::Receiver<Piece>) -> Body {
     Body::new(Sent(pieces))
 }
 
@@ -32,20 +35,20 @@ impl<I: Iterator<Item = String> + Unpin> hyper::body::Body for Pieces<I> {
     }
 }
 
-struct Sent(mpsc::Receiver<String>);
+struct Sent(mpsc::Receiver<Piece>);
 
 impl hyper::body::Body for Sent {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = io::Error;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        self.0.poll_recv(context).map(|piece| piece.map(framed))
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        self.0.poll_recv(context).map(|piece| piece.map(|piece| piece.and_then(framed)))
     }
 }
 
-fn framed(piece: String) -> Result<Frame<Bytes>, Infallible> {
+fn framed<E>(piece: String) -> Result<Frame<Bytes>, E> {
     Ok(Frame::data(Bytes::from(piece)))
 }

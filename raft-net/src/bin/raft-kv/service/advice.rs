@@ -31,7 +31,7 @@ pub(super) fn report(advice: Advice) -> AdviceReport {
         }
         Advice::ShortProposalTimeout { command, .. } => {
             let what = format!("a write may take {} ms, and end as unknown", command.0.div_ceil(1_000));
-            report("slow_writes", what, None, String::from("use faster disks, or nodes that are nearer"))
+            raise("slow_writes", what, "--write-timeout-ms", format!("to {}", 2 * command.0.div_ceil(1_000)))
         }
         Advice::FollowerOvertaken { member, .. } => {
             let what = format!(

@@ -21,7 +21,7 @@ impl Service {
             ProposeError::Lost => {
                 let hint = "nothing happened; try again";
                 (
-                    false,
+                    true,
                     Failure::new(Kind::Unavailable, "the leader was replaced before it could commit", hint),
                 )
             }
@@ -71,10 +71,27 @@ impl Service {
                 let hint = "nothing happened; try again";
                 (true, Failure::new(Kind::Unavailable, "another node is about to lead", hint))
             }
+            // A forwarded command is not told which it is.
+            Refused::Busy(Limit::OfLeader) => {
+                let error =
+                    "the leader takes no command now: it hands over, has too many, or disks are nearly full";
+                (
+                    true,
+                    Failure::new(
+                        Kind::Unavailable,
+                        error,
+                        "nothing happened; try again, or see raft-kv status",
+                    ),
+                )
+            }
             Refused::Busy(Limit::DiskReserve) => {
-                let hint =
-                    "nothing happened; make room on the disk of this node, or ask another one; reads go on";
-                (false, Failure::new(Kind::NoRoom, "the disk of this node is nearly full", hint))
+                let whose = if self.node.status().disk.is_low {
+                    "the disk of this node is"
+                } else {
+                    "too many disks of the cluster are"
+                };
+                let hint = "nothing happened; delete keys or make room on the disk, or ask another node; reads go on";
+                (false, Failure::new(Kind::NoRoom, format!("{whose} nearly full"), hint))
             }
             Refused::Busy(_) => {
                 (false, Failure::new(Kind::Unavailable, text, "nothing happened; slow down and try again"))
@@ -107,8 +124,11 @@ impl Service {
         };
         let at = address.http.clone().unwrap_or_else(|| String::from("an address that is not configured"));
         let error = format!("{why}, and node {} leads", address.id);
-        let mut failure =
-            Failure::new(Kind::NotLeader, error, format!("ask the leader at {at} (curl -L does)"));
+        let mut failure = Failure::new(
+            Kind::NotLeader,
+            error,
+            format!("ask the leader at {at} (curl -L does; with a token, curl --location-trusted)"),
+        );
         failure.body.leader = Some(address);
         failure
     }
@@ -121,4 +141,8 @@ pub(super) fn no_leader() -> Failure {
 
 pub(super) fn stopped() -> Failure {
     Failure::new(Kind::Unavailable, "this node has stopped", "ask another node; its log says why it stopped")
+}
+
+pub(super) fn odd() -> Failure {
+    Failure::new(Kind::Unavailable, "the store answered something else", "this is a defect of raft-kv")
 }

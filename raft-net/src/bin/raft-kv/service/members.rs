@@ -1,7 +1,6 @@
 //! Members come, go and hand over. The leader does the work; other nodes name it.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use hyper::Method;
@@ -14,7 +13,8 @@ use tokio::time::Instant;
 
 use super::{LEADER_PATIENCE, Service};
 use crate::client::{Answer, NoAnswer, Question, ask, ask_any};
-use crate::config::{NODES_MAX, NodeAddresses, is_loopback_host, without_port};
+use crate::config::addresses::{host_of, is_loopback_host, is_same_host, port_of, resolve, without_port};
+use crate::config::{NODES_MAX, NodeAddresses};
 use crate::exit::Exit;
 use crate::failure::{Failure, FailureBody, Kind};
 use crate::report::{Introduction, Invitation, MemberReport};
@@ -37,42 +37,13 @@ pub(crate) struct Introduced {
     pub(crate) replaces: bool,
 }
 
-/// The nodes that `POST /setup` and `POST /shutdown` name.
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub(crate) struct SetupRequest {
-    leader_id: Option<serde_json::Value>,
-    leader_addr: Option<String>,
-    client_addrs: Vec<String>,
-    // Each node says itself which id and address it has.
-    #[serde(rename = "leaderRaftAddr")]
-    _leader_raft_addr: Option<String>,
-    #[serde(rename = "clientRaftAddrs")]
-    _client_raft_addrs: Vec<String>,
-    #[serde(rename = "clientIds")]
-    _client_ids: Vec<serde_json::Value>,
-}
-
-impl SetupRequest {
-    /// Reads the body. An empty one names no other nodes.
-    pub(crate) fn parse(bytes: &[u8]) -> Result<SetupRequest, Failure> {
-        let hint = "send {\"leaderId\":1,\"clientAddrs\":[\"127.0.0.1:8002\",..]} to the node that leads first, or nothing";
-        if bytes.is_empty() {
-            return Ok(SetupRequest::default());
-        }
-        serde_json::from_slice(bytes)
-            .map_err(|error| Failure::new(Kind::BadRequest, format!("the setup: {error}"), hint))
-    }
-
-    /// Whether the setup was sent to the node that it means.
-    pub(crate) fn check_leader(&self, own: u64) -> Result<(), Failure> {
-        match self.leader_id.as_ref().and_then(serde_json::Value::as_u64) {
-            Some(id) if id != own => {
-                let error = format!("leaderId is {id}, and this is node {own}");
-                Err(Failure::new(Kind::BadRequest, error, "send the setup to the node that leads first"))
-            }
-            Some(_) | None => Ok(()),
-        }
+impl Introduced {
+    /// The address, for `POST /connect`.
+    pub(crate) fn for_connect(self) -> Result<String, Failure> {
+        let refused = || {
+            Failure::new(Kind::BadRequest, "POST /connect replaces no member", "use POST /members for that")
+        };
+        (!self.replaces).then_some(self.url).ok_or_else(refused)
     }
 }
 
@@ -90,19 +61,21 @@ impl Service {
 
     fn addresses(&self, configuration: &Configuration, member: Member) -> NodeAddresses {
         let id = member.id.0;
-        if id == self.settings.id {
+        if member == self.node.watch_status().borrow().raft.member {
             return self.settings.own.clone();
         }
         let contact = configuration.addresses.get(&member).and_then(|text| text.parse::<Contact>().ok());
         let told = contact.map(|contact| NodeAddresses::of_note(id, contact.address, &contact.note));
         let listed = self.settings.nodes.iter().find(|node| node.id == id);
         // The founding configuration has no addresses.
-        told.or_else(|| listed.cloned()).unwrap_or_else(|| NodeAddresses {
-            id,
-            raft: String::from("unknown"),
-            http: None,
-            line: None,
-        })
+        let known = told.or_else(|| listed.cloned());
+        let own = self
+            .node
+            .contact_of(member)
+            .map(|contact| NodeAddresses::of_note(id, contact.address, &contact.note));
+        own.filter(|own| known.as_ref().is_none_or(|known| has_moved(known, own)))
+            .or(known)
+            .unwrap_or_else(|| NodeAddresses { id, raft: String::from("unknown"), http: None, line: None })
     }
 
     /// `GET /member`.
@@ -276,70 +249,6 @@ impl Service {
             Target { voters: named(&wanted.voters), learners: named(&wanted.learners), ..Target::default() }
         })
         .await
-    }
-
-    /// `POST /setup`: brings the named nodes in. Nodes that are members already are left as they are, so it can be repeated.
-    pub(crate) async fn set_up(&self, wanted: SetupRequest) -> Result<Vec<MemberReport>, Failure> {
-        let mut members = self.members();
-        for url in &wanted.client_addrs {
-            members = self.add(url, false).await?;
-        }
-        Ok(members)
-    }
-
-    /// `POST /setup` at a member: a setup that ended half-way goes on. One that is done is refused.
-    pub(crate) async fn set_up_again(&self, wanted: SetupRequest) -> Result<Vec<MemberReport>, Failure> {
-        let members = self.members();
-        let is_member = |url: &String| {
-            members.iter().any(|member| {
-                member.addresses.http.as_deref().is_some_and(|http| is_same_host(http, host_of(url)))
-            })
-        };
-        if wanted.client_addrs.iter().all(is_member) {
-            let error = "this node belongs to a cluster already, with all the nodes that the setup names";
-            return Err(Failure::new(Kind::Conflict, error, "change its members: see GET /members"));
-        }
-        self.set_up(wanted).await
-    }
-
-    /// `POST /shutdown`: stops the members that are named, this node last; or only this node, if none are. Returns those that stop.
-    pub(crate) async fn stop_nodes(&self, wanted: &SetupRequest) -> Result<Vec<u64>, Failure> {
-        let known = self.nodes();
-        let mut named = Vec::new();
-        for url in wanted.leader_addr.iter().chain(&wanted.client_addrs) {
-            let host = host_of(url);
-            let node =
-                known.iter().find(|node| node.http.as_deref().is_some_and(|http| is_same_host(http, host)));
-            let node = node.ok_or_else(|| {
-                let hint = "no node was stopped; see GET /members";
-                Failure::new(Kind::NotFound, format!("no member serves HTTP on {host}"), hint)
-            })?;
-            named.push((node.id, host));
-        }
-        let own = self.settings.id;
-        let mut stopping = Vec::new();
-        for (id, host) in named.iter().filter(|(id, _)| *id != own) {
-            let answer = ask(
-                host,
-                self.settings.token.as_deref(),
-                &Question { body: String::new(), ..post("/shutdown", &()) },
-            )
-            .await;
-            match answer {
-                Ok(answer) if answer.status == 200 => stopping.push(*id),
-                Ok(answer) => tracing::warn!(node = id, status = answer.status, "a node refused to stop"),
-                // It may have stopped before.
-                Err(NoAnswer::NotSent(why) | NoAnswer::Unknown(why)) => {
-                    tracing::warn!(node = id, why, "a node can't be told to stop")
-                }
-            }
-        }
-        if named.is_empty() || named.iter().any(|(id, _)| *id == own) {
-            tracing::info!("asked to stop over HTTP");
-            stopping.push(own);
-            self.stop.send_replace(true);
-        }
-        Ok(stopping)
     }
 
     /// `POST /transfer/{id}` and `POST /step-down`: returns when another node leads.
@@ -527,6 +436,14 @@ pub(crate) struct Wanted {
     learners: Vec<u64>,
 }
 
+/// Whether a member says that it is elsewhere than is known. Another name for the host of its clients is no move: the operator's may be
+/// the better one.
+fn has_moved(known: &NodeAddresses, own: &NodeAddresses) -> bool {
+    let ports =
+        |node: &NodeAddresses| [&node.http, &node.line].map(|address| address.as_deref().and_then(port_of));
+    own.http.is_some() && (!is_same_host(&known.raft, &own.raft) || ports(known) != ports(own))
+}
+
 fn without(present: &Configuration, id: u64) -> Target {
     let is_other = |member: &Member| member.id != NodeId(id);
     let (voters, learners) = (&present.voters, &present.learners);
@@ -545,25 +462,7 @@ fn no_member(id: u64) -> Failure {
     )
 }
 
-/// An address that others can send to.
-pub(crate) async fn resolve(address: &str) -> Option<SocketAddr> {
-    let mut found = tokio::net::lookup_host(address).await.ok()?;
-    found.find(|address| !address.ip().is_unspecified())
-}
-
-/// Whether two texts name one `HOST:PORT`. All names of loopback are the same.
-fn is_same_host(one: &str, other: &str) -> bool {
-    let port = |address: &str| address.rsplit_once(':').map(|(_, port)| port.to_owned());
-    let is_loopback = |address: &str| is_loopback_host(without_port(address));
-    one == other || (port(one) == port(other) && is_loopback(one) && is_loopback(other))
-}
-
-/// `HOST:PORT` of a url.
-fn host_of(url: &str) -> &str {
-    url.strip_prefix("http://").unwrap_or(url).split('/').next().unwrap_or_default()
-}
-
-fn post(path: &str, body: &impl Serialize) -> Question {
+pub(super) fn post(path: &str, body: &impl Serialize) -> Question {
     Question::new(Method::POST, path, serde_json::to_string(body).unwrap_or_default())
 }
 

@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 
 use super::Service;
 use crate::config::NodeAddresses;
+use crate::config::addresses::resolve;
 
 /// One name is looked up in this time, so that members that are down cost little.
 const LOOK_UP_EVERY: Duration = Duration::from_secs(1);
@@ -67,7 +68,7 @@ pub(crate) async fn resolve_all(nodes: impl Iterator<Item = NodeAddresses>) -> V
     let mut lookups = JoinSet::new();
     for NodeAddresses { id, raft, .. } in nodes {
         lookups.spawn(async move {
-            let found = tokio::time::timeout(START_PATIENCE, super::members::resolve(&raft)).await;
+            let found = tokio::time::timeout(START_PATIENCE, resolve(&raft)).await;
             let address = found.ok().flatten();
             if address.is_none() {
                 tracing::warn!(

@@ -14,8 +14,9 @@ use crate::failure::{Failure, Kind};
 use crate::report::{ConnectionReport, DiskReport, LogEntryReport, PeerReport, SafetyReport, StateReport};
 use crate::store::{Answer, Command, Query};
 
-/// What keeps a removed node from making progress.
-const REMOVED: &str = "nothing: it was removed from the cluster; to bring it in again, start it with an empty data directory, then: raft-kv add";
+/// What keeps a removed node from making progress, and the cure.
+const REMOVED: &str = "this node was removed from the cluster";
+const ADD_AGAIN: &str = "to bring it in again, at a member: raft-kv add THIS-NODE";
 
 /// How long a node that is ready takes to read, at most.
 const READ_PATIENCE: Duration = Duration::from_secs(1);
@@ -61,7 +62,11 @@ impl Service {
             log_start: raft.log_start.0,
             snapshot: raft.snapshot.index.0,
             abstaining: raft.abstaining,
-            waits_for: if node.is_removed { String::from(REMOVED) } else { raft.waits_for.to_string() },
+            waits_for: if node.is_removed {
+                format!("nothing: {REMOVED}; {ADD_AGAIN}")
+            } else {
+                raft.waits_for.to_string()
+            },
             oldest_write_ms: raft.oldest_write.map(|age| age.0 / 1_000),
             peers: peers.collect(),
             elections: self.elections.latest(),
@@ -118,9 +123,7 @@ impl Service {
         if let Some(reason) = &node.stopped {
             return unready(reason.to_string());
         }
-        if node.is_removed {
-            return unready(String::from(REMOVED));
-        }
+        self.check_member()?;
         if node.raft.leader.is_none() {
             return unready(String::from("no leader is known"));
         }
@@ -138,6 +141,14 @@ impl Service {
                 ))
             }
         }
+    }
+
+    /// Refuses a request at a node that was removed. It would forward a command to a leader that no longer answers it.
+    pub(super) fn check_member(&self) -> Result<(), Failure> {
+        if self.node.watch_status().borrow().is_removed {
+            return Err(Failure::new(Kind::Unavailable, REMOVED, ADD_AGAIN));
+        }
+        Ok(())
     }
 
     /// Waits until this node knows all changes of the cluster that have ended, at whichever node. Without a

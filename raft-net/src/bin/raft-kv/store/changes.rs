@@ -2,6 +2,7 @@
 //! snapshot of another one, begins with none.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 /// The most bytes of keys and values that are kept.
 const BYTES_MAX: usize = 16 << 20;
@@ -24,10 +25,14 @@ pub(crate) struct Change {
 /// The changes after an index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Since {
-    /// Those with the wanted prefix, oldest first, and the index through which they are complete.
-    Changes(Vec<Change>, u64),
-    /// There is none since a snapshot was restored. The snapshot may hide some.
-    Hidden,
+    Changes {
+        /// Those with the wanted prefix, oldest first.
+        changes: Vec<Arc<Change>>,
+        /// They are complete through this index.
+        through: u64,
+        /// That holds only if the index is not before the snapshot that was restored. The store does not know where that ends.
+        follow_snapshot: bool,
+    },
     /// Some of them are not kept any more.
     Gone,
 }
@@ -35,44 +40,38 @@ pub(crate) enum Since {
 /// The latest changes, oldest first. A store that begins with nothing has all of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Changes {
-    kept: VecDeque<Change>,
+    kept: VecDeque<Arc<Change>>,
     bytes: usize,
-    /// All changes after this index are kept.
-    complete_after: u64,
-    /// A snapshot was restored, and nothing has changed since: `complete_after` may be too low.
-    is_after_snapshot: bool,
+    /// A change at this index is not kept.
+    gone: u64,
+    /// The snapshot that was restored may hide deletions through this index: it ends before the first change after it.
+    hidden: u64,
 }
 
 impl Changes {
     /// Those of a state that came as a whole, and whose newest key has this version.
     pub(super) fn after_snapshot(newest: u64) -> Changes {
-        Changes { complete_after: newest, is_after_snapshot: true, ..Changes::default() }
+        Changes { gone: newest, hidden: u64::MAX, ..Changes::default() }
     }
 
     pub(super) fn push(&mut self, change: Change) {
-        if std::mem::take(&mut self.is_after_snapshot) {
-            // The state may cover deletions up to here.
-            self.complete_after = change.index - 1;
-        }
+        self.hidden = self.hidden.min(change.index - 1);
         self.bytes += cost(&change);
-        self.kept.push_back(change);
+        self.kept.push_back(Arc::new(change));
         while self.bytes > BYTES_MAX {
             let Some(oldest) = self.kept.pop_front() else { break };
             self.bytes -= cost(&oldest);
-            self.complete_after = oldest.index;
+            self.gone = oldest.index;
         }
     }
 
     pub(super) fn since(&self, after: u64, prefix: &str) -> Since {
-        if after < self.complete_after {
+        if after < self.gone {
             return Since::Gone;
-        }
-        if self.is_after_snapshot {
-            return Since::Hidden;
         }
         let start = self.kept.partition_point(|change| change.index <= after);
         let mut bytes = 0;
-        let is_enough = |change: &Change| {
+        let is_enough = |change: &Arc<Change>| {
             let is_enough = bytes > ANSWER_BYTES;
             bytes += cost(change);
             is_enough
@@ -80,7 +79,7 @@ impl Changes {
         let end = self.kept.range(start..).position(is_enough).map_or(self.kept.len(), |count| start + count);
         let through = if end > start { self.kept[end - 1].index } else { after };
         let wanted = self.kept.range(start..end).filter(|change| change.key.starts_with(prefix));
-        Since::Changes(wanted.cloned().collect(), through)
+        Since::Changes { changes: wanted.cloned().collect(), through, follow_snapshot: after < self.hidden }
     }
 }
 
@@ -97,7 +96,7 @@ mod tests {
     }
 
     fn indexes(since: Since) -> Option<(Vec<u64>, u64)> {
-        let Since::Changes(changes, through) = since else { return None };
+        let Since::Changes { changes, through, follow_snapshot: false } = since else { return None };
         Some((changes.iter().map(|change| change.index).collect(), through))
     }
 
@@ -128,9 +127,10 @@ mod tests {
     fn a_snapshot_may_hide_changes() {
         let mut changes = Changes::after_snapshot(40);
         assert_eq!(changes.since(39, ""), Since::Gone);
-        assert_eq!(changes.since(40, ""), Since::Hidden);
+        let is_doubtful = |since| matches!(since, Since::Changes { follow_snapshot: true, .. });
+        assert!(is_doubtful(changes.since(40, "")));
         changes.push(change(50, "key", 1));
-        assert_eq!(changes.since(40, ""), Since::Gone, "a key may have been deleted at 45");
+        assert!(is_doubtful(changes.since(40, "")), "a key may have been deleted at 45");
         assert_eq!(indexes(changes.since(49, "")), Some((vec![50], 50)));
     }
 }

@@ -1,0 +1,46 @@
+//! The settings for links that are long or narrow.
+
+use raft_core::Span;
+use raft_net::NodeConfig;
+use raft_net::secure::{DATAGRAM_BYTES_LIMIT, DATAGRAM_BYTES_MIN};
+
+use super::{ConfigError, Source};
+
+/// Those that are given. The others have the defaults of the library.
+#[derive(Clone, Debug)]
+pub(crate) struct Links {
+    datagram_bytes_max: Option<u64>,
+    window_kib: Option<u64>,
+    write_timeout_ms: Option<u64>,
+    read_timeout_ms: Option<u64>,
+}
+
+impl Source {
+    pub(super) fn links(&self) -> Result<Links, ConfigError> {
+        let (config, datagrams) = (&self.config, DATAGRAM_BYTES_MIN as u64..=DATAGRAM_BYTES_LIMIT as u64);
+        Ok(Links {
+            datagram_bytes_max: self.within("datagram_bytes_max", config.datagram_bytes_max, datagrams)?,
+            window_kib: self.within("window_kib", config.window_kib, 64..=16 << 10)?,
+            write_timeout_ms: self.within("write_timeout_ms", config.write_timeout_ms, 10..=3_600_000)?,
+            read_timeout_ms: self.within("read_timeout_ms", config.read_timeout_ms, 10..=3_600_000)?,
+        })
+    }
+}
+
+impl Links {
+    /// Puts them into the configuration of a node.
+    pub(crate) fn apply(&self, config: &mut NodeConfig) {
+        let raft = &mut config.replica.raft;
+        raft.proposal_timeout = self.write_timeout_ms.map_or(raft.proposal_timeout, Span::from_millis);
+        raft.read_timeout = self.read_timeout_ms.map_or(raft.read_timeout, Span::from_millis);
+        if let Some(bytes) = self.window_kib.map(|kib| kib << 10) {
+            // The other limits keep their ratios to it.
+            let scaled = |count: usize| (count as u64 * bytes).div_ceil(raft.window_bytes_max) as usize;
+            (raft.window_appends_max, raft.chunks_in_flight_max) =
+                (scaled(raft.window_appends_max), scaled(raft.chunks_in_flight_max));
+            (raft.window_bytes_max, raft.reorder_bytes_max) = (bytes, raft.reorder_bytes_max.max(2 * bytes));
+        }
+        config.wire.datagram_bytes_max =
+            self.datagram_bytes_max.map_or(config.wire.datagram_bytes_max, |bytes| bytes as usize);
+    }
+}

@@ -1,0 +1,175 @@
+//! Where settings come from: a file, flags, `HTTP_PORT`, and the defaults with which other systems' examples work.
+
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use raft_net::directory;
+use raft_sim::text_file;
+
+use super::addresses::{host_of, without_port};
+use super::{ConfigError, Source};
+use crate::args::ServeArguments;
+use crate::files;
+
+/// The most bytes of a configuration file.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+/// ORaft's example serves HTTP on this port plus the node's number.
+const ORAFT_PORT: u64 = 8_180;
+const SEE_FIELDS: &str = "raft-net/kv/README.md lists all fields";
+
+impl Source {
+    /// The file of `--config`, with the flags in place of its fields.
+    pub(crate) fn of_arguments(arguments: ServeArguments) -> Result<Source, ConfigError> {
+        let mut source = arguments.config.as_deref().map(Source::read).transpose()?.unwrap_or_default();
+        let config = &mut source.config;
+        macro_rules! flags {
+            ($($field:ident),*) => { $(config.$field = arguments.$field.or(config.$field.take());)* };
+        }
+        flags!(
+            id,
+            data,
+            http,
+            raft,
+            line,
+            log_file,
+            log_level,
+            log_format,
+            token_file,
+            secret_file,
+            cluster,
+            record,
+            record_mib
+        );
+        flags!(
+            election_timeout_ms,
+            heartbeat_ms,
+            snapshot_after_kib,
+            snapshot_max_mib,
+            pinned_mib,
+            disk_reserve_mib
+        );
+        flags!(datagram_bytes_max, window_kib, write_timeout_ms, read_timeout_ms);
+        config.data = arguments.directory.or(config.data.take());
+        if arguments.no_forwarding {
+            config.forwarding = Some(false);
+        }
+        if !arguments.nodes.is_empty() {
+            config.nodes = arguments.nodes;
+        }
+        if let (None, [], Ok(port)) = (&config.http, &config.nodes[..], std::env::var("HTTP_PORT")) {
+            let not_a_port =
+                || Source::default().fault("HTTP_PORT", &format!("is {port:?}"), "use 1 to 65535");
+            let port = port.trim().parse::<u16>().ok().filter(|port| *port > 0).ok_or_else(not_a_port)?;
+            // UDP has ports of its own.
+            let address = format!("127.0.0.1:{port}");
+            config.raft.get_or_insert_with(|| address.clone());
+            config.data.get_or_insert_with(|| format!("raft-kv-{port}").into());
+            (config.http, source.is_lone) = (Some(address), true);
+        }
+        Ok(source)
+    }
+
+    /// Reads a file: JSON if its name ends in `.json` or it begins with a brace, or else TOML.
+    pub(crate) fn read(file: &Path) -> Result<Source, ConfigError> {
+        let fault = |line, what: String, cure: &str| ConfigError {
+            file: Some(file.to_path_buf()),
+            line,
+            what,
+            cure: String::from(cure),
+            is_passing: false,
+        };
+        let mut bytes = Vec::new();
+        std::fs::File::open(file)
+            .and_then(|opened| opened.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
+            .map_err(|error| {
+                fault(None, format!("can't be read: {error}"), "check the path after --config")
+            })?;
+        if bytes.len() as u64 > FILE_BYTES_MAX {
+            return Err(fault(None, String::from("is too long"), "a configuration has at most 1 MiB"));
+        }
+        let text = text_file::decode(bytes).map_err(|(line, problem)| {
+            let (what, cure) = problem.split_once("; ").unwrap_or((problem, ""));
+            fault(usize::try_from(line).ok(), String::from(what), cure)
+        })?;
+        let is_json = file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
+        let config = if is_json || text.trim_start().starts_with('{') {
+            serde_json::from_str(&text)
+                .map_err(|error| fault(Some(error.line()), error.to_string(), SEE_FIELDS))?
+        } else {
+            toml::from_str(&text).map_err(|error| {
+                let line =
+                    error.span().map(|span| text[..span.start.min(text.len())].matches('\n').count() + 1);
+                fault(line, String::from(error.message()), SEE_FIELDS)
+            })?
+        };
+        let mut source = Source { config, file: Some(file.to_path_buf()), text, is_lone: false };
+        if let Some((field, _)) = source.paths().find(|(_, path)| path.as_os_str().is_empty()) {
+            return Err(source.fault(field, "is empty", "write a path, or leave the field out"));
+        }
+        // Paths in a file are relative to the file's directory.
+        let (folder, config) = (file.parent().unwrap_or(Path::new("")), &mut source.config);
+        let paths = [
+            &mut config.data,
+            &mut config.log_file,
+            &mut config.token_file,
+            &mut config.secret_file,
+            &mut config.record,
+        ];
+        for path in paths.into_iter().flatten().filter(|path| path.as_os_str() != "-") {
+            *path = files::expand(folder, path);
+        }
+        Ok(source)
+    }
+
+    fn paths(&self) -> impl Iterator<Item = (&'static str, &PathBuf)> {
+        let config = &self.config;
+        let paths = [("data", &config.data), ("log_file", &config.log_file), ("record", &config.record)];
+        let secrets = [("token_file", &config.token_file), ("secret_file", &config.secret_file)];
+        paths.into_iter().chain(secrets).filter_map(|(field, path)| Some((field, path.as_ref()?)))
+    }
+
+    /// Refuses a log or a recording that would spoil another file of the node.
+    pub(super) fn check_paths(&self) -> Result<(), ConfigError> {
+        for (field, output) in self.paths().filter(|(field, _)| ["log_file", "record"].contains(field)) {
+            let mut others = self.paths().chain(self.file.iter().map(|file| ("the configuration", file)));
+            if let Some((other, _)) =
+                others.find(|(other, path)| *other != field && files::is_same(output, path))
+            {
+                return Err(self.fault(
+                    field,
+                    &format!("is the same file as {other}"),
+                    "give it a file of its own",
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes all addresses as `HOST:PORT`, and gives a file in the form of ORaft's README what it leaves to the program.
+    pub(super) fn complete(&mut self) {
+        let config = &mut self.config;
+        let listed = config
+            .nodes
+            .iter_mut()
+            .flat_map(|node| [Some(&mut node.raft), node.http.as_mut(), node.line.as_mut()]);
+        for address in
+            listed.chain([config.http.as_mut(), config.raft.as_mut(), config.line.as_mut()]).flatten()
+        {
+            *address = host_of(address).to_owned();
+        }
+        let has_no_http = config.http.is_none() && config.nodes.iter().all(|node| node.http.is_none());
+        let is_of_oraft = has_no_http && self.text.contains("\"host\"");
+        let Some(id) = config.id.filter(|_| is_of_oraft && !config.nodes.is_empty()) else { return };
+        for node in &mut config.nodes {
+            node.http = Some(format!("{}:{}", without_port(&node.raft), ORAFT_PORT.saturating_add(node.id)));
+        }
+        // Only `node_id` differs between the files of its nodes.
+        if let Some(data) = config
+            .data
+            .as_mut()
+            .filter(|data| self.text.contains("state_dir") && directory::member(data).is_err())
+        {
+            data.push(id.to_string());
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Changes as they happen, as server-sent events. A watch delivers every change in order, or ends with an error.
+//!
+//! | in the stream | meaning |
+//! |---|---|
+//! | `id: N`, `data: {..}` | a change with version N |
+//! | `id: N` alone | all changes through N were delivered, and the node is in touch with a majority |
+//! | `event: gone`, and the end | some changes are not kept any more |
+//! | `event: unavailable`, and a broken connection | this node can't tell any more; another one may |
+
+use std::io;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::failures::{odd, stopped};
+use super::{Consistency, Service};
+use crate::accept::told;
+use crate::failure::{Failure, Kind};
+use crate::store::{Answer, Change, Query, Since};
+
+/// The time between two signs of life.
+const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
+/// About so many bytes are sent at once. A watcher that does not read holds a few such pieces, and no change: all share the store's.
+const PIECE_BYTES: usize = 8 << 10;
+/// The time for the last words to leave before the connection is broken.
+const LAST_WORDS: Duration = Duration::from_millis(50);
+
+/// A piece of the stream, or the error that breaks its connection.
+pub(crate) type Piece = io::Result<String>;
+
+/// Changes, and the version through which they are complete.
+type Batch = (Vec<Weak<Change>>, u64);
+
+impl Service {
+    /// The changes of keys with a prefix after this version, or from now on.
+    pub(crate) async fn watch(
+        self: &Arc<Service>,
+        prefix: String,
+        from: Option<u64>,
+    ) -> Result<mpsc::Receiver<Piece>, Failure> {
+        let now = self.confirmed_index().await?;
+        let last = from.unwrap_or(now);
+        if last > now {
+            let error = format!(
+                "version {last} is after the newest one, {now}: it is of another cluster, or was lost"
+            );
+            return Err(Failure::new(Kind::Gone, error, READ_AGAIN));
+        }
+        // A client that asks for what is gone gets an error, and not a stream.
+        let first = self.changes(&prefix, last).await?;
+        let (sender, receiver) = mpsc::channel(1);
+        // A browser that reconnects sends this number, also if there was no change yet.
+        let watcher = Watcher { sender, text: format!("id: {last}\n\n"), is_in_event: false };
+        tokio::spawn(Arc::clone(self).serve_watcher(watcher, prefix, last, first));
+        Ok(receiver)
+    }
+
+    async fn serve_watcher(
+        self: Arc<Service>,
+        mut watcher: Watcher,
+        prefix: String,
+        last: u64,
+        first: Batch,
+    ) {
+        let (mut stop, sender) = (self.stop.subscribe(), watcher.sender.clone());
+        let failure = tokio::select! {
+            Err(failure) = self.send_changes(&mut watcher, &prefix, last, first) => failure,
+            () = told(&mut stop) => stopped(),
+            () = sender.closed() => return,
+        };
+        watcher.end(&failure).await;
+    }
+
+    async fn send_changes(
+        &self,
+        watcher: &mut Watcher,
+        prefix: &str,
+        mut last: u64,
+        first: Batch,
+    ) -> Result<(), Failure> {
+        let (mut status, mut batch, mut applied) = (self.node.watch_status(), first, last);
+        let (mut sign_at, mut signed) = (Instant::now() + SIGN_OF_LIFE, last);
+        loop {
+            let (changes, through) = batch;
+            for change in &changes {
+                watcher.add(change, last).await?;
+            }
+            // Other entries than commands may have been applied.
+            last = if through == last { applied.max(last) } else { through };
+            if Instant::now() >= sign_at {
+                // A node that is cut off hears of no change either.
+                if last == signed {
+                    self.confirmed_index().await?;
+                }
+                watcher.text += &format!("id: {last}\n\n");
+                (sign_at, signed) = (Instant::now() + SIGN_OF_LIFE, last);
+            }
+            watcher.flush().await;
+            let news = status.wait_for(|status| status.raft.applied.0 > last || status.stopped.is_some());
+            if let Ok(news) = timeout_at(sign_at, news).await {
+                applied = news.map_err(|_| stopped())?.raft.applied.0;
+            }
+            batch = self.changes(prefix, last).await?;
+        }
+    }
+
+    /// The last applied index, once a majority has confirmed that this node lacks nothing.
+    async fn confirmed_index(&self) -> Result<u64, Failure> {
+        self.query(Query::Summary, Consistency::Linearizable).await?;
+        Ok(self.node.fresh_status().await.raft.applied.0)
+    }
+
+    async fn changes(&self, prefix: &str, after: u64) -> Result<Batch, Failure> {
+        let query = Query::Changes { prefix: prefix.to_owned(), after };
+        let Answer::Changes(since) = self.query(query, Consistency::Stale).await? else { return Err(odd()) };
+        let Since::Changes { changes, through, follow_snapshot } = since else { return Err(gone(after)) };
+        // The status comes second, so its snapshot is that one or a newer one.
+        if follow_snapshot && after < self.node.fresh_status().await.raft.snapshot.index.0 {
+            return Err(gone(after));
+        }
+        Ok((changes.iter().map(Arc::downgrade).collect(), through))
+    }
+}
+
+/// The stream to one client.
+struct Watcher {
+    sender: mpsc::Sender<Piece>,
+    /// What is not sent yet.
+    text: String,
+    /// An event is begun and not ended.
+    is_in_event: bool,
+}
+
+impl Watcher {
+    /// Adds the event of a change after a version. It fails if the client reads so slowly that the store forgets the change.
+    async fn add(&mut self, change: &Weak<Change>, after: u64) -> Result<(), Failure> {
+        let mut offset = Some(0);
+        while let Some(from) = offset {
+            offset = self.add_part(&*change.upgrade().ok_or_else(|| gone(after))?, from);
+            self.is_in_event = offset.is_some();
+            if self.text.len() >= PIECE_BYTES {
+                self.flush().await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds an event from an offset of its value on. Returns the offset of the next part, if there is one.
+    fn add_part(&mut self, Change { index, key, value }: &Change, from: usize) -> Option<usize> {
+        if from == 0 {
+            let field = if value.is_some() { "\"value\":\"" } else { "\"deleted\":true" };
+            self.text += &format!("id: {index}\ndata: {{\"key\":{},{field}", Value::from(&**key));
+        }
+        if let Some(value) = value {
+            let end = (from + PIECE_BYTES..value.len()).find(|end| value.is_char_boundary(*end));
+            let quoted = Value::from(&value[from..end.unwrap_or(value.len())]).to_string();
+            self.text += &quoted[1..quoted.len() - 1];
+            if end.is_some() {
+                return end;
+            }
+            self.text.push('"');
+        }
+        self.text += &format!(",\"version\":{index}}}\n\n");
+        None
+    }
+
+    /// Waits until the client takes the text, or is gone.
+    async fn flush(&mut self) {
+        if !self.text.is_empty()
+            && let Ok(room) = self.sender.reserve().await
+        {
+            room.send(Ok(std::mem::take(&mut self.text)));
+        }
+    }
+
+    async fn end(mut self, failure: &Failure) {
+        // Nothing can follow half of an event. The client drops it, and learns the reason when it asks again.
+        if !self.is_in_event {
+            if failure.kind == Kind::Gone {
+                self.text += &format!("event: gone\ndata: {}\n\n", failure.line());
+                return self.flush().await;
+            }
+            // No data, which an old client would take for a change.
+            self.text += &format!("event: unavailable\n: {}\n\n", failure.line());
+            let _ = timeout(LAST_WORDS, self.flush()).await;
+            sleep(LAST_WORDS).await;
+        }
+        let _ = self.sender.send(Err(io::Error::other(failure.line()))).await;
+    }
+}
+
+const READ_AGAIN: &str = "read the keys again: GET /keys, then watch from its index";
+
+fn gone(after: u64) -> Failure {
+    Failure::new(Kind::Gone, format!("not all changes after version {after} are kept here"), READ_AGAIN)
+}
