@@ -71,7 +71,8 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, (u64, &'static str)> {
         }),
     }?;
     text.drain(..text.len() - text.trim_start_matches('\u{feff}').len());
-    Ok(text)
+    // Lines as old Macs end them.
+    Ok(if text.contains('\n') { text } else { text.replace('\r', "\n") })
 }
 
 /// Parses the text of `file`. `what` names what it should be, as in "a setup".

@@ -34,7 +34,7 @@ pub enum HistoryModel {
     Register,
     /// A lock, initially free: `:acquire` and `:release`.
     Mutex,
-    /// Registers that a `:txn` reads and writes at once. One that was never written reads as nil or 0.
+    /// Registers that a `:txn` reads and writes at once. All begin as nil, or all as 0.
     MultiRegister,
 }
 
@@ -128,7 +128,7 @@ impl HistoryFile {
     pub fn check(&self) -> Report {
         match &self.0 {
             Content::Keys(history, model) => check_history(history, model),
-            Content::Transactions(history) => check(MultiRegister, history, Budget::default()),
+            Content::Transactions(history) => MultiRegister::of(history).check(history),
         }
     }
 
@@ -138,7 +138,7 @@ impl HistoryFile {
         match &self.0 {
             Content::Keys(history, model) => page::of_history(title, history, model, report),
             Content::Transactions(history) => {
-                page::of_operations(title, history, &MultiRegister, report, |_| None)
+                page::of_operations(title, history, &MultiRegister::of(history), report, |_| None)
             }
         }
     }

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::history::History;
+use super::history::{History, Outcome};
 use super::kv::{Key, Value};
 use super::model::{Call, Model};
+use super::report::Report;
+use super::{Budget, check};
 
 /// A part of a transaction. `None` is nil.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -16,9 +18,30 @@ pub(crate) enum Step {
 
 pub(crate) type TransactionHistory = History<Vec<Step>, ()>;
 
-/// A register that was never written reads as nil or as 0: tests begin with either, and their histories don't say which.
+/// All registers begin as nil, or all as 0. Tests begin with either, and their histories don't say which.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct MultiRegister;
+pub(crate) struct MultiRegister {
+    begins_as_zero: bool,
+}
+
+impl MultiRegister {
+    /// The likelier of the two.
+    pub(crate) fn of(history: &TransactionHistory) -> MultiRegister {
+        let answered = history.records().iter().filter(|record| matches!(record.outcome, Outcome::Ok { .. }));
+        let mut steps = answered.flat_map(|record| &record.operation);
+        MultiRegister { begins_as_zero: !steps.any(|step| matches!(step, Step::Read(_, None))) }
+    }
+
+    /// A history is not linearizable only if it is so from both beginnings.
+    pub(crate) fn check(self, history: &TransactionHistory) -> Report {
+        let report = check(self, history, Budget::default());
+        if report.verdict.violation().is_none() {
+            return report;
+        }
+        let other = check(MultiRegister { begins_as_zero: !self.begins_as_zero }, history, Budget::default());
+        if other.verdict.violation().is_none() { other } else { report }
+    }
+}
 
 impl Model for MultiRegister {
     type Operation = Vec<Step>;
@@ -38,7 +61,7 @@ impl Model for MultiRegister {
         call.operation.iter().all(|step| match step {
             Step::Read(..) if call.answer.is_none() => true,
             Step::Read(key, seen) => {
-                state.get(key).map_or(matches!(seen.as_deref(), None | Some("0")), |held| held == seen)
+                state.get(key).map_or(self.begins_as_zero.then_some("0"), Option::as_deref) == seen.as_deref()
             }
             Step::Write(key, value) => {
                 state.insert(key.clone(), value.clone());

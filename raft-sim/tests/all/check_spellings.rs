@@ -34,15 +34,22 @@ fn history_of(steps: &[(usize, u8, usize, usize)]) -> (KvHistory, Vec<Event>) {
         let Some((id, verb, mut values)) = open[client].take() else {
             let (verb, values, operation) = match kind % 3 {
                 0 => (":read", vec![0], Operation::get("k")),
-                1 => (":write", vec![second], Operation::put("k", text(second).unwrap())),
+                1 => (":write", vec![second], Operation::put("k", text(second).expect("nil is not written"))),
                 _ => (
                     ":cas",
                     vec![first, second],
-                    Operation::compare_and_set("k", text(first).map(Into::into), text(second).unwrap()),
+                    Operation::compare_and_set(
+                        "k",
+                        text(first).map(Into::into),
+                        text(second).expect("nil is not written"),
+                    ),
                 ),
             };
-            open[client] =
-                Some((history.invoke_next(ProcessId(name), operation).unwrap(), verb, values.clone()));
+            open[client] = Some((
+                history.invoke_next(ProcessId(name), operation).expect("the client is idle"),
+                verb,
+                values.clone(),
+            ));
             events.push((name, ":invoke", verb, values));
             continue;
         };
@@ -61,7 +68,7 @@ fn history_of(steps: &[(usize, u8, usize, usize)]) -> (KvHistory, Vec<Event>) {
                 (":ok", history.ok_next(id, Answer::done()))
             }
         };
-        recorded.unwrap();
+        recorded.expect("the operation is open");
         events.push((name, end, verb, values));
     }
     (history, events)
@@ -115,7 +122,7 @@ fn spellings(events: &[Event], salt: usize) -> Vec<String> {
 fn saved(text: &str, how: usize) -> Vec<u8> {
     let packed = |part: &[u8]| {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        encoder.write_all(part).and_then(|()| encoder.finish()).unwrap()
+        encoder.write_all(part).and_then(|()| encoder.finish()).expect("memory takes all")
     };
     match how % 5 {
         0 => text.into(),
@@ -162,6 +169,10 @@ fn completions_and_models_are_those_of_knossos() {
     let lock = "0 :invoke :acquire nil; 0 :ok :acquire nil; 1 :invoke :acquire nil";
     let writes =
         "0 :invoke :txn [[:write :x 1] [:write :y 1]]; 1 :invoke :txn [[:read :x nil] [:read :y nil]]";
+    let keyed = "0 :invoke :txn [1 [[:w :x 5]]]; 0 :ok :txn [1 [[:w :x 5]]]";
+    let lock_a = "0 :invoke :acquire nil; 0 :ok :acquire [:a nil]; 1 :invoke :acquire nil";
+    let (log, get) =
+        ("INFO [2026] jepsen worker 0 - jepsen.util", "{\"s\" 1 :process 0 :f :get :key \"a\" :type ");
     let cases = [
         ("etcd", "0 :invoke :write nil; 0 :ok :write 5; 0 :invoke :read nil; 0 :ok :read 5".to_owned(), 0),
         (
@@ -174,7 +185,29 @@ fn completions_and_models_are_those_of_knossos() {
         ("mutex", format!("{lock}; 1 :ok :acquire nil"), 4),
         ("mutex", format!("{lock}; 0 :invoke :release nil; 0 :info :release nil; 1 :ok :acquire nil"), 0),
         ("multi-register", format!("{writes}; 1 :ok :txn [[:read :x 1] [:read :y 1]]"), 0),
-        ("multi-register", format!("{writes}; 1 :ok :txn [[:read :x nil] [:read :y 0]]"), 0),
+        ("multi-register", format!("{writes}; 1 :ok :txn [[:read :x 0] [:read :y 0]]"), 0),
+        ("multi-register", format!("{writes}; 1 :ok :txn [[:read :x nil] [:read :y nil]]"), 0),
+        ("multi-register", format!("{writes}; 1 :ok :txn [[:read :x nil] [:read :y 0]]"), 4),
+        (
+            "multi-register",
+            format!("{keyed}; 0 :invoke :txn [1 [[:r :x nil]]]; 0 :ok :txn [1 [[:r :x 5]]]"),
+            0,
+        ),
+        (
+            "multi-register",
+            format!("{keyed}; 0 :invoke :txn [2 [[:r :x nil]]]; 0 :ok :txn [2 [[:r :x 5]]]"),
+            4,
+        ),
+        ("mutex", format!("{lock_a}; 1 :ok :acquire [:a nil]"), 4),
+        ("mutex", format!("{lock_a}; 1 :ok :acquire [:b nil]"), 0),
+        (
+            "etcd",
+            format!("{log} 0 :invoke :write 1; got status 200 :ok;  :type :ok; {log} 0 :ok :write 1"),
+            0,
+        ),
+        ("etcd", format!("{log} :c :invoke :read nil; {log} :c :ok :read 2"), 4),
+        ("etcd", "0 :invoke :read nil; \u{feff}0 :ok :read 2; :admin :info :reboot nil".to_owned(), 4),
+        ("kv", format!("{get}:invoke}}; {get}:ok :value nil :by :n@host :like #\"\\d\" :var #'a/b}}"), 0),
         ("multi-register", format!("{writes}; 1 :ok :txn [[:read :x 1] [:read :y nil]]"), 4),
         ("multi-register", format!("{writes}; 1 :ok :txn [[:read :x 7] [:read :y 7]]"), 4),
     ];
@@ -228,6 +261,23 @@ fn what_is_not_understood_is_refused_at_its_line() {
             &format!(r#"{json}; {{"event":"ok","id":0,"at":[2,0],"answer":"mismatch_unseen"}}"#),
             ":3: the answer of operation 0",
         ),
+        (
+            "kv",
+            &format!(r#"{json}; {{"event":"ok","id":0,"at":[2,0],"answer":{{"got":{{"val":"x"}}}}}}"#),
+            ":3: ",
+        ),
+        ("etcd", "0 :invoke :read nil; 0 ok :read 2", ":2: unknown type"),
+        ("etcd", "0 :invoke :read nil; 0, :ok, :read, 2", ":2: the line is no event"),
+        ("etcd", "0 :invoke :read nil; {:process 0 :type :ok :f :read :value 2}", ":2: the line is no event"),
+        ("etcd", "INFO [2026] worker 0 - jepsen.util 1 :OK :read 2", ":1: unknown type"),
+        ("etcd", "0 :invoke :read nil\t0 :ok :read 2", ":1: more follows"),
+        ("etcd", "0 :invoke :write k 1", ":1: more follows"),
+        ("etcd", ":c :invoke :get nil; :c :ok :get 2", ":1: unknown operation"),
+        ("etcd", "0 :invoke :read 2; 0 :ok :read 1", ":2: process 0 ends"),
+        ("etcd", "0 :invoke :read [1 nil]; 0 :fail :read [2 nil]", ":2: process 0 ends"),
+        ("etcd", "[{:process 0 :type :invoke :f :read; {:process 0}; ]", "begins in line 1"),
+        ("mutex", "0 :invoke :acquire :a; 0 :ok :acquire :b", ":2: process 0 ends"),
+        ("mutex", "0 :invoke :acquire nil; 1 :invoke :acquire [:a nil]", ":2: the operation of line 2"),
         ("mutex", json, "--model kv"),
         ("multi-register", "0 :invoke :txn [[:append :x 1]]", ":1: a transaction is"),
     ];

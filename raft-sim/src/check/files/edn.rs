@@ -1,5 +1,5 @@
-//! Reads EDN (<https://github.com/edn-format/edn>), with what Clojure's printer adds: `##Inf`, ratios, hexadecimal numbers, and maps
-//! with a namespace.
+//! Reads EDN (<https://github.com/edn-format/edn>), with what Clojure's printer adds: `##Inf`, ratios, hexadecimal numbers, patterns,
+//! vars, and maps with a namespace.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ const DEPTH_MAX: u32 = 64;
 /// Values in one event, at most: a short file can't exhaust the memory.
 const VALUES_MAX: u32 = 1 << 20;
 
-/// A value. Two values are equal if EDN takes them for equal.
+/// A value. Two values are equal if EDN takes them for equal; but an `#inst` equals only its own spelling.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Edn {
     Nil,
@@ -174,16 +174,36 @@ impl<'a> Reader<'a> {
                 None => Ok(Edn::Set(values)),
             };
         }
+        if self.rest.starts_with('"') {
+            return self.pattern();
+        }
         match self.token() {
+            var if var.len() > 1 && var.starts_with('\'') => Ok(Edn::Atom(format!("#{var}"))),
             number @ ("#Inf" | "#-Inf" | "#NaN") => Ok(Edn::Atom(format!("#{number}"))),
             space if space.len() > 1 && space.starts_with(':') && self.skip(depth)? == Some('{') => {
                 self.map(Some(space), depth)
             }
             tag if tag.starts_with(char::is_alphabetic) => {
-                Ok(Edn::Tagged(tag.to_owned(), Box::new(self.value(depth + 1)?)))
+                let mut value = self.value(depth + 1)?;
+                if let ("uuid", Edn::Text(digits)) = (tag, &mut value) {
+                    digits.make_ascii_lowercase();
+                }
+                Ok(Edn::Tagged(tag.to_owned(), Box::new(value)))
             }
             other => Err(format!("`#{}` is no EDN", short(other))),
         }
+    }
+
+    /// A regular expression, whose escapes stay as they are.
+    fn pattern(&mut self) -> Result<Edn, String> {
+        let mut is_escaped = true;
+        let end = self.rest.find(|letter| {
+            let is_end = letter == '"' && !is_escaped;
+            is_escaped = letter == '\\' && !is_escaped;
+            is_end
+        });
+        let end = end.ok_or("a pattern has no closing quote")?;
+        Ok(Edn::Atom(format!("#{}", self.take(end + 1))))
     }
 
     fn elements(&mut self, closing: char, depth: u32) -> Result<Vec<Edn>, String> {
@@ -210,9 +230,7 @@ impl<'a> Reader<'a> {
         let mut fields = Vec::new();
         while let Some(key) = values.next() {
             let value = values.next().ok_or_else(|| format!("the key {} has no value", key.short()))?;
-            let bare = key.keyword().filter(|word| !word.contains('/'));
-            let spaced = space.zip(bare).map(|(space, word)| Edn::Keyword(format!("{space}/{}", &word[1..])));
-            fields.push((spaced.unwrap_or(key), value));
+            fields.push((space.and_then(|space| in_space(space, &key)).unwrap_or(key), value));
         }
         fields.sort();
         match fields.windows(2).find(|pair| pair[0].0 == pair[1].0) {
@@ -279,8 +297,25 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn is_blank(letter: char) -> bool {
-    letter.is_whitespace() || letter == ','
+/// A byte order mark stands where files were joined.
+pub(super) fn is_blank(letter: char) -> bool {
+    letter.is_whitespace() || letter == ',' || letter == '\u{feff}'
+}
+
+/// The key of a map with a namespace, if that changes it. The namespace `_` means none.
+fn in_space(space: &str, key: &Edn) -> Option<Edn> {
+    let spaced = |name: &str| match name.split_once('/') {
+        None => Some(format!("{}/{name}", &space[1..])),
+        Some((own, bare)) => (own == "_").then(|| bare.to_owned()),
+    };
+    let is_symbol = |word: &str| {
+        word.starts_with(|first: char| first.is_alphabetic() || first == '_')
+            && !matches!(word, "true" | "false")
+    };
+    if let Edn::Atom(word) = key {
+        return spaced(word).filter(|_| is_symbol(word)).map(Edn::Atom);
+    }
+    spaced(&key.keyword()?[1..]).map(|name| Edn::Keyword(format!(":{name}")))
 }
 
 /// Four hexadecimal digits.
@@ -299,7 +334,8 @@ fn word(token: &str) -> Result<Edn, String> {
         // Clojure prints `...` in place of what it leaves out.
         ":" | "..." => None,
         _ if token.starts_with("::")
-            || token.contains(|letter: char| letter.is_control() || "^@`~".contains(letter)) =>
+            || token.starts_with('@')
+            || token.contains(|letter: char| letter.is_control() || "^`~".contains(letter)) =>
         {
             None
         }
@@ -325,11 +361,44 @@ fn number(token: &str) -> Option<Edn> {
         _ => {}
     }
     if let Some((above, below)) = unsigned.split_once('/') {
-        return (is_digits(above) && is_digits(below)).then(|| Edn::Atom(format!("{sign}{unsigned}")));
+        let parsed = |digits: &str| digits.parse::<u128>().ok().filter(|_| is_digits(digits));
+        return ratio(sign, parsed(above)?, parsed(below)?);
     }
-    let exact = unsigned.strip_suffix('M');
-    let value: f64 = exact.unwrap_or(unsigned).parse().ok()?;
-    Some(Edn::Atom(if exact.is_some() { format!("{sign}{unsigned}") } else { format!("{sign}{value:?}") }))
+    if let Some(exact) = unsigned.strip_suffix('M') {
+        return decimal(sign, exact);
+    }
+    Some(Edn::Atom(match unsigned.parse::<f64>().ok()? {
+        0.0 => "0.0".to_owned(),
+        f64::INFINITY => format!("##{sign}Inf"),
+        value => format!("{sign}{value:?}"),
+    }))
+}
+
+/// In lowest terms.
+fn ratio(sign: &str, above: u128, below: u128) -> Option<Edn> {
+    let (mut common, mut rest) = (std::num::NonZero::new(below)?.get(), above);
+    while rest > 0 {
+        (common, rest) = (rest, common % rest);
+    }
+    Some(match (above / common, below / common) {
+        (0, _) => Edn::Integer("0".to_owned()),
+        (whole, 1) => Edn::Integer(format!("{sign}{whole}")),
+        (above, below) => Edn::Atom(format!("{sign}{above}/{below}")),
+    })
+}
+
+/// As digits without a zero at either end, and an exponent.
+fn decimal(sign: &str, text: &str) -> Option<Edn> {
+    text.parse::<f64>().ok()?;
+    let (number, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let all = format!("{whole}{fraction}");
+    let zeros = all.len() - all.trim_end_matches('0').len();
+    let exponent = i64::from(exponent.parse::<i32>().ok()?) + zeros as i64 - fraction.len() as i64;
+    Some(Edn::Atom(match all.trim_matches('0') {
+        "" => "0M".to_owned(),
+        digits => format!("{sign}{digits}e{exponent}M"),
+    }))
 }
 
 #[cfg(test)]
@@ -345,13 +414,18 @@ mod tests {
     /// Clojure 1.11's `clojure.edn/read-string` takes the spellings of a row for equal, and the rows for different.
     #[test]
     fn spellings_of_one_value_are_equal_and_others_are_not() {
-        let rows: [&[&str]; 18] = [
-            &["1", "+1", "1N", "0x1", "#_2 1", "#_ #_ 2 3 1 ; one"],
+        let rows: [&[&str]; 23] = [
+            &["1", "+1", "1N", "0x1", "2/2", "#_2 1", "#_ #_ 2 3 1 ; one"],
             &["0", "-0"],
             &["\"1\""],
             &["1.0", "1e0", "10E-1", "1."],
-            &["1.0M"],
-            &["1/2"],
+            &["1.0M", "1.00M", "0.1e1M"],
+            &["10M", "1e1M"],
+            &["0.0", "-0.0"],
+            &["1/2", "2/4"],
+            &["inf"],
+            &["{a/b 1 :c 2}", "#:a{b 1 :_/c 2}"],
+            &["{b 1 :c 2}"],
             &["\\1", "\\u0031"],
             &["\\newline", "\\u000a"],
             &["\"a\\nb\"", "\"a\nb\"", "\"a\\u000Ab\""],
@@ -362,7 +436,7 @@ mod tests {
             &["[1 2]", "(1,2)", "[1 #_[3] 2 #_4]"],
             &["#{1 2}", "#{2 1}"],
             &["{:a/b 1 :c/d \\]}", "#:a{:c/d \\] :b 1}"],
-            &["##Inf"],
+            &["##Inf", "1e999"],
             &["#inst \"2020\""],
         ];
         let mut values = Vec::new();

@@ -45,7 +45,7 @@ enum Line {
 }
 
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum Action {
     Get,
     Put(String),
@@ -56,7 +56,7 @@ enum Action {
 }
 
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum Answer {
     Got { value: Option<String>, version: Option<u64> },
     Done { version: Option<u64> },
@@ -112,9 +112,11 @@ fn push(text: &mut String, line: &impl Serialize) {
     text.push('\n');
 }
 
-/// Whether a text begins with an object of JSON. No event in EDN has a string as its first key, or no key at all.
+/// Whether a text begins with an object of JSON, and not with an event in EDN.
 pub(super) fn is_it(text: &str) -> bool {
-    text.trim_start().strip_prefix('{').is_some_and(|inside| inside.trim_start().starts_with(['"', '}']))
+    let inside = text.trim_start().strip_prefix('{').map(str::trim_start);
+    let has_process = |inside: &str| inside.lines().next().is_some_and(|line| line.contains(":process "));
+    inside.is_some_and(|inside| inside.starts_with(['"', '}']) && !has_process(inside))
 }
 
 pub(super) fn read(text: &str) -> LineResult<(KvHistory, KvModel)> {

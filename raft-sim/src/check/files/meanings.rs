@@ -44,12 +44,15 @@ pub(super) fn strings(events: &[Event]) -> LineResult<KvHistory> {
         if verb == ":get" {
             let seen = |end: &Event| {
                 let seen = answered(end)?;
-                let value = (*seen != Edn::Nil).then(|| string(seen, end.line)).transpose()?;
-                Ok(Answer::Got { value, version: None })
+                if pair.call.value.as_ref().is_some_and(|asked| *asked != Edn::Text(String::new())) {
+                    pair.value()?;
+                }
+                let value = if *seen == Edn::Nil { Value::from("") } else { string(seen, end.line)? };
+                Ok(Answer::Got { value: Some(value), version: None })
             };
             return Ok((Operation::get(key), pair.ok().map(seen).transpose()?));
         }
-        let value = string(pair.value()?, *line)?;
+        let value = string(pair.value()?, pair.line_of_value())?;
         let operation =
             if verb == ":put" { Operation::put(key, value) } else { Operation::append(key, value) };
         Ok((operation, pair.ok().map(|_| Answer::done())))
@@ -63,7 +66,7 @@ pub(super) fn registers(events: &[Event]) -> LineResult<KvHistory> {
         is_text: events.iter().any(|event| event.verb == ":append"),
         // A call can't know the version that it will make. So the field means something else.
         has_versions: !events.iter().any(|event| event.kind == Kind::Invoke && event.version.is_some()),
-        first: None,
+        keys: Keys::default(),
     };
     pairs::history(events, &[":read", ":write", ":cas", ":append", ":increment"], |pair| {
         registers.meaning(pair)
@@ -73,8 +76,30 @@ pub(super) fn registers(events: &[Event]) -> LineResult<KvHistory> {
 struct Registers {
     is_text: bool,
     has_versions: bool,
-    /// The line of the first operation that counts, and whether it has a key.
-    first: Option<(u64, bool)>,
+    keys: Keys,
+}
+
+/// The line of the first operation that counts, and whether it has a key.
+#[derive(Default)]
+struct Keys(Option<(u64, bool)>);
+
+impl Keys {
+    /// The text of an operation's key. If only some had one, the others would be checked as an object of their own.
+    fn check(&mut self, pair: Pair<'_>, key: Option<&Edn>) -> LineResult<Option<Value>> {
+        let (line, key) = (pair.call.line, key.and_then(text_of));
+        if !pair.counts() {
+            return Ok(key);
+        }
+        let (first, is_keyed) = *self.0.get_or_insert((line, key.is_some()));
+        if key.is_some() == is_keyed {
+            return Ok(key);
+        }
+        let (with, without) = if is_keyed { (first, line) } else { (line, first) };
+        let what = format!(
+            "the operation of line {with} has a key, and that of line {without} has none; give all a key, or none"
+        );
+        Err(malformed(line, what))
+    }
 }
 
 impl Registers {
@@ -82,6 +107,9 @@ impl Registers {
         let (verb, line) = (&*pair.call.verb, pair.call.line);
         let version = pair.end.and_then(|end| end.version).filter(|_| self.has_versions);
         let (key, value, seen) = if matches!(verb, ":read" | ":increment") {
+            if verb == ":read" {
+                pair.value()?;
+            }
             // Their completions have the answer in place of the value.
             let (key, value) = keyed(pair.call, pair.call.value.as_ref().unwrap_or(&Edn::Nil));
             let told = pair.ok().map(answered).transpose()?;
@@ -95,10 +123,7 @@ impl Registers {
             (key, value, None)
         };
         let is_failed = pair.end.is_some_and(|end| end.kind == Kind::Fail);
-        if pair.ok().is_some() || (verb != ":read" && !is_failed) {
-            self.check_keys(line, key.is_some())?;
-        }
-        let key = key.and_then(text_of).unwrap_or_else(|| KEY.into());
+        let key = self.keys.check(pair, key)?.unwrap_or_else(|| KEY.into());
         let end_line = pair.end.map_or(line, |end| end.line);
         let number = |value: &Edn, line| {
             value
@@ -138,19 +163,6 @@ impl Registers {
             }
             _ => return Err(malformed(line, format!("a :cas has [FROM TO], not {}", value.short()))),
         })
-    }
-
-    /// If only some values were `[KEY VALUE]`, the others would be checked as a register of their own.
-    fn check_keys(&mut self, line: u64, has_key: bool) -> LineResult<()> {
-        let (first, is_keyed) = *self.first.get_or_insert((line, has_key));
-        if has_key == is_keyed {
-            return Ok(());
-        }
-        let (with, without) = if has_key { (line, first) } else { (first, line) };
-        let what = format!(
-            "the operation of line {with} has [KEY VALUE], and that of line {without} has no key; give all a key, or none"
-        );
-        Err(malformed(line, what))
     }
 
     fn value(&self, value: &Edn, line: u64) -> LineResult<Option<Value>> {
@@ -197,30 +209,34 @@ fn text_of(value: &Edn) -> Option<Value> {
     }
 }
 
-/// A lock, as a register that is [`FREE`] or held. With `[KEY nil]` as their values, operations are on several locks.
+/// A lock, as a register that is [`FREE`] or held. With `[KEY VALUE]` as their values, operations are on several locks.
 pub(super) fn mutex(events: &[Event]) -> LineResult<KvHistory> {
+    let mut keys = Keys::default();
     pairs::history(events, &[":acquire", ":release"], |pair| {
-        let key = match pair.call.value.as_ref().map_or(&[][..], Edn::elements) {
-            [key, Edn::Nil] => pair.value().map(|_| Some(key))?,
-            _ => pair.call.key.as_ref(),
-        };
-        let key = key.and_then(text_of).unwrap_or_else(|| "mutex".into());
+        let (key, _) = keyed(pair.call, pair.value()?);
+        let key = keys.check(pair, key)?.unwrap_or_else(|| "mutex".into());
         let (from, to) = if pair.call.verb == ":acquire" { (FREE, HELD) } else { (HELD, FREE) };
         Ok((Operation::compare_and_set(key, Some(from.into()), to), pair.ok().map(|_| Answer::done())))
     })
 }
 
-/// Transactions: `{:f :txn, :value [[:read :x nil] [:write :y 2]]}`.
+/// Transactions: `{:f :txn, :value [[:read :x nil] [:write :y 2]]}`. With a key, each key has registers of its own.
 pub(super) fn transactions(events: &[Event]) -> LineResult<TransactionHistory> {
+    let mut keys = Keys::default();
     pairs::history(events, &[":txn", ":read", ":write"], |pair| {
-        let value = pair.value()?;
-        let wrong = |line| {
+        let whole = pair.value()?;
+        let has_steps = matches!(whole.elements(), [Edn::List(_), ..]);
+        let (group, value) =
+            if has_steps { (pair.call.key.as_ref(), whole) } else { keyed(pair.call, whole) };
+        let group = keys.check(pair, group)?.and(group);
+        let wrong = || {
             let what = "a transaction is a vector of [:read KEY VALUE] and [:write KEY VALUE]";
-            malformed(line, format!("{what}, not {}", value.short()))
+            malformed(pair.line_of_value(), format!("{what}, not {}", value.short()))
         };
         let step = |step: &Edn| {
             let [verb, key, value] = step.elements() else { return None };
-            let (key, value) = (text_of(key)?, text_of(value));
+            let own = text_of(key)?;
+            let (key, value) = (group.map_or(own, |group| format!("{group} {key}").into()), text_of(value));
             match verb.keyword()? {
                 ":read" | ":r" => Some(Step::Read(key, value)),
                 ":write" | ":w" => Some(Step::Write(key, value)),
@@ -228,8 +244,8 @@ pub(super) fn transactions(events: &[Event]) -> LineResult<TransactionHistory> {
             }
         };
         pair.ok().map(answered).transpose()?;
-        let Edn::List(steps) = value else { return Err(wrong(pair.call.line)) };
-        let steps = steps.iter().map(step).collect::<Option<_>>().ok_or_else(|| wrong(pair.call.line))?;
+        let Edn::List(steps) = value else { return Err(wrong()) };
+        let steps = steps.iter().map(step).collect::<Option<_>>().ok_or_else(wrong)?;
         Ok((steps, pair.ok().map(|_| ())))
     })
 }

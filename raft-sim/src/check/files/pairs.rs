@@ -1,6 +1,6 @@
 //! Makes a history of events: pairs each call with its completion, and lets a model say what the two mean.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::edn::Edn;
 use super::events::{Event, Kind};
@@ -35,6 +35,17 @@ impl<'a> Pair<'a> {
         }
     }
 
+    /// The line of the [`value`](Pair::value).
+    pub(super) fn line_of_value(self) -> u64 {
+        self.ok().filter(|end| end.value.is_some() && end.value != self.call.value).unwrap_or(self.call).line
+    }
+
+    /// Whether the operation can have changed or shown something. A read without an answer has not.
+    pub(super) fn counts(self) -> bool {
+        self.ok().is_some()
+            || (self.call.verb != ":read" && self.end.is_none_or(|end| end.kind != Kind::Fail))
+    }
+
     /// The completion says something else than the call.
     pub(super) fn contradiction(self, told: &Edn, asked: &Edn) -> (u64, super::InputProblem) {
         self.other_operation(&told.short(), &asked.short())
@@ -65,9 +76,13 @@ pub(super) fn history<O, A>(
     verbs: &[&str],
     mut meaning: impl FnMut(Pair<'_>) -> LineResult<(O, Option<A>)>,
 ) -> LineResult<History<O, A>> {
-    // Others than clients have names, and operations of their own.
+    // Others than clients have names, and operations of their own, which never end with :ok or :fail.
+    let is_known =
+        |event: &Event| verbs.contains(&&*event.verb) || matches!(event.kind, Kind::Ok | Kind::Fail);
+    let named = events.iter().filter(|event| !matches!(event.process, Edn::Integer(_)));
+    let clients: BTreeSet<&Edn> = named.filter(|event| is_known(event)).map(|event| &event.process).collect();
     let is_of_client =
-        |event: &&Event| matches!(event.process, Edn::Integer(_)) || verbs.contains(&&*event.verb);
+        |event: &&Event| matches!(event.process, Edn::Integer(_)) || clients.contains(&event.process);
     let events: Vec<&Event> = events.iter().filter(is_of_client).collect();
     let ends = completions(&events, verbs)?;
     let (mut history, mut open, mut names) = (History::new(), BTreeMap::new(), BTreeMap::new());
