@@ -64,6 +64,10 @@ impl<S: StateMachine> Replica<S> {
 }
 
 fn frees_room<S: StateMachine>(command: &ReplicaCommand<'_>) -> bool {
-    let ReplicaCommand::Command { body, .. } = command else { return false };
-    decode_all(body).is_ok_and(|command| S::frees_room(&command))
+    match command {
+        ReplicaCommand::Open { .. } => false,
+        // A session keeps its last response.
+        ReplicaCommand::Close { .. } => true,
+        ReplicaCommand::Command { body, .. } => decode_all(body).is_ok_and(|command| S::frees_room(&command)),
+    }
 }

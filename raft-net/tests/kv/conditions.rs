@@ -14,7 +14,7 @@ fn conditions_and_request_ids_are_honoured_or_refused_on_every_route() {
     let tag = ask("POST /command", &[], "SET a 1").header("etag").unwrap().to_owned();
     let (weak, list) = (format!("W/{tag}"), format!("\"999\", {tag}"));
     let (other, any, id) = (("If-Match", "\"999\""), ("If-None-Match", "*"), ("Request-Id", "1.1"));
-    let cases: [(&str, &[_], &str, u16); 24] = [
+    let cases: [(&str, &[_], &str, u16); 27] = [
         ("POST /command", &[other], "SET a 2", 412),
         ("POST /command", &[other], "DEL a", 412),
         ("POST /command", &[any], "SET a 2", 412),
@@ -28,6 +28,9 @@ fn conditions_and_request_ids_are_honoured_or_refused_on_every_route() {
         ("POST /key", &[("If-Unmodified-Since", "Sat, 01 Jan 2000 00:00:00 GMT")], r#"{"a":"2"}"#, 400),
         ("POST /key", &[], r#"{"a":"2","a":"3"}"#, 400),
         ("DELETE /key/a?version=999", &[], "", 400),
+        ("DELETE /key/a?x=1&%70revValue=2", &[], "", 400),
+        ("DELETE /key/absent?cascade=1", &[], "", 404),
+        ("POST /shutdown?id=3", &[], "", 400),
         ("GET /key/a", &[other], "", 412),
         ("GET /key/a", &[("If-Match", &weak)], "", 412),
         ("GET /key/a", &[("If-Match", &list)], "", 200),

@@ -131,3 +131,24 @@ fn a_snapshot_without_room_is_put_off_until_keys_are_deleted() {
     cluster.wait_ready(1);
     assert_eq!(cluster.command(1, "GET k23").json()["value"], value);
 }
+
+/// A session keeps its last answer, and that of a failed `CAS` has the value.
+#[test]
+fn long_closing_sessions_is_a_way_out_too() {
+    let Some(cluster) = on_disks(&[200]) else { return };
+    assert_eq!(cluster.command(1, &format!("SET long {}", "x".repeat(1_000_000))).status, 200);
+    let mut sessions = Vec::new();
+    eventually("the answers fill the disk", || {
+        let opened = cluster.ask(1, "POST", "/session", "");
+        let Some(session) = opened.json()["session"].as_u64() else {
+            return (opened.status == 507).then_some(());
+        };
+        cluster.command(1, &format!("{session}.1 CAS long other new"));
+        sessions.push(session);
+        None
+    });
+    for session in sessions {
+        assert_eq!(cluster.ask(1, "DELETE", &format!("/session/{session}"), "").status, 200);
+    }
+    eventually("it takes writes again", || (cluster.command(1, "SET k v").status == 200).then_some(()));
+}

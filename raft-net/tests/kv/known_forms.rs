@@ -99,6 +99,16 @@ fn lone_nodes_by_http_port_as_in_erlang() {
         cluster.launch_command(id, command);
         cluster.wait_ready(id);
         assert_eq!(cluster.ask(id, "GET", "/connections", "").json(), json!([]));
+        // None of these founds a cluster.
+        let idle = [
+            ("POST", "/key", "{", 400),
+            ("POST", "/command", "GET a", 404),
+            ("DELETE", "/key/a", "", 404),
+            ("GET", "/keys", "", 200),
+        ];
+        for (method, path, body, status) in idle {
+            assert_eq!(cluster.ask(id, method, path, body).status, status, "{method} {path}");
+        }
     }
     // The third one is redundant.
     for (id, other) in [(1, 2), (1, 3), (1, 3)] {

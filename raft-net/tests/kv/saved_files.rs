@@ -9,7 +9,8 @@ fn utf_16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
     text.encode_utf16().flat_map(bytes).collect()
 }
 
-const FORMS: [fn(&str) -> Vec<u8>; 5] = [
+const FORMS: [fn(&str) -> Vec<u8>; 6] = [
+    |text| text.replace('\n', "\r").into_bytes(),
     |text| format!("\u{feff}{text}").into_bytes(),
     |text| format!("\n \n{}\n\n", text.replace('\n', "\r\n\r\n")).into_bytes(),
     |text| text.trim_end().into(),

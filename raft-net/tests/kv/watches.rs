@@ -133,3 +133,17 @@ fn watchers_that_do_not_read_cost_little_memory_and_are_told_of_their_gap() {
     assert!(code == 9 && !why.contains('{'), "{code}: {why}");
     drop(stalled);
 }
+
+#[test]
+fn the_command_fails_if_no_stream_gets_beyond_its_beginning() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let node = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().take(100).flatten() {
+            let _ = stream.read(&mut [0; 1_024]);
+            let _ = std::io::Write::write_all(&mut stream, b"HTTP/1.1 200 OK\r\n\r\nid: 0\n\nid: 1\ndata: {");
+        }
+    });
+    let (code, why) = refused(&["watch", "--from", "0", "--node", &node, "--timeout", "1"]);
+    assert!(code == 7 && why.contains("through version 0"), "{why}");
+}

@@ -1,9 +1,10 @@
 //! Hosts that keep a part of their disk in reserve, and tell the core when nothing else is left.
 //!
-//! From then on, no command of a client may enter the log of a node that leads. The check sees the commands that such a leader sends.
+//! From then on, no command of a client may enter the log of a node that leads, unless it closes a session. The check sees the commands that such a leader sends.
 
 use raft_core::Payload;
 use raft_core::message::Message;
+use raft_core::replica::command::ReplicaCommand;
 
 use super::World;
 use crate::failure::{Failure, FailureKind};
@@ -29,7 +30,9 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return Ok(());
         };
         let is_new = |entry: &&raft_core::Entry| {
-            entry.term == append.term && entry.index > from && matches!(entry.payload, Payload::Command(_))
+            let Payload::Command(bytes) = &entry.payload else { return false };
+            let closes = || matches!(ReplicaCommand::decode(bytes), Ok(ReplicaCommand::Close { .. }));
+            entry.term == append.term && entry.index > from && !closes()
         };
         match append.entries.iter().find(is_new) {
             Some(entry) => {

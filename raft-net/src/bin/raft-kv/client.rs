@@ -223,6 +223,7 @@ pub(crate) async fn ask_any(
         }
         match answer {
             Ok(answer) if Kind::exit_of_status(answer.status) == Exit::Unavailable => refusal = Some(answer),
+            Ok(answer) if matches!(answer.status, 401 | 403 | 408) => refusal = Some(answer),
             Ok(answer) => return Ok(answer),
             Err(NoAnswer::NotSent(why)) => failures.push(why),
             Err(NoAnswer::Unknown(why)) if question.method == Method::GET => failures.push(why),

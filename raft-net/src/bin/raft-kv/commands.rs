@@ -116,8 +116,10 @@ pub(crate) async fn send(client: &ClientArguments, question: &Question) -> Resul
 
 /// Sends a request to the nodes of the command line, within its `--timeout`.
 pub(crate) async fn ask_nodes(client: &ClientArguments, question: &Question) -> Result<Answer, Fatal> {
-    let (token, question) =
-        (read_token(client.token_file.as_deref())?, question.clone().within(client.timeout));
+    // A read goes on at the next node, so each gets its share of the time.
+    let shares = if question.method == Method::GET { client.nodes.len().max(1) as u32 } else { 1 };
+    let question = question.clone().within(client.timeout.map(|timeout| timeout / shares));
+    let token = read_token(client.token_file.as_deref())?;
     let answer = ask_any(&client.nodes, token.as_deref(), &question);
     let Some(timeout) = client.timeout else { return answer.await };
     tokio::time::timeout(timeout, answer).await.unwrap_or_else(|_| {

@@ -235,6 +235,8 @@ pub(crate) struct Source {
     file: Option<PathBuf>,
     text: String,
     is_lone: bool,
+    /// The data directory is named by a flag.
+    has_data_flag: bool,
 }
 
 impl Source {

@@ -55,10 +55,10 @@ pub(crate) struct NewFile {
 impl NewFile {
     /// Begins a file with these permissions.
     pub(crate) fn begin(path: &Path, mode: u32) -> io::Result<NewFile> {
-        let mut part = path.as_os_str().to_owned();
-        part.push(format!(".{:08x}.part", getrandom::u32().unwrap_or(std::process::id())));
+        let part = folder_of(path)
+            .join(format!("raft-kv.{:08x}.part", getrandom::u32().unwrap_or(std::process::id())));
         let file = File::options().write(true).create_new(true).mode(mode).open(&part)?;
-        Ok(NewFile { file, part: part.into(), path: path.to_owned() })
+        Ok(NewFile { file, part, path: path.to_owned() })
     }
 
     /// Gives it its name, unless another file has that.

@@ -32,6 +32,7 @@ use crate::service::setup::SetupRequest;
 use crate::service::{Reply, Service};
 
 pub(crate) use guard::{Access, guard, is_same};
+pub(crate) use keys::pair;
 pub(crate) use observe::page;
 pub(crate) use server::serve;
 

@@ -98,6 +98,8 @@ pub(crate) fn cluster(directory: &Path, nodes: &[NodeAddresses]) -> Result<(), F
             Fatal::new(Exit::Other, format!("the configuration can't be written: {error}"))
         })?;
         let file = config_of(directory, node.id);
+        // One that is there belongs to a directory that is gone. If it stays, the write says so.
+        let _ = std::fs::remove_file(&file);
         NewFile::write(&file, 0o644, text.as_bytes()).map_err(|error| Fatal::io(file.display(), &error))?;
     }
     Ok(())

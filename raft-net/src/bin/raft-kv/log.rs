@@ -2,6 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -60,7 +61,9 @@ impl Write for LogFile {
 }
 
 fn append(path: &Path) -> io::Result<File> {
-    OpenOptions::new().create(true).append(true).open(path)
+    // A pipe that is opened for writing alone waits for a reader.
+    let is_pipe = path.metadata().is_ok_and(|file| file.file_type().is_fifo());
+    OpenOptions::new().read(is_pipe).create(true).append(true).open(path)
 }
 
 /// A line, and where to say that it is written.

@@ -27,6 +27,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::accept::Door;
+use crate::command::{self, Ask};
 use crate::config::Settings;
 use crate::config::addresses::resolve;
 use crate::exit::{Exit, Fatal};
@@ -116,7 +117,11 @@ impl Newcomer {
         let access = Access::new(self.settings.token.clone(), Vec::new);
         let lone = Router::new()
             .route("/readyz", get(async || "ok\n"))
-            .route("/key/{*key}", get(async || Failure::absent()))
+            .route("/key/{*key}", get(async || Failure::absent()).delete(async || Failure::absent()))
+            .route("/keys", get(async || json(&serde_json::json!({"keys": [], "more": false, "index": 0}))))
+            .route("/watch", get(begin_alone))
+            .route("/backup", get(begin_alone))
+            .route("/session", post(begin_alone))
             .route("/key", post(begin_alone))
             .route("/command", post(begin_alone));
         if self.settings.is_lone { lone } else { Router::new() }
@@ -304,8 +309,18 @@ async fn setup(State(newcomer): State<Arc<Newcomer>>, request: Request) -> Resul
     Ok(json(&newcomer.service().await?.set_up(&wanted).await?))
 }
 
-/// A lone node founds its cluster with its first command. Until then, it can still be connected to others.
+/// A lone node founds its cluster with its first change, watch or backup. Until then, it can still be connected to others.
 async fn begin_alone(State(newcomer): State<Arc<Newcomer>>, request: Request) -> Result<Response, Failure> {
+    let (parts, content) = request.into_parts();
+    let bytes = body(content).await?;
+    match parts.uri.path() {
+        "/key" => drop(http::pair(&bytes)?),
+        "/command" if matches!(command::parse(&String::from_utf8_lossy(&bytes))?, Ask::Get(_)) => {
+            return Err(Failure::absent());
+        }
+        _ => {}
+    }
+    let request = Request::from_parts(parts, axum::body::Body::from(bytes));
     // Another command may be about to do it.
     if newcomer.reserve().is_ok() {
         newcomer.found().await?;

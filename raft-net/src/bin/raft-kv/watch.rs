@@ -29,7 +29,8 @@ pub(crate) async fn run(arguments: WatchArguments) -> Result<(), Fatal> {
         let mut failures = Vec::new();
         for node in &client.nodes {
             let from = watch.last.map_or(String::new(), |last| format!("&from={last}"));
-            let question = Question::get(format!("/watch?prefix={}{from}", encoded(&prefix)));
+            let question =
+                Question::get(format!("/watch?prefix={}{from}", encoded(&prefix))).within(client.timeout);
             let ended = match stream(node, token.as_deref(), &question).await {
                 Ok(Ok(body)) => watch.follow(node, body).await,
                 Ok(Err(answer)) => good(answer).map(drop),
@@ -60,7 +61,7 @@ pub(crate) async fn run(arguments: WatchArguments) -> Result<(), Fatal> {
 struct Watch {
     /// All changes through this version are printed.
     last: Option<u64>,
-    /// When the last stream ended.
+    /// When the first stream ended, or the last one that had more than its beginning.
     heard: Option<Instant>,
 }
 
@@ -70,9 +71,13 @@ impl Watch {
         let mut events = SseStream::new(body);
         // The first id says where the stream begins. Release 0.1.0 sends one there that runs ahead of its changes.
         let mut skips_id = self.last.is_some();
+        let mut count = 0;
         let why = loop {
             let next = timeout(SILENCE_MAX, events.next()).await;
-            self.heard = Some(Instant::now());
+            count += u64::from(matches!(next, Ok(Some(Ok(Sse { event: None, .. })))));
+            if count > 1 || self.heard.is_none() {
+                self.heard = Some(Instant::now());
+            }
             match next {
                 Ok(Some(Ok(Sse { event: None, data, id, .. }))) => {
                     match data.map_or(Ok(()), |change| try_say(change + "\n")) {

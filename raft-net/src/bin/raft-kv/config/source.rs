@@ -21,6 +21,7 @@ impl Source {
     /// The file of `--config`, with the flags in place of its fields.
     pub(crate) fn of_arguments(arguments: ServeArguments) -> Result<Source, ConfigError> {
         let mut source = arguments.config.as_deref().map(Source::read).transpose()?.unwrap_or_default();
+        source.has_data_flag = arguments.data.is_some() || arguments.directory.is_some();
         let config = &mut source.config;
         macro_rules! flags {
             ($($field:ident),*) => { $(config.$field = arguments.$field.or(config.$field.take());)* };
@@ -102,7 +103,7 @@ impl Source {
                 fault(line, String::from(error.message()), SEE_FIELDS)
             })?
         };
-        let mut source = Source { config, file: Some(file.to_path_buf()), text, is_lone: false };
+        let mut source = Source { config, file: Some(file.to_path_buf()), text, ..Source::default() };
         if let Some((field, _)) = source.paths().find(|(_, path)| path.as_os_str().is_empty()) {
             return Err(source.fault(field, "is empty", "write a path, or leave the field out"));
         }
@@ -158,18 +159,19 @@ impl Source {
             *address = host_of(address).to_owned();
         }
         let has_no_http = config.http.is_none() && config.nodes.iter().all(|node| node.http.is_none());
-        let is_of_oraft = has_no_http && self.text.contains("\"host\"");
-        let Some(id) = config.id.filter(|_| is_of_oraft && !config.nodes.is_empty()) else { return };
-        for node in &mut config.nodes {
+        let is_of_oraft = self.text.contains("\"host\"") && !config.nodes.is_empty();
+        let Some(id) = config.id.filter(|_| is_of_oraft) else { return };
+        for node in config.nodes.iter_mut().filter(|_| has_no_http) {
             node.http = Some(format!("{}:{}", without_port(&node.raft), ORAFT_PORT.saturating_add(node.id)));
         }
-        // Only `node_id` differs between the files of its nodes.
-        if let Some(data) = config
-            .data
-            .as_mut()
-            .filter(|data| self.text.contains("state_dir") && directory::member(data).is_err())
+        // Only `node_id` differs between the files of its nodes. A node stays where it is, whatever is added to its file.
+        let is_shared = self.text.contains("state_dir") && !self.has_data_flag;
+        if let Some(data) = config.data.as_mut().filter(|data| is_shared && directory::member(data).is_err())
         {
-            data.push(id.to_string());
+            let own = data.join(id.to_string());
+            if has_no_http || directory::member(&own).is_ok() {
+                *data = own;
+            }
         }
     }
 }

@@ -17,7 +17,7 @@ static SECRET: LazyLock<tempfile::NamedTempFile> = LazyLock::new(|| {
 fn toml(text: &str) -> Source {
     let text = &text.replace("/SECRET", SECRET.path().to_str().unwrap());
     let config = toml::from_str(text).expect("the test's text is TOML");
-    Source { config, file: Some(PathBuf::from("node.toml")), text: String::from(text), is_lone: false }
+    Source { config, file: Some(PathBuf::from("node.toml")), text: String::from(text), ..Source::default() }
 }
 
 const GOOD: &str = r#"

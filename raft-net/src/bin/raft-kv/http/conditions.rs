@@ -1,6 +1,6 @@
 //! What a request says beside its path and body: conditions (RFC 9110 §13), a request id, a query. Each is honoured or refused.
 
-use axum::extract::Request;
+use axum::extract::{Query, Request};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 
@@ -9,9 +9,19 @@ use crate::failure::{Failure, Kind};
 use crate::store::Condition;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("request-id");
-/// How conditions and request ids begin in the queries of other stores. Any other parameter may be for a proxy, and does no harm.
-const CONDITIONAL: [&str; 8] =
-    ["if-", "if_", "ifmatch", "version", "cas", "prev", "request-id", "request_id"];
+/// The names of conditions and request ids in queries, by their small letters. Any other parameter may be for a proxy, and does no harm.
+const CONDITIONAL: [&str; 10] = [
+    "ifmatch",
+    "ifnonematch",
+    "ifversion",
+    "ifabsent",
+    "version",
+    "cas",
+    "prevvalue",
+    "previndex",
+    "prevexist",
+    "requestid",
+];
 const HINT: &str = "use If-Match: \"12\" with the ETag of a GET, If-Match: * or If-None-Match: *";
 
 /// Refuses a request that could have an effect, and says something that its route would not hear.
@@ -23,11 +33,14 @@ pub(super) fn check_heard(request: &Request) -> Result<(), Failure> {
     let is_of_key = path == "/command" || path == "/key" || path.starts_with("/key/");
     let of_keys = [header::IF_MATCH, header::IF_NONE_MATCH, REQUEST_ID].into_iter().filter(|_| !is_of_key);
     let name = of_keys.chain([header::IF_UNMODIFIED_SINCE]).find(|name| headers.contains_key(name));
-    let query = request.uri().query().unwrap_or("").to_ascii_lowercase();
-    let mut parameters = query.split('&').filter_map(|pair| pair.split('=').next());
-    let what = match (name, parameters.find(|name| CONDITIONAL.iter().any(|word| name.starts_with(word)))) {
+    let query = Query::<Vec<(String, String)>>::try_from_uri(request.uri()).unwrap_or_default();
+    let is_meant = |(name, _): &&(String, String)| {
+        path == "/shutdown" && name == "id"
+            || CONDITIONAL.contains(&&*name.replace(['-', '_'], "").to_ascii_lowercase())
+    };
+    let what = match (name, query.iter().find(is_meant)) {
         (Some(name), _) => format!("the header {name}"),
-        (None, Some(name)) => format!("the parameter {name}"),
+        (None, Some((name, _))) => format!("the parameter {name}"),
         (None, None) => return Ok(()),
     };
     let hint = "nothing happened; changes of keys take the headers If-Match, If-None-Match and Request-Id, and others take none";

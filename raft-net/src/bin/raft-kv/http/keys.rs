@@ -77,7 +77,7 @@ fn pair_answer(key: Option<String>, value: Option<String>, version: Option<u64>)
 }
 
 /// The one key of a body, and its value. A number or a truth value counts as its text.
-fn pair(bytes: &[u8]) -> Result<(String, String), Failure> {
+pub(crate) fn pair(bytes: &[u8]) -> Result<(String, String), Failure> {
     let hint = "send one key and its value as text: {\"k\":\"v\"}";
     let bad = |error: String| Failure::new(Kind::BadRequest, error, hint);
     let mut input = serde_json::Deserializer::from_slice(bytes);

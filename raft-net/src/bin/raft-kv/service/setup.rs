@@ -1,5 +1,6 @@
 //! `POST /setup` and `POST /shutdown`, whose bodies name several nodes, as those of hraftd do.
 
+use raft_sim::text_file;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -42,7 +43,9 @@ impl SetupRequest {
     pub(crate) fn parse(bytes: &[u8]) -> Result<SetupRequest, Failure> {
         let hint = "send {\"leaderId\":1,\"clientAddrs\":[\"127.0.0.1:8002\",..]} to the node that leads first, or nothing";
         let bad = |error: String| Failure::new(Kind::BadRequest, format!("the setup: {error}"), hint);
-        let body = if bytes.is_empty() { Ok(Body::default()) } else { serde_json::from_slice(bytes) };
+        let text =
+            text_file::decode(bytes.to_vec()).map_err(|(line, what)| bad(format!("line {line} {what}")))?;
+        let body = if text.is_empty() { Ok(Body::default()) } else { serde_json::from_str(&text) };
         let body = body.map_err(|error| bad(error.to_string()))?;
         let lengths = [body.client_ids.len(), body.client_addrs.len(), body.client_raft_addrs.len()];
         let count = lengths.into_iter().fold(0, usize::max);
@@ -120,7 +123,12 @@ impl Named {
             );
             return Err(Failure::new(Kind::BadRequest, error, hint));
         }
-        match &self.raft {
+        // Go writes an address to listen on without its host.
+        let is_any_host = |raft: &str| [":", "0.0.0.0:", "[::]:"].iter().any(|host| raft.starts_with(host));
+        let port = |raft: &str| raft.rsplit(':').next().map(str::to_owned);
+        let says_more =
+            |raft: &&String| !(raft.is_empty() || is_any_host(raft) && port(raft) == port(&node.raft));
+        match self.raft.as_ref().filter(says_more) {
             Some(raft)
                 if !is_same_host(raft, &node.raft)
                     && (port_of(raft) != port_of(&node.raft)

@@ -82,7 +82,7 @@ impl Service {
         first: Batch,
     ) -> Result<(), Failure> {
         let (mut status, mut batch, mut applied) = (self.node.watch_status(), first, last);
-        let (mut sign_at, mut signed) = (Instant::now() + SIGN_OF_LIFE, last);
+        let mut sign_at = Instant::now() + SIGN_OF_LIFE;
         loop {
             let (changes, through) = batch;
             for change in &changes {
@@ -92,11 +92,10 @@ impl Service {
             last = if through == last { applied.max(last) } else { through };
             if Instant::now() >= sign_at {
                 // A node that is cut off hears of no change either.
-                if last == signed {
-                    self.confirmed_index().await?;
-                }
+                watcher.flush().await;
+                self.confirmed_index().await?;
                 watcher.text += &format!("id: {last}\n\n");
-                (sign_at, signed) = (Instant::now() + SIGN_OF_LIFE, last);
+                sign_at = Instant::now() + SIGN_OF_LIFE;
             }
             watcher.flush().await;
             let news = status.wait_for(|status| status.raft.applied.0 > last || status.stopped.is_some());
