@@ -145,7 +145,7 @@ where
     }
 
     /// Changes the members of the cluster, if this node leads, and waits for the end of the change. `edit` makes the whole set of members
-    /// that the cluster should have from those that it has. Newcomers need a [`Contact`](crate::Contact) in the target's addresses. Their
+    /// that the cluster should have from those that it has. Newcomers need a [`Contact`] in the target's addresses. Their
     /// directories are made by [`directory::join`](crate::directory::join).
     ///
     /// New voters first receive the log, which may take a while. Dropping the future does not end the change.
