@@ -35,7 +35,8 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
             return;
         }
         self.counts.tally_many(Tally::DisksTooSmall, is_too_small.into());
-        if is_too_small || self.is_nearly_full(node) {
+        // As in raft-net, a host goes on warning while its snapshot has no room.
+        if is_too_small || self.is_nearly_full(node) || self.fits_put_off(node) == Some(false) {
             self.nodes[node].short_since.get_or_insert(self.now);
         }
         self.tell_room(node);
@@ -57,12 +58,17 @@ impl<S: Machine, W: Workload<S>> World<S, W> {
         self.drain(node)
     }
 
+    /// Whether there is room for the snapshot that a host has put off, if it has.
+    fn fits_put_off(&self, node: usize) -> Option<bool> {
+        let one = &self.nodes[node];
+        let bytes = one.running()?.put_off?;
+        Some(one.capacity.saturating_sub(one.disk.used()) >= bytes)
+    }
+
     /// The hosts ask for the snapshots that they have put off, where there is room now.
     pub(crate) fn retry_snapshots(&mut self) -> Result<(), Failure> {
         for node in 0..self.nodes.len() {
-            let one = &self.nodes[node];
-            let put_off = one.running().and_then(|running| running.put_off);
-            if put_off.is_some_and(|bytes| one.capacity.saturating_sub(one.disk.used()) >= bytes) {
+            if self.fits_put_off(node) == Some(true) {
                 self.ask_for_snapshot(node)?;
             }
         }
