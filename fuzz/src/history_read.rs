@@ -21,7 +21,7 @@ pub fn run(input: &[u8]) {
 
 /// The number of operations and the verdict, or the line of the error.
 fn outcome(bytes: Vec<u8>, model: HistoryModel) -> Result<(usize, Option<u8>), u64> {
-    let lines = 1 + bytes.iter().filter(|byte| **byte == b'\n').count() as u64;
+    let lines = 1 + bytes.iter().filter(|byte| matches!(byte, b'\n' | b'\r')).count() as u64;
     let history = HistoryFile::parse(bytes, model).map_err(|error| {
         error.line.filter(|line| (1..=lines).contains(line)).expect("an error names a line of the file")
     })?;
