@@ -82,8 +82,8 @@ fn long_few_large_values() {
 
 #[test]
 fn long_many_small_values() {
-    if let Some(cluster) = on_disks(&[short_or_full(180, 240); 3]) {
-        fill_and_empty(cluster, short_or_full(2_000, 500), 48);
+    if let Some(cluster) = on_disks(&[short_or_full(180, 200); 3]) {
+        fill_and_empty(cluster, short_or_full(2_000, 1_000), 48);
     }
 }
 
