@@ -46,6 +46,20 @@ fn idle_connections_cost_no_file_of_the_journal() {
 }
 
 #[test]
+fn a_burst_of_clients_connects_while_the_node_accepts_nobody() {
+    allow_many_files();
+    let cluster = Cluster::start(1);
+    let pid = rustix::process::Pid::from_raw(cluster.pid(1) as i32).unwrap();
+    rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
+    let connect = |_| TcpStream::connect_timeout(&cluster.address(1), Duration::from_secs(5)).ok();
+    let burst: Vec<TcpStream> = (0..500).map_while(connect).collect();
+    rustix::process::kill_process(pid, rustix::process::Signal::CONT).unwrap();
+    let limit = std::fs::read_to_string("/proc/sys/net/core/somaxconn").ok();
+    let limit = limit.and_then(|text| text.trim().parse().ok()).unwrap_or(128);
+    assert!(burst.len() >= limit.min(500), "{} clients are connected", burst.len());
+}
+
+#[test]
 fn silent_connections_keep_nobody_out() {
     gate::alone();
     allow_many_files();

@@ -28,12 +28,16 @@ const DESCRIPTORS_MAX: u64 = 16_384;
 const LAST_ANSWER: Duration = Duration::from_millis(500);
 /// Further connections while all others are busy. They are answered at once, and closed.
 const LOBBY_MAX: usize = 16;
+/// Connections that the system completes before they are accepted. With the usual 128, a part of a burst of clients waits a second for
+/// its next try, as when all watchers come over from another node.
+const BACKLOG: i32 = 4_096;
 /// The pause after a failed accept.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Listens on an address. The error contains the cure.
 pub(crate) async fn bind(what: &str, address: SocketAddr) -> Result<TcpListener, Fatal> {
-    TcpListener::bind(address).await.map_err(|error| {
+    let widen = |listener| Ok(rustix::net::listen(&listener, BACKLOG).map(|()| listener)?);
+    TcpListener::bind(address).await.and_then(widen).map_err(|error| {
         let cure = match error.raw_os_error() {
             Some(EADDRINUSE) => "another process has it: stop that one, or choose another port",
             Some(EACCES) => "ports below 1024 need privileges: choose a higher one",

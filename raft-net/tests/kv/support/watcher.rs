@@ -24,7 +24,7 @@ pub(crate) struct Heard {
 
 /// Asks for a watch. HTTP/1.0 has no chunks around the events.
 pub(crate) fn open(node: SocketAddr, query: &str) -> io::Result<TcpStream> {
-    let mut stream = TcpStream::connect_timeout(&node, Duration::from_secs(1))?;
+    let mut stream = TcpStream::connect_timeout(&node, Duration::from_secs(4))?;
     let head =
         format!("GET /watch?{query} HTTP/1.0\r\nHost: {node}\r\nAuthorization: Bearer {TOKEN}\r\n\r\n");
     stream.write_all(head.as_bytes()).map(|()| stream)
