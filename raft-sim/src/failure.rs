@@ -78,3 +78,49 @@ impl From<oracle::Failure> for Failure {
         Failure::new(FailureKind::Invariant, failure.oracle, failure.what)
     }
 }
+
+/// A [`Failure`] while its run goes on. That type is frozen, and this one has room for more.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Breach {
+    pub(crate) kind: FailureKind,
+    /// The rule that is broken.
+    pub(crate) oracle: String,
+    pub(crate) what: String,
+    /// The node that broke it, counted from 0; none if the rule is about the whole cluster.
+    pub(crate) node: Option<usize>,
+}
+
+impl Breach {
+    pub(crate) fn new(kind: FailureKind, oracle: &str, what: String) -> Breach {
+        Failure::new(kind, oracle, what).into()
+    }
+
+    /// The same, with the node that broke the rule.
+    pub(crate) fn at(self, node: usize) -> Breach {
+        Breach { node: Some(node), ..self }
+    }
+
+    /// What a report says of it.
+    pub(crate) fn into_failure(self) -> Failure {
+        Failure { kind: self.kind, oracle: self.oracle, what: self.what }
+    }
+}
+
+impl From<Failure> for Breach {
+    fn from(Failure { kind, oracle, what }: Failure) -> Breach {
+        Breach { kind, oracle, what, node: None }
+    }
+}
+
+impl From<oracle::Failure> for Breach {
+    fn from(failure: oracle::Failure) -> Breach {
+        Failure::from(failure).into()
+    }
+}
+
+/// The words of a panic.
+pub(crate) fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
+    let text = panic.downcast_ref::<&str>().copied();
+    let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
+    text.unwrap_or("a panic without words").to_owned()
+}

@@ -42,15 +42,18 @@
 
 pub mod check;
 pub mod choices;
-mod client;
+mod clients;
 mod compat;
 pub mod counts;
 pub mod disk;
 mod disk_ops;
+mod env;
+mod erased;
 #[doc(hidden)]
 pub mod exemptions;
 pub mod explore;
 pub mod failure;
+mod faults;
 pub mod kv;
 #[cfg(test)]
 #[path = "../tests/all/length.rs"]
@@ -58,12 +61,11 @@ mod length;
 mod machine;
 pub mod marks;
 pub mod measures;
-mod network;
-mod node;
 pub mod oracle;
 pub mod page;
 mod plan;
 pub mod recording;
+mod replicas;
 pub mod run;
 pub mod schedule;
 pub mod shrink;

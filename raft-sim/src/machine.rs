@@ -69,7 +69,13 @@ pub(crate) type ImageOf<S> = (<S as StateMachine>::Image, Bytes, u64);
 /// Wraps a state machine and records its calls.
 #[derive(Clone, Debug)]
 pub(crate) struct Observed<S> {
-    inner: S,
+    pub(crate) inner: S,
+    pub(crate) observations: Observations,
+}
+
+/// What the simulator keeps beside a state, whatever its type is.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Observations {
     /// The padding of the last command. Snapshots contain it too, so that they come in all sizes.
     ballast: Bytes,
     /// The ballast of snapshots, if it is the longer one.
@@ -77,22 +83,11 @@ pub(crate) struct Observed<S> {
     applied: Vec<Applied>,
     /// If it is not zero, the digest is wrong by this. Snapshots keep that.
     difference: u64,
-    /// The oracles get the digest after each entry whose index is a multiple of this.
+    /// The oracles get the digest after each entry whose index is a multiple of this. 0 counts as 1.
     digest_every: u64,
 }
 
-impl<S> Observed<S> {
-    pub(crate) fn new(inner: S) -> Observed<S> {
-        Observed {
-            inner,
-            ballast: Bytes::new(),
-            filler: Bytes::new(),
-            applied: Vec::new(),
-            difference: 0,
-            digest_every: 1,
-        }
-    }
-
+impl Observations {
     /// A digest of a long state takes its time, so there are fewer of them.
     pub(crate) fn digest_every(&mut self, entries: u64) {
         self.digest_every = entries;
@@ -113,21 +108,9 @@ impl<S> Observed<S> {
         self.difference != 0
     }
 
-    /// The machine inside.
-    pub(crate) fn inner_mut(&mut self) -> &mut S {
-        &mut self.inner
-    }
-
     /// The commands that were applied since the last call.
     pub(crate) fn take_applied(&mut self) -> Vec<Applied> {
         std::mem::take(&mut self.applied)
-    }
-}
-
-impl<S: StateMachine> Observed<S> {
-    /// The digest of the state, as an oracle sees it.
-    pub(crate) fn true_digest(&self) -> Option<u64> {
-        self.inner.digest()
     }
 }
 
@@ -140,20 +123,20 @@ impl<S: StateMachine> StateMachine for Observed<S> {
 
     fn apply(&mut self, index: Index, padded: Padded<S::Command>) -> S::Response {
         let bytes = postcard::to_extend(&padded, Vec::with_capacity(64)).unwrap_or_default();
-        self.ballast = padded.padding;
+        self.observations.ballast = padded.padding;
         let response = self.inner.apply(index, padded.command);
-        let is_due = index.0.is_multiple_of(self.digest_every);
+        let is_due = index.0.is_multiple_of(self.observations.digest_every.max(1));
         let state = if is_due { self.inner.digest() } else { None };
-        let (attempt, padding_bytes) = (padded.attempt, self.ballast.len() as u64);
+        let (attempt, padding_bytes) = (padded.attempt, self.observations.ballast.len() as u64);
         let response_bytes = postcard::to_allocvec(&response).map_or(0, |bytes| bytes.len() as u64);
-        self.applied.push(Applied {
+        self.observations.applied.push(Applied {
             index,
             command: xxh3_64(&bytes),
             state,
             attempt,
             padding_bytes,
             response_bytes,
-            differs: self.differs(),
+            differs: self.observations.differs(),
         });
         response
     }
@@ -163,8 +146,12 @@ impl<S: StateMachine> StateMachine for Observed<S> {
     }
 
     fn freeze(&self) -> ImageOf<S> {
-        let ballast = if self.filler.len() > self.ballast.len() { &self.filler } else { &self.ballast };
-        (self.inner.freeze(), ballast.clone(), self.difference)
+        let ballast = if self.observations.filler.len() > self.observations.ballast.len() {
+            &self.observations.filler
+        } else {
+            &self.observations.ballast
+        };
+        (self.inner.freeze(), ballast.clone(), self.observations.difference)
     }
 
     fn write((image, ballast, difference): &ImageOf<S>, out: &mut dyn Sink) {
@@ -185,15 +172,12 @@ impl<S: StateMachine> StateMachine for Observed<S> {
         let mut ballast = vec![0; length as usize];
         read_exactly(input, &mut ballast)?;
         let inner = S::restore(input)?;
-        Ok(Observed {
-            ballast: ballast.into(),
-            difference: u64::from_le_bytes(difference),
-            ..Observed::new(inner)
-        })
+        let (ballast, difference) = (ballast.into(), u64::from_le_bytes(difference));
+        Ok(Observed { inner, observations: Observations { ballast, difference, ..Observations::default() } })
     }
 
     fn digest(&self) -> Option<u64> {
-        self.inner.digest().map(|digest| digest ^ self.difference)
+        self.inner.digest().map(|digest| digest ^ self.observations.difference)
     }
 }
 

@@ -16,9 +16,9 @@ use raft_core::journal::read::{self, Written};
 use raft_core::replica::recording::{Event, FormatError, Head, MAGIC, Player, Reader};
 use raft_core::replica::{ActionOf, ReplicaAction, RestoredState, StateMachine};
 
+use crate::failure::panic_message;
 use crate::failure::{Failure, FailureKind};
 use crate::oracle::Alone;
-use crate::run::panic_message;
 
 pub use report::Replay;
 use watched::Watched;

@@ -2,25 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
 
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::choices::{Choices, Decisions};
 use crate::counts::{Counts, Effect};
-use crate::exemptions::Exemption;
-use crate::failure::{Failure, FailureKind};
+use crate::env::Env;
+use crate::erased::{AnyWorkload, Desk, Program};
+use crate::failure::{Breach, Failure, FailureKind};
 use crate::kv::Kv;
 use crate::machine::Machine;
 use crate::marks::Marks;
 use crate::measures::Measures;
 use crate::plan::Plan;
+use crate::replicas::Cluster;
 use crate::swarm::{self, Setup, Wishes};
 use crate::trace::{Fingerprint, Trace, counted, plain};
 use crate::workload::Workload;
 use crate::workload::kv::KvWorkload;
-use crate::world::World;
+use crate::world::{Hosts, World};
 
 /// Options of a run.
 #[derive(Clone, Debug, Default)]
@@ -135,24 +137,49 @@ pub(crate) fn run_with<S: Machine, W: Workload<S>>(
     other: Option<&Plan>,
     options: &RunOptions,
     prototype: S,
-    workload: impl FnOnce(&swarm::LoadSetup) -> W,
+    workload: impl Fn(&swarm::LoadSetup) -> W,
+) -> RunReport {
+    let desk = Desk::new(prototype);
+    run_replicas(seed, other, options, &desk.program(), &|load| desk.workload(workload(load)))
+}
+
+/// Not generic, so that the caller's crate does not compile the world again.
+#[inline(never)]
+fn run_replicas<'s>(
+    seed: u64,
+    other: Option<&Plan>,
+    options: &RunOptions,
+    program: &Rc<dyn Program + 's>,
+    workload: &dyn Fn(&swarm::LoadSetup) -> Box<dyn AnyWorkload + 's>,
 ) -> RunReport {
     let mut choices = options.decisions.clone().unwrap_or_else(|| Choices::seeded(seed));
     let drawn = swarm::draw_as(seed, &mut choices, &Wishes::default());
-    let mut plan = other.unwrap_or(&drawn).clone();
-    if other.is_some() {
+    if let Some(plan) = other {
         choices = options.decisions.clone().unwrap_or_else(|| plan.setup.choices());
     }
+    let plan = other.unwrap_or(&drawn).clone();
+    let workload = workload(&plan.setup.load);
+    let world = |env| World::new(env, workload.clone(), |env| Cluster::new(env, Rc::clone(program)));
+    run_worlds(plan, &drawn, choices, options, &world)
+}
+
+/// Runs each life of a plan in a world of its own. `drawn` is the plan of its seed.
+pub(crate) fn run_worlds<'s, H: Hosts<'s>>(
+    mut plan: Plan,
+    drawn: &Plan,
+    mut choices: Choices,
+    options: &RunOptions,
+    world: &dyn Fn(Env) -> World<'s, H>,
+) -> RunReport {
     if options.lists_decisions {
         choices.start_recording();
     }
     if let Some(events) = options.events {
         plan.setup.events = events;
     }
-    let is_edited = plan != drawn;
-    let workload = workload(&plan.setup.load);
+    let is_edited = plan != *drawn;
     let mut report = RunReport {
-        seed,
+        seed: drawn.setup.seed,
         configuration_hash: hash_of(&plan),
         fingerprint: Fingerprint::default().0,
         events: 0,
@@ -175,14 +202,9 @@ pub(crate) fn run_with<S: Machine, W: Workload<S>>(
             break;
         };
         choices.begin_life(life);
-        choices = run_life(
-            plan.of_life(life),
-            choices,
-            prototype.clone(),
-            workload.clone(),
-            events_left,
-            &mut report,
-        );
+        let Plan { setup, deployment } = plan.of_life(life);
+        let env = Env::new(setup, deployment, choices, report.trace.anew());
+        choices = run_life(world(env), events_left, &mut report);
         if let Some(failure) = &mut report.failure {
             failure.life = life;
             if report.setup.lives > 1 {
@@ -197,121 +219,31 @@ pub(crate) fn run_with<S: Machine, W: Workload<S>>(
 }
 
 /// Runs one cluster from its first start to its end, and adds its results to the report. Returns the source of decisions.
-fn run_life<S: Machine, W: Workload<S>>(
-    Plan { setup, deployment }: Plan,
-    choices: Choices,
-    prototype: S,
-    workload: W,
-    events_max: u64,
-    report: &mut RunReport,
-) -> Choices {
-    let mut world = World::new(setup, deployment, choices, prototype, workload, report.trace.anew());
-    world.fingerprint = Fingerprint(report.fingerprint);
-    // A panic may leave the world inconsistent. After a panic, only the world's records are read.
-    let ended = catch_unwind(AssertUnwindSafe(|| run_world(&mut world, events_max)));
-    let failure = match ended {
-        Ok(Ok(())) => None,
-        Ok(Err(failure)) => Some(failure),
-        Err(panic) => Some(Failure::new(FailureKind::Panic, "panic", panic_message(panic.as_ref()))),
-    };
-    let failure = failure.map(|failure| world.explain(failure));
+fn run_life<'s, H: Hosts<'s>>(mut world: World<'s, H>, events_max: u64, report: &mut RunReport) -> Choices {
+    world.env.fingerprint = Fingerprint(report.fingerprint);
+    let failure = world.run_until(events_max.saturating_add(1)).err().map(Breach::into_failure);
+    let World { mut env, clients, hosts, .. } = world;
     if let Some(failure) = &failure {
-        world.record_failure(failure);
+        env.record_failure(failure);
     }
-    let transfers = world.watch.transfers;
-    world.counts.add_many(Effect::TransfersOfTen, transfers.begun);
-    world.counts.add_many(Effect::TransfersInterrupted, transfers.interrupted);
-    world.counts.add_many(Effect::TransfersFinished, transfers.finished);
-    if world.counts.get(Effect::StaleReads) > 0 {
-        world.counts.exempt(Exemption::ClocksBeyondBound);
-    }
-    swarm::pairs::tally(&mut world.counts);
-    report.fingerprint = world.fingerprint.0;
-    report.events += world.events;
-    report.virtual_time += world.now;
-    report.longest_still = report.longest_still.max(world.longest_still);
-    report.converged_in = report.converged_in.max(world.closing_took());
-    let (event, time) = (world.events, world.now);
-    report.failure = failure.map(|failure| FailureReport::of(failure, event, time));
-    report.counts.add_all(&world.counts);
-    report.marks.add(&world.watch.marks);
-    report.measures.add(&world.measures);
-    report.history = world.history();
-    let (choices, trace) = world.into_records();
-    report.trace = trace;
-    choices
-}
-
-/// Runs the chaos, the healing, and the closing operations.
-fn run_world<S: Machine, W: Workload<S>>(world: &mut World<S, W>, events_max: u64) -> Result<(), Failure> {
-    let mut steps = 0;
-    while world.events <= events_max && advance(world, &mut steps)? {}
-    Ok(())
-}
-
-/// Goes on by one step. Returns false after the last one.
-pub(crate) fn advance<S: Machine, W: Workload<S>>(
-    world: &mut World<S, W>,
-    steps: &mut u64,
-) -> Result<bool, Failure> {
-    match take_step(world, steps) {
-        // What the clients saw until then is judged all the same.
-        Err(failure) if world.excuses(&failure) => match world.check_history() {
-            Err(failure) if !world.excuses(&failure) => Err(failure),
-            Ok(()) | Err(_) => Ok(false),
-        },
-        step => step,
-    }
-}
-
-fn take_step<S: Machine, W: Workload<S>>(world: &mut World<S, W>, steps: &mut u64) -> Result<bool, Failure> {
-    // A look at every replica costs more than an event.
-    const LOOK_EVERY: u64 = 16;
-    if world.is_healed() {
-        *steps += 1;
-        if steps.is_multiple_of(LOOK_EVERY) && world.advance_closing()? {
-            world.finish()?;
-            return Ok(false);
-        }
-        if !world.step()? {
-            let what = "nothing is left to happen, and the core has not converged".to_owned();
-            return Err(Failure::new(FailureKind::Liveness, "liveness", what));
-        }
-        return Ok(true);
-    }
-    if !world.is_closing() {
-        if !world.is_chaos_over() && world.step()? {
-            *steps += 1;
-            if steps.is_multiple_of(4 * LOOK_EVERY) {
-                world.note_advice();
-                world.enlarge_disks();
-                world.retry_snapshots()?;
-                world.check_calm()?;
-                world.part_laggard();
-                world.want_late_news()?;
-            }
-            return Ok(true);
-        }
-        if world.skips_healing() {
-            return world.check_history().map(|()| false);
-        }
-        world.begin_outage();
-    }
-    if !world.is_outage() || !world.step()? {
-        world.heal()?;
-    }
-    Ok(true)
+    let findings = hosts.findings(&mut env);
+    report.fingerprint = env.fingerprint.0;
+    report.events += env.events;
+    report.virtual_time += env.now;
+    report.longest_still = report.longest_still.max(findings.longest_still);
+    report.converged_in = report.converged_in.max(findings.converged_in);
+    report.failure = failure.map(|failure| FailureReport::of(failure, env.events, env.now));
+    report.counts.add_all(&env.counts);
+    report.marks.add(&findings.marks);
+    report.measures.add(&findings.measures);
+    report.history = if env.trace.is_on() { clients.workload.history() } else { None };
+    report.trace = env.trace;
+    env.choices
 }
 
 /// A plan without additions has the JSON of its setup, and so the hash that its setup always had.
 fn hash_of(plan: &Plan) -> u64 {
     xxh3_64(&serde_json::to_vec(plan).unwrap_or_default())
-}
-
-pub(crate) fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().copied();
-    let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    text.unwrap_or("a panic without words").to_owned()
 }
 
 impl RunReport {

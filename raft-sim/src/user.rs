@@ -318,7 +318,9 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
             self.kit(&report.setup),
         );
         quietly(|| {
-            why::search(first, failure, FUTURES, &|moment, futures| moment.failing(failure, futures, is_over))
+            why::search(first, failure, FUTURES, &|moment, mut futures| {
+                moment.failing(failure, &mut futures, is_over)
+            })
         })
         .ok()
     }

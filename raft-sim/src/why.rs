@@ -12,13 +12,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
+use std::sync::mpsc;
 
-use crate::failure::{Failure, FailureKind};
+use crate::env::Env;
+use crate::erased::{AnyWorkload, Desk, Program};
+use crate::failure::{Breach, FailureKind};
 use crate::kv::Kv;
 use crate::machine::Machine;
 use crate::plan::Plan;
-use crate::run::{FailureReport, RunOptions, advance, panic_message, run_plan};
+use crate::replicas::Cluster;
+use crate::run::{FailureReport, RunOptions, run_plan};
 use crate::shrink::{wanted, without_life};
 use crate::swarm::Setup;
 use crate::trace::Trace;
@@ -152,54 +156,61 @@ fn jump_of(shares: &[Share]) -> usize {
 
 /// The run at an event.
 #[derive(Clone)]
-pub(crate) struct Moment<S: Machine, W> {
-    world: World<S, W>,
-    steps: u64,
+pub(crate) struct Moment<'s> {
+    world: World<'s, Cluster<'s>>,
 }
 
-impl<S: Machine, W: Workload<S>> Moment<S, W> {
+impl<'s> Moment<'s> {
     /// A life of a run before its first event.
-    pub(crate) fn first(plan: &Plan, life: u32, prototype: S, workload: W) -> Self {
+    pub(crate) fn first<S: Machine + 's>(
+        plan: &Plan,
+        life: u32,
+        prototype: S,
+        workload: impl Workload<S> + 's,
+    ) -> Self {
+        let desk = Desk::new(prototype);
+        Moment::of(plan, life, desk.program(), desk.workload(workload))
+    }
+
+    /// The same for the key-value store.
+    fn of_store(plan: &Plan, life: u32) -> Self {
+        Moment::first(plan, life, Kv::default(), KvWorkload::new(&plan.setup.load))
+    }
+
+    /// Not generic, so that the caller's crate does not compile the world again.
+    #[inline(never)]
+    fn of(
+        plan: &Plan,
+        life: u32,
+        program: Rc<dyn Program + 's>,
+        workload: Box<dyn AnyWorkload + 's>,
+    ) -> Self {
         let mut choices = plan.setup.choices();
         choices.begin_life(life);
         let Plan { setup, deployment } = plan.of_life(life);
-        Moment {
-            world: World::new(setup, deployment, choices, prototype, workload, Trace::default()),
-            steps: 0,
-        }
+        let env = Env::new(setup, deployment, choices, Trace::default());
+        Moment { world: World::new(env, workload, |env| Cluster::new(env, program)) }
     }
 
-    /// Goes on to an event. Returns the failure, if there is one before.
-    fn go_on(&mut self, event: u64) -> Option<Failure> {
-        while self.world.events < event {
-            // After a panic, the world is not used any more.
-            let ended = catch_unwind(AssertUnwindSafe(|| advance(&mut self.world, &mut self.steps)));
-            match ended {
-                Ok(Ok(true)) => {}
-                Ok(Ok(false)) => return None,
-                Ok(Err(failure)) => return Some(failure),
-                Err(panic) => {
-                    return Some(Failure::new(FailureKind::Panic, "panic", panic_message(panic.as_ref())));
-                }
-            }
-        }
-        None
+    /// Goes on to an event. Returns the breach, if there is one before.
+    fn go_on(&mut self, event: u64) -> Option<Breach> {
+        self.world.run_until(event).err()
     }
 
     /// Whether a disturbance could cause the failure. It could also end the run of a healed cluster before its history is judged.
     fn needs_calm(&self, failure: &FailureReport) -> bool {
         let needs_progress = failure.kind == FailureKind::Liveness || failure.is_of_history();
-        NEED_CALM.contains(&&*failure.oracle) || (needs_progress && self.world.is_closing())
+        NEED_CALM.contains(&&*failure.oracle) || (needs_progress && self.world.env.is_closing())
     }
 
     /// How many of these futures fail as the run did. None if the time is over before all are tried.
     pub(crate) fn failing(
         &self,
         failure: &FailureReport,
-        mut futures: impl Iterator<Item = u64>,
+        futures: &mut dyn Iterator<Item = u64>,
         is_over: &dyn Fn() -> bool,
     ) -> Option<u64> {
-        let longer = (failure.event - self.world.events).max(REST_MIN).min(failure.event) / LONGER;
+        let longer = (failure.event - self.world.env.events).max(REST_MIN).min(failure.event) / LONGER;
         // What clients saw is judged at the end of a run, whenever that is.
         let end = if failure.is_of_history() { u64::MAX } else { failure.event + longer };
         let same =
@@ -207,17 +218,17 @@ impl<S: Machine, W: Workload<S>> Moment<S, W> {
         let fails = |future: u64| {
             let mut moment = self.clone();
             // Any other numbers do; the same ones for each event, so that neighbours can be compared.
-            moment.world.decide_anew(future + 1);
+            moment.world.env.choices.decide_anew(future + 1);
             moment.world.prolong(longer);
             if !self.needs_calm(failure) {
-                moment.world.disturb();
+                moment.world.env.disturb();
             }
-            let found = moment.go_on(end).map(|found| moment.world.explain(found));
+            let found = moment.go_on(end);
             found.is_some_and(|it| {
                 (wanted(it.kind, &it.oracle, &it.what), culprit(&it.oracle, &it.what)) == same
             })
         };
-        futures.try_fold(0, |count, future| (!is_over()).then(|| count + u64::from(fails(future))))
+        futures.map(|future| (!is_over()).then(|| u64::from(fails(future)))).sum()
     }
 }
 
@@ -254,13 +265,26 @@ pub fn why_plan(
     is_over: &(dyn Fn() -> bool + Sync),
 ) -> Result<Why, NoAnswer> {
     let failure = run_plan(plan, &RunOptions::default()).failure.ok_or(NoAnswer::Passes)?;
-    let first = Moment::first(plan, failure.life, Kv::default(), KvWorkload::new(&plan.setup.load));
-    let (futures, jobs) = (futures.max(1), jobs.max(1));
-    search(first, &failure, futures, &|moment, Range { start, end }| {
-        let count = |job: u64| moment.failing(&failure, (start + job..end).step_by(jobs as usize), is_over);
-        std::thread::scope(|scope| {
-            let counts: Vec<_> = (0..jobs).map(|job| scope.spawn(move || count(job))).collect();
-            counts.into_iter().map(|count| count.join().unwrap_or(Some(0))).sum()
+    let (futures, jobs, failure) = (futures.max(1), jobs.max(1), &failure);
+    std::thread::scope(|scope| {
+        // A world stays on its thread, so each thread runs to the moments by itself.
+        let spawn = |job: u64| {
+            let ((ask, asked), (tell, told)) = (mpsc::channel::<(u64, Range<u64>)>(), mpsc::channel());
+            scope.spawn(move || {
+                let mut moments = Moments::from(Moment::of_store(plan, failure.life));
+                for (event, Range { start, end }) in asked {
+                    let mut own = (start + job..end).step_by(jobs as usize);
+                    let moment = moments.reach(event, failure);
+                    let _ = tell.send(moment.map_or(Some(0), |at| at.failing(failure, &mut own, is_over)));
+                }
+            });
+            (ask, told)
+        };
+        let threads: Vec<_> = (0..jobs).map(spawn).collect();
+        search(Moment::of_store(plan, failure.life), failure, futures, &|moment, futures| {
+            threads.iter().for_each(|(ask, _)| _ = ask.send((moment.world.env.events, futures.clone())));
+            let counts: Vec<_> = threads.iter().map(|(_, told)| told.recv().unwrap_or(Some(0))).collect();
+            counts.into_iter().sum()
         })
     })
 }
@@ -274,31 +298,50 @@ pub fn memories(setup: &Setup, events: Range<u64>) -> impl Iterator<Item = (u64,
 
 /// Like [`memories`], for a plan.
 pub fn memories_of_plan(plan: &Plan, events: Range<u64>) -> impl Iterator<Item = (u64, u64)> + use<> {
-    let mut moment = Moment::first(plan, 0, Kv::default(), KvWorkload::new(&plan.setup.load));
+    let mut moment = Moment::of_store(plan, 0);
     let step = events.end.saturating_sub(events.start) / LOOKS_MAX + 1;
-    events.step_by(step as usize).map_while(move |event| Some((event, memory_after(&mut moment, event)?)))
+    let memory_after = |event| {
+        let goes_on = moment.go_on(event).is_none() && moment.world.env.events >= event;
+        goes_on.then(|| (event, moment.world.hosts.memory()))
+    };
+    // Collected, since callers may send the result to another thread, and a world stays on its own.
+    Vec::from_iter(events.step_by(step as usize).map_while(memory_after)).into_iter()
 }
 
-/// Not a part of the closure above, which the caller's crate compiles: it would compile the whole world again.
-#[inline(never)]
-fn memory_after(moment: &mut Moment<Kv, KvWorkload>, event: u64) -> Option<u64> {
-    let goes_on = moment.go_on(event).is_none() && moment.world.events >= event;
-    goes_on.then(|| moment.world.memory())
+/// The moments of a run that are kept, by event.
+struct Moments<'s>(BTreeMap<u64, Moment<'s>>);
+
+impl<'s> From<Moment<'s>> for Moments<'s> {
+    fn from(first: Moment<'s>) -> Moments<'s> {
+        Moments(BTreeMap::from([(0, first)]))
+    }
+}
+
+impl<'s> Moments<'s> {
+    /// Keeps the moment of an event, or of a later one if one step had several events. None if the run has failed by then.
+    fn reach(&mut self, event: u64, failure: &FailureReport) -> Option<&Moment<'s>> {
+        let (_, before) = self.0.range(..=event).next_back().expect("the first moment is kept");
+        let mut moment = before.clone();
+        if moment.go_on(event).is_some() || moment.world.env.events >= failure.event {
+            return None;
+        }
+        Some(self.0.entry(moment.world.env.events).or_insert(moment))
+    }
 }
 
 /// Counts those of some futures of a moment that fail, until the time is over.
-type Failing<'a, S, W> = &'a dyn Fn(&Moment<S, W>, Range<u64>) -> Option<u64>;
+type Failing<'a, 's> = &'a dyn Fn(&Moment<'s>, Range<u64>) -> Option<u64>;
 
 /// Finds out when the run that begins at `first` was lost.
-pub(crate) fn search<S: Machine, W: Workload<S>>(
-    first: Moment<S, W>,
+pub(crate) fn search<'s>(
+    first: Moment<'s>,
     failure: &FailureReport,
     futures: u64,
-    failing: Failing<'_, S, W>,
+    failing: Failing<'_, 's>,
 ) -> Result<Why, NoAnswer> {
     let shares = vec![Share { event: failure.event, tried: futures, failed: futures }];
     let why = Why { failure: failure.clone(), futures, shares, is_complete: false, is_surveyed: false };
-    let mut search = Search { moments: BTreeMap::from([(0, first)]), failing, why };
+    let mut search = Search { moments: first.into(), failing, why };
     search.why.is_complete = search.find_jump().is_some();
     if search.why.shares.len() == 1 && !search.why.is_complete {
         return Err(NoAnswer::NoTime);
@@ -310,14 +353,13 @@ pub(crate) fn search<S: Machine, W: Workload<S>>(
 }
 
 /// A search under way. The methods that measure return None if the time is over.
-struct Search<'a, S: Machine, W> {
-    /// By event.
-    moments: BTreeMap<u64, Moment<S, W>>,
-    failing: Failing<'a, S, W>,
+struct Search<'a, 's> {
+    moments: Moments<'s>,
+    failing: Failing<'a, 's>,
     why: Why,
 }
 
-impl<S: Machine, W: Workload<S>> Search<'_, S, W> {
+impl Search<'_, '_> {
     /// Goes back in ever longer steps to an event that had a chance, and from there to the last one.
     fn find_jump(&mut self) -> Option<()> {
         let failure = self.why.failure.clone();
@@ -326,7 +368,7 @@ impl<S: Machine, W: Workload<S>> Search<'_, S, W> {
         // In the order of the run, which is so run only once.
         let last = events.iter().filter_map(|event| self.reach(*event)).max().unwrap_or(0);
         // A wrong history shows long after its cause, and a calm future loses no message.
-        if !failure.is_of_history() && !self.moments[&last].needs_calm(&failure) {
+        if !failure.is_of_history() && !self.moments.0[&last].needs_calm(&failure) {
             events.extend(failure.event.saturating_sub(LAST_EVENTS)..failure.event);
         }
         while let Some(event) = events.pop_last().filter(|_| self.why.last_chance().is_none()) {
@@ -361,7 +403,7 @@ impl<S: Machine, W: Workload<S>> Search<'_, S, W> {
         if let Some(event) = self.reach(event)
             && let Err(place) = self.why.shares.binary_search_by_key(&event, |share| share.event)
         {
-            let (moment, mut tried) = (&self.moments[&event], self.why.futures.min(FUTURES_FIRST));
+            let (moment, mut tried) = (&self.moments.0[&event], self.why.futures.min(FUTURES_FIRST));
             let mut failed = (self.failing)(moment, 0..tried)?;
             if (1..tried).contains(&failed) {
                 failed += (self.failing)(moment, tried..self.why.futures)?;
@@ -372,22 +414,16 @@ impl<S: Machine, W: Workload<S>> Search<'_, S, W> {
         Some(())
     }
 
-    /// Keeps the moment of an event. Returns its number, which is higher if one step had several events; None if the run has failed by then.
+    /// Keeps the moment of an event, and returns its number: see [`Moments::reach`].
     fn reach(&mut self, event: u64) -> Option<u64> {
-        let (_, before) = self.moments.range(..=event).next_back().expect("the first moment is kept");
-        let mut moment = before.clone();
-        if moment.go_on(event).is_some() || moment.world.events >= self.why.failure.event {
-            return None;
-        }
-        let event = moment.world.events;
-        self.moments.insert(event, moment);
-        Some(event)
+        self.moments.reach(event, &self.why.failure).map(|moment| moment.world.env.events)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::failure::Failure;
     use crate::length::short_or_full;
 
     /// The control: whatever a future leaves away or pauses, a correct core keeps each rule for which futures are disturbed.
@@ -395,13 +431,14 @@ mod tests {
     fn long_no_future_of_a_healthy_run_fails() {
         for seed in 0..short_or_full(6, 40) {
             let plan = Plan::of_seed(seed);
-            let mut moment = Moment::first(&plan, 0, Kv::default(), KvWorkload::new(&plan.setup.load));
+            let mut moment = Moment::of_store(&plan, 0);
             for event in (0..2_000).step_by(250) {
                 assert!(moment.go_on(event).is_none());
                 let mut future = moment.clone();
-                future.world.decide_anew(event);
-                future.world.disturb();
-                let failure = future.go_on(event + 1_000).map(|it| FailureReport::of(it, event, 0));
+                future.world.env.choices.decide_anew(event);
+                future.world.env.disturb();
+                let failure =
+                    future.go_on(event + 1_000).map(|it| FailureReport::of(it.into_failure(), event, 0));
                 assert!(
                     failure
                         .as_ref()
@@ -416,13 +453,13 @@ mod tests {
     fn lost_late(shares: u64) -> Why {
         let setup = crate::swarm::draw(7, &mut crate::choices::Choices::seeded(7));
         let plan = Plan::from(Setup { lives: 1, events: 6_000, ..setup });
-        let first = Moment::first(&plan, 0, Kv::default(), KvWorkload::new(&plan.setup.load));
+        let first = Moment::of_store(&plan, 0);
         let failure =
             FailureReport::of(Failure::new(FailureKind::Liveness, "standstill", String::new()), 5_000, 0);
         let left = std::cell::Cell::new(shares);
         let found = search(first, &failure, 64, &|moment, futures| {
             left.set(left.get().checked_sub(1)?);
-            Some(if moment.world.events < 4_900 { 0 } else { futures.count() as u64 })
+            Some(if moment.world.env.events < 4_900 { 0 } else { futures.count() as u64 })
         });
         found.expect("there is time for a share")
     }

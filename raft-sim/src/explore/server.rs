@@ -21,7 +21,7 @@ use super::canonical::{Canonical, Matters};
 use super::script::{Script, Situation};
 use super::symmetry::{IDENTITY, Permutation};
 use super::{Act, Bounds, Broken, Event};
-use crate::run::panic_message;
+use crate::failure::panic_message;
 
 /// An age that is measured in heartbeat intervals reaches the election timeout with this number.
 pub(super) const INTERVALS: u64 = 3;

@@ -15,9 +15,9 @@ use super::replay::{replay, short};
 use super::watched::{Numbered, Step, Watched};
 use crate::check::{Outcome, ProcessId, Stamp};
 use crate::choices::Draw;
+use crate::failure::panic_message;
 use crate::failure::{Failure, FailureKind};
 use crate::machine::Machine;
-use crate::run::panic_message;
 use crate::workload::{Answer, AnswerOf, Ask, AskOf, At, OperationHandle, Witnessed, Workload};
 
 /// How many different queries are asked again when a log is replayed.

@@ -42,8 +42,7 @@ fn every_verb_of_the_replica_that_raft_net_calls_is_called_here() {
     let mut replica = source(&root.join("raft-core/src/replica"));
     replica += &fs::read_to_string(root.join("raft-core/src/replica.rs")).expect("the source can be read");
     let (net, sim) =
-        (source(&root.join("raft-net/src/event_loop")), source(&root.join("raft-sim/src/world")));
-    let sim = sim + &fs::read_to_string(root.join("raft-sim/src/world.rs")).expect("the source can be read");
+        (source(&root.join("raft-net/src/event_loop")), source(&root.join("raft-sim/src/replicas")));
     let calls = |text: &str, verb: &str| text.contains(&format!("replica.{verb}("));
     let verbs = verbs(&replica);
     let called: Vec<&str> = verbs.into_iter().filter(|verb| calls(&net, verb)).collect();

@@ -1,0 +1,84 @@
+//! Disk operations take time, and can fail.
+
+use super::{Env, Event, Machine};
+use crate::counts::Effect;
+use crate::disk::SECTOR;
+
+impl Env {
+    /// The end of an operation that begins now and moves this many bytes.
+    pub(crate) fn disk_time(&mut self, node: usize, syncs: bool, bytes: u64) -> u64 {
+        let (stream, setup) = (self.machines[node].disk_stream, &self.setup.disk);
+        let latency = if syncs {
+            self.counts.add_many(Effect::SlowSyncs, u64::from(setup.sync_steady > 0));
+            1 + self.choices.exponential(stream, setup.sync_latency) + setup.sync_steady
+        } else {
+            1 + self.choices.below(stream, setup.write_latency + 1)
+        };
+        let for_bytes = (bytes * 1_000_000).checked_div(setup.bytes_per_second).unwrap_or(0);
+        self.counts.add_many(Effect::DiskTimeByBytes, for_bytes);
+        let latency = latency + for_bytes;
+        self.now + latency * (1 + self.machines[node].slowness(self.now))
+    }
+
+    /// How many reads of a node's disk succeed in one job. Half of the failing jobs fail at the first read.
+    pub(crate) fn reads_left(&mut self, node: usize) -> u64 {
+        const READS: u64 = 12;
+        let (stream, condition) = (self.machines[node].disk_stream, &self.machines[node].condition);
+        if self.now >= condition.unread_until || !self.choices.chance(stream, condition.unread_ppm) {
+            return u64::MAX;
+        }
+        self.choices.below(stream, 2 * READS).saturating_sub(READS)
+    }
+
+    /// Whether an operation ends now: its process still exists, and neither the process nor the disk is paused.
+    pub(crate) fn is_op_over(&mut self, node: usize, generation: u32, event: Event) -> bool {
+        if self.machines[node].generation != generation || self.put_off(node, event).is_some() {
+            return false;
+        }
+        let stalled_until = self.machines[node].condition.stalled_until;
+        if self.now < stalled_until {
+            self.counts.add(Effect::Stalls);
+            self.plan(stalled_until, event);
+        }
+        self.now >= stalled_until
+    }
+
+    /// By how many bytes a disk is too small to take so many more; 0 if it has room.
+    pub(crate) fn shortfall(&self, node: usize, bytes: u64) -> u64 {
+        let Machine { disk, condition, capacity, .. } = &self.machines[node];
+        let room = if self.now < condition.full_until { condition.room.min(*capacity) } else { *capacity };
+        if bytes == 0 || room == u64::MAX { 0 } else { (disk.used() + bytes).saturating_sub(room) }
+    }
+
+    /// Only some of the sectors of a write reach the cache, in order. Returns whether these are some, and not all.
+    pub(crate) fn write_part(&mut self, node: usize, file: &str, offset: u64, bytes: &[u8]) -> bool {
+        let Machine { disk, disk_stream, .. } = &mut self.machines[node];
+        let all = (bytes.len() / SECTOR) as u64;
+        let sectors = self.choices.below(*disk_stream, all + 1);
+        disk.write_prefix(file, offset, bytes, sectors).is_ok() && sectors > 0 && sectors < all
+    }
+
+    /// Whether a fault makes this write fail. A part of it is written then.
+    pub(crate) fn fails_write(&mut self, node: usize, file: &str, offset: u64, bytes: &[u8]) -> bool {
+        let fails = std::mem::take(&mut self.machines[node].condition.write_error);
+        if fails {
+            self.write_part(node, file, offset, bytes);
+        }
+        fails
+    }
+
+    /// Whether a fault makes this sync fail. Some sectors then never reach the medium.
+    pub(crate) fn fails_sync(&mut self, node: usize, file: &str) -> bool {
+        let Machine { disk, disk_stream, condition, .. } = &mut self.machines[node];
+        let fails = std::mem::take(&mut condition.sync_error);
+        if fails {
+            let _ = disk.fail_sync(file, &mut || self.choices.below(*disk_stream, 2) == 1);
+        }
+        fails
+    }
+
+    /// Ends the waiting time of disk operations that a pause, a stall or a slow disk put off, perhaps for long.
+    pub(crate) fn end_waits(&mut self, nodes: u16) {
+        self.queue.move_to(self.now, |event| event.disk().is_some_and(|node| nodes >> node & 1 == 1));
+    }
+}

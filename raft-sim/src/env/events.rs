@@ -1,0 +1,130 @@
+//! The events of a world, and the times for which they are planned.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+/// The planned events, ordered by time, and then by the order in which they were planned.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Queue {
+    /// The time, the number, and the event.
+    heap: BinaryHeap<Reverse<(u64, u64, Event)>>,
+    /// Events planned so far.
+    planned: u64,
+}
+
+impl Queue {
+    pub(super) fn push(&mut self, at: u64, event: Event) {
+        self.planned += 1;
+        self.heap.push(Reverse((at, self.planned, event)));
+    }
+
+    /// The next event, and its time.
+    pub(crate) fn pop(&mut self) -> Option<(u64, Event)> {
+        self.heap.pop().map(|Reverse((at, _, event))| (at, event))
+    }
+
+    /// Drops events. They are looked at from the last one back, and not in the order of the heap.
+    pub(super) fn retain(&mut self, mut stays: impl FnMut(Event) -> bool) {
+        let mut all = std::mem::take(&mut self.heap).into_sorted_vec();
+        all.retain(|Reverse((_, _, event))| stays(*event));
+        self.heap = all.into();
+    }
+
+    /// Plans some events for this time instead of their own.
+    pub(super) fn move_to(&mut self, to: u64, moves: impl Fn(Event) -> bool) {
+        let moved =
+            |Reverse((at, number, event))| Reverse((if moves(event) { to } else { at }, number, event));
+        self.heap = std::mem::take(&mut self.heap).into_iter().map(moved).collect();
+    }
+}
+
+/// An event. An event of a process has the generation of this process; if the generation has changed, the event is void.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Event {
+    /// A datagram reaches the end of its link.
+    Deliver { packet: u32 },
+    /// The disk operation under way ends.
+    DiskDone { node: u8, generation: u32 },
+    /// An operation of a snapshot's writing ends.
+    WritingDone { node: u8, generation: u32 },
+    /// An operation on an incoming snapshot ends.
+    ReceivingDone { node: u8, generation: u32 },
+    /// A read from the disk ends.
+    ReadDone { node: u8, generation: u32, read: u32 },
+    /// The timer of a process is due.
+    Tick { node: u8, generation: u32 },
+    /// A process starts.
+    Start { node: u8, generation: u32 },
+    /// A machine whose process was killed loses power too.
+    PowerLoss { node: u8 },
+    /// A client's request reaches a node.
+    Request { id: u32 },
+    /// A node's answer reaches a client.
+    Reply { id: u32 },
+    /// A client's timer.
+    Client { client: u32, token: u32 },
+    /// A fault of the schedule begins.
+    FaultBegins { fault: u32 },
+    /// A fault of the schedule ends.
+    FaultEnds { fault: u32 },
+    /// A fault with several steps takes the next one.
+    FaultGoesOn { fault: u32 },
+    /// The nodes that overtake a leader take snapshots.
+    Compact { fault: u32 },
+    /// A further fault of the deployment strikes.
+    Further { fault: u32 },
+    /// The next commands of a steady load come. `round` counts the loads of the run.
+    Load { round: u32 },
+    /// The next queries of a steady load come.
+    Reads,
+}
+
+impl Event {
+    /// The node whose disk operation ends.
+    pub(crate) fn disk(self) -> Option<u8> {
+        match self {
+            Event::DiskDone { node, .. }
+            | Event::WritingDone { node, .. }
+            | Event::ReceivingDone { node, .. }
+            | Event::ReadDone { node, .. } => Some(node),
+            Event::Deliver { .. }
+            | Event::Tick { .. }
+            | Event::Start { .. }
+            | Event::PowerLoss { .. }
+            | Event::Request { .. }
+            | Event::Reply { .. }
+            | Event::Client { .. }
+            | Event::FaultBegins { .. }
+            | Event::FaultEnds { .. }
+            | Event::FaultGoesOn { .. }
+            | Event::Further { .. }
+            | Event::Load { .. }
+            | Event::Reads
+            | Event::Compact { .. } => None,
+        }
+    }
+
+    /// Its kind and its subject, for the fingerprint.
+    pub(crate) fn number(self) -> (u64, u64) {
+        match self {
+            Event::Deliver { packet } => (1, packet.into()),
+            Event::DiskDone { node, .. } => (2, node.into()),
+            Event::Tick { node, .. } => (3, node.into()),
+            Event::Start { node, .. } => (4, node.into()),
+            Event::PowerLoss { node } => (5, node.into()),
+            Event::Request { id } => (6, id.into()),
+            Event::Reply { id } => (7, id.into()),
+            Event::Client { client, .. } => (8, client.into()),
+            Event::FaultBegins { fault } => (9, fault.into()),
+            Event::FaultEnds { fault } => (10, fault.into()),
+            Event::WritingDone { node, .. } => (11, node.into()),
+            Event::ReadDone { node, .. } => (12, node.into()),
+            Event::Compact { fault } => (13, fault.into()),
+            Event::FaultGoesOn { fault } => (14, fault.into()),
+            Event::ReceivingDone { node, .. } => (15, node.into()),
+            Event::Further { fault } => (16, fault.into()),
+            Event::Load { round } => (17, round.into()),
+            Event::Reads => (18, 0),
+        }
+    }
+}

@@ -1,0 +1,224 @@
+//! A machine: a disk and a clock that outlive its processes, and the faults that it has.
+
+use super::{Env, Event};
+use crate::choices::{Choices, PPM, Stream};
+use crate::counts::Effect;
+use crate::disk::{Loss, VirtualDisk};
+use crate::swarm::Setup;
+use crate::trace::What;
+
+/// The machine of one node.
+#[derive(Clone, Debug)]
+pub(crate) struct Machine {
+    pub(crate) disk: VirtualDisk,
+    /// The size of the disk.
+    pub(crate) capacity: u64,
+    pub(crate) clock: Clock,
+    /// For the disk's latency, and for the effects of a crash.
+    pub(crate) disk_stream: Stream,
+    /// For the times of crashes.
+    pub(crate) crash_stream: Stream,
+    /// Counts the processes that have ended. Events for an old generation are void.
+    pub(crate) generation: u32,
+    pub(crate) condition: Condition,
+}
+
+/// The present faults of a node's machine.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Condition {
+    pub(crate) paused_until: u64,
+    pub(crate) stalled_until: u64,
+    /// Until then, other files leave the node only `room` bytes.
+    pub(crate) full_until: u64,
+    pub(crate) room: u64,
+    /// Only the reserve of the disk is left until then.
+    pub(crate) low_until: u64,
+    /// Reads fail until then, each with this probability in parts per million.
+    pub(crate) unread_until: u64,
+    pub(crate) unread_ppm: u32,
+    pub(crate) slow_until: u64,
+    pub(crate) slow_factor: u32,
+    pub(crate) sync_error: bool,
+    pub(crate) write_error: bool,
+    /// The node stays down for ever.
+    pub(crate) abandoned: bool,
+}
+
+/// How a process ends. It stays down for `down`, or for a time that is drawn.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Crash {
+    /// Killed; the cache survives.
+    Kill { down: Option<u64> },
+    /// The machine loses power.
+    PowerLoss { down: Option<u64> },
+    /// One of the two.
+    Drawn,
+}
+
+impl Machine {
+    pub(super) fn new(setup: &Setup, choices: &mut Choices, node: usize) -> Machine {
+        let disk_stream = choices.stream("disk", node as u64, 0);
+        let offset = choices.below(disk_stream, 1 << 40);
+        Machine {
+            disk: VirtualDisk::default(),
+            capacity: u64::MAX,
+            clock: Clock::new(offset, setup.clock_ppm.get(node).copied().unwrap_or(0)),
+            disk_stream,
+            crash_stream: choices.stream("crash", node as u64, 0),
+            generation: 0,
+            condition: Condition::default(),
+        }
+    }
+
+    /// Until then, other files take all of the disk that this node does not use now, but `spare` bytes.
+    pub(crate) fn fill_disk(&mut self, until: u64, spare: u64) {
+        (self.condition.full_until, self.condition.room) = (until, self.disk.used() + spare);
+    }
+
+    /// How much longer everything takes now, in multiples of the usual time.
+    pub(crate) fn slowness(&self, now: u64) -> u64 {
+        if now < self.condition.slow_until { u64::from(self.condition.slow_factor) } else { 0 }
+    }
+}
+
+impl Env {
+    /// Whether a crash takes the power, and for how long the node stays down, unless that is still to be drawn.
+    pub(crate) fn draw_crash(&mut self, node: usize, crash: Crash) -> (bool, Option<u64>) {
+        match crash {
+            Crash::Kill { down } => (false, down),
+            Crash::PowerLoss { down } => (true, down),
+            Crash::Drawn => {
+                (self.choices.chance(self.machines[node].crash_stream, self.setup.crash.power_ppm), None)
+            }
+        }
+    }
+
+    /// Whether a process crashes now, at a place with this probability. After the chaos none does.
+    pub(crate) fn crashes(&mut self, node: usize, ppm: u32) -> bool {
+        !self.is_closing() && self.choices.chance(self.machines[node].crash_stream, ppm)
+    }
+
+    /// The process of a node ends, perhaps with the power. The next one starts after `down`, or after a time that is drawn.
+    pub(crate) fn end_process(&mut self, node: usize, loses_power: bool, down: Option<u64>) {
+        self.counts.add(if loses_power { Effect::PowerLoss } else { Effect::Kill });
+        self.struck = self.struck.max(self.now);
+        let loss = loses_power.then(|| self.lose_power(node));
+        self.record(Some(node), || match loss {
+            Some(Loss { sectors, names }) => What::PowerLost { sectors, names },
+            None => What::Killed,
+        });
+        self.trace.forget(node);
+        self.machines[node].generation += 1;
+        self.machines[node].condition.paused_until = 0;
+        let down = down.unwrap_or_else(|| self.draw_down(node));
+        self.plan_start(node, down);
+    }
+
+    /// A process starts on a node after so long, unless another one does before.
+    pub(crate) fn plan_start(&mut self, node: usize, after: u64) {
+        let generation = self.machines[node].generation;
+        self.plan(self.now + after, Event::Start { node: node as u8, generation });
+    }
+
+    /// How long a process stays down. After the chaos, the time is short.
+    pub(crate) fn draw_down(&mut self, node: usize) -> u64 {
+        let most = if self.is_closing() { self.setup.settings.election_timeout } else { u64::MAX };
+        (1 + self.choices.exponential(self.machines[node].crash_stream, self.setup.crash.down)).min(most)
+    }
+
+    fn lose_power(&mut self, node: usize) -> Loss {
+        let Env { machines, choices, counts, .. } = self;
+        let Machine { disk, disk_stream, .. } = &mut machines[node];
+        // Now and then, all unsynced data is lost, or none. If each sector were drawn alone, long losses would be rare.
+        let bias = choices.below(*disk_stream, 4);
+        let loss = disk.power_loss(&mut || match bias {
+            0 => false,
+            3 => true,
+            _ => choices.below(*disk_stream, 2) == 1,
+        });
+        counts.add_many(Effect::SectorsLost, loss.sectors);
+        counts.add_many(Effect::NamesLost, loss.names);
+        loss
+    }
+}
+
+/// A clock with its own rate and offset. Its reading only grows, unless the clock is set back.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Clock {
+    offset: i64,
+    /// How much faster than true time the clock runs, in parts per million, if no fault slows it down.
+    ppm: i32,
+    /// The part of its own rate at which the clock runs, in parts per million. It is less than the whole only while a fault slows
+    /// the clock down.
+    share: u32,
+}
+
+impl Clock {
+    pub(crate) fn new(offset: u64, ppm: i32) -> Clock {
+        Clock { offset: offset as i64, ppm, share: PPM as u32 }
+    }
+
+    fn rate(self) -> u128 {
+        let own = (1_000_000 + i64::from(self.ppm)).max(1) as u64;
+        u128::from((own * u64::from(self.share) / PPM).max(1))
+    }
+
+    /// The reading at a true time.
+    pub(crate) fn at(self, now: u64) -> u64 {
+        ((u128::from(now) * self.rate() / 1_000_000) as u64).saturating_add_signed(self.offset)
+    }
+
+    /// The first true time at which the reading is at least `shown`.
+    pub(crate) fn when(self, shown: u64) -> u64 {
+        let span = (i128::from(shown) - i128::from(self.offset)).max(0) as u128;
+        (span * 1_000_000).div_ceil(self.rate()).min(u128::from(u64::MAX)) as u64
+    }
+
+    /// The length of a span of true time, measured by this clock.
+    pub(crate) fn span(self, span: u64) -> u64 {
+        (u128::from(span) * self.rate() / 1_000_000) as u64
+    }
+
+    pub(crate) fn jump(&mut self, by: u64) {
+        self.offset += by as i64;
+    }
+
+    /// From now on the clock runs at this part of its own rate, in parts per million.
+    pub(crate) fn slow_down(&mut self, now: u64, share: u32) {
+        let shown = self.at(now);
+        self.share = share;
+        self.offset += shown as i64 - self.at(now) as i64;
+    }
+
+    /// From now on the clock runs at its own rate. Returns whether a fault had slowed it down.
+    pub(crate) fn recover(&mut self, now: u64) -> bool {
+        let was_slow = self.share != PPM as u32;
+        self.slow_down(now, PPM as u32);
+        was_slow
+    }
+
+    /// Sets the clock back, but not below zero. Returns by how much.
+    pub(crate) fn set_back(&mut self, now: u64, by: u64) -> u64 {
+        let by = by.min(self.at(now));
+        self.offset -= by as i64;
+        by
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_shows_a_time_at_when_and_not_before() {
+        for ppm in [0, 100_000, -100_000, 37] {
+            let mut clock = Clock::new(5_000, ppm);
+            assert!(clock.set_back(0, 3_000) == 3_000 && clock.at(0) == 2_000);
+            for shown in [5_000, 5_001, 77_777, 1_000_000_007] {
+                let when = clock.when(shown);
+                assert!(clock.at(when) >= shown);
+                assert!(when == 0 || clock.at(when - 1) < shown);
+            }
+        }
+    }
+}

@@ -1,0 +1,275 @@
+//! A `Replica` of any state machine.
+
+use std::convert::Infallible;
+use std::fmt::{self, Debug};
+use std::rc::Rc;
+
+use raft_core::journal::{Batch, Directory, DiskOp, Journal, ReceiveJob, WrittenSnapshot};
+use raft_core::message::{Envelope, StateDigest};
+use raft_core::replica::sessions::Sessions;
+use raft_core::replica::{
+    LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction, ReplicaConfig, RestoreJob, SessionId,
+    SessionRequest, SnapshotJob, StopReason, Ticket,
+};
+use raft_core::{
+    Advice, ChangeId, ChangeOutcome, Config, ConfigError, FeatureLevel, Index, Instant, LogId, Member,
+    NodeId, Raft, Refused, RestoreError, Restored, RoleChange, Status, Target, Violation,
+};
+
+use super::{Typed, Value};
+use crate::machine::{Machine, Observations, Observed, Padded};
+
+/// Starts replicas with the empty state machine.
+pub(crate) trait Program {
+    fn start<'s>(
+        &self,
+        config: ReplicaConfig,
+        disk: (Journal, Restored),
+        now: Instant,
+        seed: u64,
+    ) -> Result<Box<dyn AnyReplica + 's>, RestoreError>
+    where
+        Self: 's;
+}
+
+/// A [`ReplicaAction`] of any state machine.
+pub(crate) enum Action<'s> {
+    Send(Envelope),
+    Disk(Batch),
+    Receive(ReceiveJob),
+    TakeSnapshot(Box<dyn Frozen + 's>),
+    RestoreSnapshot(RestoreJob),
+    Load(LoadJob),
+    Reply(Ticket, Outcome<Value<'s>, Value<'s>>),
+    ChangeEnded(ChangeId, ChangeOutcome),
+    RoleChanged(RoleChange),
+}
+
+/// A [`SnapshotJob`] of any state machine.
+pub(crate) trait Frozen {
+    fn last(&self) -> LogId;
+    /// The operations that write the snapshot, or the error in words.
+    fn write(&self) -> Result<(Vec<DiskOp>, WrittenSnapshot), String>;
+}
+
+/// Declares the trait, and implements the methods whose signatures do not name the state machine by those of `Replica`.
+macro_rules! any_replica {
+    (
+        same { $(fn $get:ident(&self $(, $key:ident: $key_type:ty)*) -> $got:ty;)* }
+        same_mut { $(fn $verb:ident(&mut self $(, $argument:ident: $type:ty)*) $(-> $result:ty)?;)* }
+    ) => {
+        /// The methods of [`Replica`] whose signatures do not name the state machine.
+        pub(crate) trait Untyped {
+            $(fn $get(&self $(, $key: $key_type)*) -> $got;)*
+            $(fn $verb(&mut self $(, $argument: $type)*) $(-> $result)?;)*
+        }
+
+        impl<S: Machine> Untyped for Typed<S, Replica<Observed<S>>> {
+            $(fn $get(&self $(, $key: $key_type)*) -> $got { self.inner.$get($($key),*) })*
+            $(fn $verb(&mut self $(, $argument: $type)*) $(-> $result)? { self.inner.$verb($($argument),*) })*
+        }
+    };
+}
+
+any_replica! {
+    same {
+        fn raft(&self) -> &Raft;
+        fn status(&self) -> Status;
+        fn applied(&self) -> Index;
+        fn next_tick(&self) -> Option<Instant>;
+        fn sessions(&self) -> &Sessions;
+        fn stopped(&self) -> Option<&StopReason>;
+        fn advice(&self) -> Option<Advice>;
+        fn pending(&self) -> Vec<Ticket>;
+        fn is_damaged(&self) -> bool;
+        fn is_disk_idle(&self) -> bool;
+        fn digest_at(&self, index: Index) -> Option<StateDigest>;
+    }
+    same_mut {
+        fn tick(&mut self, now: Instant);
+        fn handle_message(&mut self, now: Instant, envelope: Envelope) -> Result<(), Violation>;
+        fn handle_batch_done(&mut self, now: Instant);
+        fn handle_receive_done(&mut self, now: Instant);
+        fn handle_no_room(&mut self, now: Instant, performed: usize);
+        fn handle_disk_failed(&mut self, now: Instant);
+        fn handle_disk_low(&mut self, is_low: bool);
+        fn handle_loaded(&mut self, now: Instant, outcome: LoadOutcome);
+        fn handle_snapshot_written(&mut self, now: Instant, written: &WrittenSnapshot);
+        fn handle_snapshot_put_off(&mut self);
+        fn handle_leader_gone(&mut self, now: Instant, leader: Member);
+        fn open_session(&mut self, now: Instant) -> Ticket;
+        fn close_session(&mut self, now: Instant, session: SessionId) -> Ticket;
+        fn change_membership(&mut self, now: Instant, target: Target) -> Result<ChangeId, Refused>;
+        fn change_feature_level(&mut self, now: Instant, level: FeatureLevel) -> Result<ChangeId, Refused>;
+        fn cancel_change(&mut self, now: Instant, id: ChangeId) -> Result<(), Refused>;
+        fn transfer_leadership(&mut self, now: Instant, to: Option<NodeId>) -> Result<(), Refused>;
+        fn step_down(&mut self, now: Instant) -> Result<(), Refused>;
+        fn reconfigure(&mut self, now: Instant, config: Config) -> Result<(), ConfigError>;
+        fn request_snapshot(&mut self, now: Instant) -> Result<(), Refused>;
+        fn take_snapshot(&mut self);
+        fn seal(&mut self);
+        fn wake(&mut self, now: Instant);
+    }
+}
+
+/// A [`Replica`] of any state machine.
+pub(crate) trait AnyReplica: Untyped + Debug {
+    fn fork<'s>(&self) -> Box<dyn AnyReplica + 's>
+    where
+        Self: 's;
+    fn poll_action<'s>(&mut self) -> Option<Action<'s>>
+    where
+        Self: 's;
+    fn propose(
+        &mut self,
+        now: Instant,
+        request: Option<SessionRequest>,
+        command: Padded<Value<'_>>,
+    ) -> Ticket;
+    fn query(&mut self, now: Instant, query: &Value<'_>) -> Ticket;
+    /// Reads a snapshot, and hands the result to the replica. Returns whether it could be read.
+    fn restore(&mut self, now: Instant, job: &RestoreJob, disk: &dyn Directory) -> bool;
+    fn observations(&self) -> &Observations;
+    fn observations_mut(&mut self) -> &mut Observations;
+    /// The digest of the state, as an oracle sees it.
+    fn true_digest(&self) -> Option<u64>;
+    /// The state is the empty one from now on.
+    fn lose_data(&mut self);
+    /// Exchanges the state with the one that the desk has for this node.
+    fn swap_with_desk(&mut self, node: usize);
+}
+
+impl<S: Machine> Program for Typed<S, ()> {
+    fn start<'s>(
+        &self,
+        config: ReplicaConfig,
+        (journal, restored): (Journal, Restored),
+        now: Instant,
+        seed: u64,
+    ) -> Result<Box<dyn AnyReplica + 's>, RestoreError>
+    where
+        Self: 's,
+    {
+        let state = Observed { inner: self.desk.prototype.clone(), observations: Observations::default() };
+        let inner = Replica::new(config, journal, restored, state, now, seed)?;
+        Ok(Box::new(Typed { inner, desk: Rc::clone(&self.desk) }))
+    }
+}
+
+impl<S: Machine> AnyReplica for Typed<S, Replica<Observed<S>>> {
+    fn fork<'s>(&self) -> Box<dyn AnyReplica + 's>
+    where
+        Self: 's,
+    {
+        Box::new(self.clone())
+    }
+
+    fn poll_action<'s>(&mut self) -> Option<Action<'s>>
+    where
+        Self: 's,
+    {
+        let untyped = |outcome| match outcome {
+            Outcome::Done(response) => Outcome::Done(self.desk.responses.wrap(response)),
+            Outcome::Answer(answer, basis) => Outcome::Answer(self.desk.answers.wrap(answer), basis),
+            Outcome::Opened(session) => Outcome::Opened(session),
+            Outcome::Closed => Outcome::Closed,
+            Outcome::Lost => Outcome::Lost,
+            Outcome::Unknown => Outcome::Unknown,
+            Outcome::Refused(why) => Outcome::Refused(why),
+            Outcome::Expired => Outcome::Expired,
+        };
+        Some(match self.inner.poll_action()? {
+            ReplicaAction::Send(envelope) => Action::Send(envelope),
+            ReplicaAction::Disk(batch) => Action::Disk(batch),
+            ReplicaAction::Receive(job) => Action::Receive(job),
+            ReplicaAction::TakeSnapshot(job) => Action::TakeSnapshot(Box::new(job)),
+            ReplicaAction::RestoreSnapshot(job) => Action::RestoreSnapshot(job),
+            ReplicaAction::Load(job) => Action::Load(job),
+            ReplicaAction::Reply(ticket, outcome) => Action::Reply(ticket, untyped(outcome)),
+            ReplicaAction::ChangeEnded(id, outcome) => Action::ChangeEnded(id, outcome),
+            ReplicaAction::RoleChanged(change) => Action::RoleChanged(change),
+        })
+    }
+
+    fn propose(
+        &mut self,
+        now: Instant,
+        request: Option<SessionRequest>,
+        command: Padded<Value<'_>>,
+    ) -> Ticket {
+        let Padded { command, attempt, padding } = command;
+        self.inner.propose(
+            now,
+            request,
+            Padded { command: self.desk.commands.content(&command), attempt, padding },
+        )
+    }
+
+    fn query(&mut self, now: Instant, query: &Value<'_>) -> Ticket {
+        self.inner.query(now, self.desk.queries.content(query))
+    }
+
+    fn restore(&mut self, now: Instant, job: &RestoreJob, disk: &dyn Directory) -> bool {
+        let restored = job.read(&mut |file, offset, bytes| disk.read(file, offset, bytes));
+        let is_whole = restored.is_ok();
+        self.inner.handle_restored(now, job, restored);
+        is_whole
+    }
+
+    fn observations(&self) -> &Observations {
+        &self.inner.state().observations
+    }
+
+    fn observations_mut(&mut self) -> &mut Observations {
+        &mut self.inner.state_mut().observations
+    }
+
+    fn true_digest(&self) -> Option<u64> {
+        self.inner.state().inner.digest()
+    }
+
+    fn lose_data(&mut self) {
+        self.inner.state_mut().inner = self.desk.prototype.clone();
+    }
+
+    fn swap_with_desk(&mut self, node: usize) {
+        let mut states = self.desk.states.borrow_mut();
+        if states.len() <= node {
+            states.resize(node + 1, self.desk.prototype.clone());
+        }
+        std::mem::swap(&mut states[node], &mut self.inner.state_mut().inner);
+    }
+}
+
+impl<I> Frozen for SnapshotJob<I> {
+    fn last(&self) -> LogId {
+        SnapshotJob::last(self)
+    }
+
+    fn write(&self) -> Result<(Vec<DiskOp>, WrittenSnapshot), String> {
+        let mut ops = Vec::new();
+        let written = SnapshotJob::write(self, &mut |op| {
+            ops.push(op);
+            Ok::<(), Infallible>(())
+        });
+        Ok((ops, written.map_err(|error| format!("{error:?}"))?))
+    }
+}
+
+impl Clone for Box<dyn AnyReplica + '_> {
+    fn clone(&self) -> Self {
+        (**self).fork()
+    }
+}
+
+impl<S: Machine> Debug for Typed<S, Replica<Observed<S>>> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.inner.fmt(f)
+    }
+}
+
+impl Debug for dyn Program + '_ {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Program")
+    }
+}

@@ -1,0 +1,282 @@
+//! Nodes send and receive datagrams.
+
+use raft_core::message::{Envelope, Message, StateDigest};
+use raft_core::wire::Encoder;
+use raft_core::{Index, Instant, LogId, Term, Violation};
+
+use super::Host;
+use super::elections::term_of_leader;
+use super::office::Answer;
+use super::rejoining::OfLeader;
+use crate::counts::Effect;
+use crate::env::Crash;
+use crate::env::Env;
+use crate::env::network::Outgoing;
+use crate::failure::{Breach, FailureKind};
+use crate::marks::Heard;
+use crate::schedule::message_kind;
+
+impl Host<'_, '_> {
+    /// Sends a message. A message of another cluster may follow it.
+    pub(super) fn send(&mut self, node: usize, envelope: &Envelope) {
+        if matches!(envelope.message, Message::Forward(_)) && !self.env.setup.settings.forwarding {
+            self.env
+                .violation
+                .get_or_insert_with(|| format!("n{} forwards a command, and must not", node + 1));
+        }
+        self.send_datagrams(node, envelope);
+        self.answer_question_again(node, &envelope.message);
+        self.send_foreign(node, envelope);
+    }
+
+    /// Sends a message in as many datagrams as it needs.
+    pub(super) fn send_datagrams(&mut self, node: usize, envelope: &Envelope) {
+        self.send_by(node, None, envelope);
+    }
+
+    /// Sends a message of a node's process, or of another process that has an encoder of its own.
+    pub(super) fn send_by(&mut self, node: usize, encoder: Option<&mut Encoder>, envelope: &Envelope) {
+        // A message to an earlier incarnation reaches the present one, at the same address.
+        let Some(to) = self.cluster.members.iter().position(|member| member.id == envelope.to.id) else {
+            return;
+        };
+        let message = self.record_sent(node, to, &envelope.message);
+        if self.loses_handover(node, &envelope.message) {
+            self.env.struck = self.env.struck.max(self.env.now);
+            self.env.counts.add(Effect::DroppedHandover);
+            return self.env.record_lost(node, message, Effect::DroppedLoss);
+        }
+        let mut lost = None;
+        let kind = message_kind(&envelope.message);
+        let generation = self.env.machines[node].generation;
+        let own = self.cluster.nodes[node].running_mut().map(|running| &mut running.encoder);
+        let Some(encoder) = encoder.or(own) else { return };
+        let round = envelope.message.confirmed_round().map_or(0, |round| round.0);
+        let sent = encoder.encode(envelope, &mut |bytes| {
+            let out = Outgoing { from: node, to, kind, generation, round, message, bytes };
+            lost = lost.or(self.env.send(&out));
+        });
+        if let Some(effect) = lost {
+            self.env.record_lost(node, message, effect);
+        }
+        // A message that is too large is never sent. The settings are drawn so that no message is too large.
+        if let Err(error) = sent {
+            self.env.violation.get_or_insert_with(|| {
+                format!("n{}: {} can't be encoded: {error:?}", node + 1, envelope.message.name())
+            });
+        }
+    }
+
+    /// A datagram reaches a machine.
+    pub(super) fn receive(&mut self, to: usize, id: u32) -> Result<(), Breach> {
+        let piece_from = self.hand_over(to, id)?;
+        self.env.network.release(id);
+        self.drain(to)?;
+        self.check_rounds(to)?;
+        self.check_outvoted(to)?;
+        match piece_from {
+            Some(from) => self.crash_in_transfer(from, to),
+            None => Ok(()),
+        }
+    }
+
+    /// A process receives a datagram. Returns the sender if the datagram completed a piece of a long transfer.
+    fn hand_over(&mut self, to: usize, id: u32) -> Result<Option<usize>, Breach> {
+        let Env { network, machines, counts, now, .. } = &mut *self.env;
+        let packet = network.packet(id);
+        let from = usize::from(packet.from);
+        let generation_now = machines[from].generation;
+        let now = Instant(machines[to].clock.at(*now));
+        let Some(running) = self.cluster.nodes[to].running_mut() else {
+            counts.add(Effect::DroppedDown);
+            self.env.record_fate(id, Effect::DroppedDown);
+            return Ok(None);
+        };
+        counts.add(Effect::Delivered);
+        if packet.duplicate {
+            counts.add(Effect::DuplicateDelivered);
+        }
+        if packet.generation != generation_now {
+            counts.add(Effect::EarlierBoot);
+        }
+        let envelope = match running.decoder.handle_datagram(now, &packet.bytes) {
+            Err(_) if packet.corrupted => {
+                counts.add(Effect::CorruptRefused);
+                self.env.record_fate(id, Effect::CorruptRefused);
+                return Ok(None);
+            }
+            Ok(_) if packet.corrupted => {
+                let what = format!("n{} took a datagram with a flipped bit", to + 1);
+                return Err(Breach::new(FailureKind::Invariant, "wire-checksum", what));
+            }
+            // Datagrams of two boots may contradict each other.
+            Err(_) => {
+                counts.add(Effect::Violations);
+                self.env.record_fate(id, Effect::Violations);
+                return Ok(None);
+            }
+            Ok(None) => return Ok(None),
+            Ok(Some(envelope)) => envelope,
+        };
+        if !self.can_read(to, &envelope.message) {
+            self.env.counts.add(Effect::UnknownMessages);
+            self.env.record_fate(id, Effect::UnknownMessages);
+            return Ok(None);
+        }
+        self.env.record_received(to, id);
+        self.note_late_promise(from, self.env.network.packet(id).generation, &envelope.message);
+        self.check_early_tick(to)?;
+        let boot = self.cluster.nodes[to].running().map(|running| running.replica.raft().boot());
+        let is_own = (envelope.to, Some(envelope.to_boot)) == (self.cluster.members[to], boot)
+            && !self.is_foreign(&envelope);
+        let answered =
+            if let Message::PreVoteAnswer(answer) = &envelope.message { Some(answer.round) } else { None };
+        let of_leader = OfLeader::of(&envelope.message).filter(|_| !self.is_foreign(&envelope));
+        let is_piece = self.take((from, to), now, envelope);
+        if let Some(message) = of_leader {
+            self.check_rejoining((from, to), message)?;
+        }
+        if let Some(round) = answered.filter(|_| is_own && !self.env.setup.has_set_backs()) {
+            self.check_advised((from, to), round)?;
+        }
+        Ok(is_piece.then_some(from))
+    }
+
+    /// A node handles a message. Returns whether it was a piece of a long transfer.
+    fn take(&mut self, (from, to): (usize, usize), now: Instant, envelope: Envelope) -> bool {
+        self.env.counts.add(Effect::Messages);
+        // The oracles do not see foreign messages. If a foreign message has an effect, they blame the receiver.
+        let is_foreign = self.is_foreign(&envelope);
+        if is_foreign {
+            self.env.counts.add(Effect::OtherClusters);
+        } else {
+            self.cluster.oracles.delivered(to, &envelope);
+            // Late words of an earlier incarnation say nothing about the present one.
+            if self.cluster.members[from] == envelope.from {
+                self.note_took(from, to, &envelope);
+                self.note_hello(from, to, &envelope);
+                self.note_told((from, to), &envelope);
+            }
+        }
+        let (nodes, watch, counts) = (&mut self.cluster.nodes, &mut self.cluster.watch, &mut self.env.counts);
+        let Some(running) = nodes[to].running_mut() else { return false };
+        let raft = running.replica.raft();
+        watch.took_envelope(to, &envelope, raft.boot(), raft.is_leader());
+        let (heard, before) = (Heard::of(&envelope), raft.status());
+        let (answer, of_leader) = (Answer::of(&envelope, raft.boot()), term_of_leader(&envelope));
+        let sender = envelope.from;
+        let acknowledged = acknowledged(&envelope).filter(|_| self.env.setup.has_set_backs());
+        let compares = |digest: &StateDigest| running.replica.digest_at(digest.last.index).is_some();
+        let is_compared = matches!(&envelope.message, Message::StateDigest(digest) if compares(digest));
+        let heartbeat = running.rounds.heartbeat(&envelope).filter(|_| !is_foreign);
+        let told = if let Message::StateDigest(digest) = envelope.message { Some(digest) } else { None };
+        if matches!(envelope.message, Message::RecallAnswer(_)) {
+            running.recall.end();
+            running.office.iter_mut().for_each(|office| office.told = Some(self.env.now));
+        }
+        let (from_boot, to_boot) = (envelope.from_boot, envelope.to_boot);
+        let is_promise =
+            envelope.message.promised_term().is_some() && !is_foreign && self.env.setup.has_set_backs();
+        let commit = commit_index(&envelope.message);
+        let result = running.replica.handle_message(now, envelope);
+        running.rounds.asked = heartbeat.filter(|_| result.is_ok());
+        let raft = running.replica.raft();
+        watch.took(to, &heard, &before, raft);
+        if raft.snapshot_last().index > before.snapshot.index {
+            counts.add(Effect::Installs);
+        }
+        counts.add_many(Effect::DigestsCompared, u64::from(is_compared && result.is_ok()));
+        // A node that has just started does not follow yet.
+        if result.is_ok() && of_leader == Some(raft.term()) && raft.leader().is_some() {
+            running.heard_leader = Some(now);
+            (running.asked, running.is_told) = (None, false);
+        }
+        // A member that lags behind does not know who came later.
+        if let Heard::NotMember { round, committed } = &heard {
+            let is_news = raft.configurations().last().is_some_and(|(at, _)| at < committed);
+            // Each start numbers its rounds anew.
+            let is_asked = running.asked == Some(*round) && to_boot == raft.boot();
+            running.is_told |= result.is_ok() && is_news && is_asked;
+        }
+        if let Some(acknowledged) = acknowledged.filter(|_| result.is_ok() && raft.is_leader())
+            && acknowledged.term == raft.term()
+        {
+            self.cluster.oracles.took(self.cluster.members[to], sender, acknowledged);
+        }
+        let is_present = self.cluster.members[from] == sender;
+        if let (Ok(()), Some(office)) = (&result, running.office.as_mut()) {
+            if is_present {
+                office.note_answer(from, self.env.now, &answer);
+            } else {
+                office.note_late_answer(self.env.now, &answer);
+            }
+        }
+        if is_promise && is_present && result.is_ok() {
+            self.note_promise((from, to), commit);
+        }
+        // A digest that leaves no majority possible is reported, and counts all the same.
+        if let (Ok(()) | Err(Violation::StatesDiffer { .. }), Some(digest)) = (&result, told) {
+            self.note_digest(to, (sender, from_boot), digest);
+        }
+        if let Err(violation) = result {
+            self.reported(to, &violation);
+        }
+        matches!(heard, Heard::Chunk { .. }) && self.cluster.watch.is_in_long_transfer(to)
+    }
+
+    /// A core reports that a peer broke the protocol. The faults here cause only misaddressed and old messages.
+    fn reported(&mut self, node: usize, violation: &Violation) {
+        match violation {
+            Violation::Misaddressed => self.env.counts.add(Effect::MisaddressedRefused),
+            Violation::BootWentBack { .. } => self.env.counts.add(Effect::Violations),
+            // Two incarnations of a node: one of them is no member, and does not know it.
+            Violation::Stranger(_) if self.env.setup.has_changes() => self.env.counts.add(Effect::Strangers),
+            // A late digest may be from before that node stopped.
+            Violation::StatesDiffer { .. } if self.cluster.has_diverged => {}
+            // The operator could not reach it to raise the limit.
+            Violation::SnapshotTooLarge { .. }
+                if self.cluster.has_raised_limit && self.reachable() >> node & 1 == 0 => {}
+            Violation::Stranger(_)
+            | Violation::MalformedSnapshot(_)
+            | Violation::SnapshotDigest(_)
+            | Violation::SnapshotTooLarge { .. }
+            | Violation::ImpossibleBoot { .. }
+            | Violation::ImpossibleTerm(_)
+            | Violation::MalformedEntries(_)
+            | Violation::TwoLeaders { .. }
+            | Violation::CommittedConflict { .. }
+            | Violation::LeaderRewrote { .. }
+            | Violation::AcknowledgedBeyondLog(_)
+            | Violation::StatesDiffer { .. }
+            | Violation::NotForTheCore => {
+                self.env.violation.get_or_insert_with(|| format!("n{}: {violation}", node + 1));
+            }
+        }
+    }
+
+    /// A piece of a long transfer arrived. The middle of a transfer is a hot window for both ends.
+    fn crash_in_transfer(&mut self, from: usize, to: usize) -> Result<(), Breach> {
+        let stream = self.env.machines[to].crash_stream;
+        if self.env.is_closing() || !self.env.choices.chance(stream, self.env.setup.crash.transfer_ppm) {
+            return Ok(());
+        }
+        self.env.counts.add(Effect::CrashInTransfer);
+        let node = if self.env.choices.below(stream, 3) == 2 { from } else { to };
+        self.crash(node, Crash::Drawn)
+    }
+}
+
+/// The term and the index of an acknowledgement.
+fn acknowledged(envelope: &Envelope) -> Option<LogId> {
+    let Message::AppendAcknowledgement(answer) = &envelope.message else { return None };
+    Some(LogId { term: answer.term, index: answer.matched })
+}
+
+/// The term and the commit index that a leader tells.
+fn commit_index(message: &Message) -> Option<(Term, Index)> {
+    if let Message::Append(append) = message {
+        return Some((append.term, append.commit));
+    }
+    let (Message::Heartbeat(heartbeat) | Message::Quiesce(heartbeat)) = message else { return None };
+    Some((heartbeat.term, heartbeat.commit))
+}

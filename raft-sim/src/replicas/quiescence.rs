@@ -1,0 +1,159 @@
+//! Clusters that fall quiet when they are idle. In one run of four the nodes have [`quiescence`](raft_core::Config::quiescence), and in
+//! half of these runs the clients pause for long.
+//!
+//! During the chaos, quiet nodes are woken by clients, by other nodes and by the operator, while everything strikes. After the healing:
+//! 1. A healed core that has all members must fall quiet once nothing is left to do.
+//! 2. Then its leader is killed or cut off for ever, and nobody says so. The next requests must find another leader. In some of the other runs a leader
+//!    is lost in the same way.
+
+use super::Host;
+use super::liveness::{Leadership, Phase};
+use super::office::Office;
+use crate::counts::{Effect, Tally};
+use crate::env::Crash;
+use crate::env::Event;
+use crate::failure::{Breach, FailureKind};
+use crate::schedule::nodes_of;
+
+/// A healed core without anything to do must be quiet after this time, in election timeouts. A node that has started repeats a question
+/// after eight of them.
+const QUIET_TIMEOUTS: u64 = 20;
+
+impl Host<'_, '_> {
+    /// Notes that a node fell quiet, or what woke it.
+    pub(super) fn note_quiet(&mut self, node: usize) {
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return };
+        let is_quiet = running.replica.raft().is_quiet();
+        if std::mem::replace(&mut running.is_quiet, is_quiet) == is_quiet {
+            return;
+        }
+        let leads = running.leads;
+        if !is_quiet {
+            running.office.iter_mut().for_each(Office::note_hidden_time); // Its time stood still.
+            self.cluster.woken = self.env.now;
+            self.cluster.nodes[node].headway.restart(self.env.now); // In its sleep it had nothing to do.
+        }
+        let cause = self.env.present;
+        let is_operator = matches!(cause, Event::FaultBegins { .. } | Event::FaultGoesOn { .. });
+        if is_quiet {
+            self.env.counts.add_many(Effect::FellQuiet, u64::from(leads));
+        } else if matches!(cause, Event::Request { .. }) {
+            self.env.counts.add(Effect::WokenByClients);
+        } else if matches!(cause, Event::Deliver { .. }) {
+            self.env.counts.add(Effect::WokenByPeers);
+        } else if is_operator {
+            self.env.counts.add(Effect::WokenByOperator);
+        }
+        self.env.trace(Some(node), if is_quiet { "quiet" } else { "woken" }, String::new);
+    }
+
+    /// A node has told nobody to wake. So it must not be a follower that a client has just woken: its timer would run, its leader would
+    /// stay quiet, and it would campaign for nothing.
+    pub(super) fn check_silent_waking(&self, node: usize) -> Result<(), Breach> {
+        let Some(running) =
+            self.cluster.nodes[node].running().filter(|running| running.is_quiet && !running.leads)
+        else {
+            return Ok(());
+        };
+        let is_woken =
+            matches!(self.env.present, Event::Request { .. }) && !running.replica.raft().is_quiet();
+        if !is_woken || running.replica.stopped().is_some() {
+            return Ok(());
+        }
+        let what = format!("a client woke n{}, and it does not tell its leader", node + 1);
+        Err(Breach::new(FailureKind::Liveness, "silent-waking", what))
+    }
+
+    /// The hosts of the healed core know that something was wrong, and wake their nodes: a quiet cluster would not notice that its leader
+    /// is gone before the next request.
+    pub(super) fn wake(&mut self, node: usize) {
+        let now = self.reading(node);
+        if let Some(running) = self.cluster.nodes[node].running_mut().filter(|running| running.is_quiet) {
+            running.replica.wake(now);
+            running.is_quiet = false;
+        }
+    }
+
+    /// Whether all of these nodes are quiet.
+    pub(super) fn is_asleep(&self, nodes: u16) -> bool {
+        nodes_of(nodes).all(|node| self.cluster.nodes[node].running().is_some_and(|running| running.is_quiet))
+    }
+
+    /// Whether the core has all its members.
+    fn is_whole(&self, core: u16) -> bool {
+        self.cluster.configuration_of(core).members().count()
+            == self.cluster.members_of(core).count_ones() as usize
+    }
+
+    /// The core has nothing to do since `since`. Whether it must fall quiet, and has not yet. Late messages may wake it again.
+    ///
+    /// # Errors
+    /// It takes too long.
+    pub(super) fn is_falling_quiet(&self, core: u16, since: u64) -> Result<bool, Breach> {
+        let is_awake =
+            |node: &usize| self.cluster.nodes[*node].running().is_none_or(|running| !running.is_quiet);
+        let has_priorities = self.env.setup.priorities.iter().any(|priority| *priority > 0);
+        let may_sleep = self.env.setup.settings.quiescence && self.may_sleep(self.cluster.members_of(core));
+        let must_sleep = may_sleep && !has_priorities && self.is_whole(core);
+        let awake = nodes_of(self.cluster.members_of(core)).find(is_awake).filter(|_| must_sleep);
+        let within = QUIET_TIMEOUTS * self.longest_timeout();
+        match awake {
+            Some(node) if self.env.now > since.max(self.cluster.woken) + within => {
+                let what =
+                    format!("n{} is awake, and there is nothing to do: {}", node + 1, self.state_of(core));
+                Err(Breach::new(FailureKind::Liveness, "quiet", what))
+            }
+            awake => Ok(awake.is_some()),
+        }
+    }
+
+    /// The leader is lost for ever and nobody says so, and with it all that the others can do without: each vote of theirs is needed, and a
+    /// split vote stands out. In a quiet cluster this happens always, and otherwise if the setup says so; but only if the core has all
+    /// members. Then a client has one more request. Returns the core without the lost nodes.
+    pub(super) fn lose_leader(&mut self, core: u16, leadership: Leadership) -> Result<Option<u16>, Breach> {
+        let is_quiet = self.env.setup.settings.quiescence && self.may_sleep(self.cluster.members_of(core));
+        // The one that was left from a lost quorum is the only one that the others find when they come back.
+        let is_needed = self.cluster.lost_quorum.is_some();
+        if !(is_quiet || self.env.setup.loses_leader) || !self.is_whole(core) || is_needed {
+            return Ok(None);
+        }
+        let members = self.cluster.members_of(core);
+        let can_lose = |lost: u16| self.can_elect_among(members & !lost);
+        let mut lost = 1 << leadership.leader;
+        if !can_lose(lost) {
+            return Ok(None);
+        }
+        for node in nodes_of(members) {
+            if can_lose(lost | 1 << node) {
+                lost |= 1 << node;
+            }
+        }
+        self.env.counts.add(if is_quiet { Effect::QuietLeadersLost } else { Effect::LeadersLost });
+        self.note_outside(leadership.leader);
+        let is_cut_off = self.env.choices.below(self.env.fault_stream, 2) == 1;
+        self.env.counts.tally_many(Tally::LeadersCutOff, is_cut_off.into());
+        for node in nodes_of(lost) {
+            self.env.machines[node].condition.abandoned = true;
+            if !is_cut_off {
+                self.crash(node, Crash::Kill { down: None })?;
+                continue;
+            }
+            for other in 0..self.cluster.nodes.len() {
+                self.env.network.sever(node, other);
+                self.env.network.sever(other, node);
+            }
+        }
+        self.clients.close_again(1);
+        Ok(Some(core & !lost))
+    }
+
+    /// Nothing is planned: a quiet cluster has no timers. The time goes on nevertheless, until the present stage ends.
+    pub(super) fn pass_quiet_time(&mut self) -> bool {
+        let is_possible =
+            self.env.setup.settings.quiescence && matches!(self.cluster.phase, Phase::Closing { .. });
+        if is_possible {
+            self.env.now += self.env.setup.settings.heartbeat_interval;
+        }
+        is_possible
+    }
+}

@@ -1,0 +1,140 @@
+//! Writes incoming snapshots and removes old files, beside the batches.
+
+use raft_core::journal::{DiskOp, ReceiveJob};
+
+use super::Host;
+use super::node::Job;
+use crate::counts::{Effect, Tally};
+use crate::disk_ops::{bytes_of, is_sync};
+use crate::env::Crash;
+use crate::env::Event;
+use crate::failure::Breach;
+use crate::marks::Mark;
+
+impl Host<'_, '_> {
+    /// A replica requests operations on files that no batch uses. Each operation takes its time.
+    pub(super) fn start_receiving(&mut self, node: usize, job: ReceiveJob) {
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return };
+        for op in &job.ops {
+            if let DiskOp::Create { file, .. } = op {
+                running.incoming.insert(file.clone());
+            }
+        }
+        running.receiving = Some(Job { ops: job.ops, next: 0 });
+        self.plan_receiving(node);
+    }
+
+    fn plan_receiving(&mut self, node: usize) {
+        let generation = self.env.machines[node].generation;
+        let job = self.cluster.nodes[node].running().and_then(|running| running.receiving.as_ref());
+        let op = job.and_then(|job| job.ops.get(job.next));
+        let bytes = op.map_or(0, |op| bytes_of(&self.env.machines[node].disk, op));
+        let at = self.env.disk_time(node, op.is_some_and(is_sync), bytes);
+        self.env.plan(at, Event::ReceivingDone { node: node as u8, generation });
+    }
+
+    /// An operation on an incoming snapshot ends, or the node crashes in it.
+    pub(super) fn receiving_done(
+        &mut self,
+        node: usize,
+        generation: u32,
+        event: Event,
+    ) -> Result<(), Breach> {
+        if !self.env.is_op_over(node, generation, event) || self.awaits_own_snapshot(node)? {
+            return Ok(());
+        }
+        self.env.count_event(event, generation.into());
+        let hot = self.env.setup.crash.disk_ppm.saturating_mul(self.env.setup.crash.hot);
+        if self.env.crashes(node, hot) {
+            self.env.counts.add(Effect::CrashAtDiskOp);
+            return self.crash(node, Crash::Drawn);
+        }
+        let Some(mut job) =
+            self.cluster.nodes[node].running_mut().and_then(|running| running.receiving.take())
+        else {
+            return Ok(());
+        };
+        let now = self.reading(node);
+        match self.end_op(node, &job.ops[job.next])? {
+            None => {}
+            // A full disk is the only failure that does not stop the node: it goes on without this snapshot.
+            Some(Effect::DiskFull) => {
+                self.env.counts.add(Effect::NoRoom);
+                if let Some(running) = self.cluster.nodes[node].running_mut() {
+                    // The written part of the snapshot is removed.
+                    if let Some(DiskOp::Create { file, .. } | DiskOp::Write { file, .. }) =
+                        job.ops.get(job.next)
+                    {
+                        running.incoming.remove(file);
+                    }
+                    running.replica.handle_no_room(now, job.next);
+                }
+                return self.drain(node);
+            }
+            Some(effect) => return self.disk_failed(node, effect),
+        }
+        job.next += 1;
+        let is_done = job.next == job.ops.len();
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
+        if !is_done {
+            running.receiving = Some(job);
+            self.plan_receiving(node);
+            return Ok(());
+        }
+        let before = running.replica.status();
+        running.replica.handle_receive_done(now);
+        let after = running.replica.status();
+        if after.snapshot.index > before.snapshot.index {
+            self.env.counts.add(Effect::Installs);
+            self.cluster.watch.marks.see(Mark::InstalledInChange, self.cluster.operator.is_busy());
+        }
+        self.cluster.watch.installed(node, &before, &after);
+        self.drain(node)
+    }
+
+    /// Whether an incoming snapshot, of which only the last sync is missing, waits for one that the node takes now. It is then
+    /// installed while the batch that records the other one is under way, and that batch still speaks of the old tail.
+    fn awaits_own_snapshot(&mut self, node: usize) -> Result<bool, Breach> {
+        if !self.env.deployment.has_racing_snapshots {
+            return Ok(false);
+        }
+        let has_tail = self.view(node).is_some_and(|view| view.last.index > view.commit);
+        let is_due = has_tail && !self.env.is_closing();
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(false) };
+        let is_ending = |job: &Job| {
+            job.next + 1 == job.ops.len() && job.ops.iter().any(|op| matches!(op, DiskOp::Sync { .. }))
+        };
+        let has_waited = std::mem::take(&mut running.is_receiving_late);
+        if has_waited || !is_due || !running.receiving.as_ref().is_some_and(is_ending) {
+            return Ok(false);
+        }
+        let generation = self.env.machines[node].generation;
+        self.ask_for_snapshot(node)?;
+        if self.env.machines[node].generation != generation {
+            return Ok(true);
+        }
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(true) };
+        running.is_receiving_late = running.writing.is_some();
+        Ok(running.is_receiving_late)
+    }
+
+    /// The node's own snapshot is written. An incoming one that has waited for it goes on.
+    pub(super) fn resume_receiving(&mut self, node: usize) {
+        if self.cluster.nodes[node].running().is_some_and(|running| running.is_receiving_late) {
+            self.env.counts.tally(Tally::RacingSnapshots);
+            let generation = self.env.machines[node].generation;
+            self.env.plan(self.env.now + 1, Event::ReceivingDone { node: node as u8, generation });
+        }
+    }
+
+    /// The state that a process leaves if it ends during this work: a part of the present write.
+    pub(super) fn interrupt_receiving(&mut self, node: usize) {
+        let Some(job) = self.cluster.nodes[node].running_mut().and_then(|running| running.receiving.take())
+        else {
+            return;
+        };
+        if let Some(DiskOp::Write { file, offset, bytes }) = job.ops.get(job.next) {
+            self.env.write_part(node, file, *offset, bytes);
+        }
+    }
+}

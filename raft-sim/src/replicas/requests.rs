@@ -1,0 +1,121 @@
+//! Replicas take the requests of clients, and answer them.
+
+use raft_core::replica::{Outcome, Ticket};
+use raft_core::{ReadBasis, Span};
+
+use super::Host;
+use crate::clients::{Body, OutcomeOf, Request};
+use crate::counts::Effect;
+use crate::failure::Breach;
+use crate::machine::Padded;
+use crate::marks::{Mark, Situation};
+use crate::workload::Ask;
+
+/// What may be there when a leader answers alone.
+const LEASE_OVERLAPS: [(Situation, Mark); 4] = [
+    (Situation::Installation, Mark::LeaseAndInstallation),
+    (Situation::Abstention, Mark::LeaseAndAbstention),
+    (Situation::Renewal, Mark::LeaseAndRenewal),
+    (Situation::Versions, Mark::LeaseAndVersions),
+];
+
+/// The number of a client that does not wait for its answer.
+pub(super) const NOBODY: u32 = u32::MAX;
+/// The number of the clients of a steady load.
+pub(super) const STEADY: u32 = u32::MAX - 1;
+
+impl<'s> Host<'_, 's> {
+    /// A request reaches a process.
+    pub(super) fn take_request(&mut self, node: usize, request: Request<'s>) -> Result<(), Breach> {
+        let now = self.reading(node);
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
+        let (replica, settings) = (&mut running.replica, &self.env.setup.settings);
+        let is_query = matches!(request.body, Body::Ask(Ask::Query(_), _));
+        let timeout = Span(if is_query { settings.read_timeout } else { settings.proposal_timeout });
+        let ticket = match request.body {
+            Body::Open => replica.open_session(now),
+            Body::Close(session) => replica.close_session(now, session),
+            Body::Ask(Ask::Command(command), session) => replica.propose(
+                now,
+                session,
+                Padded { command, attempt: request.attempt, padding: request.padding },
+            ),
+            Body::Ask(Ask::Query(query), _) => {
+                let ticket = replica.query(now, &query);
+                let (leads, term) = (replica.raft().is_leader(), replica.raft().term());
+                self.cluster.oracles.read_asked(node, ticket);
+                if leads {
+                    self.cluster
+                        .watch
+                        .marks
+                        .see(Mark::ReadAtOldLeader, self.cluster.oracles.committing_term() > term);
+                }
+                ticket
+            }
+        };
+        running.tickets.insert(ticket, request.asker);
+        running.deadlines.insert(ticket, now.plus(timeout));
+        self.cluster.waste.note_request();
+        self.note_taken(node, ticket);
+        self.drain(node)
+    }
+
+    /// A replica ended a request.
+    pub(super) fn reply(
+        &mut self,
+        node: usize,
+        ticket: Ticket,
+        mut outcome: OutcomeOf<'s>,
+    ) -> Result<(), Breach> {
+        if matches!(outcome, Outcome::Answer(_, ReadBasis::Lease)) && self.is_excused(node, ticket) {
+            self.env.counts.add(Effect::StaleReads);
+            outcome = Outcome::Lost;
+        }
+        match outcome {
+            Outcome::Answer(_, basis) => {
+                self.cluster.oracles.read_answered(node, ticket, basis)?;
+                if basis == ReadBasis::Lease {
+                    let overlaps = &self.cluster.watch.overlaps;
+                    let (changes, hands_over) =
+                        (overlaps.has(Situation::Change, node), overlaps.has(Situation::Transfer, node));
+                    self.cluster.watch.marks.see(Mark::LeaseInChange, changes);
+                    self.cluster.watch.marks.see(Mark::LeaseInTransfer, hands_over);
+                    for (situation, mark) in LEASE_OVERLAPS {
+                        self.cluster.watch.marks.see(mark, self.cluster.watch.overlaps.is_there(situation));
+                    }
+                }
+            }
+            Outcome::Done(_)
+            | Outcome::Opened(_)
+            | Outcome::Closed
+            | Outcome::Lost
+            | Outcome::Unknown
+            | Outcome::Refused(_) => self.cluster.oracles.read_ended(node, ticket),
+            Outcome::Expired => {
+                self.cluster.oracles.read_ended(node, ticket);
+                self.cluster.watch.marks.see(Mark::ExpiryAndChange, self.cluster.operator.is_busy());
+            }
+        }
+        self.check_answered(node, ticket)?;
+        if let Outcome::Refused(why) = &outcome {
+            self.check_refusal(node, ticket, why)?;
+        }
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
+        running.deadlines.remove(&ticket);
+        match running.tickets.remove(&ticket) {
+            Some((NOBODY | STEADY, _)) => {}
+            Some(asker) => {
+                self.check_outcome(node, asker, &outcome)?;
+                if matches!(outcome, Outcome::Done(_) | Outcome::Answer(..)) {
+                    self.note_answer_from_state(node)?;
+                }
+                let leads = self.cluster.nodes[node].running().is_some_and(|running| running.leads);
+                self.clients.answer(self.env, node, asker, Some(outcome), leads);
+            }
+            None => {
+                self.env.violation.get_or_insert_with(|| format!("n{} ended {ticket:?} twice", node + 1));
+            }
+        }
+        Ok(())
+    }
+}
