@@ -4,7 +4,10 @@ use std::cell::Cell;
 
 use raft_core::journal::{Directory, DiskOp, ReadFailed};
 
+use crate::counts::Effect;
 use crate::disk::{DiskError, VirtualDisk};
+use crate::env::Env;
+use crate::trace::{DiskAction, What};
 
 /// The names of the log's files begin with this.
 pub(crate) const SEGMENTS: &str = "segment-";
@@ -84,6 +87,62 @@ pub(crate) fn perform(disk: &mut VirtualDisk, op: &DiskOp) -> Result<(), DiskErr
             Ok(())
         }
     }
+}
+
+/// By how many bytes a full disk is too small for an operation; 0 if it has room.
+pub(crate) fn shortfall(env: &Env, node: usize, op: &DiskOp) -> u64 {
+    let bytes = match op {
+        DiskOp::Create { bytes, .. } => *bytes,
+        DiskOp::Write { file, offset, bytes } if env.machines[node].disk.is_end(file, *offset) => {
+            bytes.len() as u64
+        }
+        DiskOp::Write { .. } | DiskOp::Sync { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => 0,
+    };
+    env.shortfall(node, bytes)
+}
+
+/// The fault that makes an operation fail, if there is one. The operation may then have had a part of its effect.
+pub(crate) fn fault_of(env: &mut Env, node: usize, op: &DiskOp) -> Option<Effect> {
+    match op {
+        _ if shortfall(env, node, op) > 0 => Some(Effect::DiskFull),
+        DiskOp::Write { file, offset, bytes } => {
+            env.fails_write(node, file, *offset, bytes).then_some(Effect::WriteErrors)
+        }
+        DiskOp::Sync { file } => env.fails_sync(node, file).then_some(Effect::SyncErrors),
+        DiskOp::Create { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => None,
+    }
+}
+
+/// The state that a process leaves if it ends during an operation: some sectors of a write have reached the cache, in order, or a creation
+/// or removal has happened or not.
+pub(crate) fn interrupt(env: &mut Env, node: usize, op: &DiskOp) {
+    match op {
+        DiskOp::Write { file, offset, bytes } => {
+            let is_torn = env.write_part(node, file, *offset, bytes);
+            env.counts.add_many(Effect::KillInWrite, is_torn.into());
+        }
+        DiskOp::Create { .. } | DiskOp::Remove { .. } => {
+            if env.choices.below(env.machines[node].disk_stream, 2) == 1 {
+                let _ = perform(&mut env.machines[node].disk, op);
+            }
+        }
+        // If the power fails, it is drawn for each sector whether the sync had written it.
+        DiskOp::Sync { .. } | DiskOp::SyncDirectory => {}
+    }
+}
+
+/// Records that an operation ended.
+pub(crate) fn record(env: &mut Env, node: usize, op: &DiskOp, failed: bool) {
+    env.record(Some(node), || {
+        let (action, file, bytes) = match op {
+            DiskOp::Create { file, bytes } => (DiskAction::Create, file.clone(), *bytes),
+            DiskOp::Write { file, bytes, .. } => (DiskAction::Write, file.clone(), bytes.len() as u64),
+            DiskOp::Sync { file } => (DiskAction::Sync, file.clone(), 0),
+            DiskOp::Remove { file } => (DiskAction::Remove, file.clone(), 0),
+            DiskOp::SyncDirectory => (DiskAction::SyncDirectory, String::new(), 0),
+        };
+        What::Disk { action, file, bytes, failed }
+    });
 }
 
 /// Whether an operation makes something durable.

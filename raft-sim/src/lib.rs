@@ -2,9 +2,9 @@
 //!
 //! ```text
 //! seed -> setup + schedule of faults + clients        (swarm.rs, schedule.rs; printed, editable as a file)
-//!      -> queue of events, by (time, sequence)        (world.rs)
-//!      -> Replica + wire + journal on virtual disks   (node.rs, network.rs, disk.rs)
-//!      -> oracles at every event; linearizability and liveness at the end
+//!      -> queue of events, links, disks, clocks       (env.rs; world.rs is the loop)
+//!      -> our replicas, or the processes of a subject (replicas.rs, subject.rs)
+//!      -> rules at every event; linearizability and liveness at the end
 //!      -> fingerprint, counts of effects, trace       (trace.rs, counts.rs)
 //! ```
 //!
@@ -14,6 +14,7 @@
 //! # Which type to use
 //!
 //! - [`Check`] attacks your own state machine, in a plain `#[test]`.
+//! - [`Hunt`] attacks your own host loop, or another Raft library: any [`Subject`](subject::Subject).
 //! - [`run::run_seed`] runs one seed of the built-in key-value store, as `cargo sim` does.
 //! - [`Plan`] is what a seed means, or what a file says. [`run::run_plan`] runs it.
 //! - [`check`](mod@check) decides whether a recorded client history is linearizable. It works without the simulator.
@@ -66,10 +67,12 @@ pub mod page;
 mod plan;
 pub mod recording;
 mod replicas;
+mod rules;
 pub mod run;
 pub mod schedule;
 pub mod shrink;
 pub mod story;
+pub mod subject;
 pub mod swarm;
 #[doc(hidden)]
 pub mod text_file;
@@ -83,5 +86,5 @@ pub use choices::Draw;
 pub use machine::Machine;
 pub use plan::Plan;
 pub use raft_core::replica::{Plain, PlainMachine};
-pub use user::{Check, Clients, Drawn, Faults, Mixed, Operation, Summary};
+pub use user::{Check, Clients, Drawn, Faults, Hunt, Mixed, Operation, Summary};
 pub use workload::{Answer, Ask};

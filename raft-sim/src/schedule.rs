@@ -347,6 +347,46 @@ pub fn message_kind(message: &Message) -> u8 {
     }
 }
 
+/// The first node of a mask, counted from a node on.
+pub(crate) fn first_of(mask: u16, from: u8) -> u16 {
+    let from = u32::from(from) % 16;
+    let turned = mask.rotate_right(from);
+    if turned == 0 { 0 } else { (1u16 << turned.trailing_zeros()).rotate_left(from) }
+}
+
+/// The voters and learners after a change, in a cluster of these nodes.
+pub(crate) fn members_after(
+    change: Change,
+    (voters, learners): (u16, u16),
+    leader: u16,
+    all: u16,
+) -> (u16, u16) {
+    let spares = all & !voters & !learners;
+    let after = match change {
+        Change::To { voters, learners } => (voters & all, learners & all & !voters),
+        Change::AddVoter(node) => {
+            let new = first_of(all & !voters, node);
+            (voters | new, learners & !new)
+        }
+        Change::AddLearner(node) => (voters, learners | first_of(spares, node)),
+        Change::Remove(node) => {
+            let old = first_of(voters | learners, node);
+            (voters & !old, learners & !old)
+        }
+        Change::Replace(node) => {
+            let (old, new) = (first_of(voters, node), first_of(all & !voters, node));
+            if new == 0 { (voters, learners) } else { (voters & !old | new, learners & !new) }
+        }
+        Change::Demote(node) => {
+            let old = first_of(voters, node);
+            (voters & !old, learners | old)
+        }
+        Change::RemoveLeader => (voters & !leader, learners),
+    };
+    // A cluster keeps a voter.
+    if after.0 == 0 { (voters, learners) } else { after }
+}
+
 /// The nodes of a mask.
 pub fn nodes_of(mask: u16) -> impl Iterator<Item = usize> {
     (0..16).filter(move |node| mask >> node & 1 == 1)

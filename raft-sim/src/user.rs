@@ -1,4 +1,4 @@
-//! Runs your own state machine under the same attacks, in a plain `#[test]`.
+//! Runs your own state machine under the same attacks, in a plain `#[test]`. `hunt.rs` does that for a subject.
 //!
 //! ```text
 //! settings.rs   which seeds to run                    watched.rs, kit.rs   what replicas apply and clients see
@@ -10,22 +10,22 @@
 mod calls;
 mod clients;
 mod failed;
+mod hunt;
 mod kit;
 mod leaks;
 mod order;
 mod panics;
 mod process;
 mod replay;
+mod seeds;
 mod settings;
 mod sizes;
 mod summary;
 mod watched;
 
 use std::fmt::Debug;
-use std::num::NonZero;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use raft_core::replica::{Plain, PlainMachine};
@@ -40,6 +40,7 @@ use crate::why::{self, Moment, Why};
 use crate::workload::{AnswerOf, AskOf};
 
 pub use clients::{Clients, Drawn, Mixed, Operation};
+pub use hunt::Hunt;
 pub use summary::Summary;
 
 use kit::{Kit, Rules, specification};
@@ -129,6 +130,28 @@ pub enum Faults {
     All,
     /// Messages and disks take time, and nothing else happens.
     None,
+}
+
+impl Faults {
+    fn mode(self) -> Option<Mode> {
+        match self {
+            Faults::Varied => None,
+            Faults::All => Some(Mode::Everything),
+            Faults::None => Some(Mode::Control),
+        }
+    }
+}
+
+impl Wishes {
+    fn want_nodes(&mut self, nodes: u8) {
+        assert!((1..=7).contains(&nodes), "a cluster can begin with 1 to 7 nodes, not with {nodes}");
+        self.voters = Some(nodes);
+    }
+
+    fn want_events(&mut self, events: u64) {
+        assert!(events >= 1_000, "a run needs at least 1,000 events, not {events}");
+        self.events = Some(events);
+    }
 }
 
 impl<S, F> Check<S, Drawn<F>>
@@ -246,8 +269,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// For another number.
     #[must_use]
     pub fn nodes(mut self, nodes: u8) -> Check<S, C> {
-        assert!((1..=7).contains(&nodes), "a cluster can begin with 1 to 7 nodes, not with {nodes}");
-        self.wishes.voters = Some(nodes);
+        self.wishes.want_nodes(nodes);
         self
     }
 
@@ -269,19 +291,14 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// If there are fewer than 1,000: nothing would happen yet.
     #[must_use]
     pub fn events(mut self, events: u64) -> Check<S, C> {
-        assert!(events >= 1_000, "a run needs at least 1,000 events, not {events}");
-        self.wishes.events = Some(events);
+        self.wishes.want_events(events);
         self
     }
 
     /// The faults. Without it, these are [`Faults::Varied`].
     #[must_use]
     pub fn faults(mut self, faults: Faults) -> Check<S, C> {
-        self.wishes.mode = match faults {
-            Faults::Varied => None,
-            Faults::All => Some(Mode::Everything),
-            Faults::None => Some(Mode::Control),
-        };
+        self.wishes.mode = faults.mode();
         self
     }
 
@@ -340,12 +357,17 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
                 let recorded = quietly(|| self.run_plan(&plan, RunOptions::traced()));
                 process::answer(process::identity(&self.prototype, &recorded))
             }
-            (Purpose::Check(_), Some((file, plan))) => return self.replay(&file, &plan),
+            (Purpose::Check(_), Some((file, plan))) => {
+                return failed::replayed(&file, &self.run_plan(&plan, RunOptions::traced()));
+            }
             (Purpose::Check(number), None) => number,
             (Purpose::Answer, None) => 0,
         };
         let (seeds, scale) = (settings::seeds(&self.seeds), self.scale());
-        let (summary, failed) = self.run_seeds(seeds.clone(), scale);
+        let (summary, failed) = seeds::run(seeds.clone(), &|| {
+            let check = self.clone();
+            Box::new(move |seed| check.run_plan(&plan_of(seed, &check.wishes, scale), RunOptions::default()))
+        });
         let shared = Mutex::new(self.clone());
         let run = |plan: &Plan, options| {
             // The lock is not held while the run may panic.
@@ -369,56 +391,6 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
         let test = failed::test_name().map(|test| format!("{test}: ")).unwrap_or_default();
         println!("{test}{summary}");
         summary
-    }
-
-    /// Repeats one run, and writes its page. Its panics are printed, with a backtrace if that is wanted.
-    fn replay(&self, file: &std::path::Path, plan: &Plan) -> Summary {
-        let report = self.run_plan(plan, RunOptions::traced());
-        let page = failed::write_page(file, &report, None);
-        let page = page.map_or_else(|error| error, |page| format!("page:   {}", page.display()));
-        let mut summary = Summary::default();
-        summary.add(&report);
-        if let Some(failure) = &report.failure {
-            panic!("[{}] {}: {}\n{page}", failure.kind.name(), failure.oracle, failure.what);
-        }
-        println!("{summary}\n{page}");
-        summary
-    }
-
-    /// Runs seeds until one fails. Returns the first one that does, whichever ended first.
-    #[allow(clippy::disallowed_methods, reason = "each run is one thread, and these are several runs")]
-    fn run_seeds(&self, seeds: Range<u64>, scale: u64) -> (Summary, Option<RunReport>) {
-        let next = AtomicU64::new(seeds.start);
-        let results: Mutex<(Summary, Option<RunReport>)> = Mutex::default();
-        let count = seeds.end - seeds.start;
-        let jobs = std::thread::available_parallelism().map_or(1, NonZero::get).min(count as usize);
-        std::thread::scope(|scope| {
-            for check in (0..jobs).map(|_| self.clone()) {
-                let (next, results) = (&next, &results);
-                scope.spawn(move || {
-                    loop {
-                        let seed = next.fetch_add(1, Ordering::Relaxed);
-                        if seed >= seeds.end {
-                            return;
-                        }
-                        let report = quietly(|| {
-                            check.run_plan(&plan_of(seed, &check.wishes, scale), RunOptions::default())
-                        });
-                        let mut results = results.lock().unwrap_or_else(PoisonError::into_inner);
-                        let (summary, failed) = &mut *results;
-                        summary.add(&report);
-                        if report.failure.is_some() {
-                            // Later seeds are not begun. Earlier ones still run on other threads.
-                            next.store(seeds.end, Ordering::Relaxed);
-                            if failed.as_ref().is_none_or(|first| seed < first.seed) {
-                                *failed = Some(report);
-                            }
-                        }
-                    }
-                });
-            }
-        });
-        results.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

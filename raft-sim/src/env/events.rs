@@ -77,6 +77,8 @@ pub(crate) enum Event {
     Load { round: u32 },
     /// The next queries of a steady load come.
     Reads,
+    /// An operation of a job of a subject ends.
+    JobDone { node: u8, generation: u32, job: u32 },
 }
 
 impl Event {
@@ -86,6 +88,7 @@ impl Event {
             Event::DiskDone { node, .. }
             | Event::WritingDone { node, .. }
             | Event::ReceivingDone { node, .. }
+            | Event::JobDone { node, .. }
             | Event::ReadDone { node, .. } => Some(node),
             Event::Deliver { .. }
             | Event::Tick { .. }
@@ -125,6 +128,7 @@ impl Event {
             Event::Further { fault } => (16, fault.into()),
             Event::Load { round } => (17, round.into()),
             Event::Reads => (18, 0),
+            Event::JobDone { node, .. } => (19, node.into()),
         }
     }
 }

@@ -182,8 +182,24 @@ impl Facts {
             "SnapshotRequest" => format!("a request for a snapshot through entry {index} or later"),
             "Quiesce" => format!("a last heartbeat before silence (term {term})"),
             "Wake" => format!("a wake-up call (term {term})"),
-            other => other.to_owned(),
+            other => self.fields(other),
         }
+    }
+
+    /// A message of a subject: its name, and the fields that it has.
+    fn fields(&self, name: &str) -> String {
+        let numbers = [
+            ("term", self.term),
+            ("index", self.index),
+            ("of term", self.index_term),
+            ("count", self.count),
+            ("commit", self.commit),
+        ];
+        let numbers = numbers.iter().filter_map(|(field, number)| Some(format!("{field} {}", (*number)?)));
+        let fields: Vec<String> =
+            numbers.chain(self.yes.map(|yes| if yes { "yes" } else { "no" }.into())).collect();
+        let name = if name.is_empty() { "a datagram" } else { name };
+        if fields.is_empty() { name.to_owned() } else { format!("{name} ({})", fields.join(", ")) }
     }
 }
 

@@ -9,6 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant as WallClock};
 
+use super::Summary;
 use super::settings::REPLAY;
 use crate::page;
 use crate::plan::Plan;
@@ -70,6 +71,19 @@ pub(super) fn describe(report: &RunReport, run: Run<'_>, why: AskWhy<'_>, advice
         Err(error) => add("error: ", &error),
     }
     text
+}
+
+/// Writes the page of a run that was repeated. Panics if the run has failed.
+pub(super) fn replayed(file: &Path, report: &RunReport) -> Summary {
+    let page = write_page(file, report, None);
+    let page = page.map_or_else(|error| error, |page| format!("page:   {}", page.display()));
+    let mut summary = Summary::default();
+    summary.add(report);
+    if let Some(failure) = &report.failure {
+        panic!("[{}] {}: {}\n{page}", failure.kind.name(), failure.oracle, failure.what);
+    }
+    println!("{summary}\n{page}");
+    summary
 }
 
 /// The file of a setup of the present test: beside the test's program, in the build's own folder.

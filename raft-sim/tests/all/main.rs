@@ -38,6 +38,7 @@ mod released;
 mod reports;
 mod runs;
 mod shrink;
+mod subjects;
 mod sum;
 mod swarm;
 mod tutorial;

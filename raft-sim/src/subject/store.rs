@@ -1,0 +1,75 @@
+//! The state machine of a subject: the key-value store, with bytes for commands and answers.
+
+use raft_core::Index;
+use raft_core::replica::StateMachine;
+use raft_core::snapshot::{Sink, Source, SourceError};
+use serde::Serialize;
+
+use crate::kv::Kv;
+
+/// What a [`Subject`](super::Subject) replicates. It is also a [`StateMachine`], for hosts of our `Replica`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Store(Kv);
+
+impl Store {
+    /// Applies the command at this index of the log, and returns the response. Bytes that are no command change nothing, and have an empty one.
+    pub fn apply(&mut self, index: u64, command: &[u8]) -> Vec<u8> {
+        postcard::from_bytes(command)
+            .map(|command| encode(&self.0.apply(Index(index), command)))
+            .unwrap_or_default()
+    }
+
+    /// Answers a query. Bytes that are no query have an empty answer.
+    #[must_use]
+    pub fn query(&self, query: &[u8]) -> Vec<u8> {
+        postcard::from_bytes(query).map(|query| encode(&self.0.query(query))).unwrap_or_default()
+    }
+
+    /// The whole state, for a snapshot.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        encode(&self.0)
+    }
+
+    /// The state of a snapshot. None if the bytes are not from [`to_bytes`](Store::to_bytes).
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8]) -> Option<Store> {
+        postcard::from_bytes(bytes).ok().map(Store)
+    }
+}
+
+pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
+    postcard::to_allocvec(value).expect("numbers and maps can be encoded")
+}
+
+impl StateMachine for Store {
+    type Command = Vec<u8>;
+    type Response = Vec<u8>;
+    type Query = Vec<u8>;
+    type Answer = Vec<u8>;
+    type Image = Kv;
+
+    fn apply(&mut self, index: Index, command: Vec<u8>) -> Vec<u8> {
+        Store::apply(self, index.0, &command)
+    }
+
+    fn query(&self, query: Vec<u8>) -> Vec<u8> {
+        Store::query(self, &query)
+    }
+
+    fn freeze(&self) -> Kv {
+        self.0.freeze()
+    }
+
+    fn write(image: &Kv, out: &mut dyn Sink) {
+        Kv::write(image, out);
+    }
+
+    fn restore(input: &mut dyn Source) -> Result<Store, SourceError> {
+        Kv::restore(input).map(Store)
+    }
+
+    fn digest(&self) -> Option<u64> {
+        self.0.digest()
+    }
+}

@@ -1,0 +1,186 @@
+//! Runs a subject under seeded faults, in a plain `#[test]`.
+
+use std::error::Error;
+use std::fmt;
+use std::ops::Range;
+use std::rc::Rc;
+
+use super::panics::quietly;
+use super::{Faults, Summary, failed, seeds, settings};
+use crate::erased::Desk;
+use crate::kv::Kv;
+use crate::plan::Plan;
+use crate::run::{RunOptions, RunReport, run_worlds};
+use crate::shrink::{Shrunk, shrink_with};
+use crate::subject::{Capabilities, Io, Start, Subject, Subjects};
+use crate::swarm::Wishes;
+use crate::workload::kv::KvWorkload;
+use crate::world::World;
+
+/// Runs a [`Subject`] in many worlds. It checks the rules of Raft, that the answers are linearizable, and that a healed cluster makes progress.
+///
+/// # Example
+/// The smallest subject is a cluster of one node, which needs no Raft:
+/// ```
+/// use raft_sim::Hunt;
+/// use raft_sim::subject::{Capabilities, Io, Reply, Request, Store, Subject, Wal};
+///
+/// struct Alone {
+///     wal: Wal,
+///     store: Store,
+///     last: u64,
+/// }
+///
+/// impl Subject for Alone {
+///     fn handle_datagram(&mut self, _: &mut Io<'_>, _: &[u8]) {}
+///     fn handle_timer(&mut self, _: &mut Io<'_>) {}
+///     fn handle_request(&mut self, io: &mut Io<'_>, request: Request) {
+///         match request {
+///             Request::Command { id, bytes } => {
+///                 if io.perform(&self.wal.append(&bytes)).is_err() {
+///                     io.exit();
+///                 }
+///                 self.last += 1;
+///                 io.reply(id, Reply::Done(self.store.apply(self.last, &bytes)));
+///             }
+///             Request::Query { id, bytes } => io.reply(id, Reply::Done(self.store.query(&bytes))),
+///             _ => {}
+///         }
+///     }
+/// }
+///
+/// let hunt = Hunt::new(Capabilities::default(), |io| {
+///     let (wal, commands) = Wal::open(io)?;
+///     let mut store = Store::default();
+///     (1..).zip(&commands).for_each(|(index, command)| _ = store.apply(index, command));
+///     Ok(Alone { wal, store, last: commands.len() as u64 })
+/// });
+/// // In a #[test]:
+/// hunt.nodes(1).seeds(0..5).run();
+/// ```
+pub struct Hunt<'s> {
+    start: Box<Start<'s>>,
+    capabilities: Capabilities,
+    seeds: Range<u64>,
+    wishes: Wishes,
+}
+
+impl<'s> Hunt<'s> {
+    /// Takes a function that starts a process from its disk, which is empty at first. An error fails the run, unless a disk operation has
+    /// failed: then the process starts again later.
+    pub fn new<S: Subject + 's>(
+        capabilities: Capabilities,
+        start: impl Fn(&mut Io<'_>) -> Result<S, Box<dyn Error>> + Sync + 's,
+    ) -> Hunt<'s> {
+        let start = move |io: &mut Io<'_>| Ok(Box::new(start(io)?) as Box<dyn Subject + 's>);
+        Hunt {
+            start: Box::new(start),
+            capabilities,
+            seeds: 0..20,
+            wishes: Wishes { is_users: true, ..Wishes::default() },
+        }
+    }
+
+    /// The seeds to run; without it, 0 to 19. The environment variables `RAFT_SIM_SEEDS` and `RAFT_SIM_START` replace them.
+    #[must_use]
+    pub fn seeds(self, seeds: Range<u64>) -> Hunt<'s> {
+        Hunt { seeds, ..self }
+    }
+
+    /// See [`Check::nodes`](super::Check::nodes).
+    ///
+    /// # Panics
+    /// For another number than 1 to 7.
+    #[must_use]
+    pub fn nodes(mut self, nodes: u8) -> Hunt<'s> {
+        self.wishes.want_nodes(nodes);
+        self
+    }
+
+    /// See [`Check::events`](super::Check::events).
+    ///
+    /// # Panics
+    /// If there are fewer than 1,000.
+    #[must_use]
+    pub fn events(mut self, events: u64) -> Hunt<'s> {
+        self.wishes.want_events(events);
+        self
+    }
+
+    /// The faults. Without it, these are [`Faults::Varied`].
+    #[must_use]
+    pub fn faults(mut self, faults: Faults) -> Hunt<'s> {
+        self.wishes.mode = faults.mode();
+        self
+    }
+
+    /// Runs the seeds on all processors, and prints one line that says what was run.
+    ///
+    /// # Panics
+    /// If a run fails, or differs from a second one of the same seed. The message has the failure, the smallest run that fails in the same
+    /// way, its page, and the command that repeats it.
+    pub fn run(&self) -> Summary {
+        if let Some((file, plan)) = settings::replay() {
+            return failed::replayed(&file, &self.run_plan(&plan, &RunOptions::traced()));
+        }
+        let seeds = settings::seeds(&self.seeds);
+        let (summary, found) = self.run_seeds(seeds.clone());
+        let plan = found.as_ref().map_or_else(|| self.plan(seeds.start), RunReport::plan);
+        let run = |plan: &Plan, options| quietly(|| self.run_plan(plan, &options));
+        let mut report = found.unwrap_or_else(|| run(&plan, RunOptions::default()));
+        report.compare(&run(&plan, RunOptions::default()));
+        assert!(report.failure.is_none(), "{}", failed::describe(&report, &run, &|_, _| None, None));
+        let test = failed::test_name().map(|test| format!("{test}: ")).unwrap_or_default();
+        println!("{test}{summary}");
+        summary
+    }
+
+    /// Runs the seeds until one fails, and returns the first one that does. For a test that expects a failure.
+    #[must_use]
+    pub fn first_failure(&self) -> Option<RunReport> {
+        self.run_seeds(settings::seeds(&self.seeds)).1
+    }
+
+    /// What a seed means for this subject.
+    #[must_use]
+    pub fn plan(&self, seed: u64) -> Plan {
+        self.capabilities.plan_of(seed, &self.wishes)
+    }
+
+    /// Runs a plan and records it, for a closer look: see [`Story`](crate::story::Story) and [`page`](crate::page).
+    #[must_use]
+    pub fn replay(&self, plan: &Plan) -> RunReport {
+        quietly(|| self.run_plan(plan, &RunOptions::traced()))
+    }
+
+    /// Makes a plan smaller until nothing more can be removed, or `is_over` says that it is enough. None if the plan does not fail.
+    #[must_use]
+    pub fn shrink(&self, plan: &Plan, is_over: &dyn Fn() -> bool) -> Option<Shrunk> {
+        shrink_with(&|plan, options| quietly(|| self.run_plan(plan, &options)), plan, is_over, &mut |_| {})
+    }
+
+    fn run_seeds(&self, seeds: Range<u64>) -> (Summary, Option<RunReport>) {
+        seeds::run(seeds, &|| Box::new(|seed| self.run_plan(&self.plan(seed), &RunOptions::default())))
+    }
+
+    fn run_plan(&self, plan: &Plan, options: &RunOptions) -> RunReport {
+        let desk = Desk::new(Kv::default());
+        let world = |env| {
+            let workload = desk.workload(KvWorkload::new(&plan.setup.load));
+            World::new(env, workload, |env| {
+                Subjects::new(env, &*self.start, &self.capabilities, Rc::clone(&desk))
+            })
+        };
+        run_worlds(plan.clone(), &self.plan(plan.setup.seed), plan.setup.choices(), options, &world)
+    }
+}
+
+impl fmt::Debug for Hunt<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Hunt { capabilities, seeds, .. } = self;
+        f.debug_struct("Hunt")
+            .field("capabilities", capabilities)
+            .field("seeds", seeds)
+            .finish_non_exhaustive()
+    }
+}
