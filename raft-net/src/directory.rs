@@ -16,7 +16,6 @@
 
 mod anew;
 mod beginning;
-pub(crate) mod lock;
 mod migration;
 mod read;
 mod record;
@@ -42,8 +41,8 @@ use raft_core::{
 
 use crate::config::NodeConfig;
 use crate::contact::Contact;
-use crate::disk::{self, DataFiles, DataReader, Faults};
-use crate::error::DirectoryError;
+use crate::disk::{self, DataFiles, DataReader, Faults, lock};
+use crate::error::{DirectoryError, failed};
 use crate::secure::{ClusterSecret, KeyError, PrivateKey};
 
 #[doc(hidden)]
@@ -449,10 +448,6 @@ fn write_file(directory: &Path, name: &str, bytes: &[u8]) -> Result<(), Director
         File::open(directory)?.sync_all()
     };
     write().map_err(|error| failed(&path, "write", error))
-}
-
-fn failed(path: &Path, doing: &'static str, error: io::Error) -> DirectoryError {
-    DirectoryError::Io { path: path.to_path_buf(), doing, error }
 }
 
 fn random() -> Result<u64, DirectoryError> {

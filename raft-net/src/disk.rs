@@ -4,6 +4,7 @@ mod activity;
 mod faults;
 mod files;
 mod jobs;
+pub(crate) mod lock;
 pub(crate) mod room;
 
 use std::io;

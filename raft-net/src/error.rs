@@ -301,3 +301,8 @@ impl fmt::Display for StopReason {
         }
     }
 }
+
+/// An operation on a file of a data directory has failed.
+pub(crate) fn failed(path: &std::path::Path, doing: &'static str, error: io::Error) -> DirectoryError {
+    DirectoryError::Io { path: path.to_path_buf(), doing, error }
+}

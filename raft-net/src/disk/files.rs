@@ -12,8 +12,8 @@ use std::thread;
 use raft_core::journal::{Directory, DiskOp, ReadFailed};
 use rustix::io::Errno;
 
+use super::lock::Lock;
 use super::{Activity, Faults};
-use crate::directory::lock::Lock;
 
 /// The most synced files that stay open. Files that are not synced yet always stay open. A batch uses two hard-state files and
 /// one or two segments.
@@ -319,7 +319,7 @@ fn is_unsupported(error: &io::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::directory::lock;
+    use crate::disk::lock;
 
     fn files() -> (tempfile::TempDir, DataFiles) {
         let directory = tempfile::tempdir().unwrap();

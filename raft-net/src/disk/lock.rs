@@ -6,11 +6,10 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use super::failed;
-use crate::error::DirectoryError;
+use crate::error::{DirectoryError, failed};
 
 /// The name of the file that is locked.
-pub(super) const NAME: &str = "lock";
+pub(crate) const NAME: &str = "lock";
 /// [`is_held`] takes the lock for a moment only; a server holds it for long. So a few tries tell them apart.
 const TRIES: u32 = 5;
 const PAUSE: Duration = Duration::from_millis(10);
@@ -44,7 +43,7 @@ pub(crate) fn take(directory: &Path) -> Result<Lock, DirectoryError> {
 }
 
 /// Whether a process has locked a directory. Creates nothing.
-pub(super) fn is_held(directory: &Path) -> Result<bool, DirectoryError> {
+pub(crate) fn is_held(directory: &Path) -> Result<bool, DirectoryError> {
     match File::open(directory) {
         Ok(itself) if !try_lock(&itself).unwrap_or(true) => return Ok(true),
         Ok(_) => {}
