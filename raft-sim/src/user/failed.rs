@@ -121,7 +121,10 @@ pub(super) fn test_name() -> Option<String> {
 /// The command that repeats a run in its test.
 fn command(file: &Path, test: Option<&str>) -> String {
     let package = env::var("CARGO_PKG_NAME").map(|name| format!(" -p {name}")).unwrap_or_default();
-    let release = if cfg!(debug_assertions) { "" } else { " --release" };
+    // Cargo has put the test into `release/deps` then. Debug assertions may be off in any profile.
+    let is_release =
+        env::current_exe().is_ok_and(|test| test.parent().is_some_and(|it| it.ends_with("release/deps")));
+    let release = if is_release { " --release" } else { "" };
     let test = test.map(|test| format!(" -- --exact {test}")).unwrap_or_default();
     // The quotes are for folders with spaces in their names.
     let file = file.display().to_string().replace('\'', "'\\''");

@@ -6,10 +6,15 @@ use std::collections::BTreeMap;
 
 use super::{Fact, Rule, View, broken};
 use crate::failure::Breach;
+use crate::trace::Role;
 
-/// By node.
 #[derive(Debug, Default)]
-pub(super) struct Promises(BTreeMap<usize, Promised>);
+pub(super) struct Promises {
+    /// By node.
+    nodes: BTreeMap<usize, Promised>,
+    /// By term. Some libraries keep the leader in the place of the vote, which is as safe: nobody else can win that term.
+    leaders: BTreeMap<u64, u64>,
+}
 
 #[derive(Debug, Default)]
 struct Promised {
@@ -23,13 +28,18 @@ struct Promised {
 
 impl Rule for Promises {
     fn check(&mut self, node: usize, fact: &Fact<'_>, _: &View) -> Result<(), Breach> {
-        let own = self.0.entry(node).or_default();
+        let own = self.nodes.entry(node).or_default();
         match *fact {
-            Fact::Role { term, .. } => own.term = own.term.max(term),
+            Fact::Role { role, term } => {
+                own.term = own.term.max(term);
+                if role == Role::Leader {
+                    self.leaders.insert(term, node as u64 + 1);
+                }
+            }
             Fact::Acknowledged { term, through } => own.acknowledged = own.acknowledged.max((term, through)),
             Fact::Voted { term, candidate } => {
                 let first = *own.votes.entry(term).or_insert(candidate);
-                if first != candidate {
+                if first != candidate && self.leaders.get(&term) != Some(&candidate) {
                     return broken(
                         "vote-once",
                         node,
@@ -38,8 +48,9 @@ impl Rule for Promises {
                 }
             }
             Fact::Recovered { term, vote, last } => {
+                let is_for_leader = vote.is_some() && vote.as_ref() == self.leaders.get(&term);
                 if let Some((voted_in, candidate)) = own.votes.last_key_value()
-                    && (term < *voted_in || (term == *voted_in && vote != Some(*candidate)))
+                    && (term < *voted_in || (term == *voted_in && vote != Some(*candidate) && !is_for_leader))
                 {
                     let does =
                         format!("voted for n{candidate} in term {voted_in}, and starts without that vote");

@@ -73,7 +73,16 @@ fn each_rule_fires() {
 
 #[test]
 fn what_raft_allows_passes() {
-    let cases: [(&str, &[(usize, Fact<'_>)]); 6] = [
+    let cases: [(&str, &[(usize, Fact<'_>)]); 7] = [
+        (
+            "the leader stands for the vote",
+            &[
+                (0, VOTES),
+                (1, leads(2)),
+                (0, starts(2, Some(2), 0)),
+                (0, Fact::Voted { term: 2, candidate: 2 }),
+            ],
+        ),
         ("a later term has no vote yet", &[(0, VOTES), (0, starts(3, None, 0))]),
         ("a later leader cuts a log", &[(0, ACKNOWLEDGES), (0, follows(3)), (0, starts(2, None, 4))]),
         (

@@ -1,0 +1,52 @@
+//! What the hunt finds in noraft 0.7.1. `docs/subjects.md` describes it.
+
+use noraft::{Action, ClusterConfig, Message, Node, NodeId};
+use subject_noraft::hunt;
+
+#[test]
+fn it_passes_while_no_voter_is_removed() {
+    hunt(false).events(4_000).seeds(0..40).run();
+}
+
+#[test]
+fn a_cluster_that_removes_a_voter_may_never_elect_a_leader_again() {
+    let found = hunt(true).events(4_000).seeds(0..10).first_failure().expect("a seed fails");
+    assert_eq!(found.failure.expect("the run has failed").oracle, "liveness");
+}
+
+/// The same without the simulator. Thesis §4.2.2: a server that is not in its newest configuration must still campaign, until that
+/// configuration is committed.
+#[test]
+fn noraft_alone_has_no_leader_after_a_restart_in_the_middle_of_a_removal() {
+    let (one, two) = (NodeId::new(1), NodeId::new(2));
+    let (mut old, mut new) = (Node::start(one), Node::start(two));
+    old.create_cluster(&[one]);
+    old.propose_config(ClusterConfig { new_voters: [two].into(), ..old.config().clone() });
+    // The joint configuration is committed, and the leader appends the last one. It restarts before it has sent that.
+    while old.config().is_joint_consensus() {
+        deliver(&mut old, &mut new);
+        deliver(&mut new, &mut old);
+    }
+    let mut old = Node::restart(one, old.current_term(), old.voted_for(), old.log().clone());
+    for _ in 0..100 {
+        for node in [&mut old, &mut new] {
+            node.handle_election_timeout();
+        }
+        for _ in 0..4 {
+            deliver(&mut old, &mut new);
+            deliver(&mut new, &mut old);
+        }
+        assert!(!old.role().is_leader() && !new.role().is_leader());
+    }
+    assert!(new.current_term().get() > 100, "the new voter campaigns in vain");
+}
+
+fn deliver(from: &mut Node, to: &mut Node) {
+    let message = |action| match action {
+        Action::SendMessage(_, message) | Action::BroadcastMessage(message) => Some(message),
+        _ => None,
+    };
+    for message in from.actions_mut().filter_map(message).collect::<Vec<Message>>() {
+        to.handle_message(&message).unwrap();
+    }
+}
