@@ -22,6 +22,7 @@ mod fleet;
 mod fuzz_bytes;
 mod fuzz_regressions;
 mod host;
+mod house;
 mod leases;
 mod length;
 mod long_commands;

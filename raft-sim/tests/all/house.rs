@@ -1,0 +1,74 @@
+//! The borders between folders, which the compiler does not keep.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// The code of a module and of all below it, without comments and tests.
+fn code(module: &Path) -> String {
+    let own = fs::read_to_string(module.with_extension("rs")).unwrap_or_default();
+    let own = own.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default().lines();
+    let own = own.filter(|line| !line.trim_start().starts_with("//")).map(|line| format!("{line}\n"));
+    own.chain(
+        children(module).iter().filter(|child| *child != "tests").map(|child| code(&module.join(child))),
+    )
+    .collect()
+}
+
+fn children(folder: &Path) -> BTreeSet<String> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.filter_map(|entry| Some(entry.path().file_stem()?.to_str()?.to_owned())).collect()
+}
+
+#[test]
+fn no_folder_imports_itself_by_way_of_others() {
+    for source in ["raft-sim/src", "raft-net/src"].map(|source| root().join(source)) {
+        // What a release had in another place is re-exported by way of `compat`.
+        let modules =
+            children(&source).into_iter().filter(|name| !["lib", "main", "compat"].contains(&&**name));
+        let imports = |name: String| {
+            let code = code(&source.join(&name));
+            let first =
+                |path: &str| path.chars().take_while(|it| it.is_alphanumeric() || *it == '_').collect();
+            let all: BTreeSet<String> =
+                code.split("crate::").skip(1).map(first).filter(|other| *other != name).collect();
+            (name, all)
+        };
+        let imports: BTreeMap<String, BTreeSet<String>> = modules.map(imports).collect();
+        let reached = |from: &String| {
+            let (mut seen, mut next) = (BTreeSet::new(), vec![from]);
+            while let Some(module) = next.pop() {
+                next.extend(imports.get(module).into_iter().flatten().filter(|other| seen.insert(*other)));
+            }
+            seen
+        };
+        let folders: Vec<&String> = imports.keys().filter(|name| source.join(name).is_dir()).collect();
+        assert!(folders.len() > 2, "{folders:?}");
+        for one in &folders {
+            let circle = |other: &&&String| {
+                *other != one && reached(one).contains(**other) && reached(other).contains(*one)
+            };
+            assert_eq!(folders.iter().find(circle), None, "{one} imports it, and is imported by it");
+        }
+    }
+}
+
+#[test]
+fn the_environment_and_what_is_for_any_raft_name_no_type_of_the_core() {
+    for module in ["env", "choices", "disk", "faults", "world", "rules/raft"] {
+        let code = code(&root().join("raft-sim/src").join(module));
+        assert!(!code.is_empty() && !code.contains("raft_core"), "{module}");
+    }
+}
+
+#[test]
+fn no_rule_can_change_the_world() {
+    let code = code(&root().join("raft-sim/src/rules"));
+    for mutable in ["mut Env", "mut Cluster", "mut Clients", "Cell<", "crate::replicas"] {
+        assert!(!code.contains(mutable), "{mutable}");
+    }
+}
