@@ -1,6 +1,6 @@
 # raft-kv and nothing else. From the root of the repository:
 #
-#     docker build -f raft-net/Dockerfile -t raft-kv .
+#     docker build -f raft-net/kv/Dockerfile -t raft-kv .
 #
 # Without a container engine, the same static binary. `ring`, which seals datagrams, is partly C and assembly, so it takes
 # a C compiler for musl beside the one that is there:

@@ -1,12 +1,12 @@
 # Three nodes of raft-kv. From the root of the repository:
 #
-#     openssl rand -hex 16 > raft-net/token
-#     docker compose -f raft-net/compose.yaml up --build
-#     curl -H "Authorization: Bearer $(cat raft-net/token)" -d 'SET k v' http://127.0.0.1:8001/command
+#     openssl rand -hex 16 > raft-net/kv/token
+#     docker compose -f raft-net/kv/compose.yaml up --build
+#     curl -H "Authorization: Bearer $(cat raft-net/kv/token)" -d 'SET k v' http://127.0.0.1:8001/command
 #
 # The status page is http://127.0.0.1:8001/ and asks for the token. The ports are published on loopback only.
 # Other ports: RAFT_KV_PORTS=900 publishes 9001, 9002 and 9003.
-# `tests/kv/containers.rs` runs this file where there is a container engine.
+# `tests/containers.rs` runs this file where there is a container engine.
 
 x-node: &node
   image: ${RAFT_KV_IMAGE:-raft-kv}
@@ -22,8 +22,8 @@ services:
   init:
     image: ${RAFT_KV_IMAGE:-raft-kv}
     build:
-      context: ..
-      dockerfile: raft-net/Dockerfile
+      context: ../..
+      dockerfile: raft-net/kv/Dockerfile
     volumes: [data:/data]
     command:
       - init

@@ -14,7 +14,7 @@
     reason = "a measurement in real time"
 )]
 
-#[path = "../tests/kv/support/mod.rs"]
+#[path = "../tests/support/mod.rs"]
 mod support;
 
 use std::process::{Child, Command, Stdio};

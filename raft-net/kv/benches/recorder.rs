@@ -8,7 +8,7 @@
 //! by more than the recorder costs. The time of the processors, for the same work, differs less.
 #![allow(clippy::unwrap_used, clippy::float_arithmetic, reason = "a measurement")]
 
-#[path = "../tests/kv/support/mod.rs"]
+#[path = "../tests/support/mod.rs"]
 mod support;
 
 use std::process::Command;

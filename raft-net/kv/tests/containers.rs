@@ -45,7 +45,7 @@ impl Containers {
         containers.build_image();
         let folder = containers.folder.path();
         std::fs::write(folder.join("token"), TOKEN).unwrap();
-        std::fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/compose.yaml"), folder.join("compose.yaml"))
+        std::fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/kv/compose.yaml"), folder.join("compose.yaml"))
             .unwrap();
         containers.compose(&["up", "-d", "--no-build"]);
         Some(containers)

@@ -33,7 +33,7 @@ use crate::support::cluster::PROGRAM;
 
 /// Checks this build against one file, and the release too if it is named.
 fn check(name: &str) {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/kv/contract").join(name);
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("kv/tests/contract").join(name);
     let steps = script::parse(&std::fs::read_to_string(&file).unwrap());
     assert!(steps.iter().any(|step| !step.expected.is_empty()), "{name} expects nothing");
     let release = std::env::var_os("RAFT_KV_RELEASE").map(PathBuf::from);

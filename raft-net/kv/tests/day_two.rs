@@ -203,7 +203,7 @@ fn the_metrics_are_those_of_the_dashboard_and_well_formed() {
         Some(cluster.ask(1, "GET", "/metrics", "").body)
             .filter(|text| text.contains("raft_disk_sync_seconds"))
     });
-    let dashboard: Value = serde_json::from_str(include_str!("../../deploy/grafana.json")).unwrap();
+    let dashboard: Value = serde_json::from_str(include_str!("../deploy/grafana.json")).unwrap();
     for panel in dashboard["panels"].as_array().unwrap() {
         let query = panel["targets"][0]["expr"].as_str().unwrap();
         let names = query.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');

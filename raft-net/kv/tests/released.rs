@@ -1,4 +1,6 @@
-//! What earlier releases stored, as an operator opens it: see `tests/released/README.md`.
+//! What earlier releases stored, as an operator opens it: see `raft-net/tests/released/README.md`.
+
+use std::path::{Path, PathBuf};
 
 use raft_core::replica::recording::Reader;
 use serde_json::{Value, json};
@@ -6,9 +8,14 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::support::cluster::{Cluster, eventually, refused, run};
 
-#[path = "../released/archives.rs"]
+#[path = "../../tests/released/archives.rs"]
 mod archives;
-use archives::{expected, path, unpack};
+use archives::{expected, unpack};
+
+/// A file that only raft-kv reads.
+fn path(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("kv/tests/released").join(name)
+}
 
 /// A cluster of b2acc02 with its own configuration files, on other ports.
 fn early(name: &str, nodes: usize) -> Cluster {

@@ -82,7 +82,7 @@ fn the_unit_starts_a_node_with_its_secret_and_token() {
     use std::os::linux::net::SocketAddrExt;
     use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-    let unit = include_str!("../../deploy/raft-kv.service").replace("\\\n", " ");
+    let unit = include_str!("../deploy/raft-kv.service").replace("\\\n", " ");
     let (mut cluster, credentials) = (Cluster::init(1), Directory::new());
     cluster.directory.write("token", TOKEN);
     fs::copy(cluster.config(1), cluster.directory.path().join("node.toml")).unwrap();

@@ -2,7 +2,7 @@
 #![allow(dead_code, reason = "each benchmark uses its part of this")]
 
 pub(crate) mod cluster;
-#[path = "../../common/mod.rs"]
+#[path = "../../../tests/common/mod.rs"]
 pub(crate) mod common;
 pub(crate) mod connection;
 pub(crate) mod dice;
