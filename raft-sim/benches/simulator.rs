@@ -279,7 +279,7 @@ fn write_and_sync() -> u64 {
 
 fn checker() -> u64 {
     let path =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/histories/synthetic/b-c10-k1-1k-ok.txt");
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("check/tests/data/histories/synthetic/b-c10-k1-1k-ok.txt");
     let (history, model) = read_file(path, FileModel::Kv).expect("the history is part of the source");
     unit(history.len() as u64, || {
         assert!(check(model.clone(), &history, Budget::default()).verdict.is_linearizable());

@@ -78,3 +78,18 @@ impl From<oracle::Failure> for Failure {
         Failure::new(FailureKind::Invariant, failure.oracle, failure.what)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::FailureKind;
+    use crate::check::{HistoryFile, HistoryModel, Verdict};
+
+    #[test]
+    fn the_verdicts_of_the_checker_have_the_exit_codes_of_their_kinds() {
+        let text = "0 :invoke :read nil\n0 :ok :read 1\n";
+        let violation = HistoryFile::parse(text.into(), HistoryModel::Register).unwrap().check().verdict;
+        assert_eq!(violation.exit_code(), FailureKind::Linearizability.exit_code());
+        let unknown = Verdict::Unknown { spent: 0, partition: String::new() };
+        assert_eq!(unknown.exit_code(), FailureKind::Undecided.exit_code());
+    }
+}

@@ -16,8 +16,7 @@ use crate::story::{Fact, Story, StoryOfPage};
 use crate::trace::{Trace, header};
 use crate::why::Why;
 
-pub use history::of_history;
-pub(crate) use history::of_operations;
+pub use history::{of_history, of_history_file};
 
 const HTML: &str = include_str!("page/page.html");
 const CSS: &str = include_str!("page/page.css");

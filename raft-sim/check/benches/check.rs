@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use divan::Bencher;
-use raft_sim::check::kv::{Answer, KvHistory, KvModel, Operation};
-use raft_sim::check::{Budget, FileModel, OperationId, ProcessId, Stamp, check, read_file};
+use raft_check::kv::{Answer, KvHistory, KvModel, Operation};
+use raft_check::{Budget, FileModel, OperationId, ProcessId, Stamp, check, read_file};
 
 fn main() {
     divan::main();

@@ -19,8 +19,7 @@ use super::history::{HistoryError, Outcome};
 use super::kv::{KvHistory, KvModel, stats};
 use super::multi_register::{MultiRegister, TransactionHistory};
 use super::report::Report;
-use super::{Budget, check};
-use crate::{page, text_file};
+use super::{Budget, check, text};
 
 /// What the clients of a recorded history used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -68,19 +67,22 @@ impl From<FileModel> for HistoryModel {
 /// A history that was read from a file, with its model.
 ///
 /// ```
-/// use raft_sim::check::{HistoryFile, HistoryModel};
+/// use raft_check::{HistoryFile, HistoryModel};
 ///
 /// let text = "0 :invoke :acquire nil\n0 :ok :acquire nil\n1 :invoke :acquire nil\n1 :ok :acquire nil\n";
 /// let report = HistoryFile::parse(text.into(), HistoryModel::Mutex)?.check();
 /// assert!(report.verdict.violation().is_some());
-/// # Ok::<(), raft_sim::check::InputError>(())
+/// # Ok::<(), raft_check::InputError>(())
 /// ```
 #[derive(Clone, Debug)]
 pub struct HistoryFile(Content);
 
+/// The operations of a [`HistoryFile`].
 #[derive(Clone, Debug)]
-enum Content {
+pub enum Content {
+    /// Each is on one key.
     Keys(KvHistory, KvModel),
+    /// Each is on several registers.
     Transactions(TransactionHistory),
 }
 
@@ -105,7 +107,7 @@ impl HistoryFile {
     /// # Errors
     /// It is no history of this model.
     pub fn parse(bytes: Vec<u8>, model: HistoryModel) -> Result<HistoryFile, InputError> {
-        let text = text_file::decode(bytes).map_err(|(line, what)| malformed(line, what));
+        let text = text::decode(bytes).map_err(|(line, what)| malformed(line, what));
         text.and_then(|text| content(&text, model)).map(HistoryFile).map_err(in_memory)
     }
 
@@ -132,15 +134,10 @@ impl HistoryFile {
         }
     }
 
-    /// The page of the history and of its check.
+    #[doc(hidden)]
     #[must_use]
-    pub fn page(&self, title: &str, report: &Report) -> String {
-        match &self.0 {
-            Content::Keys(history, model) => page::of_history(title, history, model, report),
-            Content::Transactions(history) => {
-                page::of_operations(title, history, &MultiRegister::of(history), report, |_| None)
-            }
-        }
+    pub fn content(&self) -> &Content {
+        &self.0
     }
 }
 

@@ -218,8 +218,8 @@ struct Process {
 ///
 /// # Example
 /// ```
-/// use raft_sim::check::kv::{Answer, KvHistory, KvModel, Operation};
-/// use raft_sim::check::{Budget, ProcessId, check};
+/// use raft_check::kv::{Answer, KvHistory, KvModel, Operation};
+/// use raft_check::{Budget, ProcessId, check};
 ///
 /// let mut history = KvHistory::new();
 /// let put = history.invoke_next(ProcessId(1), Operation::put("color", "red"))?;
@@ -227,7 +227,7 @@ struct Process {
 /// history.ok_next(put, Answer::done())?;
 /// history.ok_next(get, Answer::got(None))?;
 /// assert!(check(KvModel::new(), &history, Budget::default()).verdict.is_linearizable());
-/// # Ok::<(), raft_sim::check::HistoryError>(())
+/// # Ok::<(), raft_check::HistoryError>(())
 /// ```
 #[derive(Clone, Debug)]
 pub struct History<O, A> {

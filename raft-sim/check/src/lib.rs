@@ -1,5 +1,7 @@
 //! A linearizability checker, usable alone.
 //!
+//! Architecture Invariant: it depends on neither raft-core nor the simulator.
+//!
 //! A [`History`] has the operations of the clients, their answers and the times. A [`Model`] defines the result of each operation
 //! when no other one runs; [`kv::KvModel`] is a key-value store. [`check`] decides whether the operations can be put in one order
 //! that respects the clock and the model. It proves its verdict: by a witness that was replayed through the model, or by a
@@ -28,7 +30,13 @@ mod part;
 mod problem;
 mod report;
 mod search;
+#[doc(hidden)]
+pub mod text;
 mod zones;
+
+// For the page of a history, which the simulator draws.
+#[doc(hidden)]
+pub use {files::Content, multi_register::MultiRegister};
 
 pub use counterexample::{Counterexample, ShownOperation};
 pub use files::{

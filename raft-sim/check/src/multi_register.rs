@@ -10,7 +10,7 @@ use super::{Budget, check};
 
 /// A part of a transaction. `None` is nil.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Step {
+pub enum Step {
     /// With the value that it found, if the transaction was answered.
     Read(Key, Option<Value>),
     Write(Key, Option<Value>),
@@ -20,13 +20,13 @@ pub(crate) type TransactionHistory = History<Vec<Step>, ()>;
 
 /// All registers begin as nil, or all as 0. Tests begin with either, and their histories don't say which.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct MultiRegister {
+pub struct MultiRegister {
     begins_as_zero: bool,
 }
 
 impl MultiRegister {
     /// The likelier of the two.
-    pub(crate) fn of(history: &TransactionHistory) -> MultiRegister {
+    pub fn of(history: &TransactionHistory) -> MultiRegister {
         let answered = history.records().iter().filter(|record| matches!(record.outcome, Outcome::Ok { .. }));
         let mut steps = answered.flat_map(|record| &record.operation);
         MultiRegister { begins_as_zero: !steps.any(|step| matches!(step, Step::Read(_, None))) }

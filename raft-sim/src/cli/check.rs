@@ -9,6 +9,7 @@ use clap::Args;
 use indicatif::ProgressBar;
 use raft_sim::check::{HistoryFile, HistoryModel, Report};
 use raft_sim::failure::FailureKind;
+use raft_sim::page;
 
 use super::output::{Output, check_distinct};
 use super::{out, parse_duration};
@@ -44,8 +45,9 @@ pub(crate) fn main(arguments: &CheckArguments) -> Result<u8, String> {
         ));
     }
     let report = check_in_time(Arc::clone(&history), *time)?;
-    if let Some(page) = html {
-        page.write(&history.page(&file.file_name().unwrap_or_default().to_string_lossy(), &report))?;
+    if let Some(html) = html {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        html.write(&page::of_history_file(&name, &history, &report))?;
     }
     out!("{report}");
     Ok(report.verdict.exit_code())

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::check::kv::{KvHistory, KvModel};
-use crate::check::{Call, Counterexample, EventKind, History, Model, Outcome, ProcessId, Report, Verdict};
+use crate::check::{
+    Call, Content, Counterexample, EventKind, History, HistoryFile, Model, MultiRegister, Outcome, ProcessId,
+    Report, Verdict,
+};
 use crate::story::{StoryOfPage, ends_of};
 use crate::trace::{OperationEnd, Record, Trace, What, header_of_history};
 
@@ -13,8 +16,19 @@ pub fn of_history(name: &str, history: &KvHistory, model: &KvModel, report: &Rep
     of_operations(name, history, model, report, |operation| Some(operation.key.to_string()))
 }
 
+/// The same for a history that was read from a file, whatever its model.
+#[must_use]
+pub fn of_history_file(name: &str, file: &HistoryFile, report: &Report) -> String {
+    match file.content() {
+        Content::Keys(history, model) => of_history(name, history, model, report),
+        Content::Transactions(history) => {
+            of_operations(name, history, &MultiRegister::of(history), report, |_| None)
+        }
+    }
+}
+
 /// The same for any model. `key` names what an operation is on.
-pub(crate) fn of_operations<M: Model>(
+fn of_operations<M: Model>(
     name: &str,
     history: &History<M::Operation, M::Answer>,
     model: &M,

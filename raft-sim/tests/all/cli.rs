@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::program::{Ended, Folder, SIMULATOR, raft_sim, short_run};
 
 fn history(name: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/histories").join(name);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("check/tests/data/histories").join(name);
     path.to_str().expect("the path is text").to_owned()
 }
 

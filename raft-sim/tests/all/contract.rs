@@ -208,7 +208,7 @@ fn each_verdict_keeps_its_exit_code() {
     assert!(gate.starts_with("gate: "), "{gate}");
     assert_like(figures, "in 0 of 400 seeds, fewer than #");
 
-    raft_sim(&["check", "tests/data/histories/jepsen/etcd_000.log", "--model", "etcd"]).exits(4);
+    raft_sim(&["check", "check/tests/data/histories/jepsen/etcd_000.log", "--model", "etcd"]).exits(4);
     for wrong in [&["nothing"][..], &["run", "--nothing"], &["replay", "nothing.json"]] {
         raft_sim(wrong).exits(2);
     }

@@ -7,9 +7,6 @@ pub mod fuzz;
 mod bugs;
 mod check_brute_force;
 mod check_edn;
-mod check_histories;
-mod check_spellings;
-mod check_traps;
 #[cfg(feature = "cli")]
 mod cli;
 #[cfg(feature = "cli")]

@@ -105,7 +105,7 @@ fn an_address_names_an_event_and_the_filters() {
 
 #[test]
 fn a_history_alone_has_a_page_with_its_contradiction() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/histories/jepsen/etcd_000.log");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("check/tests/data/histories/jepsen/etcd_000.log");
     let (history, model) = read_file(&path, FileModel::Etcd).expect("the history can be read");
     let html = page::of_history("etcd_000.log", &history, &model, &check_history(&history, &model));
     let Some(browser) = browser() else { return };

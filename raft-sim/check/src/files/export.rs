@@ -6,8 +6,8 @@
 
 use std::fmt::Write as _;
 
-use crate::check::history::{EventKind, Outcome};
-use crate::check::kv::{Action, Answer, KvHistory, Value};
+use crate::history::{EventKind, Outcome};
+use crate::kv::{Action, Answer, KvHistory, Value};
 
 /// Writes a history as EDN, which [`super::read_file`] reads. Times are microseconds in a history of the simulator, and nanoseconds in
 /// the file.

@@ -21,8 +21,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{InputProblem, LineResult};
-use crate::check::history::{EventKind, History, OperationId, Outcome, ProcessId, Stamp};
-use crate::check::kv::{self, KvHistory, KvModel};
+use crate::history::{EventKind, History, OperationId, Outcome, ProcessId, Stamp};
+use crate::kv::{self, KvHistory, KvModel};
 
 const FORMAT: &str = "raft-sim-history";
 const VERSION: u32 = 1;

@@ -8,8 +8,8 @@ use super::edn::Edn;
 use super::events::{Event, Kind};
 use super::pairs::{self, Pair};
 use super::{LineResult, malformed};
-use crate::check::kv::{Answer, KvHistory, Operation, Value};
-use crate::check::multi_register::{Step, TransactionHistory};
+use crate::kv::{Answer, KvHistory, Operation, Value};
+use crate::multi_register::{Step, TransactionHistory};
 
 /// The name of the register of a test without keys.
 const KEY: &str = "register";

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::edn::Edn;
 use super::events::{Event, Kind};
 use super::{LineResult, malformed};
-use crate::check::history::{History, ProcessId};
+use crate::history::{History, ProcessId};
 
 /// A call, and its completion if the file has one.
 #[derive(Clone, Copy)]

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Action, Answer, KvModel, Operation, mutation_version};
-use crate::check::interner::{Interner, hash_words};
-use crate::check::model::{Access, Call, Register, Seen};
+use crate::interner::{Interner, hash_words};
+use crate::model::{Access, Call, Register, Seen};
 
 /// No token yet.
 const NONE: u32 = u32::MAX;

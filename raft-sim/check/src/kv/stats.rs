@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{Action, Answer, Key, KvHistory};
-use crate::check::history::ProcessId;
-use crate::check::report::HistoryStats;
+use crate::history::ProcessId;
+use crate::report::HistoryStats;
 
 /// Counts the operations of a history, and the reads that returned a value written by other processes only.
 pub fn stats(history: &KvHistory) -> HistoryStats {

@@ -1,6 +1,6 @@
 //! Configurations, packed: one word for base and state, then the bits.
 
-use crate::check::interner::hash_words;
+use crate::interner::hash_words;
 
 /// All configurations seen, by number.
 pub(super) struct Configurations {

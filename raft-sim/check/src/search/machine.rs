@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::interner::{Interner, hash_words};
-use crate::check::model::{Access, Call, Model, Seen};
+use crate::interner::{Interner, hash_words};
+use crate::model::{Access, Call, Model, Seen};
 
 /// Runs operations on numbered states.
 pub(crate) trait Machine {

@@ -1,8 +1,8 @@
 //! The data that a search needs from the start: the operations in order, and the readers and writers of each token.
 
 use super::configuration::Scratch;
-use crate::check::model::{Access, Seen};
-use crate::check::problem::{NEVER, Op, Problem};
+use crate::model::{Access, Seen};
+use crate::problem::{NEVER, Op, Problem};
 
 /// The operations of one search.
 pub(super) struct Plan {

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use raft_sim::check::{FileModel, Verdict, check_file};
+use raft_check::{FileModel, Verdict, check_file};
 
 use crate::length::short_or_full;
 

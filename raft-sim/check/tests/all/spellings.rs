@@ -6,8 +6,8 @@ use std::path::Path;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use proptest::prelude::*;
-use raft_sim::check::kv::{Answer, KvHistory, KvModel, Operation};
-use raft_sim::check::{HistoryFile, HistoryModel, ProcessId, check_history, export, export_edn};
+use raft_check::kv::{Answer, KvHistory, KvModel, Operation};
+use raft_check::{HistoryFile, HistoryModel, ProcessId, check_history, export, export_edn};
 
 /// Values that a careless reader would take for each other, each in some spellings.
 const VALUES: [&[&str]; 8] = [

@@ -1,8 +1,8 @@
 //! Traps that have bitten real checkers, one test each.
 #![allow(clippy::unwrap_used, reason = "the helpers are tests too")]
 
-use raft_sim::check::kv::{Answer, KvHistory, KvModel, Operation, Value, stats};
-use raft_sim::check::{
+use raft_check::kv::{Answer, KvHistory, KvModel, Operation, Value, stats};
+use raft_check::{
     Budget, Call, FileModel, History, HistoryError, Method, Model, OperationId, ProcessId, Stamp, Verdict,
     check, check_file, export, read_history,
 };
@@ -431,17 +431,17 @@ fn a_mutated_history_is_found_out() {
             let Answer::Got { value: Some(value), .. } = rows[late].2.clone() else { panic!("a value") };
             let writer = |row: &Row| {
                 row.1 == Operation::put("a", value.clone())
-                    || matches!(&row.1.action, raft_sim::check::kv::Action::CompareAndSet { new, .. } if *new == value)
+                    || matches!(&row.1.action, raft_check::kv::Action::CompareAndSet { new, .. } if *new == value)
             };
             let index = rows.iter().position(writer).unwrap();
             rows.remove(index);
         }),
         ("a doubled compare-and-set", &|rows| {
             let is_cas = |row: &Row| {
-                matches!(row.1.action, raft_sim::check::kv::Action::CompareAndSet { expected: Some(_), .. })
+                matches!(row.1.action, raft_check::kv::Action::CompareAndSet { expected: Some(_), .. })
             };
             let mut again = rows.iter().find(|row| is_cas(row)).unwrap().clone();
-            if let raft_sim::check::kv::Action::CompareAndSet { new, .. } = &mut again.1.action {
+            if let raft_check::kv::Action::CompareAndSet { new, .. } = &mut again.1.action {
                 *new = "again".into();
             }
             (again.0, again.3, again.4) = (9, 10_000, 10_001);

@@ -1,0 +1,6 @@
+//! The tests of the checker, in one program: each further program would be linked anew.
+
+mod histories;
+mod length;
+mod spellings;
+mod traps;
