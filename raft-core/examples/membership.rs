@@ -36,7 +36,7 @@ struct Cluster {
     epoch: Epoch,
 }
 
-pub(crate) fn main() -> Result<(), Box<dyn Error>> {
+fn main() -> Result<(), Box<dyn Error>> {
     // The incarnation is a random number that is drawn with the data directory.
     let [one, two, three, new_three] = [(1, 10), (2, 20), (3, 30), (3, 31)]
         .map(|(id, incarnation)| Member { id: NodeId(id), incarnation: Incarnation(incarnation) });
@@ -220,4 +220,9 @@ impl Server {
             }
         }
     }
+}
+
+#[test]
+fn a_cluster_grows_replaces_a_member_loses_its_leader_and_is_founded_anew() {
+    main().expect("the example reaches its end");
 }

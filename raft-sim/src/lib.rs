@@ -53,7 +53,6 @@ pub mod explore;
 pub mod failure;
 pub mod kv;
 #[cfg(test)]
-#[path = "../tests/all/length.rs"]
 mod length;
 mod machine;
 pub mod marks;

@@ -5,13 +5,11 @@
 
 use std::process::Command;
 
-#[path = "all/length.rs"]
-mod length;
-
 #[test]
 fn long_the_first_seeds_keep_all_rules() {
+    let is_full = std::env::var_os("RAFT_TESTS").is_some_and(|form| form == "full");
     let seeds: u64 = std::env::var("RAFT_SIM_SEEDS")
-        .map_or(length::short_or_full(16, 60), |text| text.parse().expect("a number of seeds"));
+        .map_or(if is_full { 60 } else { 16 }, |text| text.parse().expect("a number of seeds"));
     let mut hunt = Command::new(env!("CARGO_BIN_EXE_raft-sim"));
     let result = hunt.args(["run", "--until-caught", "--seeds", &format!("0..{seeds}")]).output();
     let result = result.expect("the simulator runs");

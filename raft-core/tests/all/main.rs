@@ -2,8 +2,6 @@
 
 mod abstaining_votes;
 mod deployments;
-mod examples;
-#[path = "../../src/raft/tests/length.rs"]
 mod length;
 mod quorum;
 mod readme;
