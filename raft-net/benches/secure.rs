@@ -1,10 +1,7 @@
 //! Nanoseconds to seal and open a datagram, and to complete a handshake: `cargo bench -p raft-net --bench secure`.
 
-#[path = "../tests/node/secure_world.rs"]
-mod secure_world;
-
 use divan::Bencher;
-use secure_world::*;
+use raft_net_support::secure_world::*;
 
 fn main() {
     divan::main();

@@ -11,20 +11,17 @@
 //!    once the follower's vote is durable.
 #![allow(clippy::unwrap_used, reason = "without its cluster there is nothing to measure")]
 
-#[path = "../tests/node/support.rs"]
-mod node_support;
-
 use std::fmt::Display;
 use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use node_support::Cluster;
 use raft_core::replica::StateMachine;
 use raft_core::snapshot::{Sink, Source, SourceError};
 use raft_core::{Index, NodeId, RoleName};
 use raft_net::{Consistency, Faults, Node, NodeStatus};
+use raft_net_support::nodes::Cluster;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 

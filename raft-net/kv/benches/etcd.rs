@@ -14,17 +14,17 @@
     reason = "a measurement in real time"
 )]
 
-#[path = "../tests/support/mod.rs"]
-mod support;
-
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
-use support::cluster::{Cluster, Directory, eventually, free_ports};
-use support::connection::Connection;
+use raft_net_support::connection::Connection;
+use raft_net_support::ports::free_ports;
+use raft_net_support::waiting::eventually;
+use tempfile::TempDir;
 
+const PROGRAM: &str = env!("CARGO_BIN_EXE_raft-kv");
 const CLIENTS: [usize; 3] = [1, 16, 64];
 const SPAN: Duration = Duration::from_secs(3);
 const VALUE_BYTES: usize = 100;
@@ -41,7 +41,49 @@ trait Store {
     fn kill(&mut self, node: usize);
 }
 
-struct RaftKv(Cluster);
+/// Three processes and their data, which are gone at the end.
+struct Nodes {
+    /// Where they serve HTTP.
+    ports: Vec<u16>,
+    processes: Vec<Child>,
+    _folder: TempDir,
+}
+
+impl Drop for Nodes {
+    fn drop(&mut self) {
+        for process in &mut self.processes {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+}
+
+struct RaftKv(Nodes);
+
+impl RaftKv {
+    fn start() -> RaftKv {
+        let (folder, ports) = (TempDir::new().unwrap(), free_ports(6));
+        let mut init = Command::new(PROGRAM);
+        init.args(["init", "cluster", "--data"]).arg(folder.path());
+        for node in 0..3 {
+            init.arg(format!("--node={}=127.0.0.1:{},127.0.0.1:{}", node + 1, ports[3 + node], ports[node]));
+        }
+        let output = init.output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let serve = |id| {
+            let mut command = Command::new(PROGRAM);
+            command.args(["serve", "--config"]).arg(folder.path().join(format!("node-{id}.toml")));
+            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
+        };
+        let processes = (1..=3).map(serve).collect();
+        let nodes = Nodes { ports: ports[..3].to_vec(), processes, _folder: folder };
+        for port in &nodes.ports {
+            let ready = || Connection::open(*port).and_then(|mut node| node.get("/readyz")).ok();
+            eventually("raft-kv is ready", || ready().filter(|reply| reply.status == 200));
+        }
+        RaftKv(nodes)
+    }
+}
 
 impl Store for RaftKv {
     fn name(&self) -> &'static str {
@@ -49,11 +91,11 @@ impl Store for RaftKv {
     }
 
     fn ports(&self) -> Vec<u16> {
-        self.0.http.clone()
+        self.0.ports.clone()
     }
 
     fn pids(&self) -> Vec<u32> {
-        (1..=3).map(|id| self.0.pid(id)).collect()
+        self.0.processes.iter().map(Child::id).collect()
     }
 
     fn put(&self, key: &str, value: &str) -> (&'static str, String) {
@@ -65,24 +107,26 @@ impl Store for RaftKv {
     }
 
     fn leader(&self) -> Option<usize> {
-        Some(self.0.leader() - 1)
+        self.0.ports.iter().position(|port| {
+            Connection::open(*port).and_then(|mut node| node.get("/state")).is_ok_and(|reply| {
+                let state: serde_json::Value = serde_json::from_slice(&reply.body).unwrap_or_default();
+                state["role"] == "leader"
+            })
+        })
     }
 
     fn kill(&mut self, node: usize) {
-        self.0.kill(node + 1);
+        self.0.processes[node].kill().unwrap();
+        self.0.processes[node].wait().unwrap();
     }
 }
 
-struct Etcd {
-    ports: Vec<u16>,
-    processes: Vec<Child>,
-    _folder: Directory,
-}
+struct Etcd(Nodes);
 
 impl Etcd {
     /// None if it is not installed.
     fn start() -> Option<Etcd> {
-        let (folder, ports) = (Directory::new(), free_ports(6));
+        let (folder, ports) = (TempDir::new().unwrap(), free_ports(6));
         let url = |port: u16| format!("http://127.0.0.1:{port}");
         let peers: Vec<String> = (0..3).map(|node| format!("n{node}={}", url(ports[3 + node]))).collect();
         let mut processes = Vec::new();
@@ -104,18 +148,9 @@ impl Etcd {
             command.arg("--data-dir").arg(folder.path().join(format!("n{node}")));
             processes.push(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().ok()?);
         }
-        let etcd = Etcd { ports: ports[..3].to_vec(), processes, _folder: folder };
+        let etcd = Etcd(Nodes { ports: ports[..3].to_vec(), processes, _folder: folder });
         eventually("etcd has a leader", || etcd.leader());
         Some(etcd)
-    }
-}
-
-impl Drop for Etcd {
-    fn drop(&mut self) {
-        for process in &mut self.processes {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
     }
 }
 
@@ -143,11 +178,11 @@ impl Store for Etcd {
     }
 
     fn ports(&self) -> Vec<u16> {
-        self.ports.clone()
+        self.0.ports.clone()
     }
 
     fn pids(&self) -> Vec<u32> {
-        self.processes.iter().map(Child::id).collect()
+        self.0.processes.iter().map(Child::id).collect()
     }
 
     fn put(&self, key: &str, value: &str) -> (&'static str, String) {
@@ -160,7 +195,7 @@ impl Store for Etcd {
 
     fn leader(&self) -> Option<usize> {
         (0..3).find(|node| {
-            let Ok(reply) = Connection::open(self.ports[*node])
+            let Ok(reply) = Connection::open(self.0.ports[*node])
                 .and_then(|mut node| node.post("/v3/maintenance/status", "{}"))
             else {
                 return false;
@@ -171,8 +206,8 @@ impl Store for Etcd {
     }
 
     fn kill(&mut self, node: usize) {
-        self.processes[node].kill().unwrap();
-        self.processes[node].wait().unwrap();
+        self.0.processes[node].kill().unwrap();
+        self.0.processes[node].wait().unwrap();
     }
 }
 
@@ -256,10 +291,7 @@ fn main() {
             println!("etcd is not installed: apt-get install etcd-server");
             return;
         };
-        let mut cluster = Cluster::init(3);
-        cluster.election_timeout_ms = None;
-        cluster.launch_all();
-        let mut stores: [Box<dyn Store>; 2] = [Box::new(RaftKv(cluster)), Box::new(etcd)];
+        let mut stores: [Box<dyn Store>; 2] = [Box::new(RaftKv::start()), Box::new(etcd)];
         let mut row = 0;
         let mut note = |name: String, store: usize, value: f64, row: usize| {
             if rows.len() <= row {

@@ -8,14 +8,12 @@
 //! by more than the recorder costs. The time of the processors, for the same work, differs less.
 #![allow(clippy::unwrap_used, clippy::float_arithmetic, reason = "a measurement")]
 
-#[path = "../tests/support/mod.rs"]
-mod support;
-
 use std::process::Command;
 
 use serde_json::Value;
-use support::cluster::{Directory, PROGRAM};
+use tempfile::TempDir;
 
+const PROGRAM: &str = env!("CARGO_BIN_EXE_raft-kv");
 const CLIENTS: &str = "16,64";
 const OPERATIONS: &str = "1000";
 
@@ -59,7 +57,7 @@ fn print(name: &str, pairs: impl Iterator<Item = (f64, f64)> + Clone, cost: impl
 }
 
 fn run(is_recorded: bool) -> Run {
-    let recordings = Directory::new();
+    let recordings = TempDir::new().unwrap();
     let mut command = Command::new(PROGRAM);
     command.args(["bench", "-o", "json", "--clients", CLIENTS, "--operations", OPERATIONS]);
     if is_recorded {

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
 
+use raft_net_support::form::short_or_full;
+
 use crate::support::cluster::{Answer, Directory, PROGRAM, eventually, free_ports, try_http};
-use crate::support::common::form::short_or_full;
 use crate::support::gate;
 use crate::support::namespaces::skipped;
 use crate::support::writers::Writers;

@@ -9,8 +9,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use raft_net_support::form::short_or_full;
+
 use crate::support::cluster::{Cluster, eventually, run};
-use crate::support::common::form::short_or_full;
 use crate::support::relay::Relay;
 use crate::support::writers::Writers;
 

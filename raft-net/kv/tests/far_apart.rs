@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use raft_net_support::connection::Connection;
+use raft_net_support::form::{is_full, short_or_full};
 use serde_json::{Value, json};
 
 use crate::support::cluster::{Cluster, eventually, run, try_http_within};
-use crate::support::common::form::{is_full, short_or_full};
-use crate::support::connection::Connection;
 use crate::support::relay::{Relay, Weather};
 
 const ONE_WAY_MS: u64 = 75;

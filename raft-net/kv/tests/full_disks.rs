@@ -2,9 +2,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use raft_net_support::connection::Connection;
+use raft_net_support::form::short_or_full;
+
 use crate::support::cluster::{Cluster, SmallDisk, eventually};
-use crate::support::common::form::short_or_full;
-use crate::support::connection::Connection;
 use crate::support::{gate, namespaces};
 
 /// What the manual allows a data directory beside twice its live data, while no snapshot is written and no node catches up.

@@ -12,9 +12,9 @@ use raft_net::directory::{self, FoundingRecord};
 use raft_net::secure::{
     ClusterSecret, ClusterSecrets, Peer, PrivateKey, PublicKey, Secure, SecureConfig, SessionLimits,
 };
+use raft_net_support::form::short_or_full;
 
 use crate::support::cluster::{Cluster, Lines, eventually};
-use crate::support::common::form::short_or_full;
 use crate::support::dice::Dice;
 use crate::support::gate;
 use crate::support::relay::{Captured, Relay};

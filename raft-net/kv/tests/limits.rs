@@ -5,8 +5,9 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 
+use raft_net_support::form::short_or_full;
+
 use crate::support::cluster::{Cluster, Lines, PROGRAM, allow_many_files, eventually, memory};
-use crate::support::common::form::short_or_full;
 use crate::support::gate;
 
 /// Processor time that a process has used, in hundredths of a second.

@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use raft_net_support::connection::Connection;
+use raft_net_support::form::short_or_full;
+
 use crate::support::cluster::{Cluster, allow_many_files, eventually};
-use crate::support::common::form::short_or_full;
-use crate::support::connection::Connection;
 use crate::support::gate;
 
 /// Clients of each node, each with one command under way all the time. The cluster is busy with a tenth of them.

@@ -5,8 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
+use raft_net_support::form::short_or_full;
+
 use crate::support::cluster::{Cluster, eventually, run};
-use crate::support::common::form::short_or_full;
 
 const NODES: usize = 3;
 

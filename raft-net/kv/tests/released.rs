@@ -3,14 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use raft_core::replica::recording::Reader;
+use raft_net_support::archives::{expected, unpack};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::support::cluster::{Cluster, eventually, refused, run};
-
-#[path = "../../tests/released/archives.rs"]
-mod archives;
-use archives::{expected, unpack};
 
 /// A file that only raft-kv reads.
 fn path(name: &str) -> PathBuf {

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use raft_core::Term;
+use raft_net_support::form::short_or_full;
 use serde_json::Value;
 
 use crate::impostor::Impostor;
 use crate::support::cluster::{Cluster, eventually, run};
-use crate::support::common::form::short_or_full;
 use crate::support::writers::Writers;
 
 /// What a node says of the cluster's safety.

@@ -28,10 +28,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_net_support::form::{is_full, short_or_full};
 use raft_sim::check::{self, Budget, kv::KvModel};
 
 use crate::support::cluster::{eventually, http};
-use crate::support::common::form::{is_full, short_or_full};
 use crate::support::gate;
 use crate::support::relay::Weather;
 use clients::{Clients, Reads};

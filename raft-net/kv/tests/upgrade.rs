@@ -12,10 +12,10 @@
 use std::path::Path;
 
 use raft_core::FeatureLevel;
+use raft_net_support::form::{is_full, short_or_full};
 use serde_json::Value;
 
 use crate::support::cluster::{Cluster, PROGRAM, eventually, run};
-use crate::support::common::form::{is_full, short_or_full};
 use crate::support::writers::Writers;
 
 const NODES: usize = 3;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::support::{Cluster, List};
 use raft_core::replica::{SessionRequest, StopReason as Reason};
 use raft_core::{Index, NodeId, Refused};
 use raft_net::{Consistency, Node, ProposeError, QueryError, StopReason};
+use raft_net_support::nodes::{Cluster, List};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_proposed_anywhere_is_seen_everywhere() {

@@ -13,12 +13,12 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use crate::support::common::form::short_or_full;
-use crate::support::{Cluster, List};
 use raft_core::journal::{JournalConfig, OnDamage};
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{Entry, HardState, NodeId, RestoreError, Span};
 use raft_net::{Consistency, DirectoryError, Node, NodeConfig, StartError, directory};
+use raft_net_support::form::short_or_full;
+use raft_net_support::nodes::{Cluster, List};
 
 const SECTOR: usize = 512;
 

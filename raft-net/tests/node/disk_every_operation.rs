@@ -3,10 +3,10 @@
 //!
 //! The short form tries every fifth operation.
 
-use crate::support::common::form::short_or_full;
-use crate::support::{Cluster, List};
 use raft_core::{NodeId, Span};
 use raft_net::{Consistency, Faults, Node, NodeConfig, NodeStatus, StopReason};
+use raft_net_support::form::short_or_full;
+use raft_net_support::nodes::{Cluster, List};
 
 const COMMANDS: u64 = 24;
 /// With this size, a life has several segments and snapshots.

@@ -5,9 +5,9 @@
 use std::fs;
 use std::time::Duration;
 
-use crate::support::{Cluster, List};
 use raft_core::{ClusterId, NodeId, RestoreError};
 use raft_net::{Consistency, DirectoryError, Node, ProposeError, StartError, StopReason, directory};
+use raft_net_support::nodes::{Cluster, List};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failed_sync_silences_the_node_for_good_and_the_others_go_on() {

@@ -15,7 +15,5 @@ mod released;
 mod secure_hostile;
 mod secure_recovery;
 mod secure_sessions;
-mod secure_world;
 mod snapshots;
-mod support;
 mod tutorial;

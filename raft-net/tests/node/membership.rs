@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::support::{Cluster, List, STEADY_ELECTION_TIMEOUT, free_addresses};
 use raft_core::{ChangeOutcome, Configuration, Member, MembershipRefused, NodeId, Refused, RoleName, Target};
 use raft_net::directory::{self, MemberRecord};
 use raft_net::{ChangeError, Consistency, Contact, Node, NodeConfig};
+use raft_net_support::nodes::{Cluster, List, STEADY_ELECTION_TIMEOUT, free_addresses};
 
 /// How long anything may take here, on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);

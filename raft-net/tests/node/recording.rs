@@ -3,13 +3,13 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::support::List;
 use raft_core::replica::StateMachine;
 use raft_core::replica::recording::Ending;
 use raft_core::snapshot::{Sink, Source, SourceError};
 use raft_core::{Index, NodeId};
 use raft_net::secure::{ClusterSecret, ClusterSecrets};
 use raft_net::{Node, NodeConfig, RecordConfig, directory};
+use raft_net_support::nodes::List;
 use raft_sim::recording::{Replay, replay};
 
 /// A list that adds the time of day if it is asked to: other members have another one.
@@ -61,7 +61,7 @@ async fn replayed(commands: &[&str]) -> Replay {
     let (data, file, id) = (root.path().join("data"), root.path().join("recording"), NodeId(1));
     directory::initialise_set(&[(id, data.clone())]).unwrap();
     let secrets = ClusterSecrets::from(ClusterSecret::generate().unwrap());
-    let address = crate::support::free_addresses(1)[0];
+    let address = raft_net_support::nodes::free_addresses(1)[0];
     let mut config = NodeConfig::new(data, id, address, secrets);
     config.record = Some(RecordConfig {
         file: file.clone(),

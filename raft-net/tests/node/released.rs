@@ -13,14 +13,11 @@ use raft_core::journal::{JournalConfig, OnDamage};
 use raft_core::{FeatureLevel, NodeId, Restored, Span};
 use raft_net::secure::{ClusterSecret, ClusterSecrets};
 use raft_net::{Consistency, Faults, Node, NodeConfig, directory};
+use raft_net_support::archives::{expected, unpack};
+use raft_net_support::nodes::free_addresses;
 use tempfile::TempDir;
 
-use crate::support::free_addresses;
 use store::Store;
-
-#[path = "../released/archives.rs"]
-mod archives;
-use archives::{expected, unpack};
 
 /// The directories of a cluster of b2acc02, unpacked.
 struct Early(TempDir);

@@ -1,10 +1,10 @@
 //! Datagrams from those who mean no good: nothing is accepted, nobody is answered, each is counted by its reason.
 
-use crate::secure_world::*;
-use crate::support::common::form::short_or_full;
 use proptest::prelude::*;
 use raft_core::{ClusterId, Epoch};
 use raft_net::secure::*;
+use raft_net_support::form::short_or_full;
+use raft_net_support::secure_world::*;
 
 /// Hands a datagram to side 1 of a pair, which must drop it for this reason and answer nothing.
 fn assert_dropped(pair: &mut Pair, datagram: &[u8], reason: Dropped) {

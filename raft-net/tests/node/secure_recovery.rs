@@ -1,8 +1,8 @@
 //! Sessions that one side believes in and the other does not have, and how soon they are replaced.
 
-use crate::secure_world::*;
 use raft_core::Span;
 use raft_net::secure::*;
+use raft_net_support::secure_world::*;
 
 /// A second session, of which the datagram that would confirm it is lost: the first side sends in it, the second has
 /// it only on trial and still sends in the first one.

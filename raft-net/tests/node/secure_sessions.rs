@@ -1,9 +1,9 @@
 //! Sessions between members that mean well, over a network that does not.
 
-use crate::secure_world::*;
 use proptest::prelude::*;
 use raft_core::{Boot, Instant, Span};
 use raft_net::secure::*;
+use raft_net_support::secure_world::*;
 
 #[test]
 fn payloads_pass_both_ways_and_agree_on_one_session() {

@@ -4,11 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::support::{Cluster, List, STEADY_ELECTION_TIMEOUT};
 use raft_core::replica::StateMachine;
 use raft_core::snapshot::{Sink, Source, SourceError};
 use raft_core::{Index, NodeId, RoleName};
 use raft_net::{Consistency, Node, NodeConfig, NodeStatus, StopReason, directory};
+use raft_net_support::nodes::{Cluster, List, STEADY_ELECTION_TIMEOUT};
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 /// How long a disk may take for one operation.

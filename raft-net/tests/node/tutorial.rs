@@ -34,7 +34,7 @@ mod program {
     #[tokio::test(flavor = "multi_thread")]
     async fn four_nodes_print_what_the_page_shows() {
         let root = tempfile::tempdir().unwrap();
-        run(root.path(), crate::support::free_addresses(4).try_into().unwrap()).await.unwrap();
+        run(root.path(), raft_net_support::nodes::free_addresses(4).try_into().unwrap()).await.unwrap();
         assert_eq!(PRINTED.take(), super::listing("**Output of `cargo run`**"));
     }
 }

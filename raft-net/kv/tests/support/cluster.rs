@@ -8,11 +8,13 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use raft_net_support::form::is_full;
+pub(crate) use raft_net_support::ports::free_ports;
+use raft_net_support::waiting::TRIES;
+pub(crate) use raft_net_support::waiting::eventually;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::Value;
 
-use super::common::form::is_full;
-pub(crate) use super::common::ports::free_ports;
 pub(crate) use super::disk::SmallDisk;
 use super::gate;
 
@@ -23,9 +25,6 @@ pub(crate) const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
 /// The header of a client that wants JSON.
 pub(crate) const JSON: (&str, &str) = ("Accept", "application/json");
-
-/// Tries of anything that takes a while, 50 ms apart: a minute, on however slow a machine.
-const TRIES: u32 = 1_200;
 
 /// The election timeout of a cluster whose test is not about time. With the program's default, a busy
 /// machine causes elections, and with them answers that the test does not expect.
@@ -114,17 +113,6 @@ pub(crate) fn refused(arguments: &[&str]) -> (i32, String) {
     let output = run(arguments);
     assert!(!output.status.success(), "{arguments:?} succeeded");
     (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&output.stderr).into_owned())
-}
-
-/// Waits for something that takes a while.
-pub(crate) fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    for _ in 0..TRIES {
-        if let Some(done) = attempt() {
-            return done;
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    }
-    panic!("never: {what}");
 }
 
 /// A cluster of processes.

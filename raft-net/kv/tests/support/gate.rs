@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::sync::{Condvar, Mutex};
 
-use super::common::form::is_full;
+use raft_net_support::form::is_full;
 
 /// The tests that have passed the gate.
 struct Inside {

@@ -6,6 +6,7 @@ use raft_core::journal::{Directory, DiskOp, JournalConfig, OnDamage, Recovery};
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{Configuration, Entry, HardState, Incarnation, LogId, Member, NodeId, RestoreError};
 use raft_net::directory;
+use raft_net_support::form::short_or_full;
 use raft_sim::disk::VirtualDisk;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -13,7 +14,6 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Early;
 use super::versions::seal;
-use crate::support::common::form::short_or_full;
 
 /// All that a node has promised. Recovery checks the snapshot's content against the digest in its metadata.
 #[derive(Debug, PartialEq)]

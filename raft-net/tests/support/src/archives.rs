@@ -1,16 +1,16 @@
-//! The files in this folder, for the tests of the library and of the service.
+//! The files in `raft-net/tests/released`, for the tests of the library and of the service.
 
 use std::path::{Path, PathBuf};
 
 fn path(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../released").join(name)
 }
 
-pub(crate) fn unpack(archive: &str, into: &Path) {
+pub fn unpack(archive: &str, into: &Path) {
     let file = std::fs::File::open(path(archive)).unwrap();
     tar::Archive::new(flate2::read::GzDecoder::new(file)).unpack(into).unwrap();
 }
 
-pub(crate) fn expected(name: &str) -> serde_json::Value {
+pub fn expected(name: &str) -> serde_json::Value {
     serde_json::from_slice(&std::fs::read(path(name)).unwrap()).unwrap()
 }

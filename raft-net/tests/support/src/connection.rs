@@ -4,27 +4,35 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-pub(crate) struct Connection(BufReader<TcpStream>);
+pub struct Connection(BufReader<TcpStream>);
 
 /// What was answered.
-pub(crate) struct Reply {
-    pub(crate) status: u16,
+pub struct Reply {
+    pub status: u16,
     /// The server says when to come again.
-    pub(crate) has_advice: bool,
-    pub(crate) body: Vec<u8>,
+    pub has_advice: bool,
+    pub body: Vec<u8>,
 }
 
 impl Connection {
-    pub(crate) fn open(port: u16) -> std::io::Result<Connection> {
+    pub fn open(port: u16) -> std::io::Result<Connection> {
         let stream = TcpStream::connect(("127.0.0.1", port))?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(Duration::from_secs(30)))?;
         Ok(Connection(BufReader::new(stream)))
     }
 
-    pub(crate) fn post(&mut self, path: &str, text: &str) -> std::io::Result<Reply> {
+    pub fn get(&mut self, path: &str) -> std::io::Result<Reply> {
+        self.ask("GET", path, "")
+    }
+
+    pub fn post(&mut self, path: &str, text: &str) -> std::io::Result<Reply> {
+        self.ask("POST", path, text)
+    }
+
+    fn ask(&mut self, method: &str, path: &str, text: &str) -> std::io::Result<Reply> {
         let head =
-            format!("POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n", text.len());
+            format!("{method} {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n", text.len());
         self.0.get_mut().write_all((head + text).as_bytes())?;
         let (mut line, mut status, mut length, mut has_advice) = (String::new(), 0, 0, false);
         loop {

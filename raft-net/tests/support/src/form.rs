@@ -1,7 +1,7 @@
 //! A test with `long_` in its name has a short form, and a full form that `RAFT_TESTS=full` selects.
 
 /// Whether long tests run in their full form.
-pub(crate) fn is_full() -> bool {
+pub fn is_full() -> bool {
     match std::env::var_os("RAFT_TESTS") {
         None => false,
         Some(form) if form.is_empty() => false,
@@ -11,6 +11,6 @@ pub(crate) fn is_full() -> bool {
 }
 
 /// The first value in the short form, the second in the full form.
-pub(crate) fn short_or_full<T>(short: T, full: T) -> T {
+pub fn short_or_full<T>(short: T, full: T) -> T {
     if is_full() { full } else { short }
 }

@@ -1,4 +1,10 @@
-//! What the tests of the library and the tests of the service share.
+//! What the tests and benchmarks of raft-net and raft-kv share.
+#![allow(missing_docs, clippy::unwrap_used, reason = "helpers of tests, which fail where they can't go on")]
 
-pub(crate) mod form;
-pub(crate) mod ports;
+pub mod archives;
+pub mod connection;
+pub mod form;
+pub mod nodes;
+pub mod ports;
+pub mod secure_world;
+pub mod waiting;

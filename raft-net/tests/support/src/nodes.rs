@@ -1,8 +1,4 @@
 //! Clusters in one process: real sockets on loopback, real files in a temporary directory.
-#![allow(unreachable_pub, dead_code, reason = "each test file uses its part of this")]
-
-#[path = "../common/mod.rs"]
-pub(crate) mod common;
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -150,6 +146,6 @@ impl Cluster {
 
 /// Addresses that no other test gets.
 pub fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    let ports = common::ports::free_ports(count as u16);
+    let ports = crate::ports::free_ports(count as u16);
     ports.into_iter().map(|port| (Ipv4Addr::LOCALHOST, port).into()).collect()
 }

@@ -19,7 +19,7 @@ struct Claimed {
 static CLAIMED: Mutex<Claimed> = Mutex::new(Claimed { claims: Vec::new(), unused: 0..0 });
 
 /// So many ports in a row, free for TCP and UDP.
-pub(crate) fn free_ports(count: u16) -> Vec<u16> {
+pub fn free_ports(count: u16) -> Vec<u16> {
     assert!(count < BLOCK, "a block has {BLOCK} ports");
     let mut claimed = CLAIMED.lock().unwrap_or_else(PoisonError::into_inner);
     if claimed.unused.len() < usize::from(count) {

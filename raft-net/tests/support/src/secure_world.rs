@@ -1,6 +1,4 @@
 //! Members that exchange datagrams by hand.
-// Each test binary uses its part; helpers of tests may unwrap like tests.
-#![allow(dead_code, unreachable_pub, clippy::unwrap_used)]
 
 use std::net::SocketAddr;
 
@@ -64,6 +62,12 @@ pub struct Pair {
     pub captured: Vec<(usize, Vec<u8>)>,
     /// What arrived, with the side where.
     pub heard: Vec<(usize, Vec<u8>)>,
+}
+
+impl Default for Pair {
+    fn default() -> Pair {
+        Pair::new()
+    }
 }
 
 impl Pair {
