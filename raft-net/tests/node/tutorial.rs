@@ -1,22 +1,15 @@
 //! The listings of `docs/tutorial.md`, and its four nodes. `docs/tutorial/tickets/` is the reader's crate at
-//! the end of the page, and `docs/tutorial/first_hall.rs` is its `src/hall.rs` before the fix. raft-sim's
+//! the end of the page, and `docs/tutorial/first/src/hall.rs` is its `src/hall.rs` before the fix. raft-sim's
 //! tests run its simulated test, and `.ci/tutorial` follows the page with cargo.
-#![allow(unreachable_pub, reason = "in the reader's crate, these items are public")]
-
-#[allow(dead_code, reason = "only the simulated test calls `sold`")]
-#[path = "../../../docs/tutorial/tickets/src/lib.rs"]
-mod tickets;
 
 const PAGE: &str = include_str!("../../../docs/tutorial.md");
-const FIRST_HALL: &str = include_str!("../../../docs/tutorial/first_hall.rs");
+const FIRST_HALL: &str = include_str!("../../../docs/tutorial/first/src/hall.rs");
 
 /// The reader's program, with the `println!` of this module.
 #[allow(dead_code, reason = "`main` has fixed ports, so the test calls `run`")]
 #[allow(clippy::wildcard_enum_match_arm, reason = "the reader's crate has no such lint")]
 mod program {
     use std::cell::RefCell;
-
-    use super::tickets;
 
     thread_local! {
         static PRINTED: RefCell<String> = const { RefCell::new(String::new()) };

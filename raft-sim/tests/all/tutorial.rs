@@ -1,10 +1,7 @@
 //! The simulated test of `docs/tutorial.md`, before and after the fix. raft-net's tests compare the page's
 //! listings with the files in `docs/tutorial/`.
-#![allow(unreachable_pub, reason = "in the reader's crate, these items are public")]
 
 mod either;
-#[path = "../../../docs/tutorial/tickets/src/lib.rs"]
-mod tickets;
 
 use std::path::Path;
 use std::process::Command;

@@ -7,12 +7,8 @@ use std::fmt;
 
 use raft_core::replica::PlainMachine;
 use serde::{Deserialize, Deserializer, Serialize};
-
-use super::tickets::{self, Reply};
-pub(super) use super::tickets::{Command, SEATS};
-
-#[path = "../../../../docs/tutorial/first_hall.rs"]
-mod first;
+use tickets::Reply;
+pub(super) use tickets::{Command, SEATS};
 
 pub(super) const FIRST: &str = "TUTORIAL_FIRST_HALL";
 
@@ -20,7 +16,7 @@ pub(super) const FIRST: &str = "TUTORIAL_FIRST_HALL";
 #[derive(Clone, Serialize)]
 #[serde(untagged)]
 pub(super) enum Hall {
-    First(first::Hall),
+    First(first_tickets::Hall),
     Fixed(tickets::Hall),
 }
 
@@ -41,7 +37,7 @@ impl Hall {
 impl Default for Hall {
     fn default() -> Hall {
         if IS_FIRST.get() {
-            Hall::First(first::Hall::default())
+            Hall::First(first_tickets::Hall::default())
         } else {
             Hall::Fixed(tickets::Hall::default())
         }
@@ -51,7 +47,7 @@ impl Default for Hall {
 impl<'de> Deserialize<'de> for Hall {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Hall, D::Error> {
         match IS_FIRST.get() {
-            true => first::Hall::deserialize(input).map(Hall::First),
+            true => first_tickets::Hall::deserialize(input).map(Hall::First),
             false => tickets::Hall::deserialize(input).map(Hall::Fixed),
         }
     }
