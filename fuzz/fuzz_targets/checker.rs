@@ -1,3 +1,3 @@
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| fuzz::checker::run(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| fuzz_harness::checker::run(input));

@@ -1,3 +1,3 @@
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| fuzz::history_read::run(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| fuzz_harness::history_read::run(input));

@@ -4,10 +4,9 @@
 //! The input is a head of one byte, and then operations of six bytes each: what, its value, when it is called, when it
 //! takes effect and returns, how it ends, and with which lie.
 
-use raft_sim::check::kv::{Answer, KvHistory, KvModel, Operation, Value};
-use raft_sim::check::{Budget, ProcessId, Report, Stamp, Verdict, check};
+use raft_check::kv::{Answer, KvHistory, KvModel, Operation, Value};
+use raft_check::{Budget, ProcessId, Report, Stamp, Verdict, check};
 
-#[path = "../../raft-sim/tests/all/check_brute_force/oracle.rs"]
 pub mod oracle;
 
 use oracle::{Held, Plain, audit, brute_force, claimed, honest, items, show};

@@ -1,6 +1,6 @@
 //! Any bytes as the file of a history, in each model: they are read or refused, and no way of saving them changes that.
 
-use raft_sim::check::{HistoryFile, HistoryModel};
+use raft_check::{HistoryFile, HistoryModel};
 
 /// A longer history may take long to check.
 const OPERATIONS_MAX: usize = 12;

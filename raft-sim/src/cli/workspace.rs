@@ -15,13 +15,14 @@ use super::checkout::{source_root, target_directory};
 use super::hint;
 use switches::Switched;
 
-/// The copied files: everything that the build and the tests of the core read.
-const SOURCES: [&str; 9] = [
+/// The copied files: all members of the workspace, and everything else that the build and the tests of the core read.
+const SOURCES: [&str; 10] = [
     "Cargo.toml",
     "Cargo.lock",
     "clippy.toml",
     "README.md",
     "docs",
+    "fuzz/harness",
     "raft-core",
     "raft-sim",
     "raft-net",

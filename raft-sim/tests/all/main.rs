@@ -1,11 +1,7 @@
 //! The tests of raft-sim's library and program, in one program: each further one would compile the generic
 //! simulator again. Only `tests/hunt.rs` stands apart, since `cargo mutants` builds it for every mutant.
 
-#[path = "../../../fuzz/src/lib.rs"]
-pub mod fuzz;
-
 mod bugs;
-mod check_brute_force;
 mod check_edn;
 #[cfg(feature = "cli")]
 mod cli;
@@ -16,8 +12,6 @@ mod explore;
 mod faults;
 #[cfg(feature = "cli")]
 mod fleet;
-mod fuzz_bytes;
-mod fuzz_regressions;
 mod host;
 mod leases;
 mod length;

@@ -1,8 +1,8 @@
 //! A brute force that shares nothing with the checker: every order of every subset, tried in turn. The random tests and
 //! the fuzz target `checker` compare the two.
 
-use raft_sim::check::kv::{Action, Answer, KvHistory, KvModel, Operation, Value};
-use raft_sim::check::{Call, Counterexample, Model, OperationId, Outcome, Record, Stamp};
+use raft_check::kv::{Action, Answer, KvHistory, KvModel, Operation, Value};
+use raft_check::{Call, Counterexample, Model, OperationId, Outcome, Record, Stamp};
 
 /// What the brute force knows of an operation.
 #[derive(Clone)]

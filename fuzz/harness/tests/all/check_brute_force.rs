@@ -1,10 +1,10 @@
 //! The checker against a brute force that shares nothing with it: every order of every subset, tried in turn.
 #![allow(clippy::unwrap_used, reason = "the helpers are tests too")]
 
-use raft_sim::check::kv::{Action, Answer, KvHistory, KvModel, Operation, Value};
-use raft_sim::check::{Budget, ProcessId, Stamp, Verdict, check};
+use fuzz_harness::checker::oracle::{Plain, audit, brute_force, claimed, honest, items, show};
+use raft_check::kv::{Action, Answer, KvHistory, KvModel, Operation, Value};
+use raft_check::{Budget, ProcessId, Stamp, Verdict, check};
 
-use crate::fuzz::checker::oracle::{Plain, audit, brute_force, claimed, honest, items, show};
 use crate::length::short_or_full;
 
 /// A small random generator (xorshift64*): the same numbers everywhere.

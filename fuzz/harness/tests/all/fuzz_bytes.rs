@@ -1,8 +1,7 @@
 //! A fuzzer's bytes are the decisions of a run: a changed byte changes nothing that was decided before it.
 
+use fuzz_harness::cluster::{HEAD_BYTES, simulate};
 use raft_sim::run::RunReport;
-
-use crate::fuzz::cluster::{HEAD_BYTES, simulate};
 
 /// Five nodes, every fault of the network, a power loss and a partition. No drawn crashes: those are a decision at every
 /// action, and nearly always "no", so few of their bytes would change anything.

@@ -4,11 +4,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::fuzz;
-
 /// The inputs of a kind, by target: (target, file). A directory that is no target's would be forgotten, so it fails.
 fn inputs(kind: &str) -> Vec<(String, PathBuf)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz").join(kind);
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(kind);
     let list = |path: &Path| -> Vec<PathBuf> {
         let entries = fs::read_dir(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         let mut paths: Vec<PathBuf> = entries.map(|entry| entry.expect("it can be listed").path()).collect();
@@ -18,7 +16,11 @@ fn inputs(kind: &str) -> Vec<(String, PathBuf)> {
     let mut inputs = Vec::new();
     for folder in list(&root).into_iter().filter(|path| path.is_dir()) {
         let target = folder.file_name().expect("a name").to_string_lossy().into_owned();
-        assert!(fuzz::TARGETS.iter().any(|(name, _)| *name == target), "{} is no target", folder.display());
+        assert!(
+            fuzz_harness::TARGETS.iter().any(|(name, _)| *name == target),
+            "{} is no target",
+            folder.display()
+        );
         inputs.extend(list(&folder).into_iter().map(|file| (target.clone(), file)));
     }
     inputs
@@ -27,7 +29,7 @@ fn inputs(kind: &str) -> Vec<(String, PathBuf)> {
 fn replay(kind: &str) -> Vec<String> {
     let mut replayed = Vec::new();
     for (target, file) in inputs(kind) {
-        let run = fuzz::TARGETS.iter().find(|(name, _)| *name == target).expect("checked above").1;
+        let run = fuzz_harness::TARGETS.iter().find(|(name, _)| *name == target).expect("checked above").1;
         let input = fs::read(&file).expect("it can be read");
         if std::panic::catch_unwind(|| run(&input)).is_err() {
             panic!("{} fails; what it says is above", file.display());
@@ -45,7 +47,7 @@ fn what_was_found_once_stays_fixed() {
 #[test]
 fn every_target_has_inputs_to_start_from_and_they_pass() {
     let replayed = replay("seeds");
-    for (target, _) in fuzz::TARGETS {
+    for (target, _) in fuzz_harness::TARGETS {
         assert!(replayed.iter().any(|name| name == target), "no seeds for {target}");
     }
 }
@@ -53,7 +55,7 @@ fn every_target_has_inputs_to_start_from_and_they_pass() {
 /// What a leader does with snapshots is many steps away from a start: the fuzzer is given the way there.
 #[test]
 fn the_seeds_of_core_steps_reach_every_situation() {
-    use fuzz::core_steps::{Situation, situations};
+    use fuzz_harness::core_steps::{Situation, situations};
     let mut reached = std::collections::BTreeMap::new();
     for (_, file) in inputs("seeds").into_iter().filter(|(target, _)| target == "core_steps") {
         for situation in situations(&fs::read(&file).expect("it can be read")) {
@@ -72,7 +74,7 @@ fn the_seeds_of_cluster_change_the_members() {
     let mut all = Counts::default();
     for (_, file) in inputs("seeds").into_iter().filter(|(target, _)| target == "cluster") {
         let input = fs::read(&file).expect("it can be read");
-        all.add_all(&fuzz::cluster::simulate(&input, false).counts);
+        all.add_all(&fuzz_harness::cluster::simulate(&input, false).counts);
     }
     let [changes, handovers, wipes] =
         [Effect::ChangesDone, Effect::HandoversDone, Effect::Wiped].map(|effect| all.get(effect));
@@ -85,9 +87,9 @@ fn the_seeds_of_cluster_change_the_members() {
 #[test]
 fn the_seeds_of_journal_recover_hold_snapshots() {
     let seeds = inputs("seeds").into_iter().filter(|(target, _)| target == "journal_recover");
-    let mut all = fuzz::journal_recover::SnapshotCounts::default();
+    let mut all = fuzz_harness::journal_recover::SnapshotCounts::default();
     for (_, file) in seeds {
-        let one = fuzz::journal_recover::count_snapshots(&fs::read(&file).expect("it can be read"));
+        let one = fuzz_harness::journal_recover::count_snapshots(&fs::read(&file).expect("it can be read"));
         all.installed += one.installed;
         all.taken += one.taken;
         all.begun += one.begun;

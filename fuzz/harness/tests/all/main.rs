@@ -1,0 +1,6 @@
+//! The tests that use the fuzz targets, in one program: each further program would be linked anew.
+
+mod check_brute_force;
+mod fuzz_bytes;
+mod fuzz_regressions;
+mod length;
