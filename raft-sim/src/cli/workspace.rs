@@ -15,7 +15,7 @@ use super::checkout::{source_root, target_directory};
 use super::hint;
 use switches::Switched;
 
-/// The copied files: all members of the workspace, and everything else that the build and the tests of the core read.
+/// The copied files: all crates that the workspace names, and everything else that the build and the tests of the core read.
 const SOURCES: [&str; 10] = [
     "Cargo.toml",
     "Cargo.lock",
