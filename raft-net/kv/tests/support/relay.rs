@@ -43,7 +43,6 @@ pub(crate) struct Counts {
 /// A datagram as it was sent.
 #[derive(Clone, Debug)]
 pub(crate) struct Captured {
-    pub(crate) from: usize,
     pub(crate) to: usize,
     pub(crate) bytes: Vec<u8>,
 }
@@ -283,7 +282,7 @@ impl Shared {
         }
         let mut captured = self.captured.lock().unwrap();
         if captured.len() < max {
-            captured.push(Captured { from: leg.from, to: leg.to, bytes: bytes.to_vec() });
+            captured.push(Captured { to: leg.to, bytes: bytes.to_vec() });
         }
     }
 
