@@ -57,7 +57,6 @@ pub mod failure;
 mod faults;
 pub mod kv;
 #[cfg(test)]
-#[path = "../tests/all/length.rs"]
 mod length;
 mod machine;
 pub mod marks;

@@ -1,15 +1,8 @@
 //! The tests of raft-sim's library and program, in one program: each further one would compile the generic
 //! simulator again. Only `tests/hunt.rs` stands apart, since `cargo mutants` builds it for every mutant.
 
-#[path = "../../../fuzz/src/lib.rs"]
-pub mod fuzz;
-
 mod bugs;
-mod check_brute_force;
 mod check_edn;
-mod check_histories;
-mod check_spellings;
-mod check_traps;
 #[cfg(feature = "cli")]
 mod cli;
 #[cfg(feature = "cli")]
@@ -19,8 +12,6 @@ mod explore;
 mod faults;
 #[cfg(feature = "cli")]
 mod fleet;
-mod fuzz_bytes;
-mod fuzz_regressions;
 mod host;
 mod house;
 mod leases;

@@ -1,0 +1,295 @@
+//! Histories in files: in Jepsen's formats, and in our own. The content tells the format, and the name of a file does not.
+
+mod bytes;
+mod edn;
+mod events;
+mod export;
+mod jsonl;
+mod meanings;
+mod pairs;
+
+use std::fmt;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+pub use export::export_edn;
+pub use jsonl::export;
+
+use super::history::{HistoryError, Outcome};
+use super::kv::{KvHistory, KvModel, stats};
+use super::multi_register::{MultiRegister, TransactionHistory};
+use super::report::Report;
+use super::{Budget, check, text};
+
+/// What the clients of a recorded history used.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum HistoryModel {
+    /// Strings by key, each initially empty: `:get`, `:put` and `:append`. A history of registers is taken too.
+    Kv,
+    /// The same, checked as one object.
+    KvNopart,
+    /// Registers, initially nil: `:read`, `:write` and `:cas`.
+    Register,
+    /// A lock, initially free: `:acquire` and `:release`.
+    Mutex,
+    /// Registers that a `:txn` reads and writes at once. All begin as nil, or all as 0.
+    MultiRegister,
+}
+
+impl std::str::FromStr for HistoryModel {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<HistoryModel, String> {
+        match name {
+            "kv" => Ok(HistoryModel::Kv),
+            "kv-nopart" => Ok(HistoryModel::KvNopart),
+            "etcd" | "register" | "cas-register" => Ok(HistoryModel::Register),
+            "mutex" => Ok(HistoryModel::Mutex),
+            "multi-register" => Ok(HistoryModel::MultiRegister),
+            other => Err(format!(
+                "no model is called {other:?}; use kv, kv-nopart or etcd, or mutex or multi-register"
+            )),
+        }
+    }
+}
+
+impl From<FileModel> for HistoryModel {
+    fn from(model: FileModel) -> HistoryModel {
+        match model {
+            FileModel::Kv => HistoryModel::Kv,
+            FileModel::KvNopart => HistoryModel::KvNopart,
+            FileModel::Etcd => HistoryModel::Register,
+        }
+    }
+}
+
+/// A history that was read from a file, with its model.
+///
+/// ```
+/// use raft_check::{HistoryFile, HistoryModel};
+///
+/// let text = "0 :invoke :acquire nil\n0 :ok :acquire nil\n1 :invoke :acquire nil\n1 :ok :acquire nil\n";
+/// let report = HistoryFile::parse(text.into(), HistoryModel::Mutex)?.check();
+/// assert!(report.verdict.violation().is_some());
+/// # Ok::<(), raft_check::InputError>(())
+/// ```
+#[derive(Clone, Debug)]
+pub struct HistoryFile(Content);
+
+/// The operations of a [`HistoryFile`].
+#[derive(Clone, Debug)]
+pub enum Content {
+    /// Each is on one key.
+    Keys(KvHistory, KvModel),
+    /// Each is on several registers.
+    Transactions(TransactionHistory),
+}
+
+impl HistoryFile {
+    /// Reads a file in UTF-8 or UTF-16, which may be compressed with gzip. `docs/histories.md` has the formats and the limits.
+    ///
+    /// # Errors
+    /// The file can't be read, or is no history of this model.
+    pub fn read(path: impl AsRef<Path>, model: HistoryModel) -> Result<HistoryFile, InputError> {
+        let path = path.as_ref();
+        let problem = InputProblem::Unreadable;
+        let bytes = bytes::read(path).map_err(|error| InputError {
+            path: path.into(),
+            line: None,
+            problem: problem(error),
+        })?;
+        HistoryFile::parse(bytes, model).map_err(|error| InputError { path: path.into(), ..error })
+    }
+
+    /// Reads the content of a file that is not compressed.
+    ///
+    /// # Errors
+    /// It is no history of this model.
+    pub fn parse(bytes: Vec<u8>, model: HistoryModel) -> Result<HistoryFile, InputError> {
+        let text = text::decode(bytes).map_err(|(line, what)| malformed(line, what));
+        text.and_then(|text| content(&text, model)).map(HistoryFile).map_err(in_memory)
+    }
+
+    /// The number of operations, and of those that were answered.
+    #[must_use]
+    pub fn operations(&self) -> (usize, usize) {
+        fn count<O, A>(history: &super::History<O, A>) -> (usize, usize) {
+            let answered =
+                history.records().iter().filter(|record| matches!(record.outcome, Outcome::Ok { .. }));
+            (history.len(), answered.count())
+        }
+        match &self.0 {
+            Content::Keys(history, _) => count(history),
+            Content::Transactions(history) => count(history),
+        }
+    }
+
+    /// Checks the history, with the default budget.
+    #[must_use]
+    pub fn check(&self) -> Report {
+        match &self.0 {
+            Content::Keys(history, model) => check_history(history, model),
+            Content::Transactions(history) => MultiRegister::of(history).check(history),
+        }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn content(&self) -> &Content {
+        &self.0
+    }
+}
+
+fn content(text: &str, model: HistoryModel) -> LineResult<Content> {
+    let (history, kv_model) = if jsonl::is_it(text) {
+        if matches!(model, HistoryModel::Mutex | HistoryModel::MultiRegister) {
+            return Err(malformed(1, "a history in JSON has keys and values; use --model kv"));
+        }
+        jsonl::read(text)?
+    } else {
+        let events = events::read(text)?;
+        match model {
+            HistoryModel::Kv | HistoryModel::KvNopart
+                if events.is_empty() || meanings::are_of_strings(&events) =>
+            {
+                (meanings::strings(&events)?, KvModel::starting_with(""))
+            }
+            HistoryModel::Kv | HistoryModel::KvNopart | HistoryModel::Register => {
+                (meanings::registers(&events)?, KvModel::new())
+            }
+            HistoryModel::Mutex => (meanings::mutex(&events)?, KvModel::starting_with(meanings::FREE)),
+            HistoryModel::MultiRegister => return meanings::transactions(&events).map(Content::Transactions),
+        }
+    };
+    Ok(Content::Keys(
+        history,
+        if model == HistoryModel::KvNopart { kv_model.without_parts() } else { kv_model },
+    ))
+}
+
+/// The models of [`read_file`]. [`HistoryModel`] has more.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FileModel {
+    /// Strings by key, checked key by key.
+    Kv,
+    /// The same, checked as one object.
+    KvNopart,
+    /// Registers, as in Jepsen's etcd test.
+    Etcd,
+}
+
+impl std::str::FromStr for FileModel {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<FileModel, String> {
+        match name {
+            "kv" => Ok(FileModel::Kv),
+            "kv-nopart" => Ok(FileModel::KvNopart),
+            "etcd" => Ok(FileModel::Etcd),
+            other => Err(format!("no model is called {other:?}; use kv, kv-nopart or etcd")),
+        }
+    }
+}
+
+/// Why a file can't be checked.
+#[derive(Debug)]
+pub struct InputError {
+    /// The file.
+    pub path: PathBuf,
+    /// The line, from 1 on; `None` if the file can't be read at all.
+    pub line: Option<u64>,
+    /// The problem, and how to solve it.
+    pub problem: InputProblem,
+}
+
+/// The problem of a line or a file.
+#[derive(Debug)]
+pub enum InputProblem {
+    /// The file can't be read.
+    Unreadable(std::io::Error),
+    /// The line is not in the format. The text names the expected format.
+    Malformed(String),
+    /// The line is well-formed, but can't follow the lines before it.
+    Impossible(HistoryError),
+}
+
+impl fmt::Display for InputProblem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            InputProblem::Unreadable(error)
+                if matches!(error.kind(), ErrorKind::FileTooLarge | ErrorKind::OutOfMemory) =>
+            {
+                write!(f, "can't be read: {error}; split the history by key")
+            }
+            InputProblem::Unreadable(error) => {
+                write!(f, "can't be read: {error}; check the path and the format")
+            }
+            InputProblem::Malformed(what) => write!(f, "{what}"),
+            InputProblem::Impossible(error) => write!(f, "{error}"),
+        }
+    }
+}
+
+impl fmt::Display for InputError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.line {
+            Some(line) => write!(f, "{}:{line}: {}", self.path.display(), self.problem),
+            None => write!(f, "{}: {}", self.path.display(), self.problem),
+        }
+    }
+}
+
+impl std::error::Error for InputError {}
+
+impl From<HistoryError> for InputProblem {
+    fn from(error: HistoryError) -> InputProblem {
+        InputProblem::Impossible(error)
+    }
+}
+
+/// The result of a reader of lines. An error has the number of the line, and its problem.
+type LineResult<T> = Result<T, (u64, InputProblem)>;
+
+fn malformed(line: u64, what: impl Into<String>) -> (u64, InputProblem) {
+    (line, InputProblem::Malformed(what.into()))
+}
+
+fn in_memory((line, problem): (u64, InputProblem)) -> InputError {
+    InputError { path: PathBuf::from("(memory)"), line: Some(line), problem }
+}
+
+/// Reads and checks a file, with the default budget.
+///
+/// # Errors
+/// The file can't be read, or is no history.
+pub fn check_file(path: impl AsRef<Path>, model: FileModel) -> Result<Report, InputError> {
+    let (history, kv_model) = read_file(path, model)?;
+    Ok(check_history(&history, &kv_model))
+}
+
+/// Checks a history that was read, with the default budget.
+#[must_use]
+pub fn check_history(history: &KvHistory, model: &KvModel) -> Report {
+    let report = check(model.clone(), history, Budget::default());
+    Report { stats: stats(history), ..report }
+}
+
+/// Reads a file, as [`HistoryFile::read`] does.
+///
+/// # Errors
+/// The file can't be read, or is no history.
+pub fn read_file(path: impl AsRef<Path>, model: FileModel) -> Result<(KvHistory, KvModel), InputError> {
+    match HistoryFile::read(path, model.into())?.0 {
+        Content::Keys(history, model) => Ok((history, model)),
+        Content::Transactions(_) => unreachable!("no `FileModel` has transactions"),
+    }
+}
+
+/// Reads a history in our own format from memory.
+///
+/// # Errors
+/// The text is no history.
+pub fn read_history(text: &str) -> Result<(KvHistory, KvModel), InputError> {
+    jsonl::read(text).map_err(in_memory)
+}
