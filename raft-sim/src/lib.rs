@@ -43,6 +43,7 @@
 pub mod check;
 pub mod choices;
 mod clients;
+mod cluster;
 mod compat;
 pub mod counts;
 pub mod disk;
@@ -66,6 +67,7 @@ pub mod page;
 mod plan;
 pub mod recording;
 mod replicas;
+mod rules;
 pub mod run;
 pub mod schedule;
 pub mod shrink;

@@ -2,14 +2,12 @@
 
 mod actions;
 mod aimed;
-mod answers;
 mod bad_link;
 mod capacity;
-mod changes;
+mod configurations;
 mod datagrams;
 mod disks;
 mod divergence;
-mod elections;
 mod excuses;
 mod faults;
 mod flaky;
@@ -17,57 +15,41 @@ mod foreign;
 mod founding;
 mod further;
 mod growth;
-mod handover;
-mod headway;
 mod healing;
 mod hosts;
 mod late_news;
-mod leases;
 mod lifecycle;
 mod liveness;
 mod load;
 mod lost_quorum;
-mod memory;
-mod node;
-mod office;
 mod operator;
-mod outcomes;
-mod physics;
-mod priority;
-mod promises;
 mod quiescence;
 mod receiving;
 mod records;
-mod refusals;
-mod rejoining;
 mod requests;
-mod reserve;
-mod roll;
-mod room;
 mod rot;
-mod rounds;
 mod set_back;
 mod snapshots;
-mod stalls;
 mod state_damage;
 mod succession;
-mod throughput;
-mod timers;
 mod twin;
 mod versions;
-mod view;
-mod waste;
 mod wipe;
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use raft_core::replica::SessionRequest;
-use raft_core::{Configuration, Epoch, Incarnation, Index, Instant, Member, MemberSet, NodeId};
+use raft_core::{Configuration, Epoch, Incarnation, Member, NodeId};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::choices::Stream;
 use crate::clients::{Asker, Clients, Request, Servers};
+use crate::cluster::changes::OpenChanges;
+use crate::cluster::node::{Node, Process, initialised};
+use crate::cluster::phase::{Phase, Stage};
+use crate::cluster::roll::Roll;
+use crate::cluster::versions::Versions;
+use crate::cluster::{Cluster, Scene};
 use crate::counts::Effect;
 use crate::disk::VirtualDisk;
 use crate::env::{Crash, Env, Event};
@@ -76,36 +58,40 @@ use crate::exemptions::Exemption;
 use crate::failure::Breach;
 use crate::faults::Processes;
 use crate::marks::Watch;
-use crate::measures::Measures;
 use crate::oracle::Oracles;
+use crate::rules::Rules;
+use crate::rules::fact::Fact;
+use crate::rules::notes::Figures;
 use crate::schedule::{Fault, nodes_of};
-use crate::swarm::{self, Deployment};
+use crate::swarm;
+use crate::swarm::Deployment;
 use crate::workload::OperationHandle;
 use crate::world::{Findings, Hosts};
-
 use aimed::Again;
-use elections::Elections;
 use excuses::Excuses;
 use late_news::LateNews;
-use liveness::{Phase, Stage};
 use load::Load;
-use lost_quorum::LostQuorum;
-use node::{Node, Process, initialised};
 use operator::Operator;
-use outcomes::Outcomes;
-use roll::Roll;
 use set_back::Copy;
-use throughput::Throughput;
 use twin::Twin;
-use versions::Versions;
-use waste::Waste;
 
 /// The id of the first learner that never runs.
 const ABSENT: u64 = 100;
 
-/// The replicas of a run, and what is known of them.
+/// The replicas of a run, with their host, their faults and their rules.
 #[derive(Clone, Debug)]
-pub(crate) struct Cluster<'s> {
+pub(crate) struct Replicas<'s> {
+    cluster: Cluster<'s>,
+    rules: Rules,
+    faults: Faults<'s>,
+    watch: Watch,
+    /// Starts replicas with the empty state machine.
+    program: Rc<dyn Program + 's>,
+}
+
+/// The state of the faults.
+#[derive(Clone, Debug)]
+struct Faults<'s> {
     /// For the bad link of the healed core.
     bad_link_stream: Stream,
     /// For the messages of another cluster.
@@ -118,59 +104,25 @@ pub(crate) struct Cluster<'s> {
     tails: Option<u32>,
     /// The fault that cuts a node off, and later connects it only to nodes with decayed disks; and the node.
     forgotten: Option<(u32, usize)>,
-    nodes: Vec<Node<'s>>,
     /// Copies of disks, which replace the disks later.
     copies: Vec<Copy>,
     /// Clones of nodes, each the last one of its node.
     twins: Vec<Twin>,
-    /// By node: its present member. A node that lost its disk is a new member.
-    members: Vec<Member>,
-    roll: Roll,
-    versions: Versions,
     operator: Operator,
     /// For what the operator decides.
     operator_stream: Stream,
-    oracles: Oracles,
-    watch: Watch,
-    phase: Phase,
-    elections: Elections,
-    waste: Waste,
-    throughput: Throughput,
-    measures: Measures,
-    /// When a snapshot was last sent or restored.
-    snapshot_at: u64,
-    /// Starts replicas with the empty state machine.
-    program: Rc<dyn Program + 's>,
     late_news: LateNews,
-    /// The members that were lost for ever, once the cluster goes on without them.
-    lost_quorum: Option<LostQuorum>,
-    /// The epochs of the cluster so far, the present one last.
-    epochs: Vec<Epoch>,
+    load: Load<'s>,
+    /// The operator of the healed core has asked for one more voter.
+    has_grown: bool,
+    /// A link of the healed core was bad.
+    had_bad_link: bool,
     /// What has struck that no Raft can survive.
     excuses: Excuses,
-    outcomes: Outcomes,
-    load: Load<'s>,
     /// Nodes start with `recall_timeout` 0.
     skips_recall: bool,
     /// The operator has raised the deployment's limit for snapshots.
     has_raised_limit: bool,
-    /// The operator of the healed core has asked for one more voter.
-    has_grown: bool,
-    /// The longest snapshot that a node has written.
-    longest_snapshot: u64,
-    /// A link of the healed core was bad.
-    had_bad_link: bool,
-    /// The state of a node was wrong once.
-    has_diverged: bool,
-    /// By index and digest: the members that have spoken for a wrong state with the right to count.
-    wrong_witnesses: BTreeMap<(Index, u64), MemberSet>,
-    comparisons: Vec<divergence::Comparisons>,
-    /// By node: how many digests it had taken when the core was healed.
-    digests_before: Vec<u64>,
-    /// When a quiet node last woke.
-    woken: u64,
-    /// The longest time for which a healthy node made no progress, in hundredths of the bound.
-    longest_still: u64,
 }
 
 /// The replicas while an event is handled.
@@ -178,6 +130,10 @@ struct Host<'a, 's> {
     env: &'a mut Env,
     clients: &'a mut Clients<'s>,
     cluster: &'a mut Cluster<'s>,
+    rules: &'a mut Rules,
+    faults: &'a mut Faults<'s>,
+    watch: &'a mut Watch,
+    program: &'a (dyn Program + 's),
 }
 
 /// The member that a server is until its disk is lost.
@@ -190,9 +146,9 @@ fn address_of(member: Member, deployment: &Deployment) -> String {
     format!("{:0>1$}", format!("10.0.0.{}:7000", member.id.0), deployment.address_bytes as usize)
 }
 
-impl<'s> Cluster<'s> {
+impl<'s> Replicas<'s> {
     /// Initialises the directory of each node.
-    pub(crate) fn new(env: &mut Env, program: Rc<dyn Program + 's>) -> Cluster<'s> {
+    pub(crate) fn new(env: &mut Env, program: Rc<dyn Program + 's>) -> Replicas<'s> {
         let Env { setup, deployment, choices, machines, .. } = env;
         let (voters, count) = (usize::from(setup.voters), usize::from(setup.nodes()));
         let members: Vec<Member> = (1..=count as u64).map(first_member).collect();
@@ -212,15 +168,12 @@ impl<'s> Cluster<'s> {
         }
         let mut oracles = Oracles::new(&founding, &members);
         oracles.limit_sessions(setup.settings.sessions_max, setup.settings.session_bytes_max);
-        Cluster {
-            epochs: vec![Epoch(0)],
+        let faults = Faults {
             excuses: Excuses::default(),
-            outcomes: Outcomes::default(),
             load: Load::new(deployment, choices),
             skips_recall: false,
             has_raised_limit: false,
             has_grown: false,
-            longest_snapshot: 0,
             operator_stream: choices.stream("operator", 1, 0),
             bad_link_stream: choices.stream("bad-link", 0, 0),
             foreign_stream: choices.stream("foreign", 0, 0),
@@ -230,30 +183,23 @@ impl<'s> Cluster<'s> {
             forgotten: None,
             copies: Vec::new(),
             twins: Vec::new(),
-            nodes: vec![Node::new(setup); count],
-            oracles,
             operator: Operator::default(),
-            roll: Roll::new(&founding, &members),
-            versions: Versions::new(setup.old_version),
-            members,
-            watch: Watch::new(count),
-            phase: Phase::Faults,
-            elections: Elections::default(),
-            waste: Waste::default(),
-            throughput: Throughput::default(),
-            measures: Measures::default(),
-            snapshot_at: 0,
-            program,
             late_news: LateNews::default(),
-            lost_quorum: None,
             had_bad_link: false,
+        };
+        let cluster = Cluster {
+            nodes: vec![Node::new(setup); count],
+            roll: Roll::new(&founding, &members),
+            members,
+            versions: Versions::new(setup.old_version),
+            changes: OpenChanges::default(),
+            oracles,
+            phase: Phase::Faults,
+            lost_quorum: None,
+            epochs: vec![Epoch(0)],
             has_diverged: false,
-            wrong_witnesses: BTreeMap::new(),
-            comparisons: vec![divergence::Comparisons::default(); count],
-            digests_before: Vec::new(),
-            woken: 0,
-            longest_still: 0,
-        }
+        };
+        Replicas { cluster, rules: Rules::default(), faults, watch: Watch::new(count), program }
     }
 
     /// A hash over all that the code under test keeps in memory.
@@ -263,18 +209,28 @@ impl<'s> Cluster<'s> {
             Process::Recovering(recovery) => format!("{recovery:?}"),
             Process::Running(running) => format!("{:?}", running.replica),
         };
-        xxh3_64(self.nodes.iter().map(text).collect::<String>().as_bytes())
+        xxh3_64(self.cluster.nodes.iter().map(text).collect::<String>().as_bytes())
     }
 
     fn host<'a>(&'a mut self, env: &'a mut Env, clients: &'a mut Clients<'s>) -> Host<'a, 's> {
-        Host { env, clients, cluster: self }
+        let Replicas { cluster, rules, faults, watch, program } = self;
+        Host { env, clients, cluster, rules, faults, watch, program: &**program }
     }
 }
 
 impl Host<'_, '_> {
-    /// What the clock of a node shows now.
-    fn reading(&self, node: usize) -> Instant {
-        Instant(self.env.machines[node].clock.at(self.env.now))
+    fn scene(&self) -> Scene<'_> {
+        Scene { env: self.env, cluster: self.cluster }
+    }
+
+    /// Shows a fact to the rules.
+    fn check(&mut self, fact: Fact<'_>) -> Result<(), Breach> {
+        self.rules.check(fact, Scene { env: self.env, cluster: self.cluster }, self.watch)
+    }
+
+    /// The same, for a fact that breaks no rule by itself.
+    fn note(&mut self, fact: Fact<'_>) {
+        self.rules.note(fact, Scene { env: self.env, cluster: self.cluster }, self.watch);
     }
 
     /// The disks of all nodes, for the final checks of the oracles.
@@ -319,17 +275,17 @@ impl Host<'_, '_> {
     }
 }
 
-impl Servers for Cluster<'_> {
+impl Servers for Replicas<'_> {
     fn addressed(&self) -> u16 {
-        Cluster::addressed(self)
+        self.cluster.addressed()
     }
 
     fn leads(&self, node: usize) -> bool {
-        self.nodes[node].running().is_some_and(|running| running.leads)
+        self.cluster.nodes[node].running().is_some_and(|running| running.leads)
     }
 
     fn want_rest(&self) -> bool {
-        matches!(self.phase, Phase::Closing { stage: Stage::Resting { .. }, .. })
+        matches!(self.cluster.phase, Phase::Closing { stage: Stage::Resting { .. }, .. })
     }
 
     fn note_attempt(
@@ -338,21 +294,21 @@ impl Servers for Cluster<'_> {
         operation: OperationHandle,
         request: Option<SessionRequest>,
     ) -> u64 {
-        self.outcomes.attempt(asker, operation, request)
+        self.rules.note_attempt(asker, operation, request)
     }
 
     fn note_answered(&mut self, env: &Env) {
-        self.note_throughput(env);
+        self.rules.note(Fact::ClientAnswered, Scene { env, cluster: &self.cluster }, &mut self.watch);
     }
 }
 
-impl<'s> Processes<'s> for Cluster<'s> {
+impl<'s> Processes<'s> for Replicas<'s> {
     fn leader(&self) -> Option<usize> {
-        Cluster::leader(self)
+        self.cluster.leader()
     }
 
     fn is_down(&self, node: usize) -> bool {
-        self.nodes[node].is_down()
+        self.cluster.nodes[node].is_down()
     }
 
     fn crash(
@@ -383,7 +339,7 @@ impl<'s> Processes<'s> for Cluster<'s> {
     }
 }
 
-impl<'s> Hosts<'s> for Cluster<'s> {
+impl<'s> Hosts<'s> for Replicas<'s> {
     fn begin(&mut self, env: &mut Env, clients: &mut Clients<'s>) {
         self.host(env, clients).deploy();
     }
@@ -397,7 +353,7 @@ impl<'s> Hosts<'s> for Cluster<'s> {
     }
 
     fn listens(&self, node: usize) -> bool {
-        self.nodes[node].running().is_some()
+        self.cluster.nodes[node].running().is_some()
     }
 
     fn receive(
@@ -429,7 +385,7 @@ impl<'s> Hosts<'s> for Cluster<'s> {
         host.note_advice();
         host.enlarge_disks();
         host.retry_snapshots()?;
-        host.check_calm()?;
+        host.check(Fact::LookedInChaos)?;
         host.part_laggard();
         host.want_late_news()
     }
@@ -453,6 +409,9 @@ impl<'s> Hosts<'s> for Cluster<'s> {
 
     fn findings(self, env: &mut Env) -> Findings {
         let (transfers, counts) = (self.watch.transfers, &mut env.counts);
+        let Figures { counts: of_rules, exemptions, measures, longest_still } = self.rules.into_figures();
+        counts.add_all(&of_rules);
+        exemptions.into_iter().for_each(|exemption| counts.exempt(exemption));
         counts.add_many(Effect::TransfersOfTen, transfers.begun);
         counts.add_many(Effect::TransfersInterrupted, transfers.interrupted);
         counts.add_many(Effect::TransfersFinished, transfers.finished);
@@ -460,16 +419,11 @@ impl<'s> Hosts<'s> for Cluster<'s> {
             counts.exempt(Exemption::ClocksBeyondBound);
         }
         swarm::pairs::tally(counts);
-        let took = match self.phase {
+        let took = match self.cluster.phase {
             Phase::Faults => 0,
             Phase::Closing { since, converged, .. } => converged.unwrap_or(env.now) - since,
         };
         let converged_in = took * 100 / env.setup.settings.election_timeout;
-        Findings {
-            marks: self.watch.marks,
-            measures: self.measures,
-            longest_still: self.longest_still,
-            converged_in,
-        }
+        Findings { marks: self.watch.marks, measures, longest_still, converged_in }
     }
 }

@@ -17,7 +17,7 @@ use crate::machine::Machine;
 use crate::marks::Marks;
 use crate::measures::Measures;
 use crate::plan::Plan;
-use crate::replicas::Cluster;
+use crate::replicas::Replicas;
 use crate::swarm::{self, Setup, Wishes};
 use crate::trace::{Fingerprint, Trace, counted, plain};
 use crate::workload::Workload;
@@ -159,7 +159,7 @@ fn run_replicas<'s>(
     }
     let plan = other.unwrap_or(&drawn).clone();
     let workload = workload(&plan.setup.load);
-    let world = |env| World::new(env, workload.clone(), |env| Cluster::new(env, Rc::clone(program)));
+    let world = |env| World::new(env, workload.clone(), |env| Replicas::new(env, Rc::clone(program)));
     run_worlds(plan, &drawn, choices, options, &world)
 }
 

@@ -21,7 +21,7 @@ use crate::failure::{Breach, FailureKind};
 use crate::kv::Kv;
 use crate::machine::Machine;
 use crate::plan::Plan;
-use crate::replicas::Cluster;
+use crate::replicas::Replicas;
 use crate::run::{FailureReport, RunOptions, run_plan};
 use crate::shrink::{wanted, without_life};
 use crate::swarm::Setup;
@@ -157,7 +157,7 @@ fn jump_of(shares: &[Share]) -> usize {
 /// The run at an event.
 #[derive(Clone)]
 pub(crate) struct Moment<'s> {
-    world: World<'s, Cluster<'s>>,
+    world: World<'s, Replicas<'s>>,
 }
 
 impl<'s> Moment<'s> {
@@ -189,7 +189,7 @@ impl<'s> Moment<'s> {
         choices.begin_life(life);
         let Plan { setup, deployment } = plan.of_life(life);
         let env = Env::new(setup, deployment, choices, Trace::default());
-        Moment { world: World::new(env, workload, |env| Cluster::new(env, program)) }
+        Moment { world: World::new(env, workload, |env| Replicas::new(env, program)) }
     }
 
     /// Goes on to an event. Returns the breach, if there is one before.

@@ -4,19 +4,16 @@ use raft_core::RoleName;
 use raft_core::message::{Envelope, Message};
 
 use super::Host;
-use super::node::{Job, Node, Reading};
-use super::office::Office;
-use super::promises::{check_batch, check_size};
+use super::disks::is_of_log;
+use crate::cluster::node::{Job, Node, Reading};
 use crate::counts::{Effect, Tally};
-use crate::env::Crash;
-use crate::env::Event;
+use crate::env::{Crash, Event};
 use crate::erased::{Action, show_states};
 use crate::failure::{Breach, FailureKind};
 use crate::marks::{Mark, Situation};
+use crate::rules::fact::Fact;
 use crate::trace::What;
 
-/// Events between two checks of a core's own invariants.
-const CORE_CHECK_STRIDE: u64 = if cfg!(debug_assertions) { 16 } else { 256 };
 /// A clock that is set back by this many election timeouts would not catch up while the healed core must converge.
 const FAR_TIMEOUTS: u64 = 100;
 
@@ -48,8 +45,7 @@ impl Host<'_, '_> {
                     self.send(node, &envelope);
                 }
                 Action::Disk(batch) => {
-                    check_batch(node, &batch.ops)?;
-                    self.note_batch(node, &batch.ops);
+                    self.check(Fact::BatchBegun { node, ops: &batch.ops, is_of_log: is_of_log(&batch.ops) })?;
                     self.cluster.nodes[node].job = Some(Job { ops: batch.ops, next: 0 });
                     self.begin_op(node)?;
                 }
@@ -68,20 +64,15 @@ impl Host<'_, '_> {
             }
         }
         self.cluster.oracles.check_paper(node)?;
-        self.note_writes(node);
         self.note_stop(node)?;
-        self.check_memory(node)?;
-        self.check_handover(node)?;
+        self.check(Fact::Drained { node })?;
         self.note_configurations(node)?;
         self.note_repair(node);
-        if !has_told {
-            self.check_silent_waking(node)?;
-        }
+        self.check(Fact::Rests { node, has_told })?;
         self.note_quiet(node);
         self.arm_tick(node);
-        self.check_deadlines(node)?;
         self.spend(node, self.env.counts.get(Effect::Applied) - applied);
-        self.check_core(node)
+        Ok(())
     }
 
     /// A slow state machine has applied so many commands. Its host does nothing else for that time.
@@ -101,41 +92,17 @@ impl Host<'_, '_> {
         let checked = self.cluster.oracles.sent(node, envelope);
         self.record_objection(node, envelope, checked.is_err());
         checked?;
-        self.check_sent(node, envelope)?;
-        self.check_level(node, &envelope.message)?;
-        self.note_own_digest(node, &envelope.message);
-        check_size(node, &envelope.message, &self.env.setup.settings)?;
+        self.check(Fact::Sent { node, envelope })?;
         let has_several = matches!(&envelope.message, Message::Append(append) if append.entries.len() > 1);
         self.env.counts.add_many(Effect::LongAppends, has_several.into());
-        self.check_reserve(node, &envelope.message)?;
-        self.cluster.nodes[node].headway.note_sent(self.env.now, envelope);
         if let Message::TimeoutNow(_) = &envelope.message {
-            self.check_successor(node, envelope)?;
-            self.cluster.watch.marks.see(Mark::HandoverByRemoved, self.is_removed(node));
-            // Its disk may have been lost since it asked for the leadership.
-            let to = self.cluster.members.iter().position(|member| member.id == envelope.to.id);
-            let is_above = to.is_some_and(|to| self.priority(to) > self.priority(node));
-            self.cluster.watch.marks.see(Mark::GaveWay, is_above);
-            self.cluster.operator.note_successor(envelope);
-            self.check_reason(node, Some(envelope.to).filter(|_| is_above))?;
-        }
-        let now = self.reading(node);
-        if let Some(running) = self.cluster.nodes[node].running_mut() {
-            running.recall.check_sent(node, now, &envelope.message)?;
-            running.rounds.spoke(&envelope.message);
-            if let Message::PreVote(question) = &envelope.message {
-                running.asked = Some(question.round);
-            }
+            let is_removed = self.scene().is_removed(node);
+            self.watch.marks.see(Mark::HandoverByRemoved, is_removed);
+            let is_above = self.scene().is_above(envelope.to, node);
+            self.watch.marks.see(Mark::GaveWay, is_above);
+            self.faults.operator.note_successor(envelope);
         }
         Ok(())
-    }
-
-    /// Checks the core's own invariants now and then. The check is slow, because it reads the whole log.
-    fn check_core(&self, node: usize) -> Result<(), Breach> {
-        let due = self.env.events.is_multiple_of(CORE_CHECK_STRIDE);
-        let Some(running) = self.cluster.nodes[node].running().filter(|_| due) else { return Ok(()) };
-        let broken = |what| Breach::new(FailureKind::Invariant, "core", format!("n{}: {what}", node + 1));
-        running.replica.raft().check_invariants().map_err(broken)
     }
 
     fn report_applied(&mut self, node: usize) -> Result<(), Breach> {
@@ -152,8 +119,11 @@ impl Host<'_, '_> {
             let (index, command) = (one.index.0, one.command);
             self.env.record(Some(node), || What::Applied { index, command: format!("{command:016x}") });
             self.cluster.oracles.applied(node, one.index, one.command)?;
-            self.note_applied(node, &one)?;
-            if let Some(state) = one.state.filter(|_| !self.is_really_wrong(one.differs)) {
+            if !self.scene().is_really_wrong(one.differs) {
+                self.cluster.oracles.responded(one.index, one.response_bytes);
+            }
+            self.check(Fact::Applied { node, applied: &one })?;
+            if let Some(state) = one.state.filter(|_| !self.scene().is_really_wrong(one.differs)) {
                 self.cluster.oracles.state(node, one.index, state)?;
             }
         }
@@ -184,12 +154,12 @@ impl Host<'_, '_> {
             RoleName::Candidate | RoleName::PreCandidate => (false, true),
             RoleName::Follower => (false, false),
         };
-        self.check_term(node, change)?;
+        self.check(Fact::RoleAnnounced { node, change })?;
         self.env.fingerprint.add(change.term.0 << 2 ^ u64::from(leads) << 1 ^ u64::from(electing));
         let is_elected = leads && self.cluster.nodes[node].running().is_some_and(|running| !running.leads);
         if is_elected {
             self.env.counts.add(Effect::Elections);
-            if self.cluster.operator.is_successor(self.cluster.members[node], change.term) {
+            if self.faults.operator.is_successor(self.cluster.members[node], change.term) {
                 self.env.counts.add(Effect::HandoversDone);
             }
             let older =
@@ -198,35 +168,28 @@ impl Host<'_, '_> {
                 });
             if let Some(running) = self.cluster.nodes[node].running() {
                 let configuration = running.replica.raft().configuration();
-                self.cluster.watch.marks.see(Mark::ElectedInJoint, configuration.is_joint());
-                self.cluster
-                    .watch
+                self.watch.marks.see(Mark::ElectedInJoint, configuration.is_joint());
+                self.watch
                     .marks
                     .see(Mark::ElectedOutside, !configuration.is_voter(self.cluster.members[node]));
-                self.cluster.watch.elected(&running.replica.status(), older);
+                self.watch.elected(&running.replica.status(), older);
             }
         }
         let now = self.env.now;
         if let Some(running) = self.cluster.nodes[node].running_mut() {
-            running.leaderships_lost += u32::from(running.leads && !leads);
             (running.leads, running.announced) = (leads, Some(*change));
-            if matches!(change.role, RoleName::Candidate | RoleName::Leader) {
-                running.asked = None;
-            }
         }
         if leads || change.role == RoleName::Candidate {
             self.answer_again(node, leads);
         }
         if is_elected {
-            self.check_leases(node, change.term)?;
-            self.check_elected(node)?;
+            self.check(Fact::Elected { node, term: change.term })?;
             self.add_tail(node);
         }
         if change.role == RoleName::PreCandidate {
-            self.check_campaign(node)?;
-            self.check_stalled_candidate(node)?;
+            self.check(Fact::Campaigns { node })?;
         }
-        self.check_office(node, change)?;
+        self.check(Fact::RoleChanged { node, change })?;
         if let Some(running) = self.cluster.nodes[node].running_mut() {
             running.campaigns_since = electing.then(|| running.campaigns_since.unwrap_or(now));
         }
@@ -236,14 +199,14 @@ impl Host<'_, '_> {
     /// A node whose damage is durably repaired may be damaged again, or another node instead.
     fn note_repair(&mut self, node: usize) {
         let one = &self.cluster.nodes[node];
-        if !one.damaged || one.set_back.is_some() || one.rot_unread || !self.is_at_peace(node) {
+        if !one.damaged || one.set_back.is_some() || one.rot_unread || !self.scene().is_at_peace(node) {
             return;
         }
         let one = &mut self.cluster.nodes[node];
         (one.damaged, one.was_set_back) = (false, false);
         if std::mem::take(&mut one.abstained) {
             self.env.counts.add(Effect::AbstentionsCleared);
-            self.cluster.watch.ended(Situation::Abstention, node);
+            self.watch.ended(Situation::Abstention, node);
         }
     }
 
@@ -257,22 +220,12 @@ impl Host<'_, '_> {
         if by == 0 {
             return;
         }
-        self.cluster.watch.overlaps.cancel(Situation::Transfer, node);
+        self.watch.overlaps.cancel(Situation::Transfer, node);
         let (at, generation) = (self.env.now + 1, self.env.machines[node].generation);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return };
         (running.is_set_back, running.lost_time) = (true, true);
-        running.recall.end();
-        running.office.iter_mut().for_each(Office::note_hidden_time);
-        (running.heard_leader, running.handover) = (None, None);
-        running.steps_down = None;
-        running.writes.end_batch();
-        running.deadlines.clear();
-        running.batches.excuse();
-        if running.handed_over_in == Some(running.replica.raft().term()) {
-            // A transfer that seems to be over may still be under way by the node's own time.
-            running.office.iter_mut().for_each(Office::excuse);
-        }
         running.tick_at = Some(at);
+        self.note(Fact::ClockSetBack { node });
         self.env.plan(at, Event::Tick { node: node as u8, generation });
         self.env.counts.add(Effect::ClocksSetBack);
         if by >= FAR_TIMEOUTS * self.env.setup.settings.election_timeout {
@@ -282,7 +235,7 @@ impl Host<'_, '_> {
 
     /// The timer of a process is due.
     pub(super) fn tick(&mut self, node: usize, generation: u32, event: Event) -> Result<(), Breach> {
-        let (now, reading) = (self.env.now, self.reading(node));
+        let (now, reading) = (self.env.now, self.scene().reading(node));
         if self.env.machines[node].generation != generation {
             return Ok(());
         }
@@ -304,7 +257,6 @@ impl Host<'_, '_> {
         let is_sealed = sealed_at.is_some_and(|at| at <= now);
         if is_sealed {
             running.seal_from = None;
-            running.writes.ask_for_seal();
             running.replica.seal();
             self.env.counts.add(Effect::Seals);
         }
@@ -313,15 +265,15 @@ impl Host<'_, '_> {
         if due {
             let before = running.replica.status();
             running.replica.tick(reading);
-            self.cluster.watch.ticked(&before, &running.replica.status());
+            self.watch.ticked(&before, &running.replica.status());
             self.env.count_event(event, 0);
+        }
+        if is_sealed {
+            self.note(Fact::SealAsked { node });
         }
         self.drain(node)?;
         if due {
-            self.check_overdue_tick(node)?;
-            self.check_outstayed(node)?;
-            self.check_stalled_leader(node)?;
-            self.check_stepped_down(node)?;
+            self.check(Fact::Ticked { node })?;
         }
         if is_sealed { self.check_sealed(node) } else { Ok(()) }
     }
@@ -335,6 +287,47 @@ impl Host<'_, '_> {
         if running.tick_at.is_none_or(|planned| at < planned) {
             running.tick_at = Some(at);
             self.env.plan(at, Event::Tick { node: node as u8, generation });
+        }
+    }
+
+    /// A node has handled something, and its actions are not performed yet.
+    pub(super) fn update_view(&mut self, node: usize) {
+        if let Some(running) = self.cluster.nodes[node].running() {
+            self.cluster.oracles.handled(node, running.replica.raft());
+        }
+    }
+
+    /// A clock is set back now. A host notices that only if the clock shows less than at its last reading. With leases, the host has just
+    /// read it, unless the deployment is reckless and its clocks break the bound anyway.
+    pub(super) fn read_clock(&mut self, node: usize) -> bool {
+        let (now, shown) = (self.env.now, self.scene().reading(node));
+        let is_unnoticed = self.scene().is_reckless()
+            && self.env.setup.excuses_stale_reads
+            && !self.env.setup.keeps_leases();
+        if self.env.setup.settings.lease_drift_ppm.is_none() || is_unnoticed {
+            return true;
+        }
+        let is_paused = now < self.env.machines[node].condition.paused_until;
+        let Some(running) = self.cluster.nodes[node].running_mut().filter(|_| !is_paused) else {
+            return !is_paused;
+        };
+        let before = running.replica.status();
+        running.replica.tick(shown);
+        self.watch.ticked(&before, &running.replica.status());
+        true
+    }
+
+    /// A leader accepted a transfer.
+    pub(super) fn note_handover(&mut self, node: usize) {
+        self.update_view(node);
+        self.note(Fact::HandsOver { node });
+    }
+
+    /// The time that a node counted is not visible any more. If the node leads, it may step down at any time.
+    pub(super) fn excuse_office(&mut self, node: usize) {
+        self.note(Fact::Excused { node });
+        if let Some(running) = self.cluster.nodes[node].running_mut() {
+            running.campaigns_since = running.campaigns_since.map(|_| 0); // Its votes may seem to take any time.
         }
     }
 }

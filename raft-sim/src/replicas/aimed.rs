@@ -43,11 +43,11 @@ enum Step {
 impl Host<'_, '_> {
     /// The leader is cut off, and its clock goes so many times slower: it stays leader in its own view.
     pub(super) fn slow_leader(&mut self, number: u32, factor: u32, until: u64) {
-        let Some(leader) = self.cluster.leader().filter(|_| self.cluster.slow_clock.is_none()) else {
+        let Some(leader) = self.cluster.leader().filter(|_| self.faults.slow_clock.is_none()) else {
             return;
         };
         self.env.counts.add(Effect::SlowClocks);
-        self.cluster.slow_clock = Some((number, leader));
+        self.faults.slow_clock = Some((number, leader));
         let ppm = PPM / u64::from(factor.max(1));
         self.env.machines[leader].clock.slow_down(self.env.now, ppm as u32);
         self.excuse_office(leader);
@@ -57,9 +57,9 @@ impl Host<'_, '_> {
 
     /// The clock that a fault slowed down runs at its own rate again.
     pub(super) fn end_slow_clock(&mut self, fault: u32) -> Result<(), Breach> {
-        let Some((_, node)) = self.cluster.slow_clock.filter(|(of, _)| *of == fault) else { return Ok(()) };
-        self.cluster.slow_clock = None;
-        if self.is_managed() {
+        let Some((_, node)) = self.faults.slow_clock.filter(|(of, _)| *of == fault) else { return Ok(()) };
+        self.faults.slow_clock = None;
+        if self.scene().is_managed() {
             // The node may still take itself for the leader.
             self.confirm_members(fault, node)?;
         }
@@ -76,7 +76,7 @@ impl Host<'_, '_> {
 
     /// Cuts the leader off with a tail. One other node has the tail too, if both together are no majority.
     pub(super) fn begin_old_answers(&mut self, fault: u32, span: u64) -> Result<(), Breach> {
-        let Some(node) = self.cluster.leader().filter(|_| self.cluster.old_answers.is_none()) else {
+        let Some(node) = self.cluster.leader().filter(|_| self.faults.old_answers.is_none()) else {
             return Ok(());
         };
         let partner = self.partner(node);
@@ -84,7 +84,7 @@ impl Host<'_, '_> {
         self.env.network.cut(fault, Shape::Leader, self.env.apart(&side), u32::MAX);
         let generation = self.env.machines[node].generation;
         let until = self.env.now + span;
-        self.cluster.old_answers = Some(Again { fault, node, generation, step: Step::Deposed, until, span });
+        self.faults.old_answers = Some(Again { fault, node, generation, step: Step::Deposed, until, span });
         self.env.plan(self.env.now + span / LOOKS, Event::FaultGoesOn { fault });
         self.env.struck = self.env.struck.max(self.env.now + 3 * span);
         self.grow_tail(node, TAIL)
@@ -93,7 +93,7 @@ impl Host<'_, '_> {
     /// Takes the next step as soon as the present one has served its purpose. If the step lasted longer, the others would write
     /// more. The old tail would then be the shorter log, and old answers about it could do no harm.
     pub(super) fn old_answers_go_on(&mut self, fault: u32) -> Result<(), Breach> {
-        let Some(again) = self.cluster.old_answers.filter(|again| again.fault == fault) else {
+        let Some(again) = self.faults.old_answers.filter(|again| again.fault == fault) else {
             return Ok(());
         };
         if self.env.is_closing() {
@@ -121,11 +121,11 @@ impl Host<'_, '_> {
             }
             Step::Deposed | Step::Following | Step::Campaigning => {
                 self.env.network.forget(again.node);
-                self.cluster.old_answers = None;
+                self.faults.old_answers = None;
                 return Ok(());
             }
         };
-        self.cluster.old_answers = Some(Again { step: next, until: self.env.now + again.span, ..again });
+        self.faults.old_answers = Some(Again { step: next, until: self.env.now + again.span, ..again });
         self.env.plan(self.env.now + again.span / LOOKS, Event::FaultGoesOn { fault });
         Ok(())
     }
@@ -133,10 +133,12 @@ impl Host<'_, '_> {
     /// Whether a node follows the leader, and no other follower has a newer log. Such a node can be elected next.
     fn is_level(&self, node: usize) -> bool {
         let Some(leader) = self.cluster.leader().filter(|leader| *leader != node) else { return false };
-        let (Some(own), Some(of_leader)) = (self.view(node), self.view(leader)) else { return false };
+        let (Some(own), Some(of_leader)) = (self.scene().view(node), self.scene().view(leader)) else {
+            return false;
+        };
         let mut others = (0..self.cluster.nodes.len())
             .filter(|other| *other != leader)
-            .filter_map(|other| self.view(other));
+            .filter_map(|other| self.scene().view(other));
         own.term == of_leader.term && others.all(|other| other.last <= own.last)
     }
 
@@ -170,10 +172,10 @@ impl Host<'_, '_> {
     ///
     /// [`FaultKind::Tails`]: crate::schedule::FaultKind::Tails
     pub(super) fn begin_tails(&mut self, fault: u32, until: u64) -> Result<(), Breach> {
-        if self.cluster.tails.is_some() {
+        if self.faults.tails.is_some() {
             return Ok(());
         }
-        self.cluster.tails = Some(fault);
+        self.faults.tails = Some(fault);
         self.env.plan(until, Event::FaultEnds { fault });
         let all = self.env.all();
         let cut = (0..self.cluster.nodes.len()).map(|node| all & !(1 << node)).collect();
@@ -186,7 +188,7 @@ impl Host<'_, '_> {
     /// A node was elected. While each leader gets a tail of its own, this node gets its tail now, and the others receive nothing
     /// from it until the next leader is elected. The messages of the previous leader arrive again.
     pub(super) fn add_tail(&mut self, node: usize) {
-        let Some(fault) = self.cluster.tails.filter(|_| !self.env.is_closing()) else { return };
+        let Some(fault) = self.faults.tails.filter(|_| !self.env.is_closing()) else { return };
         let all = self.env.all();
         let mut cut = vec![0; self.cluster.nodes.len()];
         cut[node] = all & !(1 << node);
@@ -197,7 +199,7 @@ impl Host<'_, '_> {
     }
 
     pub(super) fn end_tails(&mut self, fault: u32) {
-        self.cluster.tails = self.cluster.tails.filter(|of| *of != fault);
+        self.faults.tails = self.faults.tails.filter(|of| *of != fault);
     }
 
     /// Whether a leader's read must wait longer. While each leader gets a tail of its own, a read that a leader requested ends
@@ -205,7 +207,7 @@ impl Host<'_, '_> {
     pub(super) fn awaits_office(&self, node: usize, read: u32) -> bool {
         let Some(running) = self.cluster.nodes[node]
             .running()
-            .filter(|_| self.cluster.tails.is_some() && !self.env.is_closing())
+            .filter(|_| self.faults.tails.is_some() && !self.env.is_closing())
         else {
             return false;
         };
@@ -224,7 +226,7 @@ impl Host<'_, '_> {
         let mut packets = Vec::new();
         if let Message::Heartbeat(heartbeat) | Message::Quiesce(heartbeat) = message {
             let again =
-                self.cluster.old_answers.filter(|again| again.node == node && again.step != Step::Deposed);
+                self.faults.old_answers.filter(|again| again.node == node && again.step != Step::Deposed);
             if again.is_some_and(|again| again.generation == self.env.machines[node].generation) {
                 self.env.network.round_again(node, heartbeat.round.0, &mut |packet| packets.push(packet));
             }
@@ -238,7 +240,7 @@ impl Host<'_, '_> {
 
     /// A node leads or campaigns. If it led before in the same process, it receives the answers of that time again.
     pub(super) fn answer_again(&mut self, node: usize, leads: bool) {
-        let Some(again) = self.cluster.old_answers.filter(|again| again.node == node) else { return };
+        let Some(again) = self.faults.old_answers.filter(|again| again.node == node) else { return };
         if self.env.is_closing()
             || again.step == Step::Deposed
             || self.env.machines[node].generation != again.generation
@@ -260,9 +262,9 @@ impl Host<'_, '_> {
     ///
     /// [`FaultKind::Forgotten`]: crate::schedule::FaultKind::Forgotten
     pub(super) fn begin_forgetting(&mut self, fault: u32, span: u64) {
-        let Some(leader) = self.cluster.leader().filter(|_| self.cluster.forgotten.is_none()) else { return };
+        let Some(leader) = self.cluster.leader().filter(|_| self.faults.forgotten.is_none()) else { return };
         let lagging = self.partner(leader);
-        self.cluster.forgotten = Some((fault, lagging));
+        self.faults.forgotten = Some((fault, lagging));
         self.env.network.cut(fault, Shape::Isolate, self.env.apart(&[lagging]), u32::MAX);
         self.env.plan(self.env.now + span / 4, Event::FaultGoesOn { fault });
         self.env.plan(self.env.now + 2 * span, Event::FaultEnds { fault });
@@ -271,8 +273,8 @@ impl Host<'_, '_> {
 
     /// Half of the disks decay, and the lagging node reaches only the nodes with these disks.
     pub(super) fn forget(&mut self, fault: u32) -> Result<(), Breach> {
-        let Some((_, lagging)) = self.cluster.forgotten.filter(|(of, _)| *of == fault) else { return Ok(()) };
-        self.cluster.forgotten = None;
+        let Some((_, lagging)) = self.faults.forgotten.filter(|(of, _)| *of == fault) else { return Ok(()) };
+        self.faults.forgotten = None;
         if self.env.is_closing() {
             return Ok(());
         }

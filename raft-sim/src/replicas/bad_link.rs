@@ -5,46 +5,22 @@
 //! other.
 
 use super::Host;
-use super::liveness::Leadership;
-use crate::failure::{Breach, FailureKind};
+use crate::cluster::phase::{BadLink, Leadership};
+use crate::failure::Breach;
 use crate::oracle::is_quorum;
+use crate::rules::progress::bad_link::{RETURN_TIMEOUTS, Verdict, check_bad_link};
 use crate::schedule::{Shape, nodes_of};
 use crate::trace::names;
 
 /// The link is bad for this many election timeouts. The voter campaigns three times at least.
 const BAD_TIMEOUTS: u64 = 8;
-/// The voter follows again within this many election timeouts after the mending: it must hear one heartbeat.
-const RETURN_TIMEOUTS: u64 = 2;
 /// The number of the fault, which no fault of a schedule has.
 const FAULT: u32 = u32::MAX;
-
-/// A bad link, or the time after it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct BadLink {
-    /// The voter that does not hear its leader.
-    voter: usize,
-    pub(super) leadership: Leadership,
-    mended_at: u64,
-    is_mended: bool,
-    until: u64,
-}
-
-/// What a bad link does to the run.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Verdict {
-    Lasts,
-    /// It is mended now.
-    Mended(BadLink),
-    /// The leader stayed.
-    Over,
-    /// The leadership ended, and a node is to blame whose disk was found damaged.
-    Excused,
-}
 
 impl Host<'_, '_> {
     /// Makes a link bad, if the leader has a majority without the voter behind it.
     pub(super) fn begin_bad_link(&mut self, members: u16, leadership: Leadership) -> Option<BadLink> {
-        if !self.env.setup.bad_link || self.cluster.had_bad_link {
+        if !self.env.setup.bad_link || self.faults.had_bad_link {
             return None;
         }
         let configuration = self.cluster.configuration_of(members);
@@ -59,12 +35,11 @@ impl Host<'_, '_> {
         if voters.is_empty() {
             return None;
         }
-        self.cluster.had_bad_link = true;
-        let voter =
-            voters[self.env.choices.below(self.cluster.bad_link_stream, voters.len() as u64) as usize];
+        self.faults.had_bad_link = true;
+        let voter = voters[self.env.choices.below(self.faults.bad_link_stream, voters.len() as u64) as usize];
         let (leader, others) = (1u16 << leadership.leader, self.env.all() & !(1 << voter));
         // The nodes that the voter does not hear, and the nodes that do not hear it.
-        let (deaf_to, unheard_by) = match self.env.choices.below(self.cluster.bad_link_stream, 4) {
+        let (deaf_to, unheard_by) = match self.env.choices.below(self.faults.bad_link_stream, 4) {
             0 => (leader, leader),
             1 => (leader, 0),
             2 => (others, 0),
@@ -77,38 +52,18 @@ impl Host<'_, '_> {
             let names = |mask| names(&nodes_of(mask).map(|node| node as u8 + 1).collect::<Vec<_>>());
             format!("it does not hear {}, and is not heard by {}", names(deaf_to), names(unheard_by))
         });
-        let timeout = self.longest_timeout();
+        let timeout = self.scene().longest_timeout();
         let mended_at = self.env.now + BAD_TIMEOUTS * timeout;
         let until = mended_at + RETURN_TIMEOUTS * timeout;
         Some(BadLink { voter, leadership, mended_at, is_mended: false, until })
     }
 
-    /// Checks that the leader stays.
-    pub(super) fn check_bad_link(&mut self, members: u16, bad: BadLink) -> Result<Verdict, Breach> {
-        let BadLink { voter, leadership, mended_at, is_mended, until } = bad;
-        if self.env.now >= mended_at && !is_mended {
+    /// Keeps the link bad until its time is over.
+    pub(super) fn keep_bad_link(&mut self, members: u16, bad: BadLink) -> Result<Verdict, Breach> {
+        let verdict = check_bad_link(self.scene(), members, bad)?;
+        if matches!(verdict, Verdict::Mended(_) | Verdict::Excused) {
             self.env.network.mend(FAULT);
-            let timeout = self.longest_timeout();
-            // While the cluster is quiet, this is looked at rarely. The voter has its time from the mending on.
-            let is_late = self.env.now > mended_at + timeout;
-            let until = if is_late { self.env.now + RETURN_TIMEOUTS * timeout } else { until };
-            return Ok(Verdict::Mended(BadLink { is_mended: true, until, ..bad }));
         }
-        let followers = if self.env.now >= until { members } else { members & !(1 << voter) };
-        if self.leadership(followers) == Some(leadership) {
-            return Ok(if self.env.now >= until { Verdict::Over } else { Verdict::Lasts });
-        }
-        if nodes_of(members).any(|node| self.is_under_repair(node)) {
-            self.env.network.mend(FAULT);
-            return Ok(Verdict::Excused);
-        }
-        let what = format!(
-            "n{} led in {}, and only n{} did not hear it for a while: {}",
-            leadership.leader + 1,
-            leadership.term,
-            voter + 1,
-            self.state_of(members)
-        );
-        Err(Breach::new(FailureKind::Liveness, "partial-partition", what))
+        Ok(verdict)
     }
 }

@@ -91,4 +91,15 @@ impl Host<'_, '_> {
         }
         is_short
     }
+
+    /// A node's host says whether there is room beside the reserve.
+    pub(super) fn tell_room(&mut self, node: usize) {
+        let is_low = self.env.now < self.env.machines[node].condition.low_until || self.is_nearly_full(node);
+        let end = self.scene().end_of(node);
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return };
+        if is_low != running.reserve_from.is_some() {
+            running.replica.handle_disk_low(is_low);
+            running.reserve_from = is_low.then_some(end);
+        }
+    }
 }

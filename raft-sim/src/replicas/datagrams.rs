@@ -5,15 +5,12 @@ use raft_core::wire::Encoder;
 use raft_core::{Index, Instant, LogId, Term, Violation};
 
 use super::Host;
-use super::elections::term_of_leader;
-use super::office::Answer;
-use super::rejoining::OfLeader;
 use crate::counts::Effect;
-use crate::env::Crash;
-use crate::env::Env;
 use crate::env::network::Outgoing;
+use crate::env::{Crash, Env};
 use crate::failure::{Breach, FailureKind};
 use crate::marks::Heard;
+use crate::rules::fact::Fact;
 use crate::schedule::message_kind;
 
 impl Host<'_, '_> {
@@ -72,8 +69,7 @@ impl Host<'_, '_> {
         let piece_from = self.hand_over(to, id)?;
         self.env.network.release(id);
         self.drain(to)?;
-        self.check_rounds(to)?;
-        self.check_outvoted(to)?;
+        self.check(Fact::Handled { node: to })?;
         match piece_from {
             Some(from) => self.crash_in_transfer(from, to),
             None => Ok(()),
@@ -118,110 +114,74 @@ impl Host<'_, '_> {
             Ok(None) => return Ok(None),
             Ok(Some(envelope)) => envelope,
         };
-        if !self.can_read(to, &envelope.message) {
+        if !self.scene().can_read(to, &envelope.message) {
             self.env.counts.add(Effect::UnknownMessages);
             self.env.record_fate(id, Effect::UnknownMessages);
             return Ok(None);
         }
         self.env.record_received(to, id);
         self.note_late_promise(from, self.env.network.packet(id).generation, &envelope.message);
-        self.check_early_tick(to)?;
-        let boot = self.cluster.nodes[to].running().map(|running| running.replica.raft().boot());
-        let is_own = (envelope.to, Some(envelope.to_boot)) == (self.cluster.members[to], boot)
-            && !self.is_foreign(&envelope);
-        let answered =
-            if let Message::PreVoteAnswer(answer) = &envelope.message { Some(answer.round) } else { None };
-        let of_leader = OfLeader::of(&envelope.message).filter(|_| !self.is_foreign(&envelope));
-        let is_piece = self.take((from, to), now, envelope);
-        if let Some(message) = of_leader {
-            self.check_rejoining((from, to), message)?;
-        }
-        if let Some(round) = answered.filter(|_| is_own && !self.env.setup.has_set_backs()) {
-            self.check_advised((from, to), round)?;
-        }
-        Ok(is_piece.then_some(from))
+        self.tick_early(to)?;
+        Ok(self.take((from, to), now, &envelope)?.then_some(from))
     }
 
     /// A node handles a message. Returns whether it was a piece of a long transfer.
-    fn take(&mut self, (from, to): (usize, usize), now: Instant, envelope: Envelope) -> bool {
+    fn take(
+        &mut self,
+        (from, to): (usize, usize),
+        now: Instant,
+        envelope: &Envelope,
+    ) -> Result<bool, Breach> {
         self.env.counts.add(Effect::Messages);
         // The oracles do not see foreign messages. If a foreign message has an effect, they blame the receiver.
-        let is_foreign = self.is_foreign(&envelope);
+        let is_foreign = self.scene().is_foreign(envelope);
         if is_foreign {
             self.env.counts.add(Effect::OtherClusters);
         } else {
-            self.cluster.oracles.delivered(to, &envelope);
+            self.cluster.oracles.delivered(to, envelope);
             // Late words of an earlier incarnation say nothing about the present one.
             if self.cluster.members[from] == envelope.from {
-                self.note_took(from, to, &envelope);
-                self.note_hello(from, to, &envelope);
-                self.note_told((from, to), &envelope);
+                self.note(Fact::Arrives { from, node: to, envelope });
+                self.note_hello(from, to, envelope);
+                self.note_told((from, to), envelope);
             }
         }
-        let (nodes, watch, counts) = (&mut self.cluster.nodes, &mut self.cluster.watch, &mut self.env.counts);
-        let Some(running) = nodes[to].running_mut() else { return false };
+        let (nodes, watch, counts) = (&mut self.cluster.nodes, &mut *self.watch, &mut self.env.counts);
+        let Some(running) = nodes[to].running_mut() else { return Ok(false) };
         let raft = running.replica.raft();
-        watch.took_envelope(to, &envelope, raft.boot(), raft.is_leader());
-        let (heard, before) = (Heard::of(&envelope), raft.status());
-        let (answer, of_leader) = (Answer::of(&envelope, raft.boot()), term_of_leader(&envelope));
+        watch.took_envelope(to, envelope, raft.boot(), raft.is_leader());
+        let (heard, before) = (Heard::of(envelope), raft.status());
         let sender = envelope.from;
-        let acknowledged = acknowledged(&envelope).filter(|_| self.env.setup.has_set_backs());
+        let acknowledged = acknowledged(envelope).filter(|_| self.env.setup.has_set_backs());
         let compares = |digest: &StateDigest| running.replica.digest_at(digest.last.index).is_some();
         let is_compared = matches!(&envelope.message, Message::StateDigest(digest) if compares(digest));
-        let heartbeat = running.rounds.heartbeat(&envelope).filter(|_| !is_foreign);
-        let told = if let Message::StateDigest(digest) = envelope.message { Some(digest) } else { None };
-        if matches!(envelope.message, Message::RecallAnswer(_)) {
-            running.recall.end();
-            running.office.iter_mut().for_each(|office| office.told = Some(self.env.now));
-        }
-        let (from_boot, to_boot) = (envelope.from_boot, envelope.to_boot);
         let is_promise =
             envelope.message.promised_term().is_some() && !is_foreign && self.env.setup.has_set_backs();
         let commit = commit_index(&envelope.message);
-        let result = running.replica.handle_message(now, envelope);
-        running.rounds.asked = heartbeat.filter(|_| result.is_ok());
+        let result = running.replica.handle_message(now, envelope.clone());
         let raft = running.replica.raft();
         watch.took(to, &heard, &before, raft);
         if raft.snapshot_last().index > before.snapshot.index {
             counts.add(Effect::Installs);
         }
         counts.add_many(Effect::DigestsCompared, u64::from(is_compared && result.is_ok()));
-        // A node that has just started does not follow yet.
-        if result.is_ok() && of_leader == Some(raft.term()) && raft.leader().is_some() {
-            running.heard_leader = Some(now);
-            (running.asked, running.is_told) = (None, false);
-        }
-        // A member that lags behind does not know who came later.
-        if let Heard::NotMember { round, committed } = &heard {
-            let is_news = raft.configurations().last().is_some_and(|(at, _)| at < committed);
-            // Each start numbers its rounds anew.
-            let is_asked = running.asked == Some(*round) && to_boot == raft.boot();
-            running.is_told |= result.is_ok() && is_news && is_asked;
-        }
         if let Some(acknowledged) = acknowledged.filter(|_| result.is_ok() && raft.is_leader())
             && acknowledged.term == raft.term()
         {
             self.cluster.oracles.took(self.cluster.members[to], sender, acknowledged);
         }
         let is_present = self.cluster.members[from] == sender;
-        if let (Ok(()), Some(office)) = (&result, running.office.as_mut()) {
-            if is_present {
-                office.note_answer(from, self.env.now, &answer);
-            } else {
-                office.note_late_answer(self.env.now, &answer);
-            }
-        }
         if is_promise && is_present && result.is_ok() {
             self.note_promise((from, to), commit);
         }
-        // A digest that leaves no majority possible is reported, and counts all the same.
-        if let (Ok(()) | Err(Violation::StatesDiffer { .. }), Some(digest)) = (&result, told) {
-            self.note_digest(to, (sender, from_boot), digest);
+        if let Err(violation) = &result {
+            self.reported(to, violation);
         }
-        if let Err(violation) = result {
-            self.reported(to, &violation);
+        if self.rules.rejoining.needs_view(self.scene(), (from, to), envelope) {
+            self.update_view(to);
         }
-        matches!(heard, Heard::Chunk { .. }) && self.cluster.watch.is_in_long_transfer(to)
+        self.check(Fact::Took { from, node: to, envelope, result: &result })?;
+        Ok(matches!(heard, Heard::Chunk { .. }) && self.watch.is_in_long_transfer(to))
     }
 
     /// A core reports that a peer broke the protocol. The faults here cause only misaddressed and old messages.
@@ -235,7 +195,7 @@ impl Host<'_, '_> {
             Violation::StatesDiffer { .. } if self.cluster.has_diverged => {}
             // The operator could not reach it to raise the limit.
             Violation::SnapshotTooLarge { .. }
-                if self.cluster.has_raised_limit && self.reachable() >> node & 1 == 0 => {}
+                if self.faults.has_raised_limit && self.scene().reachable() >> node & 1 == 0 => {}
             Violation::Stranger(_)
             | Violation::MalformedSnapshot(_)
             | Violation::SnapshotDigest(_)
@@ -263,6 +223,29 @@ impl Host<'_, '_> {
         self.env.counts.add(Effect::CrashInTransfer);
         let node = if self.env.choices.below(stream, 3) == 2 { from } else { to };
         self.crash(node, Crash::Drawn)
+    }
+
+    /// Links that lose datagrams lose all requests of a removed leader to its successor, in every other term. The others still answer such a
+    /// leader, so only its own timer makes it step down. By chance alone, one of its many requests would arrive.
+    pub(super) fn loses_handover(&self, leader: usize, message: &Message) -> bool {
+        matches!(message, Message::TimeoutNow(request) if request.term.0.is_multiple_of(2))
+            && self.env.setup.network.loss_ppm > 0
+            && !self.env.is_closing()
+            && self.scene().is_removed(leader)
+    }
+
+    /// A message reaches a node: until now, there was nothing to do. The host has performed all earlier actions.
+    fn tick_early(&mut self, node: usize) -> Result<(), Breach> {
+        let now = self.scene().reading(node);
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
+        let due = running.replica.next_tick();
+        // A clock that was set back shows less than the timers count.
+        if running.is_set_back || due.is_some_and(|due| due <= now) {
+            return Ok(());
+        }
+        running.replica.tick(now);
+        let Some(action) = running.replica.poll_action() else { return Ok(()) };
+        self.check(Fact::ActedEarly { node, due, action: &action })
     }
 }
 

@@ -3,13 +3,13 @@
 use raft_core::journal::DiskOp;
 
 use super::Host;
-use super::node::Process;
+use crate::cluster::node::Process;
 use crate::counts::Effect;
 use crate::disk::SECTOR;
 use crate::disk_ops::{SEGMENTS, bytes_of, describe, is_sync, perform};
-use crate::env::Crash;
-use crate::env::Event;
+use crate::env::{Crash, Event};
 use crate::failure::{Breach, FailureKind};
+use crate::rules::fact::Fact;
 
 /// Whether a batch holds a part of the log.
 pub(super) fn is_of_log(ops: &[DiskOp]) -> bool {
@@ -81,7 +81,7 @@ impl Host<'_, '_> {
     pub(super) fn end_op(&mut self, node: usize, op: &DiskOp) -> Result<Option<Effect>, Breach> {
         let shortfall = self.shortfall(node, op);
         if shortfall > 0 {
-            self.check_full_start(node, shortfall)?;
+            self.check(Fact::DiskFull { node, shortfall })?;
             self.note_use(node, self.env.now >= self.env.machines[node].condition.full_until);
         }
         let is_flaky = self.fails_in_directory(node, op);
@@ -120,7 +120,7 @@ impl Host<'_, '_> {
             {
                 self.env.counts.add(Effect::SegmentsRemoved);
             }
-            DiskOp::Create { .. } => self.check_disk_use(node)?,
+            DiskOp::Create { .. } => self.check(Fact::FileCreated { node })?,
             DiskOp::Write { .. } | DiskOp::Remove { .. } => {}
         }
         Ok(None)
@@ -129,13 +129,10 @@ impl Host<'_, '_> {
     fn job_done(&mut self, node: usize) -> Result<(), Breach> {
         let job = self.cluster.nodes[node].job.take();
         let is_of_log = job.is_some_and(|job| is_of_log(&job.ops));
-        let now = self.env.now;
-        if let Some(running) = self.cluster.nodes[node].running_mut() {
-            running.writes.end_batch();
-            running.batches.end(now, is_of_log);
-            running.office.iter_mut().filter(|_| is_of_log).for_each(|office| office.note_sync(now));
+        if self.cluster.nodes[node].running().is_some() {
+            self.note(Fact::BatchEnded { node, is_of_log });
         }
-        let now = self.reading(node);
+        let now = self.scene().reading(node);
         match &mut self.cluster.nodes[node].process {
             Process::Down => Ok(()),
             Process::Recovering(_) => self.recovered(node),
@@ -143,7 +140,7 @@ impl Host<'_, '_> {
                 let before = running.replica.status();
                 running.seal_from = Some(self.env.now);
                 running.replica.handle_batch_done(now);
-                self.cluster.watch.batch_done(&before, &running.replica.status());
+                self.watch.batch_done(&before, &running.replica.status());
                 Ok(())
             }
         }
@@ -154,7 +151,7 @@ impl Host<'_, '_> {
         self.env.counts.add(effect);
         self.cluster.nodes[node].was_full = effect == Effect::DiskFull;
         self.cluster.nodes[node].job = None;
-        let now = self.reading(node);
+        let now = self.scene().reading(node);
         if let Some(running) = self.cluster.nodes[node].running_mut() {
             running.replica.handle_disk_failed(now);
             self.drain(node)?;
@@ -200,5 +197,16 @@ impl Host<'_, '_> {
             // If the power fails, it is drawn for each sector whether the sync had written it.
             DiskOp::Sync { .. } | DiskOp::SyncDirectory => {}
         }
+    }
+
+    /// By how many bytes a full disk is too small for an operation; 0 if it has room.
+    pub(super) fn shortfall(&self, node: usize, op: &DiskOp) -> u64 {
+        let disk = &self.env.machines[node].disk;
+        let bytes = match op {
+            DiskOp::Create { bytes, .. } => *bytes,
+            DiskOp::Write { file, offset, bytes } if disk.is_end(file, *offset) => bytes.len() as u64,
+            DiskOp::Write { .. } | DiskOp::Sync { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => 0,
+        };
+        self.env.shortfall(node, bytes)
     }
 }

@@ -2,7 +2,7 @@
 //! fails that the exemption covers does the run end without a failure.
 
 use super::Host;
-use super::node::Node;
+use crate::cluster::node::Node;
 use crate::exemptions::Exemption;
 use crate::failure::{Breach, FailureKind};
 use crate::oracle::OTHERS_APPLIED;
@@ -42,9 +42,9 @@ pub(super) struct Excuses {
 impl Host<'_, '_> {
     /// From now on, any rule about the cluster may fail.
     pub(super) fn excuse_all(&mut self, exemption: Exemption) {
-        if self.cluster.excuses.all.is_none() {
+        if self.faults.excuses.all.is_none() {
             self.env.trace(None, "outside the fault model", || format!("{exemption:?}"));
-            self.cluster.excuses.all = Some(exemption);
+            self.faults.excuses.all = Some(exemption);
         }
     }
 
@@ -58,14 +58,14 @@ impl Host<'_, '_> {
 
     /// A fault has struck disks or members. Notes if no leader can be elected any more, even with all nodes.
     pub(super) fn note_quorum(&mut self) {
-        if !self.can_elect_with(|node| self.vote_of_disk(node)) {
+        if !self.scene().can_elect_with(|node| self.scene().vote_of_disk(node)) {
             self.excuse_progress();
         }
     }
 
     /// The cluster may never have a leader again.
     pub(super) fn excuse_progress(&mut self) {
-        self.cluster.excuses.is_quorum_lost = true;
+        self.faults.excuses.is_quorum_lost = true;
     }
 
     /// Listens to what the nodes say about timeouts that are too short.
@@ -75,8 +75,8 @@ impl Host<'_, '_> {
         let syncs = 4 * (disk.sync_steady + disk.sync_latency);
         let prevents_elections = round_trip.max(syncs) > settings.election_timeout;
         let prevents_commands = 2 * round_trip + syncs > settings.proposal_timeout;
-        if (prevents_elections || prevents_commands) && !self.cluster.excuses.is_advised {
-            self.cluster.excuses.is_advised = self.names_a_timeout();
+        if (prevents_elections || prevents_commands) && !self.faults.excuses.is_advised {
+            self.faults.excuses.is_advised = self.names_a_timeout();
         }
     }
 
@@ -89,11 +89,11 @@ impl Host<'_, '_> {
 
     /// Whether a voter with a priority may lose one election after the other, and a node says why.
     fn may_lose_elections(&self) -> bool {
-        !self.can_vote_in_time() && self.names_a_timeout()
+        !self.scene().can_vote_in_time() && self.names_a_timeout()
     }
 
     fn has_wrong_data(&self) -> bool {
-        (0..self.cluster.nodes.len()).any(|node| self.is_really_wrong(self.differs(node)))
+        (0..self.cluster.nodes.len()).any(|node| self.scene().is_really_wrong(self.scene().differs(node)))
     }
 
     /// Whether an exemption covers this failure. It is counted then.
@@ -101,18 +101,20 @@ impl Host<'_, '_> {
         let is_of_cluster = !OF_ONE_NODE.contains(&failure.oracle.as_str());
         let is_of_progress = failure.kind == FailureKind::Liveness && is_of_cluster;
         let is_stuck = is_of_progress && ["liveness", "standstill"].contains(&failure.oracle.as_str());
-        let exemption =
-            if is_stuck && self.cluster.excuses.is_quorum_lost && !self.can_elect_among(self.reachable()) {
-                Some(Exemption::QuorumLost)
-            } else if (is_of_progress && self.cluster.excuses.is_advised)
-                || (failure.oracle == "priority" && self.may_lose_elections())
-            {
-                Some(Exemption::ShortTimeout)
-            } else if is_of_sessions(failure) && self.has_wrong_data() {
-                Some(Exemption::WrongAnswers)
-            } else {
-                self.cluster.excuses.all.filter(|_| is_of_cluster)
-            };
+        let exemption = if is_stuck
+            && self.faults.excuses.is_quorum_lost
+            && !self.scene().can_elect_among(self.scene().reachable())
+        {
+            Some(Exemption::QuorumLost)
+        } else if (is_of_progress && self.faults.excuses.is_advised)
+            || (failure.oracle == "priority" && self.may_lose_elections())
+        {
+            Some(Exemption::ShortTimeout)
+        } else if is_of_sessions(failure) && self.has_wrong_data() {
+            Some(Exemption::WrongAnswers)
+        } else {
+            self.faults.excuses.all.filter(|_| is_of_cluster)
+        };
         exemption.inspect(|exemption| self.env.counts.exempt(*exemption)).is_some()
     }
 }

@@ -3,12 +3,12 @@
 use raft_core::FeatureLevel;
 
 use super::Host;
-use super::node::Running;
 use super::requests::NOBODY;
+use crate::cluster::node::Running;
 use crate::counts::Effect;
-use crate::env::Crash;
-use crate::env::Event;
+use crate::env::{Crash, Event};
 use crate::failure::Breach;
+use crate::rules::fact::Fact;
 use crate::schedule::{Deception, Fault, FaultKind, Shape, Target};
 
 /// The longest tail of a leader that is cut off, in entries.
@@ -136,7 +136,7 @@ impl Host<'_, '_> {
         if self.env.now < self.env.machines[node].condition.paused_until {
             return;
         }
-        let now = self.reading(node);
+        let now = self.scene().reading(node);
         if let Some(running) = self.cluster.nodes[node].running_mut().filter(|running| running.leads) {
             for _ in 0..entries {
                 let ticket = running.replica.open_session(now);
@@ -157,7 +157,7 @@ impl Host<'_, '_> {
         for node in &others {
             self.ask_for_snapshot(*node)?;
         }
-        let view = |node: usize| self.view(node);
+        let view = |node: usize| self.scene().view(node);
         let alone = (0..self.cluster.nodes.len()).find(|node| !others.contains(node)).and_then(view);
         let leader = self.cluster.leader().filter(|leader| others.contains(leader)).and_then(view);
         if let (Some(alone), Some(leader)) = (alone, leader)
@@ -178,8 +178,9 @@ impl Host<'_, '_> {
         }
         if let Some(running) = self.cluster.nodes[node].running_mut() {
             running.replica.take_snapshot();
-            (running.too_long, running.put_off) = (None, None);
+            running.put_off = None;
         }
+        self.note(Fact::SnapshotAsked { node });
         self.drain(node)?;
         if self.cluster.nodes[node].running().is_some_and(is_writing) {
             self.env.counts.add(Effect::SnapshotsAsked);

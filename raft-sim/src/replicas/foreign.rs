@@ -17,7 +17,7 @@ const AHEAD: u64 = 3;
 impl Host<'_, '_> {
     /// Now and then, a message of the other cluster follows one of ours.
     pub(super) fn send_foreign(&mut self, node: usize, envelope: &Envelope) {
-        let stream = self.cluster.foreign_stream;
+        let stream = self.faults.foreign_stream;
         if self.env.is_closing() || !self.env.choices.chance(stream, self.env.setup.network.foreign_ppm) {
             return;
         }
@@ -30,25 +30,6 @@ impl Host<'_, '_> {
             foreign.epoch = Epoch(envelope.epoch.0 + 1);
         }
         self.send_datagrams(node, &foreign);
-    }
-
-    /// Whether a message is of another cluster, or of another epoch of ours.
-    pub(super) fn is_foreign(&self, envelope: &Envelope) -> bool {
-        // The members that were lost last are in the epoch before the present one.
-        let is_ours = |epoch| {
-            self.cluster
-                .epochs
-                .iter()
-                .rev()
-                .take(1 + usize::from(self.cluster.lost_quorum.is_some()))
-                .any(|ours| *ours == epoch)
-        };
-        envelope.cluster != self.cluster() || !is_ours(envelope.epoch)
-    }
-
-    /// The id of our cluster.
-    fn cluster(&self) -> ClusterId {
-        ClusterId(self.env.setup.seed | 1)
     }
 }
 

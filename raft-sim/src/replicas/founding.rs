@@ -6,14 +6,14 @@ use raft_core::journal::{FoundedAnew, OnDamage, Recovery, found_anew};
 
 use super::Host;
 use super::operator::Operator;
-use super::roll::Roll;
-use super::waste::Waste;
+use crate::cluster::changes::OpenChanges;
+use crate::cluster::roll::Roll;
 use crate::counts::{Effect, Tally};
 use crate::disk_ops::{SNAPSHOTS, perform};
-use crate::env::Crash;
-use crate::env::Event;
+use crate::env::{Crash, Event};
 use crate::exemptions::Exemption;
 use crate::failure::{Breach, FailureKind};
+use crate::rules::fact::Fact;
 use crate::schedule::Change;
 
 /// The number of the order for the voters of the new epoch, less the number of epochs. The faults of a schedule have lower ones.
@@ -67,13 +67,12 @@ impl Host<'_, '_> {
             self.env.counts.tally(Tally::FoundedWithLoss);
             self.cut_history(Exemption::WritesLost)?;
         }
-        self.cluster.outcomes.begin_epoch();
+        self.note(Fact::Founded);
         self.cluster.nodes[left].forget_damage();
         self.cluster.roll =
             Roll::founded(restored.last().index, restored.configuration(), &self.cluster.members);
-        (self.cluster.operator, self.cluster.waste) = (Operator::default(), Waste::default());
-        self.cluster.copies.clear();
-        self.cluster.nodes.iter_mut().for_each(|node| node.headway = super::headway::Headway::default());
+        (self.faults.operator, self.cluster.changes) = (Operator::default(), OpenChanges::default());
+        self.faults.copies.clear();
         let generation = self.env.machines[left].generation;
         self.env.plan(self.env.now + 1, Event::Start { node: left as u8, generation });
         let voters =

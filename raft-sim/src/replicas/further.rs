@@ -5,7 +5,7 @@ use crate::counts::Tally;
 use crate::env::Event;
 use crate::failure::Breach;
 use crate::schedule::nodes_of;
-use crate::swarm::{Deployment, Further, Settings};
+use crate::swarm::{Further, Settings};
 
 impl Host<'_, '_> {
     /// Before the first event.
@@ -23,7 +23,7 @@ impl Host<'_, '_> {
         }
         self.begin_steady_load();
         self.size_disks(self.env.deployment.disk_bytes);
-        let prefers_far = |node: usize| self.priority(node) > 0;
+        let prefers_far = |node: usize| self.scene().priority(node) > 0;
         let is_too_far = self.env.deployment.far_distance > self.env.setup.settings.election_timeout;
         self.env.counts.tally_many(
             Tally::FarPriorities,
@@ -52,20 +52,9 @@ impl Host<'_, '_> {
                 self.route(distance);
             }
             Further::FoundAnew(node) => self.found_in_chaos(usize::from(node) % self.cluster.nodes.len())?,
-            Further::SkipRecall => self.cluster.skips_recall = true,
+            Further::SkipRecall => self.faults.skips_recall = true,
             Further::SpreadWrongState => self.spread_wrong_state()?,
         }
         Ok(())
-    }
-
-    /// Whether nothing ever gives a reason for a repeat or a second election.
-    pub(super) fn is_faultless(&self) -> bool {
-        let Deployment { faults, catch_up_bytes, steady, steady_reads, apply_time, .. } =
-            &self.env.deployment;
-        self.env.setup.is_faultless(self.env.deployment.longest_distance())
-            && faults.is_empty()
-            && (*catch_up_bytes, *steady, *steady_reads, *apply_time) == (0, 0, 0, 0)
-            && self.env.deployment.disk_bytes.is_none()
-            && !self.env.deployment.has_flaky_disks
     }
 }

@@ -8,14 +8,9 @@ use crate::failure::Breach;
 use crate::schedule::{Change, nodes_of};
 
 impl Host<'_, '_> {
-    /// Whether the operator does more than the schedule says.
-    pub(super) fn is_managed(&self) -> bool {
-        self.env.deployment.is_managed && self.env.setup.has_changes()
-    }
-
     /// The core has nothing to do. Orders the change, once in a run, if the core has a node that does not vote. Returns whether it has.
     pub(super) fn begin_growth(&mut self, core: u16) -> Result<bool, Breach> {
-        if std::mem::replace(&mut self.cluster.has_grown, true) || !self.is_managed() {
+        if std::mem::replace(&mut self.faults.has_grown, true) || !self.scene().is_managed() {
             return Ok(false);
         }
         let votes = |node: &usize| self.cluster.configuration_of(core).is_voter(self.cluster.members[*node]);

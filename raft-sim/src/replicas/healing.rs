@@ -3,14 +3,13 @@
 use raft_core::message::VoteDecision;
 
 use super::Host;
-use super::liveness::{Phase, Stage};
 use super::rot::OF_LAST_WRITES;
 use crate::choices::Draw;
+use crate::cluster::phase::{Phase, Stage};
 use crate::counts::Effect;
-use crate::env::Condition;
-use crate::env::Event;
-use crate::env::Period;
+use crate::env::{Condition, Event, Period};
 use crate::failure::Breach;
+use crate::rules::fact::Fact;
 use crate::schedule::{FaultKind, Target, nodes_of};
 
 /// The longest time for which a disk of the healed core has no room, in election timeouts.
@@ -25,18 +24,17 @@ impl Host<'_, '_> {
     /// # Errors
     /// An oracle or a check failed.
     pub(crate) fn heal(&mut self) -> Result<(), Breach> {
-        self.check_throughput()?;
+        self.check(Fact::ChaosEnded)?;
         let late_voter = self.late_voter();
         let core = self.draw_core(late_voter);
         self.env.record_healing(core);
-        let stage = Stage::Resting { deadline: self.bound() };
+        let stage = Stage::Resting { deadline: self.scene().bound() };
         self.cluster.phase = Phase::Closing { core, stage, since: self.env.now, converged: None };
         (self.env.period, self.env.struck) = (Period::Healed, self.env.now);
         self.env.network.heal(core);
-        self.cluster.elections.note_healing();
+        self.note(Fact::Healed);
         // What clients waited for in vain says nothing about the healed core. Their patience would exceed its bound.
         self.clients.forget_waits();
-        self.note_digests();
         self.env.end_waits(core);
         for node in 0..self.cluster.nodes.len() {
             if core >> node & 1 == 1 {
@@ -64,7 +62,7 @@ impl Host<'_, '_> {
         let follower =
             nodes_of(self.cluster.members_of(core)).find(|node| is_whole(*node) && Some(*node) != leader);
         // The others must be able to elect a leader, should this one step down.
-        let is_spared = self.can_elect_with(|node| {
+        let is_spared = self.scene().can_elect_with(|node| {
             if is_whole(node) && Some(node) != follower {
                 VoteDecision::Granted
             } else {
@@ -84,7 +82,7 @@ impl Host<'_, '_> {
     /// Draws the core: a quorum of undamaged nodes, perhaps more of them, and perhaps some nodes under repair. In a cluster with
     /// an even number of nodes, one node of the quorum may be under repair, since its vote counts.
     fn draw_core(&mut self, late_voter: Option<usize>) -> u16 {
-        if self.env.setup.has_changes() || !self.can_elect_among(u16::MAX) {
+        if self.env.setup.has_changes() || !self.scene().can_elect_among(u16::MAX) {
             return self.draw_core_of_changes(late_voter);
         }
         let stream = self.env.fault_stream;
@@ -125,8 +123,8 @@ impl Host<'_, '_> {
         while !left.is_empty() {
             let place = self.env.choices.below(stream, left.len() as u64) as usize;
             let node = left.swap_remove(place);
-            let is_enough = self.can_elect_with(|node| {
-                if core >> node & 1 == 1 { self.vote_of_disk(node) } else { VoteDecision::Refused }
+            let is_enough = self.scene().can_elect_with(|node| {
+                if core >> node & 1 == 1 { self.scene().vote_of_disk(node) } else { VoteDecision::Refused }
             });
             if !is_enough || (late_voter.is_none() && self.env.choices.below(stream, 2) == 1) {
                 core |= 1 << node;
@@ -175,7 +173,7 @@ impl Host<'_, '_> {
 
     /// A node outside of the core keeps its faults, or gets worse ones.
     fn abandon(&mut self, node: usize, core: u16) {
-        self.note_outside(node);
+        self.note(Fact::Outside { node });
         let others: Vec<usize> = nodes_of(core).collect();
         let stream = self.env.fault_stream;
         let (deaf, mute) = match self.env.choices.below(stream, 4) {

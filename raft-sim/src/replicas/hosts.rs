@@ -5,17 +5,17 @@ use raft_core::{Config, Span};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Host;
-use super::node::Node;
 use crate::counts::Effect;
 use crate::env::Crash;
 use crate::failure::Breach;
+use crate::rules::fact::Fact;
 use crate::schedule::{Target, nodes_of};
 
 impl Host<'_, '_> {
     /// The settings with which a node starts.
     pub(super) fn config(&self, node: usize) -> ReplicaConfig {
         let mut config = self.env.setup.settings.replica();
-        config.raft.priority = self.priority(node);
+        config.raft.priority = self.scene().priority(node);
         config.raft.feature_level = self.cluster.versions.of(node);
         if let Some(bytes) = self.snapshot_limit() {
             config.raft.snapshot_bytes_max = bytes;
@@ -23,7 +23,7 @@ impl Host<'_, '_> {
         if self.env.is_closing() {
             config.raft.catch_up_timeout = Config::default().catch_up_timeout;
         }
-        if self.cluster.skips_recall {
+        if self.faults.skips_recall {
             config.raft.recall_timeout = Span(0);
         }
         if self.env.deployment.varied >> node & 1 == 1 {
@@ -33,15 +33,9 @@ impl Host<'_, '_> {
         config
     }
 
-    /// The longest election timeout that a member may have.
-    pub(super) fn longest_timeout(&self) -> u64 {
-        let may_differ = self.env.deployment.varied != 0 && self.env.setup.settings.lease_drift_ppm.is_none();
-        self.env.setup.settings.election_timeout << u32::from(may_differ)
-    }
-
     /// The limit of the deployment for snapshots, until the operator has raised it.
     pub(super) fn snapshot_limit(&self) -> Option<u64> {
-        self.env.deployment.snapshot_bytes_max.filter(|_| !self.cluster.has_raised_limit)
+        self.env.deployment.snapshot_bytes_max.filter(|_| !self.faults.has_raised_limit)
     }
 
     /// If a node of the healed core says that snapshots are too long, the operator raises their limit on all nodes.
@@ -54,12 +48,8 @@ impl Host<'_, '_> {
             return Ok(());
         }
         self.env.trace(None, "snapshot_bytes_max is raised", String::new);
-        (self.cluster.has_raised_limit, self.env.struck) = (true, self.env.struck.max(self.env.now));
-        self.cluster
-            .nodes
-            .iter_mut()
-            .filter_map(Node::running_mut)
-            .for_each(|running| running.too_long = None);
+        (self.faults.has_raised_limit, self.env.struck) = (true, self.env.struck.max(self.env.now));
+        self.note(Fact::LimitRaised);
         nodes_of(core).try_for_each(|node| self.reconfigure(node, self.config(node).raft))
     }
 
@@ -74,10 +64,10 @@ impl Host<'_, '_> {
             if self.env.now < self.env.machines[node].condition.paused_until {
                 continue;
             }
-            let now = self.reading(node);
+            let now = self.scene().reading(node);
             let Some(running) = self.cluster.nodes[node].running_mut() else { continue };
             running.replica.handle_leader_gone(now, gone);
-            running.heard_leader = None; // It may campaign at once.
+            self.note(Fact::ToldLeaderGone { node });
             self.env.counts.add(Effect::LeadersReportedGone);
             self.drain(node)?;
         }
@@ -115,7 +105,7 @@ impl Host<'_, '_> {
         if self.env.now < self.env.machines[node].condition.paused_until {
             return Ok(());
         }
-        let now = self.reading(node);
+        let now = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         if let Err(error) = running.replica.reconfigure(now, config) {
             self.env.violation.get_or_insert_with(|| format!("n{} refuses its settings: {error}", node + 1));

@@ -37,22 +37,22 @@ impl Host<'_, '_> {
     /// An oracle or a check failed.
     pub(crate) fn want_late_news(&mut self) -> Result<(), Breach> {
         let is_time = self.env.events >= self.env.setup.events / 8 * 7 && self.env.setup.has_changes();
-        if self.cluster.late_news != LateNews::Early || !is_time {
+        if self.faults.late_news != LateNews::Early || !is_time {
             return Ok(());
         }
         let stream = self.env.choices.stream("late-news", 0, 0);
         if self.env.choices.below(stream, 2) == 0 {
-            self.cluster.late_news = LateNews::Never;
+            self.faults.late_news = LateNews::Never;
             return Ok(());
         }
-        self.cluster.late_news = LateNews::Awaited;
+        self.faults.late_news = LateNews::Awaited;
         let node = self.env.choices.below(stream, self.cluster.nodes.len() as u64) as u8;
         self.order_change(FAULT, Change::AddVoter(node), self.env.setup.horizon)
     }
 
     /// A leader has a new configuration. If a new voter does not know of it, that voter receives no entries from now on.
     pub(super) fn keep_news(&mut self, leader: usize) {
-        if self.cluster.late_news != LateNews::Awaited || self.env.is_closing() {
+        if self.faults.late_news != LateNews::Awaited || self.env.is_closing() {
             return;
         }
         let Some(node) =
@@ -61,7 +61,7 @@ impl Host<'_, '_> {
             return;
         };
         self.env.trace(Some(node), "late news", String::new);
-        self.cluster.late_news = LateNews::Kept(node);
+        self.faults.late_news = LateNews::Kept(node);
         let cut =
             (0..self.cluster.nodes.len()).map(|from| if from == node { 0 } else { 1 << node }).collect();
         self.env.network.cut(FAULT, Shape::Kinds, cut, NEWS);
@@ -80,7 +80,7 @@ impl Host<'_, '_> {
 
     /// The voter that does not know it, when the core is drawn.
     pub(super) fn late_voter(&self) -> Option<usize> {
-        let LateNews::Kept(node) = self.cluster.late_news else { return None };
+        let LateNews::Kept(node) = self.faults.late_news else { return None };
         (0..self.cluster.nodes.len()).any(|other| self.is_unaware(other, node)).then_some(node)
     }
 

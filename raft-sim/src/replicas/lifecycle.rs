@@ -7,17 +7,14 @@ use raft_core::wire::{Decoder, Encoder};
 use raft_core::{Index, RestoreError};
 
 use super::Host;
-use super::node::{Job, Process, Running};
-use super::office::Batches;
-use super::promises::Recall;
-use super::rounds::Rounds;
-use super::stalls::Writes;
+use crate::cluster::node::{Job, Process, Running};
 use crate::counts::{Effect, Tally};
 use crate::disk_ops::{SNAPSHOTS, Unreadable};
 use crate::env::{Crash, Event};
 use crate::exemptions::Exemption;
 use crate::failure::{Breach, FailureKind};
 use crate::marks::{Mark, Situation};
+use crate::rules::fact::Fact;
 use crate::trace::What;
 
 impl Host<'_, '_> {
@@ -41,13 +38,10 @@ impl Host<'_, '_> {
         self.cluster.nodes[node].process = Process::Down;
         self.cluster.oracles.crashed(node);
         if is_leader {
-            self.cluster
-                .watch
-                .marks
-                .see(Mark::LeaderCrashedInChange, self.cluster.operator.waits_for(1 << node));
+            self.watch.marks.see(Mark::LeaderCrashedInChange, self.cluster.changes.waits_for(1 << node));
         }
-        self.cluster.operator.crashed(node);
-        self.cluster.watch.crashed(node);
+        self.cluster.changes.crashed(node);
+        self.watch.crashed(node);
         Ok(())
     }
 
@@ -62,7 +56,7 @@ impl Host<'_, '_> {
     pub(super) fn prepare_state(&mut self, node: usize) {
         if let Some(running) = self.cluster.nodes[node].running_mut() {
             running.replica.observations_mut().digest_every(self.env.setup.scale);
-            running.replica.observations_mut().fill(self.cluster.load.filler.clone());
+            running.replica.observations_mut().fill(self.faults.load.filler.clone());
         }
     }
 
@@ -159,26 +153,26 @@ impl Host<'_, '_> {
         if std::mem::take(&mut self.cluster.nodes[node].was_full) {
             self.env.counts.add(Effect::RoomAgain);
         }
-        self.cluster.nodes[node].headway.restart(self.env.now);
-        self.cluster.watch.started(node);
+        self.note(Fact::Recovered { node, restored: &restored });
+        self.watch.started(node);
         self.cluster.nodes[node].rot_unread = false;
         if restored.hard_state().abstaining {
             self.cluster.nodes[node].abstained = true;
-            self.cluster.watch.overlaps.begin(Situation::Abstention, node);
+            self.watch.overlaps.begin(Situation::Abstention, node);
             // A crash may come before a node that was set back could stop.
             let was_set_back = self.cluster.nodes[node].set_back.take().is_some();
             self.env.counts.add_many(Effect::SetBacksNoticed, was_set_back.into());
         }
-        let now = self.reading(node);
+        let now = self.scene().reading(node);
         let config = self.config(node);
         self.env.counts.tally_many(Tally::VariedStarts, (self.env.deployment.varied >> node & 1).into());
         self.cluster.nodes[node].election_timeout = config.raft.election_timeout.0;
         self.note_old_start(node, &restored);
         let started_from = restored.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);
-        let recall = Recall::new(now, &config.raft);
+        let of_core = config.raft.clone();
         // Each start has a seed of its own: two of them may have the same boot number.
         let seed = self.env.setup.seed ^ u64::from(self.env.machines[node].generation) << 32;
-        let replica = match self.cluster.program.start(config, (journal, restored), now, seed) {
+        let replica = match self.program.start(config, (journal, restored), now, seed) {
             Err(RestoreError::OldVersion { .. }) if self.is_too_old(node) => {
                 self.start_again(node);
                 return Ok(());
@@ -198,28 +192,12 @@ impl Host<'_, '_> {
             decoder: Decoder::new(wire),
             tick_at: None,
             is_set_back: false,
-            is_tick_overdue: false,
-            recall,
-            heard_leader: None,
             tickets: BTreeMap::new(),
-            deadlines: BTreeMap::new(),
-            taken: Vec::new(),
             leads: false,
             announced: None,
             is_quiet: false,
             seal_from: None,
-            rounds: Rounds::default(),
-            batches: Batches::default(),
-            writes: Writes::default(),
-            rejoining: self.rejoining(),
-            steps_down: None,
-            office: None,
             campaigns_since: None,
-            asked: None,
-            is_told: false,
-            handover: None,
-            handed_over_in: None,
-            leaderships_lost: 0,
             reserve_from: None,
             writing: None,
             receiving: None,
@@ -228,11 +206,11 @@ impl Host<'_, '_> {
             last_read: 0,
             copied: (0, Index(0)),
             started_from,
-            too_long: None,
             put_off: None,
             lost_time: false,
             is_receiving_late: false,
         }));
+        self.note(Fact::Started { node, config: &of_core });
         self.prepare_state(node);
         self.note_restored(node);
         self.tell_room(node);

@@ -5,32 +5,23 @@
 //! In a run whose members change, the operator gives some of the lost nodes empty disks and makes them voters of the new epoch. Processes
 //! crash and machines lose power meanwhile, clients write, and the others come back in the middle of it.
 
-use raft_core::Epoch;
 use raft_core::replica::StopReason;
 
 use super::Host;
-use super::liveness::{Leadership, STAY_TIMEOUTS, Stage};
+use super::liveness::STAY_TIMEOUTS;
+use crate::cluster::phase::{Leadership, LostQuorum, Stage};
 use crate::counts::{Effect, Tally};
 use crate::env::Crash;
 use crate::exemptions::Exemption;
 use crate::failure::{Breach, FailureKind};
+use crate::rules::fact::Fact;
+use crate::rules::replica::epoch::have_stopped;
 use crate::schedule::{Change, nodes_of};
 
 /// The number of the order for the voters of the new epoch. The faults of a schedule have lower ones.
 pub(super) const REGROWTH: u32 = u32::MAX - 2;
 /// While the cluster grows again, a process of it ends at one look in so many, and the others come back at another one.
 const DISTURBED: u64 = 32;
-
-/// The members that were lost, and the epoch that began without them.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LostQuorum {
-    pub(super) epoch: Epoch,
-    /// As bits.
-    pub(super) lost: u16,
-    founder: usize,
-    /// Since when they are back.
-    back: Option<u64>,
-}
 
 impl Host<'_, '_> {
     /// The core had nothing to do for a while. Returns the stage of the liveness phase that follows, if this run loses its quorum.
@@ -45,26 +36,17 @@ impl Host<'_, '_> {
         let Some(known @ LostQuorum { lost, back, .. }) = self.cluster.lost_quorum else {
             let Some(left) = self.draw_survivor(members) else { return Ok(None) };
             self.found_anew(members, left)?;
-            return Ok(Some(Stage::Asking { deadline: self.bound() }));
+            return Ok(Some(Stage::Asking { deadline: self.scene().bound() }));
         };
         let Some(back) = back else {
             self.hide_founder(members, lost);
             self.bring_back(known);
-            let until = self.env.now + STAY_TIMEOUTS * self.longest_timeout();
+            let until = self.env.now + STAY_TIMEOUTS * self.scene().longest_timeout();
             return Ok(Some(Stage::Staying { until, leadership }));
         };
         // A member recovers, asks the others, and writes what it has learned.
-        let until = back + STAY_TIMEOUTS * self.longest_timeout() + 3 * self.cycle();
-        // One whose log is lost knows nobody, and elects nobody.
-        match nodes_of(lost).find(|node| self.is_at_peace(*node)) {
-            None => Ok(None),
-            Some(_) if self.env.now < until => Ok(Some(Stage::Staying { until, leadership })),
-            Some(node) => {
-                let state = self.state_of(lost);
-                let what = format!("n{} is back, and goes on in an epoch that is over: {state}", node + 1);
-                Err(Breach::new(FailureKind::Invariant, "epoch", what))
-            }
-        }
+        let until = back + STAY_TIMEOUTS * self.scene().longest_timeout() + 3 * self.scene().cycle();
+        Ok((!have_stopped(self.scene(), lost, until)?).then_some(Stage::Staying { until, leadership }))
     }
 
     /// The lost members start from their old disks.
@@ -112,7 +94,7 @@ impl Host<'_, '_> {
 
     /// While the cluster of the new epoch grows, its processes end, until the lost members are back.
     pub(super) fn disturb_regrowth(&mut self, members: u16) -> Result<(), Breach> {
-        let growing = self.cluster.operator.wants(REGROWTH);
+        let growing = self.faults.operator.wants(REGROWTH);
         let Some(lost) = self.cluster.lost_quorum.filter(|lost| growing && lost.back.is_none()) else {
             return Ok(());
         };
@@ -152,7 +134,7 @@ impl Host<'_, '_> {
     fn found_anew(&mut self, members: u16, left: usize) -> Result<(), Breach> {
         let lost = members & !(1 << left);
         for node in nodes_of(members) {
-            self.note_outside(node);
+            self.note(Fact::Outside { node });
             self.env.machines[node].condition.abandoned = node != left;
             self.crash(node, Crash::Kill { down: None })?;
         }

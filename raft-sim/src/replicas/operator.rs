@@ -12,12 +12,13 @@ use raft_core::{
 
 use super::lost_quorum::REGROWTH;
 use super::records::decided;
-use super::{ABSENT, Host, address_of, changes};
+use super::{ABSENT, Host, address_of};
+use crate::cluster::changes::UnderWay;
 use crate::counts::{Effect, Tally};
-use crate::env::Crash;
-use crate::env::Event;
-use crate::failure::{Breach, FailureKind};
+use crate::env::{Crash, Event};
+use crate::failure::Breach;
 use crate::marks::{Mark, Situation};
+use crate::rules::fact::Fact;
 use crate::schedule::{Change, Shape, Target, nodes_of};
 
 /// The operator asks again after an election timeout divided by this.
@@ -56,24 +57,11 @@ enum Goal {
     Version(FeatureLevel),
 }
 
-/// A change that a leader accepted, and that has not ended.
-#[derive(Clone, Debug)]
-struct UnderWay {
-    fault: u32,
-    leader: usize,
-    id: ChangeId,
-    /// The voters to which it leads.
-    to: Configuration,
-    is_forced: bool,
-    /// A later leader had committed entries before it began.
-    is_at_old_leader: bool,
-}
-
 /// The operator's open orders.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Operator {
     orders: Vec<Order>,
-    under_way: Vec<UnderWay>,
+
     /// The operations whose first leader is to be cut off.
     to_cut_off: Vec<u32>,
     /// The last successor that a leader asked to campaign, and the term of that leader.
@@ -91,34 +79,9 @@ impl Operator {
         self.successor.is_some_and(|(to, before)| to == leader && before.0 + 1 == term.0)
     }
 
-    /// The configurations to which changes under way lead.
-    pub(super) fn wanted(&self) -> impl Iterator<Item = &Configuration> {
-        self.under_way.iter().map(|change| &change.to)
-    }
-
-    /// Whether this leader has a change that is forced.
-    pub(super) fn forces(&self, leader: usize) -> bool {
-        self.under_way.iter().any(|change| change.leader == leader && change.is_forced)
-    }
-
     /// Whether the operator does not have yet what this order is for.
     pub(super) fn wants(&self, fault: u32) -> bool {
         self.orders.iter().any(|order| order.fault == fault)
-    }
-
-    /// Whether a change is under way.
-    pub(super) fn is_busy(&self) -> bool {
-        !self.under_way.is_empty()
-    }
-
-    /// Whether one of these nodes has a change that has not ended.
-    pub(super) fn waits_for(&self, nodes: u16) -> bool {
-        self.under_way.iter().any(|change| nodes >> change.leader & 1 == 1)
-    }
-
-    /// The process of a leader ended, and its changes with it.
-    pub(super) fn crashed(&mut self, leader: usize) {
-        self.under_way.retain(|change| change.leader != leader);
     }
 }
 
@@ -168,17 +131,17 @@ impl Host<'_, '_> {
     pub(super) fn cut_off_change(&mut self, fault: u32, change: Change, until: u64) -> Result<(), Breach> {
         let Some(leader) = self.cluster.leader() else { return Ok(()) };
         let other = (leader + 1) % self.cluster.nodes.len();
-        let is_wanted = self.env.choices.below(self.cluster.operator_stream, 2) == 1;
+        let is_wanted = self.env.choices.below(self.faults.operator_stream, 2) == 1;
         let is_lost = is_wanted && self.wipe(Target::Nodes(1 << other), 1)?;
-        self.cluster.operator.to_cut_off.push(fault);
+        self.faults.operator.to_cut_off.push(fault);
         if is_lost { self.order_renewal(fault, until) } else { self.order_change(fault, change, until) }
     }
 
     /// Cuts a leader off with the first configuration of a change, which its successor will remove. In half of the cases, it is also
     /// asked to hand over.
     fn cut_off(&mut self, fault: u32, leader: usize) {
-        self.cluster.operator.to_cut_off.retain(|other| *other != fault);
-        if self.env.choices.below(self.cluster.operator_stream, 2) == 1 {
+        self.faults.operator.to_cut_off.retain(|other| *other != fault);
+        if self.env.choices.below(self.faults.operator_stream, 2) == 1 {
             self.ask_for_leader(leader, None);
         }
         self.env.network.cut(fault, Shape::Leader, self.env.apart(&[leader]), u32::MAX);
@@ -193,7 +156,7 @@ impl Host<'_, '_> {
         let others = self.cluster.members_of(self.env.all()) & !leader;
         let retired = nodes_of(first_of(others, from)).next();
         // The others must be able to remove it.
-        let Some(node) = retired.filter(|node| self.may_strike(*node, VoteDecision::Refused)) else {
+        let Some(node) = retired.filter(|node| self.scene().may_strike(*node, VoteDecision::Refused)) else {
             return Ok(());
         };
         self.crash(node, Crash::Kill { down: Some(until - self.env.now) })?;
@@ -212,9 +175,9 @@ impl Host<'_, '_> {
         if self.env.is_closing() || !leads || self.env.now < self.env.machines[node].condition.paused_until {
             return Ok(());
         }
-        self.cluster.operator.orders.push(Order { fault, goal: Goal::Renewal, until: self.env.now });
-        self.ask_for_members(node, self.cluster.operator.orders.len() - 1)?;
-        self.cluster.operator.orders.pop();
+        self.faults.operator.orders.push(Order { fault, goal: Goal::Renewal, until: self.env.now });
+        self.ask_for_members(node, self.faults.operator.orders.len() - 1)?;
+        self.faults.operator.orders.pop();
         self.drain(node)
     }
 
@@ -234,28 +197,28 @@ impl Host<'_, '_> {
     }
 
     fn order(&mut self, order: Order) -> Result<(), Breach> {
-        self.cluster.operator.orders.push(order);
+        self.faults.operator.orders.push(order);
         self.operate(order.fault)
     }
 
     /// The operator asks for what it wants, if a leader is there.
     pub(super) fn operate(&mut self, fault: u32) -> Result<(), Breach> {
-        let place = self.cluster.operator.orders.iter().position(|order| order.fault == fault);
+        let place = self.faults.operator.orders.iter().position(|order| order.fault == fault);
         let Some(place) = place.filter(|_| !self.env.is_closing() || fault == REGROWTH) else {
             return Ok(());
         };
-        let is_under_way = self.cluster.operator.under_way.iter().any(|change| change.fault == fault);
+        let is_under_way = self.cluster.changes.under_way.iter().any(|change| change.fault == fault);
         let leader = self
             .any_leader()
             .filter(|leader| self.env.now >= self.env.machines[*leader].condition.paused_until);
-        let is_done = match (self.cluster.operator.orders[place].goal, leader) {
+        let is_done = match (self.faults.operator.orders[place].goal, leader) {
             (Goal::Leader(to), Some(leader)) => self.ask_for_leader(leader, to),
             (Goal::StepDown, Some(leader)) => self.ask_to_step_down(leader),
             (Goal::Version(to), leader) => self.change_version(fault, leader, to)?,
             (Goal::Change(_) | Goal::Members(..) | Goal::Renewal, Some(leader)) if !is_under_way => {
                 self.ask_for_members(leader, place)?;
-                if self.cluster.operator.to_cut_off.contains(&fault)
-                    && self.cluster.operator.waits_for(1 << leader)
+                if self.faults.operator.to_cut_off.contains(&fault)
+                    && self.cluster.changes.waits_for(1 << leader)
                 {
                     self.cut_off(fault, leader);
                 }
@@ -265,8 +228,8 @@ impl Host<'_, '_> {
                 false
             }
         };
-        if is_done || self.env.now >= self.cluster.operator.orders[place].until {
-            self.cluster.operator.orders.remove(place);
+        if is_done || self.env.now >= self.faults.operator.orders[place].until {
+            self.faults.operator.orders.remove(place);
         } else {
             let again = self.env.now + self.env.setup.settings.election_timeout / AGAIN;
             self.env.plan(again, Event::FaultGoesOn { fault });
@@ -277,13 +240,13 @@ impl Host<'_, '_> {
     /// One of the nodes that say that they lead.
     fn any_leader(&mut self) -> Option<usize> {
         let leads = |node: &usize| self.cluster.nodes[*node].running().is_some_and(|running| running.leads);
-        let leaders: Vec<usize> = nodes_of(self.reachable()).filter(leads).collect();
-        (!leaders.is_empty()).then(|| self.env.choices.pick(self.cluster.operator_stream, &leaders))
+        let leaders: Vec<usize> = nodes_of(self.scene().reachable()).filter(leads).collect();
+        (!leaders.is_empty()).then(|| self.env.choices.pick(self.faults.operator_stream, &leaders))
     }
 
     /// Asks a leader to hand over. Returns whether it tries.
     fn ask_for_leader(&mut self, leader: usize, to: Option<u8>) -> bool {
-        let (now, to) = (self.reading(leader), to.map(|node| NodeId(u64::from(node) + 1)));
+        let (now, to) = (self.scene().reading(leader), to.map(|node| NodeId(u64::from(node) + 1)));
         let Some(running) = self.cluster.nodes[leader].running_mut() else { return false };
         let answer = running.replica.transfer_leadership(now, to);
         self.env.trace(Some(leader), "transfer", || {
@@ -293,11 +256,8 @@ impl Host<'_, '_> {
         match &answer {
             Ok(()) => {
                 self.env.counts.add(Effect::HandoversAsked);
-                self.note_handover(leader, now);
-                self.cluster
-                    .watch
-                    .marks
-                    .see(Mark::HandoverInChange, self.cluster.operator.waits_for(1 << leader));
+                self.note_handover(leader);
+                self.watch.marks.see(Mark::HandoverInChange, self.cluster.changes.waits_for(1 << leader));
             }
             Err(why) => self.refused_operation(why),
         }
@@ -306,15 +266,15 @@ impl Host<'_, '_> {
 
     /// Asks a leader to give its leadership up, whether or not another one is elected in time. Returns whether it does.
     fn ask_to_step_down(&mut self, leader: usize) -> bool {
-        let now = self.reading(leader);
+        let now = self.scene().reading(leader);
         let Some(running) = self.cluster.nodes[leader].running_mut() else { return false };
         let answer = running.replica.step_down(now);
         self.env.trace(Some(leader), "step down", || decided(&answer));
         match &answer {
             Ok(()) => {
                 self.env.counts.add(Effect::StepDownsAsked);
-                self.note_handover(leader, now);
-                self.note_step_down(leader);
+                self.note_handover(leader);
+                self.note(Fact::StepsDown { node: leader });
                 self.excuse_office(leader);
             }
             Err(why) => self.refused_operation(why),
@@ -333,12 +293,12 @@ impl Host<'_, '_> {
         // An earlier incarnation may vote while its successor learns.
         let voters = by_id(&present.voters);
         let present = (voters, by_id(&present.learners) & !voters);
-        let Order { fault, goal, .. } = self.cluster.operator.orders[place];
+        let Order { fault, goal, .. } = self.faults.operator.orders[place];
         let (voters, learners) = match goal {
             Goal::Change(change) => {
                 let all = self.env.all();
                 let (voters, learners) = members_after(change, present, 1 << leader, all);
-                self.cluster.operator.orders[place].goal = Goal::Members(voters, learners);
+                self.faults.operator.orders[place].goal = Goal::Members(voters, learners);
                 (voters, learners)
             }
             Goal::Members(voters, learners) => (voters, learners),
@@ -350,9 +310,9 @@ impl Host<'_, '_> {
         let address = |member: Member| (member, address_of(member, &self.env.deployment));
         let addresses = voters.iter().chain(&learners).map(address).collect();
         let to = Configuration::of_voters(&voters);
-        let is_forced = self.env.choices.below(self.cluster.operator_stream, FORCED) == FORCED - 1;
+        let is_forced = self.env.choices.below(self.faults.operator_stream, FORCED) == FORCED - 1;
         let target = raft_core::Target { voters, learners, addresses, is_forced };
-        let now = self.reading(leader);
+        let now = self.scene().reading(leader);
         let Some(running) = self.cluster.nodes[leader].running_mut() else { return Ok(()) };
         let answer = running.replica.change_membership(now, target.clone());
         self.env.trace(Some(leader), "change of members", || {
@@ -370,10 +330,10 @@ impl Host<'_, '_> {
             Err(Refused::Membership(MembershipRefused::TooLarge))
                 if self.env.deployment.may_overfill(2 * self.cluster.nodes.len() as u64) =>
             {
-                self.cluster.operator.orders[place].until = self.env.now;
+                self.faults.operator.orders[place].until = self.env.now;
             }
             Err(why) => {
-                self.check_refused_change(leader, &why, is_forced)?;
+                self.check(Fact::ChangeRefused { node: leader, why: &why, is_forced })?;
                 self.refused_operation(&why);
             }
         }
@@ -393,8 +353,8 @@ impl Host<'_, '_> {
         let term = self.cluster.nodes[leader].running().map(|running| running.replica.raft().term());
         let is_at_old_leader = term < Some(self.cluster.oracles.committing_term());
         self.env.counts.tally_many(Tally::ChangesAtOldLeaders, is_at_old_leader.into());
-        self.cluster.operator.under_way.push(UnderWay { fault, leader, id, to, is_forced, is_at_old_leader });
-        self.cluster.watch.overlaps.begin(Situation::Change, leader);
+        self.cluster.changes.under_way.push(UnderWay { fault, leader, id, to, is_forced, is_at_old_leader });
+        self.watch.overlaps.begin(Situation::Change, leader);
     }
 
     /// Counts a refusal by its reason.
@@ -432,8 +392,8 @@ impl Host<'_, '_> {
 
     /// The operator cancels all changes under way.
     pub(super) fn cancel_changes(&mut self) -> Result<(), Breach> {
-        for UnderWay { leader, id, .. } in self.cluster.operator.under_way.clone() {
-            let now = self.reading(leader);
+        for UnderWay { leader, id, .. } in self.cluster.changes.under_way.clone() {
+            let now = self.scene().reading(leader);
             let is_paused = self.env.now < self.env.machines[leader].condition.paused_until;
             let Some(running) = self.cluster.nodes[leader].running_mut().filter(|_| !is_paused) else {
                 continue;
@@ -456,23 +416,18 @@ impl Host<'_, '_> {
         outcome: ChangeOutcome,
     ) -> Result<(), Breach> {
         self.env.trace(Some(node), "change ended", || outcome.to_string());
-        let is_it = |change: &UnderWay| (change.leader, change.id) == (node, id);
-        let Some(place) = self.cluster.operator.under_way.iter().position(is_it) else {
-            let what = format!("n{} ended {id:?}, which is not under way", node + 1);
-            return Err(Breach::new(FailureKind::Invariant, "change-ended", what));
-        };
-        let change = self.cluster.operator.under_way.remove(place);
         let members = self.cluster.members_of(self.env.all());
-        let abstains = |node: usize| self.view(node).is_some_and(|view| view.abstains);
+        let abstains = |node: usize| self.scene().view(node).is_some_and(|view| view.abstains);
         let has_abstainer = nodes_of(members).any(abstains);
-        self.cluster.watch.marks.see(Mark::AbstainerInChange, has_abstainer);
+        self.watch.marks.see(Mark::AbstainerInChange, has_abstainer);
+        self.check(Fact::ChangeEnded { node, id, outcome })?;
+        let place =
+            self.cluster.changes.place_of(node, id).expect("a rule has just checked that it is under way");
+        let change = self.cluster.changes.under_way.remove(place);
         if outcome == ChangeOutcome::Done {
-            if change.is_at_old_leader {
-                return Err(changes::done_by_old_leader(node));
-            }
-            self.cluster.watch.ended(Situation::Change, node);
+            self.watch.ended(Situation::Change, node);
         }
-        self.cluster.watch.overlaps.cancel(Situation::Change, node);
+        self.watch.overlaps.cancel(Situation::Change, node);
         self.env.struck = self.env.struck.max(self.env.now);
         self.env.counts.add(match outcome {
             ChangeOutcome::Done => Effect::ChangesDone,
@@ -484,7 +439,7 @@ impl Host<'_, '_> {
         if matches!(outcome, ChangeOutcome::Done | ChangeOutcome::Cancelled) {
             let is_done =
                 |order: &Order| order.fault == change.fault && !matches!(order.goal, Goal::Version(_));
-            self.cluster.operator.orders.retain(|order| !is_done(order));
+            self.faults.operator.orders.retain(|order| !is_done(order));
         }
         Ok(())
     }

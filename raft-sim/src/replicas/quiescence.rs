@@ -7,17 +7,12 @@
 //!    is lost in the same way.
 
 use super::Host;
-use super::liveness::{Leadership, Phase};
-use super::office::Office;
+use crate::cluster::phase::{Leadership, Phase};
 use crate::counts::{Effect, Tally};
-use crate::env::Crash;
-use crate::env::Event;
-use crate::failure::{Breach, FailureKind};
+use crate::env::{Crash, Event};
+use crate::failure::Breach;
+use crate::rules::fact::Fact;
 use crate::schedule::nodes_of;
-
-/// A healed core without anything to do must be quiet after this time, in election timeouts. A node that has started repeats a question
-/// after eight of them.
-const QUIET_TIMEOUTS: u64 = 20;
 
 impl Host<'_, '_> {
     /// Notes that a node fell quiet, or what woke it.
@@ -29,9 +24,7 @@ impl Host<'_, '_> {
         }
         let leads = running.leads;
         if !is_quiet {
-            running.office.iter_mut().for_each(Office::note_hidden_time); // Its time stood still.
-            self.cluster.woken = self.env.now;
-            self.cluster.nodes[node].headway.restart(self.env.now); // In its sleep it had nothing to do.
+            self.note(Fact::Woke { node });
         }
         let cause = self.env.present;
         let is_operator = matches!(cause, Event::FaultBegins { .. } | Event::FaultGoesOn { .. });
@@ -47,63 +40,13 @@ impl Host<'_, '_> {
         self.env.trace(Some(node), if is_quiet { "quiet" } else { "woken" }, String::new);
     }
 
-    /// A node has told nobody to wake. So it must not be a follower that a client has just woken: its timer would run, its leader would
-    /// stay quiet, and it would campaign for nothing.
-    pub(super) fn check_silent_waking(&self, node: usize) -> Result<(), Breach> {
-        let Some(running) =
-            self.cluster.nodes[node].running().filter(|running| running.is_quiet && !running.leads)
-        else {
-            return Ok(());
-        };
-        let is_woken =
-            matches!(self.env.present, Event::Request { .. }) && !running.replica.raft().is_quiet();
-        if !is_woken || running.replica.stopped().is_some() {
-            return Ok(());
-        }
-        let what = format!("a client woke n{}, and it does not tell its leader", node + 1);
-        Err(Breach::new(FailureKind::Liveness, "silent-waking", what))
-    }
-
     /// The hosts of the healed core know that something was wrong, and wake their nodes: a quiet cluster would not notice that its leader
     /// is gone before the next request.
     pub(super) fn wake(&mut self, node: usize) {
-        let now = self.reading(node);
+        let now = self.scene().reading(node);
         if let Some(running) = self.cluster.nodes[node].running_mut().filter(|running| running.is_quiet) {
             running.replica.wake(now);
             running.is_quiet = false;
-        }
-    }
-
-    /// Whether all of these nodes are quiet.
-    pub(super) fn is_asleep(&self, nodes: u16) -> bool {
-        nodes_of(nodes).all(|node| self.cluster.nodes[node].running().is_some_and(|running| running.is_quiet))
-    }
-
-    /// Whether the core has all its members.
-    fn is_whole(&self, core: u16) -> bool {
-        self.cluster.configuration_of(core).members().count()
-            == self.cluster.members_of(core).count_ones() as usize
-    }
-
-    /// The core has nothing to do since `since`. Whether it must fall quiet, and has not yet. Late messages may wake it again.
-    ///
-    /// # Errors
-    /// It takes too long.
-    pub(super) fn is_falling_quiet(&self, core: u16, since: u64) -> Result<bool, Breach> {
-        let is_awake =
-            |node: &usize| self.cluster.nodes[*node].running().is_none_or(|running| !running.is_quiet);
-        let has_priorities = self.env.setup.priorities.iter().any(|priority| *priority > 0);
-        let may_sleep = self.env.setup.settings.quiescence && self.may_sleep(self.cluster.members_of(core));
-        let must_sleep = may_sleep && !has_priorities && self.is_whole(core);
-        let awake = nodes_of(self.cluster.members_of(core)).find(is_awake).filter(|_| must_sleep);
-        let within = QUIET_TIMEOUTS * self.longest_timeout();
-        match awake {
-            Some(node) if self.env.now > since.max(self.cluster.woken) + within => {
-                let what =
-                    format!("n{} is awake, and there is nothing to do: {}", node + 1, self.state_of(core));
-                Err(Breach::new(FailureKind::Liveness, "quiet", what))
-            }
-            awake => Ok(awake.is_some()),
         }
     }
 
@@ -111,14 +54,15 @@ impl Host<'_, '_> {
     /// split vote stands out. In a quiet cluster this happens always, and otherwise if the setup says so; but only if the core has all
     /// members. Then a client has one more request. Returns the core without the lost nodes.
     pub(super) fn lose_leader(&mut self, core: u16, leadership: Leadership) -> Result<Option<u16>, Breach> {
-        let is_quiet = self.env.setup.settings.quiescence && self.may_sleep(self.cluster.members_of(core));
+        let is_quiet =
+            self.env.setup.settings.quiescence && self.scene().may_sleep(self.cluster.members_of(core));
         // The one that was left from a lost quorum is the only one that the others find when they come back.
         let is_needed = self.cluster.lost_quorum.is_some();
-        if !(is_quiet || self.env.setup.loses_leader) || !self.is_whole(core) || is_needed {
+        if !(is_quiet || self.env.setup.loses_leader) || !self.scene().is_whole(core) || is_needed {
             return Ok(None);
         }
         let members = self.cluster.members_of(core);
-        let can_lose = |lost: u16| self.can_elect_among(members & !lost);
+        let can_lose = |lost: u16| self.scene().can_elect_among(members & !lost);
         let mut lost = 1 << leadership.leader;
         if !can_lose(lost) {
             return Ok(None);
@@ -129,7 +73,7 @@ impl Host<'_, '_> {
             }
         }
         self.env.counts.add(if is_quiet { Effect::QuietLeadersLost } else { Effect::LeadersLost });
-        self.note_outside(leadership.leader);
+        self.note(Fact::Outside { node: leadership.leader });
         let is_cut_off = self.env.choices.below(self.env.fault_stream, 2) == 1;
         self.env.counts.tally_many(Tally::LeadersCutOff, is_cut_off.into());
         for node in nodes_of(lost) {

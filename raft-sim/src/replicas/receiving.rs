@@ -3,11 +3,10 @@
 use raft_core::journal::{DiskOp, ReceiveJob};
 
 use super::Host;
-use super::node::Job;
+use crate::cluster::node::Job;
 use crate::counts::{Effect, Tally};
 use crate::disk_ops::{bytes_of, is_sync};
-use crate::env::Crash;
-use crate::env::Event;
+use crate::env::{Crash, Event};
 use crate::failure::Breach;
 use crate::marks::Mark;
 
@@ -54,7 +53,7 @@ impl Host<'_, '_> {
         else {
             return Ok(());
         };
-        let now = self.reading(node);
+        let now = self.scene().reading(node);
         match self.end_op(node, &job.ops[job.next])? {
             None => {}
             // A full disk is the only failure that does not stop the node: it goes on without this snapshot.
@@ -86,9 +85,9 @@ impl Host<'_, '_> {
         let after = running.replica.status();
         if after.snapshot.index > before.snapshot.index {
             self.env.counts.add(Effect::Installs);
-            self.cluster.watch.marks.see(Mark::InstalledInChange, self.cluster.operator.is_busy());
+            self.watch.marks.see(Mark::InstalledInChange, self.cluster.changes.is_busy());
         }
-        self.cluster.watch.installed(node, &before, &after);
+        self.watch.installed(node, &before, &after);
         self.drain(node)
     }
 
@@ -98,7 +97,7 @@ impl Host<'_, '_> {
         if !self.env.deployment.has_racing_snapshots {
             return Ok(false);
         }
-        let has_tail = self.view(node).is_some_and(|view| view.last.index > view.commit);
+        let has_tail = self.scene().view(node).is_some_and(|view| view.last.index > view.commit);
         let is_due = has_tail && !self.env.is_closing();
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(false) };
         let is_ending = |job: &Job| {

@@ -5,10 +5,11 @@ use raft_core::{ReadBasis, Span};
 
 use super::Host;
 use crate::clients::{Body, OutcomeOf, Request};
-use crate::counts::Effect;
+use crate::counts::{Effect, Tally};
 use crate::failure::Breach;
 use crate::machine::Padded;
 use crate::marks::{Mark, Situation};
+use crate::rules::fact::Fact;
 use crate::workload::Ask;
 
 /// What may be there when a leader answers alone.
@@ -27,7 +28,7 @@ pub(super) const STEADY: u32 = u32::MAX - 1;
 impl<'s> Host<'_, 's> {
     /// A request reaches a process.
     pub(super) fn take_request(&mut self, node: usize, request: Request<'s>) -> Result<(), Breach> {
-        let now = self.reading(node);
+        let now = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         let (replica, settings) = (&mut running.replica, &self.env.setup.settings);
         let is_query = matches!(request.body, Body::Ask(Ask::Query(_), _));
@@ -45,8 +46,7 @@ impl<'s> Host<'_, 's> {
                 let (leads, term) = (replica.raft().is_leader(), replica.raft().term());
                 self.cluster.oracles.read_asked(node, ticket);
                 if leads {
-                    self.cluster
-                        .watch
+                    self.watch
                         .marks
                         .see(Mark::ReadAtOldLeader, self.cluster.oracles.committing_term() > term);
                 }
@@ -54,9 +54,7 @@ impl<'s> Host<'_, 's> {
             }
         };
         running.tickets.insert(ticket, request.asker);
-        running.deadlines.insert(ticket, now.plus(timeout));
-        self.cluster.waste.note_request();
-        self.note_taken(node, ticket);
+        self.note(Fact::Asked { node, ticket, timeout });
         self.drain(node)
     }
 
@@ -75,13 +73,13 @@ impl<'s> Host<'_, 's> {
             Outcome::Answer(_, basis) => {
                 self.cluster.oracles.read_answered(node, ticket, basis)?;
                 if basis == ReadBasis::Lease {
-                    let overlaps = &self.cluster.watch.overlaps;
+                    let overlaps = &self.watch.overlaps;
                     let (changes, hands_over) =
                         (overlaps.has(Situation::Change, node), overlaps.has(Situation::Transfer, node));
-                    self.cluster.watch.marks.see(Mark::LeaseInChange, changes);
-                    self.cluster.watch.marks.see(Mark::LeaseInTransfer, hands_over);
+                    self.watch.marks.see(Mark::LeaseInChange, changes);
+                    self.watch.marks.see(Mark::LeaseInTransfer, hands_over);
                     for (situation, mark) in LEASE_OVERLAPS {
-                        self.cluster.watch.marks.see(mark, self.cluster.watch.overlaps.is_there(situation));
+                        self.watch.marks.see(mark, self.watch.overlaps.is_there(situation));
                     }
                 }
             }
@@ -93,19 +91,22 @@ impl<'s> Host<'_, 's> {
             | Outcome::Refused(_) => self.cluster.oracles.read_ended(node, ticket),
             Outcome::Expired => {
                 self.cluster.oracles.read_ended(node, ticket);
-                self.cluster.watch.marks.see(Mark::ExpiryAndChange, self.cluster.operator.is_busy());
+                self.watch.marks.see(Mark::ExpiryAndChange, self.cluster.changes.is_busy());
             }
         }
-        self.check_answered(node, ticket)?;
-        if let Outcome::Refused(why) = &outcome {
-            self.check_refusal(node, ticket, why)?;
-        }
+        self.check(Fact::Replied { node, ticket, outcome: &outcome })?;
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
-        running.deadlines.remove(&ticket);
         match running.tickets.remove(&ticket) {
             Some((NOBODY | STEADY, _)) => {}
             Some(asker) => {
-                self.check_outcome(node, asker, &outcome)?;
+                let expired =
+                    self.rules.outcomes.request_of(asker).filter(|_| matches!(outcome, Outcome::Expired));
+                self.check(Fact::Answers { node, asker, outcome: &outcome })?;
+                if let Some((request, running)) = expired.zip(self.cluster.nodes[node].running()) {
+                    let is_checked =
+                        self.cluster.oracles.expired(node, running.replica.applied(), request)?;
+                    self.env.counts.tally_many(Tally::ExpiriesChecked, is_checked.into());
+                }
                 if matches!(outcome, Outcome::Done(_) | Outcome::Answer(..)) {
                     self.note_answer_from_state(node)?;
                 }
@@ -117,5 +118,10 @@ impl<'s> Host<'_, 's> {
             }
         }
         Ok(())
+    }
+
+    /// A node answers a read under a lease. Whether the answer is stale, and only because the clocks break the bound.
+    pub(super) fn is_excused(&self, node: usize, ticket: Ticket) -> bool {
+        self.env.setup.excuses_stale_reads && self.cluster.oracles.is_stale(node, ticket)
     }
 }

@@ -1,7 +1,7 @@
 //! Synced sectors decay, on no more nodes at a time than the others can repair, unless the deployment is reckless.
 
-use raft_core::journal::View;
-use raft_core::journal::read::{self, HARD_STATE_FILES};
+use raft_core::journal::read::HARD_STATE_FILES;
+use raft_core::journal::{View, read};
 use raft_core::message::VoteDecision;
 
 use super::{Host, first_member};
@@ -59,7 +59,7 @@ impl Host<'_, '_> {
     /// Whether enough others are undamaged to repair this node: they elect a leader, perhaps with the vote of one damaged node.
     pub(super) fn may_rot(&self, node: usize) -> bool {
         let vote = if self.was_alone(node) { VoteDecision::Refused } else { VoteDecision::GrantedUnchecked };
-        self.may_damage(node) && self.may_strike(node, vote)
+        self.scene().may_damage(node) && self.scene().may_strike(node, vote)
     }
 
     /// Whether this node may have been the only voter once. If its log ends at that time after the damage, recovery refuses to start,
@@ -151,7 +151,8 @@ impl Host<'_, '_> {
         };
         let is_later = |name: &str| name.starts_with(SEGMENTS) && name > file && has_header(name);
         let is_end = file.starts_with(SEGMENTS) && !disk.durable_names().any(is_later);
-        (if is_end { self.is_reckless() } else { self.env.deployment.damages_again }).then_some(is_end)
+        (if is_end { self.scene().is_reckless() } else { self.env.deployment.damages_again })
+            .then_some(is_end)
     }
 
     fn note_silent_loss(&mut self, has_struck: bool) {

@@ -12,13 +12,14 @@ use raft_core::replica::StopReason;
 use raft_core::{FeatureLevel, LogId, Member, Nonce, Restored, Term};
 
 use super::Host;
+use crate::cluster::node::SetBack;
 use crate::counts::{Effect, Tally};
 use crate::disk::VirtualDisk;
-use crate::env::Crash;
-use crate::env::Event;
+use crate::env::{Crash, Event};
 use crate::exemptions::Exemption;
 use crate::failure::{Breach, FailureKind};
 use crate::marks::Situation;
+use crate::rules::fact::Fact;
 use crate::schedule::Target;
 
 /// One disk of so many is cloned, and not set back.
@@ -34,32 +35,16 @@ pub(crate) struct Copy {
     is_damaged: bool,
 }
 
-/// A node that runs on an old copy of its disk, until it has noticed.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct SetBack {
-    /// The nodes that have told it what they have heard, as bits.
-    told: u16,
-    /// The nodes that have heard a promise of it since, as bits.
-    promised: u16,
-    /// The term in which its process started.
-    term: Term,
-    /// Its disk remembers that a member has used the rollback check, and its process has asked nobody yet.
-    must_ask: bool,
-    goes_on: bool,
-    /// It has kept its disk, and another process runs on a copy.
-    is_cloned: bool,
-}
-
 impl Host<'_, '_> {
     /// Copies the disks of these nodes. The copies replace the disks when the fault ends.
     pub(super) fn copy_disks(&mut self, fault: u32, target: Target, until: u64) {
         for node in self.targets(target) {
-            if !self.may_damage(node) {
+            if !self.scene().may_damage(node) {
                 self.env.counts.add(Effect::SetBacksSkipped);
                 continue;
             }
             let (member, disk) = (self.cluster.members[node], self.env.machines[node].disk.clone());
-            self.cluster.copies.push(Copy {
+            self.faults.copies.push(Copy {
                 fault,
                 node,
                 member,
@@ -73,13 +58,14 @@ impl Host<'_, '_> {
     /// The copies of this fault replace the disks of their nodes, unless the others could not do without those.
     pub(super) fn set_disks_back(&mut self, fault: u32) -> Result<(), Breach> {
         let (ours, others) =
-            std::mem::take(&mut self.cluster.copies).into_iter().partition(|copy: &Copy| copy.fault == fault);
-        self.cluster.copies = others;
+            std::mem::take(&mut self.faults.copies).into_iter().partition(|copy: &Copy| copy.fault == fault);
+        self.faults.copies = others;
         let ours: Vec<Copy> = ours;
         for Copy { node, member, disk, is_damaged, .. } in ours {
             let one = &self.env.machines[node];
             let is_same = self.cluster.members[node] == member;
-            let is_spared = self.may_damage(node) && self.may_strike(node, VoteDecision::GrantedUnchecked);
+            let is_spared = self.scene().may_damage(node)
+                && self.scene().may_strike(node, VoteDecision::GrantedUnchecked);
             if self.env.is_closing() || !is_same || !is_spared || one.condition.abandoned {
                 self.env.counts.add(Effect::SetBacksSkipped);
                 continue;
@@ -87,7 +73,7 @@ impl Host<'_, '_> {
             self.crash(node, Crash::Kill { down: None })?;
             self.cluster.nodes[node].rolled_back = self.env.machines[node].generation;
             // Mostly, copying a disk takes longer than any datagram.
-            if !self.is_reckless() {
+            if !self.scene().is_reckless() {
                 self.env.network.silence(node);
             }
             let is_cloned = self.env.choices.below(self.env.fault_stream, CLONED) == 0
@@ -109,7 +95,7 @@ impl Host<'_, '_> {
             self.cluster.nodes[node].repeats_boots = true;
             self.cluster.nodes[node].set_back = Some(Box::new(SetBack { is_cloned, ..SetBack::default() }));
             self.note_quorum();
-            self.cluster.watch.overlaps.begin(Situation::SetBack, node);
+            self.watch.overlaps.begin(Situation::SetBack, node);
         }
         Ok(())
     }
@@ -118,10 +104,8 @@ impl Host<'_, '_> {
     pub(super) fn note_old_start(&mut self, node: usize, restored: &Restored) {
         let Some(set_back) = &mut self.cluster.nodes[node].set_back else { return };
         set_back.term = restored.hard_state().term;
-        set_back.must_ask = restored.knowledge().heard.iter().any(|(_, heard)| heard.nonce != Nonce(0));
         // A sole voter needs nobody, and sends nothing that would show that it goes on.
         if restored.configuration().voters.iter().eq([self.cluster.members[node]]) {
-            set_back.must_ask = false;
             self.go_on(node);
         }
     }
@@ -144,7 +128,7 @@ impl Host<'_, '_> {
         let is_own = raft.id_at(commit).is_some_and(|entry| entry.term == term);
         let is_promise = is_followed && is_own && raft.feature_level() >= FeatureLevel::DURABLE_COMMITS;
         self.update_view(to);
-        if is_promise && self.commit_of(to) >= commit {
+        if is_promise && self.scene().commit_of(to) >= commit {
             self.cluster.oracles.took(
                 self.cluster.members[to],
                 self.cluster.members[from],
@@ -165,7 +149,7 @@ impl Host<'_, '_> {
     pub(super) fn note_told(&mut self, (from, to): (usize, usize), envelope: &Envelope) {
         let Message::RecallAnswer(answer) = &envelope.message else { return };
         let Some(running) = self.cluster.nodes[to].running() else { return };
-        let (boot, last) = (running.replica.raft().boot(), self.end_of(to));
+        let (boot, last) = (running.replica.raft().boot(), self.scene().end_of(to));
         if !self.cluster.oracles.is_answer_to(to, answer.nonce) || envelope.to_boot != boot {
             return; // An earlier start had asked.
         }
@@ -180,30 +164,19 @@ impl Host<'_, '_> {
         }
         let has_heard_twin = self.has_heard_twin(from, to);
         self.cluster.oracles.told(to, from, has_heard_twin);
-        if answer.nonce != Nonce(0) && !self.has_waited(to) {
+        if answer.nonce != Nonce(0) && !self.rules.promises.has_waited(self.scene(), to) {
             self.cluster.oracles.named(to, &answer.configuration);
         }
     }
 
-    /// Whether the time is over in which a node waits for answers at least.
-    fn has_waited(&self, node: usize) -> bool {
-        let now = self.reading(node);
-        self.cluster.nodes[node].running().is_none_or(|running| running.recall.is_over(now))
-    }
-
     /// A node sends a message. If its disk was set back, anything but the rollback check shows that it goes on.
     pub(super) fn check_going_on(&mut self, node: usize, message: &Message) -> Result<(), Breach> {
-        let Some(set_back) = &mut self.cluster.nodes[node].set_back else { return Ok(()) };
-        if matches!(message, Message::Recall(_) | Message::RecallAnswer(_) | Message::StateDigest(_)) {
-            set_back.must_ask &= !matches!(message, Message::Recall(_));
+        if self.cluster.nodes[node].set_back.is_none() {
             return Ok(());
         }
-        if set_back.must_ask {
-            let what = format!(
-                "the disk of n{} was set back, and it goes on without having asked anybody",
-                node + 1
-            );
-            return Err(Breach::new(FailureKind::Invariant, "set-back", what));
+        self.check(Fact::SentAfterRollback { node, message })?;
+        if matches!(message, Message::Recall(_) | Message::RecallAnswer(_) | Message::StateDigest(_)) {
+            return Ok(());
         }
         self.cluster.oracles.goes_on(node)?;
         self.go_on(node);
@@ -220,7 +193,7 @@ impl Host<'_, '_> {
         let (is_told, is_cloned) = (others & !set_back.told == 0, set_back.is_cloned);
         self.env.counts.add(if is_told { Effect::SetBacksWithoutLoss } else { Effect::SetBacksUnnoticed });
         self.cluster.nodes[node].damaged = false; // It votes like any other.
-        self.cluster.watch.ended(Situation::SetBack, node);
+        self.watch.ended(Situation::SetBack, node);
         if !is_cloned {
             self.excuse_all(Exemption::UnnoticedRollback);
         }
@@ -280,7 +253,7 @@ impl Host<'_, '_> {
             return Err(Breach::new(FailureKind::Invariant, "stopped", what));
         }
         let is_news = self.cluster.nodes[node].set_back.take().is_some();
-        self.cluster.watch.ended(Situation::SetBack, node);
+        self.watch.ended(Situation::SetBack, node);
         self.env.counts.add_many(Effect::SetBacksNoticed, is_news.into());
         self.crash(node, Crash::Kill { down: None })
     }

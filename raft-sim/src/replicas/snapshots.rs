@@ -1,21 +1,19 @@
 //! Snapshots that are written beside the batches, and reads from the disk.
 
+use raft_core::Loaded;
 use raft_core::journal::{Directory, DiskOp};
 use raft_core::replica::{LoadJob, RestoreJob};
-use raft_core::{Advice, Loaded};
 
 use super::Host;
-use super::node::{Job, Reading, Running, Writing};
-use super::physics::takes;
-use super::promises::check_allocated;
-use super::waste::Reads;
-use super::waste::wasted;
+use crate::cluster::node::{Job, Reading, Running, Writing};
+use crate::cluster::physics::takes;
 use crate::counts::{Effect, Tally};
 use crate::disk_ops::{Unreadable, bytes_of, is_sync};
-use crate::env::Crash;
-use crate::env::Event;
+use crate::env::{Crash, Event};
 use crate::erased::Frozen;
 use crate::failure::{Breach, FailureKind};
+use crate::rules::fact::Fact;
+use crate::rules::progress::waste::Reads;
 
 impl Host<'_, '_> {
     /// A replica froze its state. The content of the snapshot is fixed now, and each disk operation takes its time.
@@ -25,24 +23,16 @@ impl Host<'_, '_> {
             let what = format!("n{} can't write its snapshot: {error}", node + 1);
             Breach::new(FailureKind::Invariant, "snapshot", what)
         })?;
-        check_allocated(node, &ops)?;
+        self.check(Fact::SnapshotBegun { node, ops: &ops, last: job.last(), length: written.meta().length })?;
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         let replica = &running.replica;
         let digests = (replica.true_digest(), replica.sessions().digest());
         let (last, differs) = (job.last(), replica.observations().differs());
-        if running.too_long == Some(last.index) {
-            return Err(wasted(format!(
-                "n{} writes its snapshot of {last} again, which was too long",
-                node + 1
-            )));
-        }
-        self.cluster.longest_snapshot =
-            self.cluster.longest_snapshot.max(written.meta().length * 9 / 8 + (16 << 10));
         running.writing = Some(Writing { job: Job { ops, next: 0 }, written });
         self.cluster.oracles.froze_as(
             node,
             last,
-            Some(digests).filter(|_| !self.is_really_wrong(differs)),
+            Some(digests).filter(|_| !self.scene().is_really_wrong(differs)),
         )?;
         self.env.trace(Some(node), "snapshot", || format!("of {last}"));
         self.plan_writing(node);
@@ -84,7 +74,7 @@ impl Host<'_, '_> {
         }
         writing.job.next += 1;
         let is_done = writing.job.next == writing.job.ops.len();
-        let (now, limit) = (self.reading(node), self.snapshot_limit());
+        let (now, limit) = (self.scene().reading(node), self.snapshot_limit());
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         if !is_done {
             running.writing = Some(writing);
@@ -97,20 +87,11 @@ impl Host<'_, '_> {
         let meta = writing.written.meta();
         if limit.is_some_and(|most| meta.length > most) {
             self.env.counts.tally(Tally::SnapshotsTooLong);
-            running.too_long = Some(meta.last.index);
-            let is_said = |advice| {
-                matches!(advice, Advice::StateTooLong { .. }) || running.replica.raft().leader().is_none()
-            };
-            if !running.replica.advice().is_some_and(is_said) {
-                return Err(wasted(format!(
-                    "the snapshot of n{} is too long, and it does not say so",
-                    node + 1
-                )));
-            }
+            self.check(Fact::SnapshotTooLong { node, last: meta.last.index })?;
         }
         self.env.counts.add(if is_taken { Effect::SnapshotsTaken } else { Effect::SnapshotsRefused });
         if is_taken {
-            self.check_replaced(node, before)?;
+            self.check(Fact::SnapshotReplaced { node, before })?;
             self.send_old_snapshot(node);
         }
         self.resume_receiving(node);
@@ -154,7 +135,7 @@ impl Host<'_, '_> {
         let is_slow = is_slow && self.env.choices.below(stream, 2) == 1;
         self.env.counts.tally_many(Tally::SlowRestores, is_slow.into());
         let bytes =
-            if matches!(reading, Reading::Restore(_)) { self.cluster.load.filler.len() as u64 } else { 0 };
+            if matches!(reading, Reading::Restore(_)) { self.faults.load.filler.len() as u64 } else { 0 };
         let at = at
             + takes(bytes, self.env.setup.disk.bytes_per_second)
             + if is_slow { self.env.choices.below(stream, timeout) } else { 0 };
@@ -184,7 +165,7 @@ impl Host<'_, '_> {
         let reading = self.cluster.nodes[node].running_mut().and_then(|running| running.reads.remove(&read));
         let has_failed = match reading {
             Some((_, Reading::Restore(job))) => {
-                self.note_snapshot_at(node);
+                self.note(Fact::Restores { node });
                 self.restore(node, &job)?
             }
             Some((leadership, Reading::Load(job))) => {
@@ -226,7 +207,7 @@ impl Host<'_, '_> {
     /// Reads a snapshot into the state. Returns whether a read failed.
     fn restore(&mut self, node: usize, job: &RestoreJob) -> Result<bool, Breach> {
         let reads = self.env.reads_left(node);
-        let now = self.reading(node);
+        let now = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(false) };
         let disk = Unreadable::after(&self.env.machines[node].disk, reads);
         let (before, was_damaged) = (running.replica.applied(), running.replica.is_damaged());
@@ -248,12 +229,12 @@ impl Host<'_, '_> {
             running.copied = (running.copied.0 + 1, applied);
         }
         self.env.counts.tally_many(Tally::WrongStatesCopied, is_wrong.into());
-        self.note_new_state(node);
+        self.note(Fact::Restored { node });
         self.env.counts.add(if before.0 == 0 { Effect::RestoredAtStart } else { Effect::RestoredRunning });
         self.cluster.oracles.restored_as(
             node,
             applied,
-            Some(digests).filter(|_| !self.is_really_wrong(is_wrong)),
+            Some(digests).filter(|_| !self.scene().is_really_wrong(is_wrong)),
         )?;
         self.env.fingerprint.add(applied.0);
         self.env.trace(Some(node), "restored", || format!("{applied}"));
@@ -263,8 +244,7 @@ impl Host<'_, '_> {
     /// Reads entries or a piece of a snapshot. Returns whether a read failed.
     fn load(&mut self, node: usize, job: &LoadJob) -> Result<bool, Breach> {
         let left = self.env.reads_left(node);
-        let now = self.reading(node);
-        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(false) };
+        let now = self.scene().reading(node);
         let disk = Unreadable::after(&self.env.machines[node].disk, left);
         let mut reads = Reads::default();
         let outcome = job.run(&mut |file, offset, bytes| {
@@ -277,17 +257,16 @@ impl Host<'_, '_> {
             Loaded::Chunk(bytes) => bytes.is_empty(),
             Loaded::Gone | Loaded::Damaged => false,
         };
-        if is_empty {
-            return Err(wasted(format!("n{} read nothing from its disk", node + 1)));
-        }
+        self.check(Fact::Loaded { node, reads: &reads, is_empty })?;
         self.env.counts.add(match outcome.loaded() {
             Loaded::Entries(_) => Effect::EntriesLoaded,
             Loaded::Chunk(_) => Effect::ChunksLoaded,
             Loaded::Gone => Effect::LoadsGone,
             Loaded::Damaged => Effect::LoadsDamaged,
         });
-        running.replica.handle_loaded(now, outcome);
-        self.check_reads(node, &reads)?;
+        if let Some(running) = self.cluster.nodes[node].running_mut() {
+            running.replica.handle_loaded(now, outcome);
+        }
         Ok(has_failed)
     }
 }

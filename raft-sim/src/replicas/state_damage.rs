@@ -6,8 +6,8 @@
 use raft_core::Refused;
 
 use super::Host;
-use super::node::Node;
 use super::records::decided;
+use crate::cluster::node::Node;
 use crate::counts::{Effect, Tally};
 use crate::env::Crash;
 use crate::failure::Breach;
@@ -30,7 +30,7 @@ impl Host<'_, '_> {
         }
         let is_second =
             self.cluster.nodes.iter().filter_map(Node::running).any(|running| running.replica.is_damaged());
-        let now = self.reading(node);
+        let now = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         *running.replica.observations_mut() = Observations::default();
         running.replica.lose_data();

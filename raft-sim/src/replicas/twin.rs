@@ -31,7 +31,7 @@ impl Host<'_, '_> {
         recovery.ops().iter().try_for_each(|op| perform(&mut disk, op)).expect("a healthy disk takes it");
         let (_, restored) = recovery.finish();
         let settings = &self.env.setup.settings;
-        let (boot, now) = (restored.boot(), self.reading(node));
+        let (boot, now) = (restored.boot(), self.scene().reading(node));
         let seed = self.env.choices.below(self.env.fault_stream, u64::MAX);
         let mut raft =
             Raft::new(settings.replica().raft, restored, now, seed).expect("the settings are valid");
@@ -45,8 +45,8 @@ impl Host<'_, '_> {
                 self.send_by(node, Some(&mut encoder), &envelope);
             }
         }
-        self.cluster.twins.retain(|twin| twin.node != node);
-        self.cluster.twins.extend(nonce.map(|nonce| Twin { node, boot, nonce, heard_by: Vec::new() }));
+        self.faults.twins.retain(|twin| twin.node != node);
+        self.faults.twins.extend(nonce.map(|nonce| Twin { node, boot, nonce, heard_by: Vec::new() }));
         self.env.counts.add_many(Effect::Twins, nonce.is_some().into());
         Ok(())
     }
@@ -62,7 +62,7 @@ impl Host<'_, '_> {
             (twin.node, twin.boot) == (from, envelope.from_boot)
                 && !twin.heard_by.iter().any(|(by, of, _)| (*by, *of) == (to, generation))
         };
-        if let Some(twin) = self.cluster.twins.iter_mut().find(is_new) {
+        if let Some(twin) = self.faults.twins.iter_mut().find(is_new) {
             twin.heard_by.push((to, generation, is_named && nonce == twin.nonce));
         }
     }
@@ -75,7 +75,7 @@ impl Host<'_, '_> {
         }
         let boot = self.cluster.nodes[of].running().map(|running| running.replica.raft().boot());
         let heard = (by, self.env.machines[by].generation, true);
-        self.cluster
+        self.faults
             .twins
             .iter()
             .any(|twin| twin.node == of && Some(twin.boot) == boot && twin.heard_by.contains(&heard))

@@ -4,12 +4,12 @@ use raft_core::message::VoteDecision;
 use raft_core::{Configuration, Incarnation, Member};
 
 use super::Host;
-use super::headway::Headway;
-use super::node::{Node, initialised};
+use crate::cluster::node::initialised;
 use crate::counts::Effect;
 use crate::env::Crash;
 use crate::failure::Breach;
 use crate::marks::{Mark, Situation};
+use crate::rules::fact::Fact;
 use crate::schedule::Target;
 
 /// The incarnations of a node differ by this much.
@@ -20,11 +20,11 @@ impl Host<'_, '_> {
     pub(super) fn wipe(&mut self, target: Target, down: u64) -> Result<bool, Breach> {
         let mut is_lost = false;
         for node in self.targets(target) {
-            if !self.may_strike(node, VoteDecision::Refused) {
+            if !self.scene().may_strike(node, VoteDecision::Refused) {
                 self.env.counts.add(Effect::WipesSkipped);
                 continue;
             }
-            self.cluster.watch.marks.see(Mark::WipedInChange, self.cluster.operator.is_busy());
+            self.watch.marks.see(Mark::WipedInChange, self.cluster.changes.is_busy());
             self.crash(node, Crash::Kill { down: Some(down) })?;
             self.ruin(node)?;
             self.replace_disk(node);
@@ -42,21 +42,15 @@ impl Host<'_, '_> {
         self.env.counts.add(Effect::Wiped);
         self.cluster.members[node] = member;
         self.cluster.roll.forget(node);
-        self.cluster.waste.replaced(node);
-        let (now, leaders) = (self.env.now, self.cluster.nodes.iter_mut().filter_map(Node::running_mut));
-        leaders
-            .filter_map(|leader| leader.office.as_mut())
-            .for_each(|office| office.note_replaced(node, now));
+        self.note(Fact::Replaced { node });
         self.cluster.oracles.replaced(node, member);
-        self.cluster.watch.overlaps.cancel(Situation::Abstention, node);
-        self.cluster.watch.overlaps.cancel(Situation::Rollback, node);
-        self.cluster.watch.overlaps.cancel(Situation::SetBack, node);
-        self.cluster.watch.overlaps.begin(Situation::Renewal, node);
+        self.watch.overlaps.cancel(Situation::Abstention, node);
+        self.watch.overlaps.cancel(Situation::Rollback, node);
+        self.watch.overlaps.cancel(Situation::SetBack, node);
+        self.watch.overlaps.begin(Situation::Renewal, node);
         let (epoch, one) =
             (self.cluster.epochs[self.cluster.epochs.len() - 1], &mut self.cluster.nodes[node]);
         self.env.machines[node].disk = initialised(&self.env.setup, epoch, member, &Configuration::default());
         one.forget_damage();
-        one.headway = Headway::default();
-        one.headway.restart(self.env.now);
     }
 }

@@ -1,0 +1,114 @@
+//! The rules that a run must keep, beside those of the [oracles](crate::oracle).
+//!
+//! A rule is a struct with private state. Its method `see` gets each [`Fact`], a [`Scene`], [`Notes`] for the report, and the other
+//! rules that its line below names. The stages after the healing also ask for verdicts, which are functions of a scene.
+//!
+//! Architecture Invariant: a rule can change nothing but its own state and the notes.
+
+#![allow(clippy::wildcard_enum_match_arm, reason = "each rule needs a few facts of many")]
+
+pub(crate) mod fact;
+pub(crate) mod notes;
+pub(crate) mod progress;
+pub(crate) mod replica;
+
+use raft_core::replica::SessionRequest;
+
+use crate::clients::Asker;
+use crate::cluster::Scene;
+use crate::failure::Breach;
+use crate::marks::Watch;
+use crate::workload::OperationHandle;
+use fact::Fact;
+use notes::{Figures, Notes};
+
+/// Makes [`Rules`] from a list. Calls are static, and each `see` is inlined: a fact costs little where a rule ignores it.
+macro_rules! rules {
+    ($($name:ident: $rule:ty $([$($other:ident),+])?,)+) => {
+        /// The rules of a run with our replicas.
+        #[derive(Clone, Debug, Default)]
+        pub(crate) struct Rules {
+            $(pub(crate) $name: $rule,)+
+            figures: Figures,
+            /// A breach that was found where the host could not stop.
+            deferred: Option<Breach>,
+        }
+
+        impl Rules {
+            fn show(&mut self, fact: Fact<'_>, scene: Scene<'_>, watch: &mut Watch) -> Result<(), Breach> {
+                let notes = &mut Notes::new(&mut self.figures, watch);
+                $(self.$name.see(fact, scene, notes $($(, &self.$other)+)?)?;)+
+                Ok(())
+            }
+        }
+    };
+}
+
+// If one fact breaks several rules, the first one is reported. In brackets: the rules whose state it reads.
+rules! {
+    headway: progress::headway::Headways,
+    answers: progress::answers::Answers,
+    rounds: progress::rounds::RoundAnswers,
+    rejoining: progress::rejoining::Rejoinings,
+    leases: replica::leases::Leases,
+    elections: progress::elections::Elections [office],
+    waste: progress::waste::Waste,
+    versions: replica::versions::Levels,
+    divergence: replica::divergence::Divergence,
+    promises: replica::promises::Promises,
+    long_snapshots: progress::long_snapshots::LongSnapshots,
+    reserve: replica::reserve::Reserve,
+    memory: progress::memory::MemoryUse,
+    handover: progress::handover::Handovers,
+    timers: progress::timers::Timers,
+    priority: progress::priority::Priorities,
+    office: progress::office::Offices [handover],
+    stalls: replica::stalls::Stalls,
+    step_down: replica::step_down::StepDowns [handover],
+    quiescence: progress::quiescence::Quiescence,
+    refusals: replica::refusals::Refusals [stalls],
+    invariants: replica::invariants::Invariants,
+    changes: replica::changes::Changes [office],
+    outcomes: replica::outcomes::Outcomes,
+    throughput: progress::throughput::Throughput [waste],
+    room: progress::room::Room,
+    set_back: replica::set_back::RollbackChecks,
+}
+
+impl Rules {
+    /// Shows a fact to all rules. A breach is one of the fact's node, unless its rule names another one.
+    pub(crate) fn check(
+        &mut self,
+        fact: Fact<'_>,
+        scene: Scene<'_>,
+        watch: &mut Watch,
+    ) -> Result<(), Breach> {
+        if let Some(breach) = self.deferred.take() {
+            return Err(breach);
+        }
+        self.show(fact, scene, watch).map_err(|breach| match breach.node.or(fact.node()) {
+            Some(node) => breach.at(node),
+            None => breach,
+        })
+    }
+
+    /// The same, where the host can't stop. The next check returns the breach.
+    pub(crate) fn note(&mut self, fact: Fact<'_>, scene: Scene<'_>, watch: &mut Watch) {
+        self.deferred = self.check(fact, scene, watch).err();
+    }
+
+    /// A client sends a command. Returns the number of the attempt, which travels with it.
+    pub(crate) fn note_attempt(
+        &mut self,
+        asker: Asker,
+        operation: OperationHandle,
+        request: Option<SessionRequest>,
+    ) -> u64 {
+        self.outcomes.attempt(asker, operation, request)
+    }
+
+    /// The run is over.
+    pub(crate) fn into_figures(self) -> Figures {
+        self.figures
+    }
+}

@@ -1,0 +1,21 @@
+//! The rules of progress and of cost. They need the time, and must know what has struck.
+
+pub(crate) mod answers;
+pub(crate) mod bad_link;
+pub(crate) mod catching_up;
+pub(crate) mod elections;
+pub(crate) mod handover;
+pub(crate) mod headway;
+pub(crate) mod liveness;
+pub(crate) mod long_snapshots;
+pub(crate) mod memory;
+pub(crate) mod office;
+pub(crate) mod priority;
+pub(crate) mod quiescence;
+pub(crate) mod rejoining;
+pub(crate) mod room;
+pub(crate) mod rounds;
+pub(crate) mod succession;
+pub(crate) mod throughput;
+pub(crate) mod timers;
+pub(crate) mod waste;

@@ -1,0 +1,15 @@
+//! The promises of this core: what it does beyond the paper, and what it tells its host.
+
+pub(crate) mod changes;
+pub(crate) mod divergence;
+pub(crate) mod epoch;
+pub(crate) mod invariants;
+pub(crate) mod leases;
+pub(crate) mod outcomes;
+pub(crate) mod promises;
+pub(crate) mod refusals;
+pub(crate) mod reserve;
+pub(crate) mod set_back;
+pub(crate) mod stalls;
+pub(crate) mod step_down;
+pub(crate) mod versions;

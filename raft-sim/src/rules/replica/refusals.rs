@@ -1,0 +1,160 @@
+//! The reason of a refusal is true, and a request ends by its deadline.
+//!
+//! A refusal is always safe, and clients ask again until some node takes their request. So no other rule notices a node that refuses for
+//! nothing, or that forgets a request.
+
+use std::collections::BTreeMap;
+
+use raft_core::replica::{Outcome, Ticket};
+use raft_core::{Instant, Limit, MembershipRefused, Refused};
+
+use super::stalls::Stalls;
+use crate::cluster::{ByNode, Scene};
+use crate::failure::{Breach, FailureKind};
+use crate::rules::fact::Fact;
+use crate::rules::notes::Notes;
+
+/// So many forwarded commands may wait for an answer, says [`Limit::Forwards`].
+const FORWARDS_MAX: u64 = 4_096;
+
+/// The open requests of clients.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Refusals {
+    /// When they must end, by the node's clock.
+    deadlines: ByNode<BTreeMap<Ticket, Instant>>,
+}
+
+impl Refusals {
+    #[inline(always)]
+    pub(in crate::rules) fn see(
+        &mut self,
+        fact: Fact<'_>,
+        scene: Scene<'_>,
+        _: &mut Notes<'_>,
+        stalls: &Stalls,
+    ) -> Result<(), Breach> {
+        match fact {
+            Fact::Started { node, .. } | Fact::ClockSetBack { node } => self.deadlines[node].clear(),
+            Fact::Asked { node, ticket, timeout } => {
+                _ = self.deadlines[node].insert(ticket, scene.reading(node).plus(timeout))
+            }
+            Fact::Replied { node, ticket, outcome } => {
+                if let Outcome::Refused(why) = outcome {
+                    self.check_refusal(scene, stalls, node, ticket, why)?;
+                }
+                self.deadlines[node].remove(&ticket);
+            }
+            Fact::ChangeRefused { node, why, is_forced } => {
+                check_refused_change(scene, node, why, is_forced)?
+            }
+            Fact::Rests { node, .. } => self.check_deadlines(scene, node)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// A node refuses the request of a client, which is still among its open ones.
+    fn check_refusal(
+        &self,
+        scene: Scene<'_>,
+        stalls: &Stalls,
+        node: usize,
+        ticket: Ticket,
+        why: &Refused,
+    ) -> Result<(), Breach> {
+        let Some((running, view)) = scene.cluster.nodes[node].running().zip(scene.view(node)) else {
+            return Ok(());
+        };
+        let (replica, settings) = (&running.replica, &scene.env.setup.settings);
+        let open = running.tickets.len() as u64;
+        let leads = replica.raft().is_leader();
+        let is_true = match why {
+            Refused::NotLeader(known) => !leads && *known == replica.raft().leader(),
+            Refused::TooLarge { bytes, bytes_max } => {
+                bytes > bytes_max && *bytes_max == settings.command_bytes_max
+            }
+            Refused::Busy(Limit::Tickets) => open > settings.tickets_max,
+            // A leader also counts what the others ask of it.
+            Refused::Busy(Limit::Reads) => leads || open > settings.reads_max,
+            Refused::Busy(Limit::Proposals | Limit::Handover) => leads,
+            Refused::Busy(Limit::UncommittedBytes) => leads && view.commit < view.last.index,
+            Refused::Busy(Limit::UnsyncedBytes) => {
+                replica.raft().memory().unsynced >= settings.unsynced_bytes_max
+            }
+            Refused::Busy(Limit::OldestWrite(age)) => {
+                let now = scene.reading(node);
+                let has_lasted = |since| running.lost_time || now.since(since) >= *age;
+                age.0 >= scene.cluster.nodes[node].election_timeout / 2
+                    && stalls.busy_since(node).is_some_and(has_lasted)
+            }
+            Refused::Busy(Limit::DiskReserve) => running.reserve_from.is_some(),
+            Refused::Busy(Limit::Forwards) => ticket.0 >= FORWARDS_MAX,
+            Refused::Busy(Limit::OfLeader) => settings.forwarding,
+            Refused::TimedOut => {
+                self.deadlines[node].get(&ticket).is_none_or(|end| *end <= scene.reading(node))
+            }
+            Refused::FeatureLevel(needed) => {
+                replica.raft().live_configurations().any(|live| live.feature_level < *needed)
+            }
+            Refused::Stopped => replica.raft().stopped().is_some(),
+            // Only another node knows the first, and only the user's types the second.
+            Refused::LeaderChanged | Refused::Unencodable => true,
+            // These answer an operator.
+            Refused::Membership(_)
+            | Refused::NoSuccessor
+            | Refused::Leads
+            | Refused::SoleVoter
+            | Refused::Snapshot(_) => false,
+        };
+        if is_true { Ok(()) } else { Err(untrue(node, why)) }
+    }
+
+    /// A node has no action left. It must want a tick by the deadline of each open request, since nothing else may happen until then.
+    fn check_deadlines(&self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
+        let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
+        let Some(deadline) = self.deadlines[node].values().min() else { return Ok(()) };
+        let (now, tick) = (scene.reading(node), running.replica.next_tick());
+        if tick.is_some_and(|tick| tick <= now.max(*deadline)) {
+            return Ok(());
+        }
+        let left = |until: Instant| until.since(now).0;
+        let asked = tick.map_or("no tick".to_owned(), |tick| format!("a tick in {} us", left(tick)));
+        let what = format!(
+            "a request at n{} must end in {} us, and the node asks for {asked}",
+            node + 1,
+            left(*deadline)
+        );
+        Err(Breach::new(FailureKind::Invariant, "deadline", what))
+    }
+}
+
+/// A leader refuses to change the members.
+fn check_refused_change(scene: Scene<'_>, node: usize, why: &Refused, is_forced: bool) -> Result<(), Breach> {
+    let (Some(running), Refused::Membership(reason)) = (scene.cluster.nodes[node].running(), why) else {
+        return Ok(());
+    };
+    let raft = running.replica.raft();
+    let commit = scene.commit_of(node);
+    let is_true = match reason {
+        MembershipRefused::UnderWay => {
+            scene.cluster.changes.waits_for(1 << node) || raft.configuration().is_joint()
+        }
+        MembershipRefused::NotReady => {
+            raft.id_at(commit).is_none_or(|entry| entry.term < raft.term())
+                || raft.configurations().iter().any(|(index, _)| *index > commit)
+        }
+        MembershipRefused::NoQuorum => !is_forced,
+        // The operator asks for nothing of that kind.
+        MembershipRefused::NoVoters
+        | MembershipRefused::Twice(_)
+        | MembershipRefused::TooLarge
+        | MembershipRefused::TooLate
+        | MembershipRefused::OldVersion(_) => false,
+    };
+    if is_true { Ok(()) } else { Err(untrue(node, why)) }
+}
+
+fn untrue(node: usize, why: &Refused) -> Breach {
+    let what = format!("n{} refuses a request with a reason that is not true: {why}", node + 1);
+    Breach::new(FailureKind::Invariant, "refusal", what)
+}
