@@ -118,6 +118,11 @@ impl From<oracle::Failure> for Breach {
     }
 }
 
+/// Makes the failure of an oracle a breach of this node.
+pub(crate) fn blame(node: usize) -> impl Fn(oracle::Failure) -> Breach {
+    move |failure| Breach::from(failure).at(node)
+}
+
 /// The words of a panic.
 pub(crate) fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied();

@@ -51,7 +51,6 @@ use raft_core::replica::Ticket;
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{Configuration, Epoch, Index, LogId, Member, ReadBasis, Term};
 
-pub(crate) use self::apply::OTHERS_APPLIED;
 use self::ghost::Ghost;
 use self::member_model::MemberModel;
 use self::paper::Paper;
@@ -294,6 +293,11 @@ impl Oracles {
         let place = self.places[node];
         commit_quorum::committed(&mut self.ghost, &self.models, &self.models[place], Term::MAX, index)?;
         apply::applied(&mut self.ghost, &mut self.models[place], index, digest)
+    }
+
+    /// Whether two members have skipped different commands of the same log. [`applied`](Oracles::applied) has failed then.
+    pub(crate) fn skips_differ(&self) -> bool {
+        self.ghost.skips_differ
     }
 
     /// A client's read reaches a node, before the node can answer.

@@ -51,7 +51,7 @@ use crate::cluster::roll::Roll;
 use crate::cluster::versions::Versions;
 use crate::cluster::{Cluster, Scene};
 use crate::counts::Effect;
-use crate::disk::VirtualDisk;
+
 use crate::env::{Crash, Env, Event};
 use crate::erased::Program;
 use crate::exemptions::Exemption;
@@ -231,11 +231,6 @@ impl Host<'_, '_> {
     /// The same, for a fact that breaks no rule by itself.
     fn note(&mut self, fact: Fact<'_>) {
         self.rules.note(fact, Scene { env: self.env, cluster: self.cluster }, self.watch);
-    }
-
-    /// The disks of all nodes, for the final checks of the oracles.
-    fn disks(&self) -> Vec<&VirtualDisk> {
-        self.env.machines.iter().map(|machine| &machine.disk).collect()
     }
 
     #[allow(clippy::wildcard_enum_match_arm, reason = "the world handles the others")]

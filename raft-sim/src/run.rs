@@ -221,7 +221,9 @@ pub(crate) fn run_worlds<'s, H: Hosts<'s>>(
 /// Runs one cluster from its first start to its end, and adds its results to the report. Returns the source of decisions.
 fn run_life<'s, H: Hosts<'s>>(mut world: World<'s, H>, events_max: u64, report: &mut RunReport) -> Choices {
     world.env.fingerprint = Fingerprint(report.fingerprint);
-    let failure = world.run_until(events_max.saturating_add(1)).err().map(Breach::into_failure);
+    let breach = world.run_until(events_max.saturating_add(1)).err();
+    world.env.trace.culprit = breach.as_ref().and_then(|breach| breach.node);
+    let failure = breach.map(Breach::into_failure);
     let World { mut env, clients, hosts, .. } = world;
     if let Some(failure) = &failure {
         env.record_failure(failure);

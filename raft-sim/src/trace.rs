@@ -53,6 +53,8 @@ pub struct Trace {
     watchers: Vec<Watcher>,
     /// The deployment of the whole run, recorded or not. It is kept here because a report is frozen, and has no private field.
     pub(crate) deployment: Deployment,
+    /// The node that broke a rule, counted from 0, if the run failed at one node. It is kept here for the same reason.
+    pub(crate) culprit: Option<usize>,
 }
 
 impl Trace {

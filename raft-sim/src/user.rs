@@ -319,7 +319,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         );
         quietly(|| {
             why::search(first, failure, FUTURES, &|moment, mut futures| {
-                moment.failing(failure, &mut futures, is_over)
+                moment.failing(failure, report.trace.culprit, &mut futures, is_over)
             })
         })
         .ok()

@@ -23,7 +23,7 @@ use crate::machine::Machine;
 use crate::plan::Plan;
 use crate::replicas::Replicas;
 use crate::run::{FailureReport, RunOptions, run_plan};
-use crate::shrink::{wanted, without_life};
+use crate::shrink::wanted;
 use crate::swarm::Setup;
 use crate::trace::Trace;
 use crate::workload::Workload;
@@ -203,18 +203,18 @@ impl<'s> Moment<'s> {
         NEED_CALM.contains(&&*failure.oracle) || (needs_progress && self.world.env.is_closing())
     }
 
-    /// How many of these futures fail as the run did. None if the time is over before all are tried.
+    /// How many of these futures fail as the run did, which failed at `node`. None if the time is over before all are tried.
     pub(crate) fn failing(
         &self,
         failure: &FailureReport,
+        node: Option<usize>,
         futures: &mut dyn Iterator<Item = u64>,
         is_over: &dyn Fn() -> bool,
     ) -> Option<u64> {
         let longer = (failure.event - self.world.env.events).max(REST_MIN).min(failure.event) / LONGER;
         // What clients saw is judged at the end of a run, whenever that is.
         let end = if failure.is_of_history() { u64::MAX } else { failure.event + longer };
-        let same =
-            (wanted(failure.kind, &failure.oracle, &failure.what), culprit(&failure.oracle, &failure.what));
+        let same = (wanted(failure.kind, &failure.oracle, &failure.what), culprit(&failure.oracle, node));
         let fails = |future: u64| {
             let mut moment = self.clone();
             // Any other numbers do; the same ones for each event, so that neighbours can be compared.
@@ -225,19 +225,17 @@ impl<'s> Moment<'s> {
             }
             let found = moment.go_on(end);
             found.is_some_and(|it| {
-                (wanted(it.kind, &it.oracle, &it.what), culprit(&it.oracle, &it.what)) == same
+                (wanted(it.kind, &it.oracle, &it.what), culprit(&it.oracle, it.node)) == same
             })
         };
         futures.map(|future| (!is_over()).then(|| u64::from(fails(future)))).sum()
     }
 }
 
-/// The node with which the text of a failure begins. The same mistake of another node is another failure, with a cause of its own. The rules
+/// The node that tells a failure from others. The same mistake of another node is another failure, with a cause of its own. The rules
 /// that need calm are about the whole cluster: it is chance which node shows such a failure first.
-fn culprit(oracle: &str, what: &str) -> Option<u8> {
-    let number =
-        without_life(what).strip_prefix('n')?.split(|letter: char| !letter.is_ascii_digit()).next()?;
-    number.parse().ok().filter(|_| !NEED_CALM.contains(&oracle))
+fn culprit(oracle: &str, node: Option<usize>) -> Option<usize> {
+    node.filter(|_| !NEED_CALM.contains(&oracle))
 }
 
 /// Finds out when a run was lost, until `is_over` says that it is enough. Each event gets so many `futures` at most, on so many threads; 0 counts as 1.
@@ -264,7 +262,8 @@ pub fn why_plan(
     jobs: u64,
     is_over: &(dyn Fn() -> bool + Sync),
 ) -> Result<Why, NoAnswer> {
-    let failure = run_plan(plan, &RunOptions::default()).failure.ok_or(NoAnswer::Passes)?;
+    let report = run_plan(plan, &RunOptions::default());
+    let (failure, node) = (report.failure.ok_or(NoAnswer::Passes)?, report.trace.culprit);
     let (futures, jobs, failure) = (futures.max(1), jobs.max(1), &failure);
     std::thread::scope(|scope| {
         // A world stays on its thread, so each thread runs to the moments by itself.
@@ -275,7 +274,8 @@ pub fn why_plan(
                 for (event, Range { start, end }) in asked {
                     let mut own = (start + job..end).step_by(jobs as usize);
                     let moment = moments.reach(event, failure);
-                    let _ = tell.send(moment.map_or(Some(0), |at| at.failing(failure, &mut own, is_over)));
+                    let _ =
+                        tell.send(moment.map_or(Some(0), |at| at.failing(failure, node, &mut own, is_over)));
                 }
             });
             (ask, told)
@@ -473,10 +473,10 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_that_of_the_node_with_which_it_begins() {
-        assert_eq!(culprit("vote-durable", "life 2 of 3: n12x268 votes for n2x258"), Some(12));
-        assert_eq!(culprit("history", "nobody wrote the key n3"), None);
-        assert_eq!(culprit("standstill", "n1 is well and has stood still"), None);
+    fn a_failure_is_that_of_its_node_unless_its_rule_needs_calm() {
+        assert_eq!(culprit("vote-durable", Some(11)), Some(11));
+        assert_eq!(culprit("history", None), None);
+        assert_eq!(culprit("standstill", Some(0)), None);
     }
 
     /// The events of the earlier rise and of the jump, if so many of ten futures fail at each event.

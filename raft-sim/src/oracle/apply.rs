@@ -10,9 +10,6 @@ use super::ghost::Ghost;
 use super::member_model::MemberModel;
 use super::{Failure, fail, holds};
 
-/// The words for members that skip different commands of the same log.
-pub(crate) const OTHERS_APPLIED: &str = "others applied";
-
 /// A state machine applied a command; the caller has checked that it is committed.
 pub(crate) fn applied(
     ghost: &mut Ghost,
@@ -32,10 +29,9 @@ pub(crate) fn applied(
     match ghost.applied.get(model.applied) {
         None => ghost.applied.push((index, digest)),
         Some((due, _)) if *due != index => {
-            return fail(
-                NAME,
-                format!("{member} applies {index} after {last}; {OTHERS_APPLIED} {due} there"),
-            );
+            let what = format!("{member} applies {index} after {last}; others applied {due} there");
+            ghost.skips_differ = true;
+            return fail(NAME, what);
         }
         Some((_, due)) if *due != digest => {
             let what = format!("{member} applies {digest:016x} at {index}; another applied {due:016x}");

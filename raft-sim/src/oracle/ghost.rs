@@ -61,6 +61,8 @@ pub(crate) struct Ghost {
     pub(crate) repairs: BTreeMap<(Member, Boot), Index>,
     /// The commands that the state machines applied, in order.
     pub(crate) applied: Vec<(Index, u64)>,
+    /// Two members have skipped different commands of the same log.
+    pub(crate) skips_differ: bool,
     /// The digests of their states.
     pub(crate) states: BTreeMap<Index, u64>,
     /// The digests of state and sessions in snapshots, by the last index that they cover.
@@ -82,6 +84,7 @@ impl Ghost {
             questions: BTreeMap::new(),
             repairs: BTreeMap::new(),
             applied: Vec::new(),
+            skips_differ: false,
             states: BTreeMap::new(),
             frozen: BTreeMap::new(),
         }

@@ -168,19 +168,26 @@ impl Oracles {
     /// A check of all durable data failed.
     pub fn finish<P: Medium>(&self, medium: &[&P]) -> Result<(), Failure> {
         self.survey()?;
-        for (place, medium) in self.places.iter().zip(medium) {
-            let model = &self.models[*place];
-            if model.up && !model.rotted {
-                match LogReader::whole(*medium) {
-                    Ok(Whole { hard, base, entries, snapshot, .. }) => {
-                        let log = snapshot::complete(&self.ghost, model.member, base, entries)?;
-                        durability::finished(model, &Image { hard, log, snapshot, ..Image::default() })?;
-                    }
-                    Err(error) => durability::unreadable(model, &error)?,
-                }
-            }
+        medium
+            .iter()
+            .enumerate()
+            .take(self.places.len())
+            .try_for_each(|(node, medium)| self.finish_node(node, *medium))
+    }
+
+    /// The part of [`finish`](Oracles::finish) that reads the medium of one node.
+    pub(crate) fn finish_node(&self, node: usize, medium: &impl Medium) -> Result<(), Failure> {
+        let model = &self.models[self.places[node]];
+        if !model.up || model.rotted {
+            return Ok(());
         }
-        Ok(())
+        match LogReader::whole(medium) {
+            Ok(Whole { hard, base, entries, snapshot, .. }) => {
+                let log = snapshot::complete(&self.ghost, model.member, base, entries)?;
+                durability::finished(model, &Image { hard, log, snapshot, ..Image::default() })
+            }
+            Err(error) => durability::unreadable(model, &error),
+        }
     }
 
     /// Checks the whole committed log. Call it rarely, and at the end.

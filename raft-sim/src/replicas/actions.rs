@@ -9,7 +9,7 @@ use crate::cluster::node::{Job, Node, Reading};
 use crate::counts::{Effect, Tally};
 use crate::env::{Crash, Event};
 use crate::erased::{Action, show_states};
-use crate::failure::{Breach, FailureKind};
+use crate::failure::{Breach, FailureKind, blame};
 use crate::marks::{Mark, Situation};
 use crate::rules::fact::Fact;
 use crate::trace::What;
@@ -27,7 +27,7 @@ impl Host<'_, '_> {
         for number in 0.. {
             if number == ACTIONS_AT_ONCE_MAX {
                 let what = format!("n{} has one action after another, without end", node + 1);
-                return Err(Breach::new(FailureKind::Liveness, "busy-loop", what));
+                return Err(Breach::new(FailureKind::Liveness, "busy-loop", what).at(node));
             }
             let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
             let action = running.replica.poll_action();
@@ -58,12 +58,12 @@ impl Host<'_, '_> {
                 // Crashes by chance would end such a loop again and again, before it has too many actions.
                 Action::RoleChanged(change) if reported.replace(change) == Some(change) => {
                     let what = format!("n{} reports a change of its role, and nothing has changed", node + 1);
-                    return Err(Breach::new(FailureKind::Liveness, "busy-loop", what));
+                    return Err(Breach::new(FailureKind::Liveness, "busy-loop", what).at(node));
                 }
                 Action::RoleChanged(change) => self.role_changed(node, &change)?,
             }
         }
-        self.cluster.oracles.check_paper(node)?;
+        self.cluster.oracles.check_paper(node).map_err(blame(node))?;
         self.note_stop(node)?;
         self.check(Fact::Drained { node })?;
         self.note_configurations(node)?;
@@ -91,7 +91,7 @@ impl Host<'_, '_> {
         self.check_going_on(node, &envelope.message)?;
         let checked = self.cluster.oracles.sent(node, envelope);
         self.record_objection(node, envelope, checked.is_err());
-        checked?;
+        checked.map_err(blame(node))?;
         self.check(Fact::Sent { node, envelope })?;
         let has_several = matches!(&envelope.message, Message::Append(append) if append.entries.len() > 1);
         self.env.counts.add_many(Effect::LongAppends, has_several.into());
@@ -118,13 +118,13 @@ impl Host<'_, '_> {
             self.env.fingerprint.add(one.command ^ one.index.0);
             let (index, command) = (one.index.0, one.command);
             self.env.record(Some(node), || What::Applied { index, command: format!("{command:016x}") });
-            self.cluster.oracles.applied(node, one.index, one.command)?;
+            self.cluster.oracles.applied(node, one.index, one.command).map_err(blame(node))?;
             if !self.scene().is_really_wrong(one.differs) {
                 self.cluster.oracles.responded(one.index, one.response_bytes);
             }
             self.check(Fact::Applied { node, applied: &one })?;
             if let Some(state) = one.state.filter(|_| !self.scene().is_really_wrong(one.differs)) {
-                self.cluster.oracles.state(node, one.index, state)?;
+                self.cluster.oracles.state(node, one.index, state).map_err(blame(node))?;
             }
         }
         Ok(())

@@ -103,7 +103,7 @@ impl Host<'_, '_> {
             }
             Ok(_) if packet.corrupted => {
                 let what = format!("n{} took a datagram with a flipped bit", to + 1);
-                return Err(Breach::new(FailureKind::Invariant, "wire-checksum", what));
+                return Err(Breach::new(FailureKind::Invariant, "wire-checksum", what).at(to));
             }
             // Datagrams of two boots may contradict each other.
             Err(_) => {

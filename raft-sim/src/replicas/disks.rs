@@ -8,7 +8,7 @@ use crate::counts::Effect;
 use crate::disk::SECTOR;
 use crate::disk_ops::{SEGMENTS, bytes_of, describe, is_sync, perform};
 use crate::env::{Crash, Event};
-use crate::failure::{Breach, FailureKind};
+use crate::failure::{Breach, FailureKind, blame};
 use crate::rules::fact::Fact;
 
 /// Whether a batch holds a part of the log.
@@ -41,14 +41,16 @@ impl Host<'_, '_> {
             }
         };
         let writing = running.writing.as_ref().and_then(|writing| writing.job.ops.iter().find_map(created));
-        oracles.files_removed(node, &self.env.machines[node].disk, writing.as_deref(), &running.incoming)?;
+        oracles
+            .files_removed(node, &self.env.machines[node].disk, writing.as_deref(), &running.incoming)
+            .map_err(blame(node))?;
         Ok(())
     }
 
     /// A host sealed its journal. If nothing is left to write, the whole journal must be vouched for.
     pub(super) fn check_sealed(&self, node: usize) -> Result<(), Breach> {
         if self.cluster.nodes[node].running().is_some_and(|running| running.replica.is_disk_idle()) {
-            self.cluster.oracles.sealed(node, &self.env.machines[node].disk)?;
+            self.cluster.oracles.sealed(node, &self.env.machines[node].disk).map_err(blame(node))?;
         }
         Ok(())
     }
@@ -104,7 +106,7 @@ impl Host<'_, '_> {
         }
         if let Err(error) = perform(&mut self.env.machines[node].disk, op) {
             let what = format!("n{}: {}: {error:?}", node + 1, describe(op));
-            return Err(Breach::new(FailureKind::Invariant, "disk-operation", what));
+            return Err(Breach::new(FailureKind::Invariant, "disk-operation", what).at(node));
         }
         self.record_op(node, op, false);
         self.note_use(node, false);
@@ -112,9 +114,11 @@ impl Host<'_, '_> {
         match op {
             DiskOp::Sync { file } => {
                 self.env.counts.add(Effect::Syncs);
-                self.cluster.oracles.synced(node, file, disk)?;
+                self.cluster.oracles.synced(node, file, disk).map_err(blame(node))?;
             }
-            DiskOp::SyncDirectory => self.cluster.oracles.directory_synced(node, disk)?,
+            DiskOp::SyncDirectory => {
+                self.cluster.oracles.directory_synced(node, disk).map_err(blame(node))?
+            }
             DiskOp::Remove { file }
                 if file.starts_with(SEGMENTS) && self.cluster.nodes[node].running().is_some() =>
             {

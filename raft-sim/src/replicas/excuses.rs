@@ -5,7 +5,7 @@ use super::Host;
 use crate::cluster::node::Node;
 use crate::exemptions::Exemption;
 use crate::failure::{Breach, FailureKind};
-use crate::oracle::OTHERS_APPLIED;
+use crate::oracle::Oracles;
 
 /// Rules that each node can keep by itself, whatever the others have lost.
 const OF_ONE_NODE: [&str; 12] = [
@@ -24,8 +24,8 @@ const OF_ONE_NODE: [&str; 12] = [
 ];
 
 /// Whether wrong responses can explain a failure: they have other lengths, so other sessions expire, and other commands are applied.
-fn is_of_sessions(Breach { oracle, what, .. }: &Breach) -> bool {
-    oracle == "session-table" || (oracle == "apply-order" && what.contains(OTHERS_APPLIED))
+fn is_of_sessions(Breach { oracle, .. }: &Breach, oracles: &Oracles) -> bool {
+    oracle == "session-table" || (oracle == "apply-order" && oracles.skips_differ())
 }
 
 /// What has struck a run.
@@ -110,7 +110,7 @@ impl Host<'_, '_> {
             || (failure.oracle == "priority" && self.may_lose_elections())
         {
             Some(Exemption::ShortTimeout)
-        } else if is_of_sessions(failure) && self.has_wrong_data() {
+        } else if is_of_sessions(failure, &self.cluster.oracles) && self.has_wrong_data() {
             Some(Exemption::WrongAnswers)
         } else {
             self.faults.excuses.all.filter(|_| is_of_cluster)

@@ -64,6 +64,6 @@ impl Host<'_, '_> {
             return Ok(());
         }
         let what = format!("n{} starts, and each sector of {} is damaged", node + 1, files.join(" and "));
-        Err(Breach::new(FailureKind::Invariant, "ruined-disk", what))
+        Err(Breach::new(FailureKind::Invariant, "ruined-disk", what).at(node))
     }
 }

@@ -61,7 +61,7 @@ impl Host<'_, '_> {
         if restored.knowledge().commit >= restored.last().index {
             let what =
                 format!("n{} takes the first entry of its epoch as committed before an election", left + 1);
-            return Err(Breach::new(FailureKind::Invariant, "commit-quorum", what));
+            return Err(Breach::new(FailureKind::Invariant, "commit-quorum", what).at(left));
         }
         if !self.cluster.oracles.begin_epoch(left, &restored) {
             self.env.counts.tally(Tally::FoundedWithLoss);

@@ -12,7 +12,7 @@ use crate::counts::{Effect, Tally};
 use crate::disk_ops::{SNAPSHOTS, Unreadable};
 use crate::env::{Crash, Event};
 use crate::exemptions::Exemption;
-use crate::failure::{Breach, FailureKind};
+use crate::failure::{Breach, FailureKind, blame};
 use crate::marks::{Mark, Situation};
 use crate::rules::fact::Fact;
 use crate::trace::What;
@@ -140,14 +140,17 @@ impl Host<'_, '_> {
         }
         if restored.hard_state().abstaining && !self.cluster.nodes[node].damaged {
             let what = format!("n{} abstains, and its disk is whole", node + 1);
-            return Err(Breach::new(FailureKind::Invariant, "abstaining", what));
+            return Err(Breach::new(FailureKind::Invariant, "abstaining", what).at(node));
         }
         self.env.record(Some(node), || What::Recovered {
             boot: restored.boot().0,
             term: restored.hard_state().term.0,
             last: restored.last().index.0,
         });
-        self.cluster.oracles.recovered(node, &restored, &report, &self.env.machines[node].disk)?;
+        self.cluster
+            .oracles
+            .recovered(node, &restored, &report, &self.env.machines[node].disk)
+            .map_err(blame(node))?;
         self.env.fingerprint.add(restored.boot().0);
         self.env.struck = self.env.struck.max(self.env.now);
         if std::mem::take(&mut self.cluster.nodes[node].was_full) {
@@ -220,5 +223,5 @@ impl Host<'_, '_> {
 
 fn refused(node: usize, error: &RestoreError) -> Breach {
     let what = format!("n{} can't start: {error}", node + 1);
-    Breach::new(FailureKind::Invariant, "recovery-refused", what)
+    Breach::new(FailureKind::Invariant, "recovery-refused", what).at(node)
 }

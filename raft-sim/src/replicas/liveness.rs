@@ -15,7 +15,7 @@
 use super::Host;
 use super::lost_quorum::REGROWTH;
 use crate::cluster::phase::{Leadership, Phase, Stage};
-use crate::failure::Breach;
+use crate::failure::{Breach, blame};
 use crate::rules::fact::Fact;
 use crate::rules::progress::bad_link::Verdict;
 use crate::rules::progress::elections::check_outsiders;
@@ -227,8 +227,10 @@ impl Host<'_, '_> {
     /// # Errors
     /// An oracle or a rule failed.
     pub(crate) fn finish(&mut self) -> Result<(), Breach> {
-        let disks = self.disks();
-        self.cluster.oracles.finish(&disks)?;
+        self.cluster.oracles.survey()?;
+        for (node, machine) in self.env.machines.iter().enumerate() {
+            self.cluster.oracles.finish_node(node, &machine.disk).map_err(blame(node))?;
+        }
         self.check(Fact::Finished)
     }
 

@@ -140,7 +140,7 @@ impl Host<'_, '_> {
         }
         let Some(anew) = self.found_on(left, false) else {
             let what = format!("no cluster can be founded on the disk of n{}, which is a member", left + 1);
-            return Err(Breach::new(FailureKind::Invariant, "epoch", what));
+            return Err(Breach::new(FailureKind::Invariant, "epoch", what).at(left));
         };
         self.cluster.oracles.founded_anew(left, anew.epoch);
         self.cluster.lost_quorum = Some(LostQuorum { epoch: anew.epoch, lost, founder: left, back: None });

@@ -6,7 +6,7 @@ use raft_core::{ReadBasis, Span};
 use super::Host;
 use crate::clients::{Body, OutcomeOf, Request};
 use crate::counts::{Effect, Tally};
-use crate::failure::Breach;
+use crate::failure::{Breach, blame};
 use crate::machine::Padded;
 use crate::marks::{Mark, Situation};
 use crate::rules::fact::Fact;
@@ -71,7 +71,7 @@ impl<'s> Host<'_, 's> {
         }
         match outcome {
             Outcome::Answer(_, basis) => {
-                self.cluster.oracles.read_answered(node, ticket, basis)?;
+                self.cluster.oracles.read_answered(node, ticket, basis).map_err(blame(node))?;
                 if basis == ReadBasis::Lease {
                     let overlaps = &self.watch.overlaps;
                     let (changes, hands_over) =
@@ -103,8 +103,11 @@ impl<'s> Host<'_, 's> {
                     self.rules.outcomes.request_of(asker).filter(|_| matches!(outcome, Outcome::Expired));
                 self.check(Fact::Answers { node, asker, outcome: &outcome })?;
                 if let Some((request, running)) = expired.zip(self.cluster.nodes[node].running()) {
-                    let is_checked =
-                        self.cluster.oracles.expired(node, running.replica.applied(), request)?;
+                    let is_checked = self
+                        .cluster
+                        .oracles
+                        .expired(node, running.replica.applied(), request)
+                        .map_err(blame(node))?;
                     self.env.counts.tally_many(Tally::ExpiriesChecked, is_checked.into());
                 }
                 if matches!(outcome, Outcome::Done(_) | Outcome::Answer(..)) {

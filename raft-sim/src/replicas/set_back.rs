@@ -17,7 +17,7 @@ use crate::counts::{Effect, Tally};
 use crate::disk::VirtualDisk;
 use crate::env::{Crash, Event};
 use crate::exemptions::Exemption;
-use crate::failure::{Breach, FailureKind};
+use crate::failure::{Breach, FailureKind, blame};
 use crate::marks::Situation;
 use crate::rules::fact::Fact;
 use crate::schedule::Target;
@@ -178,7 +178,7 @@ impl Host<'_, '_> {
         if matches!(message, Message::Recall(_) | Message::RecallAnswer(_) | Message::StateDigest(_)) {
             return Ok(());
         }
-        self.cluster.oracles.goes_on(node)?;
+        self.cluster.oracles.goes_on(node).map_err(blame(node))?;
         self.go_on(node);
         Ok(())
     }
@@ -203,7 +203,7 @@ impl Host<'_, '_> {
         let config = self.env.setup.settings.journal();
         Recovery::start(config, disk, OnDamage::Refuse).map_err(|error| {
             let what = format!("n{} can't start from an intact disk: {error}", node + 1);
-            Breach::new(FailureKind::Invariant, "recovery-refused", what)
+            Breach::new(FailureKind::Invariant, "recovery-refused", what).at(node)
         })
     }
 
@@ -250,7 +250,7 @@ impl Host<'_, '_> {
         // It may stop again: other members may have heard of higher boots.
         if !self.cluster.nodes[node].was_set_back || !matches!(reason, StopReason::SetBack { .. }) {
             let what = format!("n{} stopped: {reason}", node + 1);
-            return Err(Breach::new(FailureKind::Invariant, "stopped", what));
+            return Err(Breach::new(FailureKind::Invariant, "stopped", what).at(node));
         }
         let is_news = self.cluster.nodes[node].set_back.take().is_some();
         self.watch.ended(Situation::SetBack, node);

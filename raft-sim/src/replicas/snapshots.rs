@@ -11,7 +11,7 @@ use crate::counts::{Effect, Tally};
 use crate::disk_ops::{Unreadable, bytes_of, is_sync};
 use crate::env::{Crash, Event};
 use crate::erased::Frozen;
-use crate::failure::{Breach, FailureKind};
+use crate::failure::{Breach, FailureKind, blame};
 use crate::rules::fact::Fact;
 use crate::rules::progress::waste::Reads;
 
@@ -21,7 +21,7 @@ impl Host<'_, '_> {
         self.env.counts.add(Effect::SnapshotsFrozen);
         let (ops, written) = job.write().map_err(|error| {
             let what = format!("n{} can't write its snapshot: {error}", node + 1);
-            Breach::new(FailureKind::Invariant, "snapshot", what)
+            Breach::new(FailureKind::Invariant, "snapshot", what).at(node)
         })?;
         self.check(Fact::SnapshotBegun { node, ops: &ops, last: job.last(), length: written.meta().length })?;
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
@@ -29,11 +29,10 @@ impl Host<'_, '_> {
         let digests = (replica.true_digest(), replica.sessions().digest());
         let (last, differs) = (job.last(), replica.observations().differs());
         running.writing = Some(Writing { job: Job { ops, next: 0 }, written });
-        self.cluster.oracles.froze_as(
-            node,
-            last,
-            Some(digests).filter(|_| !self.scene().is_really_wrong(differs)),
-        )?;
+        self.cluster
+            .oracles
+            .froze_as(node, last, Some(digests).filter(|_| !self.scene().is_really_wrong(differs)))
+            .map_err(blame(node))?;
         self.env.trace(Some(node), "snapshot", || format!("of {last}"));
         self.plan_writing(node);
         Ok(())
@@ -198,7 +197,7 @@ impl Host<'_, '_> {
             }
             Some(reason) => {
                 let what = format!("n{} stopped: {reason}", node + 1);
-                Err(Breach::new(FailureKind::Invariant, "stopped", what))
+                Err(Breach::new(FailureKind::Invariant, "stopped", what).at(node))
             }
             None => Ok(()),
         }
@@ -231,11 +230,10 @@ impl Host<'_, '_> {
         self.env.counts.tally_many(Tally::WrongStatesCopied, is_wrong.into());
         self.note(Fact::Restored { node });
         self.env.counts.add(if before.0 == 0 { Effect::RestoredAtStart } else { Effect::RestoredRunning });
-        self.cluster.oracles.restored_as(
-            node,
-            applied,
-            Some(digests).filter(|_| !self.scene().is_really_wrong(is_wrong)),
-        )?;
+        self.cluster
+            .oracles
+            .restored_as(node, applied, Some(digests).filter(|_| !self.scene().is_really_wrong(is_wrong)))
+            .map_err(blame(node))?;
         self.env.fingerprint.add(applied.0);
         self.env.trace(Some(node), "restored", || format!("{applied}"));
         Ok(has_failed)

@@ -121,7 +121,7 @@ impl CatchUp {
                 if let Some(node) = behind.first().filter(|_| scene.env.now > deadline) {
                     let what =
                         format!("n{} takes snapshots under steady writes, and keeps its log", node + 1);
-                    return Err(too_slow(scene, members, &what));
+                    return Err(too_slow(scene, members, &what).at(*node));
                 }
                 if !behind.is_empty() {
                     return Ok(Needs::Snapshots(behind));
@@ -140,11 +140,8 @@ impl CatchUp {
                     .map(|running| (running.replica.applied(), running.copied.0));
                 let (applied, snapshots) = replica.unwrap_or_default();
                 if snapshots > 1 + elections && !scene.is_under_repair(follower) {
-                    return Err(too_slow(
-                        scene,
-                        members,
-                        &format!("n{} needs {snapshots} snapshots in a row", follower + 1),
-                    ));
+                    let what = format!("n{} needs {snapshots} snapshots in a row", follower + 1);
+                    return Err(too_slow(scene, members, &what).at(follower));
                 }
                 if applied >= mark.1 {
                     return Ok(Needs::Nothing { snapshots });
@@ -158,11 +155,8 @@ impl CatchUp {
                 if scene.env.now
                     > deadline + earlier + elections * (SHARE * transfer_cycles(scene) * cycle + spare)
                 {
-                    return Err(too_slow(
-                        scene,
-                        members,
-                        &format!("n{} has not caught up under steady writes", follower + 1),
-                    ));
+                    let what = format!("n{} has not caught up under steady writes", follower + 1);
+                    return Err(too_slow(scene, members, &what).at(follower));
                 }
                 if scene.env.now > mark.0 {
                     mark = (scene.env.now + 2 * cycle + timeout / 3, committed);
