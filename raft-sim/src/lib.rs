@@ -44,6 +44,7 @@
 pub mod check;
 pub mod choices;
 mod clients;
+mod cluster;
 mod compat;
 pub mod counts;
 pub mod disk;
