@@ -13,6 +13,11 @@ pub(crate) mod oracle {
     pub use crate::oracle::Medium as Platter;
 }
 
+/// What [`crate::trace`] has had since release 0.1.0, and is made from a whole report.
+pub(crate) mod trace {
+    pub use crate::header::header;
+}
+
 impl crate::marks::Mark {
     #[doc(hidden)]
     #[deprecated(note = "use `BufferedJoined`")]

@@ -56,6 +56,7 @@ pub mod exemptions;
 pub mod explore;
 pub mod failure;
 mod faults;
+mod header;
 pub mod kv;
 #[cfg(test)]
 mod length;
@@ -64,7 +65,6 @@ pub mod marks;
 pub mod measures;
 pub mod oracle;
 pub mod page;
-mod plan;
 pub mod recording;
 mod replicas;
 mod rules;
@@ -84,7 +84,7 @@ mod world;
 
 pub use choices::Draw;
 pub use machine::Machine;
-pub use plan::Plan;
 pub use raft_core::replica::{Plain, PlainMachine};
+pub use swarm::plan::Plan;
 pub use user::{Check, Clients, Drawn, Faults, Hunt, Mixed, Operation, Summary};
 pub use workload::{Answer, Ask};

@@ -11,9 +11,10 @@ use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
+use crate::header::header;
 use crate::run::RunReport;
 use crate::story::{Fact, Story, StoryOfPage};
-use crate::trace::{Trace, header};
+use crate::trace::Trace;
 use crate::why::Why;
 
 pub use history::{of_history, of_history_file};

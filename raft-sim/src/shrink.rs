@@ -18,9 +18,9 @@ mod size;
 mod sketches;
 
 use crate::failure::FailureKind;
-use crate::plan::Plan;
 use crate::run::{RunOptions, RunReport, run_plan};
 use crate::swarm::Setup;
+use crate::swarm::plan::Plan;
 use crate::trace::plain;
 
 use search::Search;

@@ -13,6 +13,7 @@ mod losses;
 mod membership;
 mod openings;
 pub(crate) mod pairs;
+pub(crate) mod plan;
 mod scale;
 mod settings;
 mod setup;
@@ -20,12 +21,12 @@ mod text;
 mod versions;
 
 use crate::choices::{Choices, Draw};
-use crate::plan::Plan;
 use crate::schedule::{Deception, Fault, FaultKind};
 
 pub(crate) use deployment::{Deployment, Further, STATE_BYTES_MAX, USUAL_PADDING};
 use environment::Origin;
 pub(crate) use losses::Compared;
+use plan::Plan;
 pub(crate) use scale::scale_of;
 pub use settings::Settings;
 use setup::RATE_MAX;

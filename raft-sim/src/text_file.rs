@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 pub use crate::check::text::decode;
-use crate::plan::{self, Plan};
+use crate::swarm::plan::{self, Plan};
 
 /// The layout of steps, and of setups without additions. A file without the key `version` has this one.
 const VERSION: u64 = 1;

@@ -15,9 +15,9 @@ use raft_core::Raft;
 
 use crate::swarm::Deployment;
 
+pub use crate::compat::trace::header;
 pub use facts::Facts;
-pub use files::header;
-pub(crate) use files::header_of_history;
+pub(crate) use files::to_json;
 pub(crate) use plain::counted;
 pub use plain::plain;
 pub(crate) use words::{names, seconds};

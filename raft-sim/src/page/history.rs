@@ -7,8 +7,9 @@ use crate::check::{
     Call, Content, Counterexample, EventKind, History, HistoryFile, Model, MultiRegister, Outcome, ProcessId,
     Report, Verdict,
 };
+use crate::header::header_of_history;
 use crate::story::{StoryOfPage, ends_of};
-use crate::trace::{OperationEnd, Record, Trace, What, header_of_history};
+use crate::trace::{OperationEnd, Record, Trace, What};
 
 /// The page of a history and of its check.
 #[must_use]

@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use super::{DECISIONS_MAX, Run, Wanted, decisions, setups, wanted};
 use crate::choices::{Choices, Draw};
 use crate::failure::FailureKind;
-use crate::plan::Plan;
 use crate::run::{RunOptions, RunReport};
+use crate::swarm::plan::Plan;
 use crate::swarm::{Deployment, Setup};
 
 /// Candidates with about so many events run between two looks at the time.

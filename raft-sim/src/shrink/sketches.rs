@@ -7,10 +7,10 @@ use super::search::Search;
 use super::setups::{FEATURES, end_sooner, harsher, remove_nodes};
 use crate::choices::Draw;
 use crate::failure::FailureKind;
-use crate::plan::Plan;
 use crate::run::FailureReport;
 use crate::schedule::{Fault, FaultKind, Target};
 use crate::swarm::Setup;
+use crate::swarm::plan::Plan;
 
 /// A shorter run than this is taken apart fast enough.
 const EVENTS_MIN: u64 = 150;

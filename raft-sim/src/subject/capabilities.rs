@@ -1,8 +1,8 @@
 //! What a subject can do, and which runs that allows.
 
 use crate::choices::{Choices, PPM};
-use crate::plan::Plan;
 use crate::schedule::{Change, Deception, Fault, FaultKind, MESSAGE_KINDS, Shape, Target};
+use crate::swarm::plan::Plan;
 use crate::swarm::{Deployment, Settings, Setup, Wishes, draw_as};
 
 /// What a [`Subject`](super::Subject) can do beyond elections, commands and queries. The default is nothing.

@@ -12,9 +12,9 @@ use std::time::{Duration, Instant as WallClock};
 use super::Summary;
 use super::settings::REPLAY;
 use crate::page;
-use crate::plan::Plan;
 use crate::run::{RunOptions, RunReport};
 use crate::shrink::{Run, failure_line, shrink_with};
+use crate::swarm::plan::Plan;
 use crate::why::Why;
 
 /// A failing run is made smaller for so long.

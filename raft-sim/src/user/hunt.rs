@@ -9,11 +9,11 @@ use super::panics::quietly;
 use super::{Faults, Summary, failed, seeds, settings};
 use crate::erased::Desk;
 use crate::kv::Kv;
-use crate::plan::Plan;
 use crate::run::{RunOptions, RunReport, run_worlds};
 use crate::shrink::{Shrunk, shrink_with};
 use crate::subject::{Capabilities, Io, Start, Subject, Subjects};
 use crate::swarm::Wishes;
+use crate::swarm::plan::Plan;
 use crate::workload::kv::KvWorkload;
 use crate::world::World;
 

@@ -5,9 +5,9 @@ use std::fmt::Debug;
 use super::failed::{file_of, write_plan};
 use super::process::{identity, identity_in_new_process};
 use crate::failure::{Failure, FailureKind};
-use crate::plan::Plan;
 use crate::run::RunOptions;
 use crate::shrink::Run;
+use crate::swarm::plan::Plan;
 
 /// What else a run depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

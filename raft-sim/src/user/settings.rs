@@ -4,7 +4,7 @@ use std::env;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use crate::plan::Plan;
+use crate::swarm::plan::Plan;
 use crate::text_file;
 
 /// The number of seeds, in the place of the number in the code.
