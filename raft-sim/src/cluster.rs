@@ -42,6 +42,8 @@ pub(crate) struct Cluster<'s> {
     pub(crate) epochs: Vec<Epoch>,
     /// The state of a node was wrong once.
     pub(crate) has_diverged: bool,
+    /// The operator has raised the deployment's limit for snapshots.
+    pub(crate) has_raised_limit: bool,
 }
 
 /// The cluster in its environment. Nothing can be changed through it.

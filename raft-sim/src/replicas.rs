@@ -1,40 +1,21 @@
 //! Our own `Replica` on each machine, with the simulator as its host.
 
 mod actions;
-mod aimed;
-mod bad_link;
-mod capacity;
+mod closing;
 mod configurations;
 mod datagrams;
 mod disks;
-mod divergence;
 mod excuses;
 mod faults;
-mod flaky;
-mod foreign;
-mod founding;
-mod further;
-mod growth;
-mod healing;
-mod hosts;
-mod late_news;
 mod lifecycle;
-mod liveness;
-mod load;
-mod lost_quorum;
-mod operator;
 mod quiescence;
 mod receiving;
 mod records;
 mod requests;
-mod rot;
-mod set_back;
+mod room;
+mod settings;
 mod snapshots;
-mod state_damage;
-mod succession;
-mod twin;
-mod versions;
-mod wipe;
+mod stops;
 
 use std::rc::Rc;
 
@@ -42,7 +23,6 @@ use raft_core::replica::SessionRequest;
 use raft_core::{Configuration, Epoch, Incarnation, Member, NodeId};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::choices::Stream;
 use crate::clients::{Asker, Clients, Request, Servers};
 use crate::cluster::changes::OpenChanges;
 use crate::cluster::node::{Node, Process, initialised};
@@ -51,7 +31,6 @@ use crate::cluster::roll::Roll;
 use crate::cluster::versions::Versions;
 use crate::cluster::{Cluster, Scene};
 use crate::counts::Effect;
-
 use crate::env::{Crash, Env, Event};
 use crate::erased::Program;
 use crate::exemptions::Exemption;
@@ -62,18 +41,14 @@ use crate::oracle::Oracles;
 use crate::rules::Rules;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Figures;
-use crate::schedule::{Fault, nodes_of};
+use crate::schedule::{Fault, Target, nodes_of};
 use crate::swarm;
 use crate::swarm::Deployment;
 use crate::workload::OperationHandle;
 use crate::world::{Findings, Hosts};
-use aimed::Again;
+use closing::{Stages, healing};
 use excuses::Excuses;
-use late_news::LateNews;
-use load::Load;
-use operator::Operator;
-use set_back::Copy;
-use twin::Twin;
+use faults::{Cue, Faults, capacity};
 
 /// The id of the first learner that never runs.
 const ABSENT: u64 = 100;
@@ -84,45 +59,12 @@ pub(crate) struct Replicas<'s> {
     cluster: Cluster<'s>,
     rules: Rules,
     faults: Faults<'s>,
+    stages: Stages,
+    /// What has struck that no Raft can survive.
+    excuses: Excuses,
     watch: Watch,
     /// Starts replicas with the empty state machine.
     program: Rc<dyn Program + 's>,
-}
-
-/// The state of the faults.
-#[derive(Clone, Debug)]
-struct Faults<'s> {
-    /// For the bad link of the healed core.
-    bad_link_stream: Stream,
-    /// For the messages of another cluster.
-    foreign_stream: Stream,
-    /// The fault that made a node's clock slow, and the node.
-    slow_clock: Option<(u32, usize)>,
-    /// The leader whose old answers are to be delivered again.
-    old_answers: Option<Again>,
-    /// The active fault that gives each leader a different uncommitted suffix.
-    tails: Option<u32>,
-    /// The fault that cuts a node off, and later connects it only to nodes with decayed disks; and the node.
-    forgotten: Option<(u32, usize)>,
-    /// Copies of disks, which replace the disks later.
-    copies: Vec<Copy>,
-    /// Clones of nodes, each the last one of its node.
-    twins: Vec<Twin>,
-    operator: Operator,
-    /// For what the operator decides.
-    operator_stream: Stream,
-    late_news: LateNews,
-    load: Load<'s>,
-    /// The operator of the healed core has asked for one more voter.
-    has_grown: bool,
-    /// A link of the healed core was bad.
-    had_bad_link: bool,
-    /// What has struck that no Raft can survive.
-    excuses: Excuses,
-    /// Nodes start with `recall_timeout` 0.
-    skips_recall: bool,
-    /// The operator has raised the deployment's limit for snapshots.
-    has_raised_limit: bool,
 }
 
 /// The replicas while an event is handled.
@@ -132,6 +74,8 @@ struct Host<'a, 's> {
     cluster: &'a mut Cluster<'s>,
     rules: &'a mut Rules,
     faults: &'a mut Faults<'s>,
+    stages: &'a mut Stages,
+    excuses: &'a mut Excuses,
     watch: &'a mut Watch,
     program: &'a (dyn Program + 's),
 }
@@ -168,25 +112,7 @@ impl<'s> Replicas<'s> {
         }
         let mut oracles = Oracles::new(&founding, &members);
         oracles.limit_sessions(setup.settings.sessions_max, setup.settings.session_bytes_max);
-        let faults = Faults {
-            excuses: Excuses::default(),
-            load: Load::new(deployment, choices),
-            skips_recall: false,
-            has_raised_limit: false,
-            has_grown: false,
-            operator_stream: choices.stream("operator", 1, 0),
-            bad_link_stream: choices.stream("bad-link", 0, 0),
-            foreign_stream: choices.stream("foreign", 0, 0),
-            slow_clock: None,
-            old_answers: None,
-            tails: None,
-            forgotten: None,
-            copies: Vec::new(),
-            twins: Vec::new(),
-            operator: Operator::default(),
-            late_news: LateNews::default(),
-            had_bad_link: false,
-        };
+        let (faults, stages) = (Faults::new(deployment, choices), Stages::new(choices));
         let cluster = Cluster {
             nodes: vec![Node::new(setup); count],
             roll: Roll::new(&founding, &members),
@@ -198,8 +124,17 @@ impl<'s> Replicas<'s> {
             lost_quorum: None,
             epochs: vec![Epoch(0)],
             has_diverged: false,
+            has_raised_limit: false,
         };
-        Replicas { cluster, rules: Rules::default(), faults, watch: Watch::new(count), program }
+        Replicas {
+            cluster,
+            rules: Rules::default(),
+            faults,
+            stages,
+            excuses: Excuses::default(),
+            watch: Watch::new(count),
+            program,
+        }
     }
 
     /// A hash over all that the code under test keeps in memory.
@@ -213,8 +148,8 @@ impl<'s> Replicas<'s> {
     }
 
     fn host<'a>(&'a mut self, env: &'a mut Env, clients: &'a mut Clients<'s>) -> Host<'a, 's> {
-        let Replicas { cluster, rules, faults, watch, program } = self;
-        Host { env, clients, cluster, rules, faults, watch, program: &**program }
+        let Replicas { cluster, rules, faults, stages, excuses, watch, program } = self;
+        Host { env, clients, cluster, rules, faults, stages, excuses, watch, program: &**program }
     }
 }
 
@@ -243,30 +178,18 @@ impl Host<'_, '_> {
                 self.read_done(node.into(), generation, read, event)
             }
             Event::Tick { node, generation } => self.tick(node.into(), generation, event),
-            Event::FaultEnds { fault } => {
-                (0..self.cluster.nodes.len()).for_each(|node| self.tell_room(node));
-                self.end_tails(fault);
-                self.set_disks_back(fault)?;
-                self.end_slow_clock(fault)
-            }
-            Event::FaultGoesOn { fault } => {
+            Event::FaultGoesOn { .. } | Event::Further { .. } | Event::Compact { .. } => {
                 self.env.count_event(event, 0);
-                self.old_answers_go_on(fault)?;
-                self.operate(fault)?;
-                self.forget(fault)
+                self.cue(Cue::Due(event))
             }
-            Event::Further { fault } => {
-                self.env.count_event(event, 0);
-                self.further_fault(fault)
-            }
-            Event::Load { round } => self.offer_load(round, event),
-            Event::Reads => self.offer_reads(),
-            Event::Compact { fault } => {
-                self.env.count_event(event, 0);
-                self.compact(fault)
-            }
+            Event::FaultEnds { .. } | Event::Load { .. } | Event::Reads => self.cue(Cue::Due(event)),
             _ => Ok(()),
         }
+    }
+
+    /// The nodes that a target means now.
+    fn targets(&self, target: Target) -> Vec<usize> {
+        crate::faults::targets(self.env, self.cluster.leader(), target)
     }
 }
 
@@ -330,13 +253,14 @@ impl<'s> Processes<'s> for Replicas<'s> {
         number: u32,
         fault: &Fault,
     ) -> Result<(), Breach> {
-        self.host(env, clients).strike(number, fault)
+        let (duration, until) = (fault.duration, env.now + fault.duration);
+        self.host(env, clients).cue(Cue::Begins { what: &fault.what, number, duration, until })
     }
 }
 
 impl<'s> Hosts<'s> for Replicas<'s> {
     fn begin(&mut self, env: &mut Env, clients: &mut Clients<'s>) {
-        self.host(env, clients).deploy();
+        self.host(env, clients).cue(Cue::Deployed).expect("no process runs yet, so no rule can be broken");
     }
 
     fn begin_event(&mut self) {
@@ -378,20 +302,23 @@ impl<'s> Hosts<'s> for Replicas<'s> {
     fn look(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<(), Breach> {
         let mut host = self.host(env, clients);
         host.note_advice();
-        host.enlarge_disks();
+        capacity::enlarge_disks(&mut host);
         host.retry_snapshots()?;
         host.check(Fact::LookedInChaos)?;
-        host.part_laggard();
-        host.want_late_news()
+        host.cue(Cue::Looked)
     }
 
     fn heal(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<(), Breach> {
-        self.host(env, clients).heal()
+        healing::heal(&mut self.host(env, clients))
     }
 
     fn has_settled(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<bool, Breach> {
         let mut host = self.host(env, clients);
-        if host.advance_closing()? { host.finish().map(|()| true) } else { Ok(false) }
+        if closing::advance_closing(&mut host)? {
+            closing::finish(&mut host).map(|()| true)
+        } else {
+            Ok(false)
+        }
     }
 
     fn pass_idle_time(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> bool {

@@ -10,6 +10,7 @@
 pub(crate) mod fact;
 pub(crate) mod notes;
 pub(crate) mod progress;
+pub(crate) mod reads;
 pub(crate) mod replica;
 
 use raft_core::replica::SessionRequest;

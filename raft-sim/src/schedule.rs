@@ -351,3 +351,63 @@ pub fn message_kind(message: &Message) -> u8 {
 pub fn nodes_of(mask: u16) -> impl Iterator<Item = usize> {
     (0..16).filter(move |node| mask >> node & 1 == 1)
 }
+
+/// The first node of a mask, counted from a node on.
+pub(crate) fn first_of(mask: u16, from: u8) -> u16 {
+    let from = u32::from(from) % 16;
+    let turned = mask.rotate_right(from);
+    if turned == 0 { 0 } else { (1u16 << turned.trailing_zeros()).rotate_left(from) }
+}
+
+/// The voters and learners after a change, in a cluster of these nodes.
+pub(crate) fn members_after(
+    change: Change,
+    (voters, learners): (u16, u16),
+    leader: u16,
+    all: u16,
+) -> (u16, u16) {
+    let spares = all & !voters & !learners;
+    let after = match change {
+        Change::To { voters, learners } => (voters & all, learners & all & !voters),
+        Change::AddVoter(node) => {
+            let new = first_of(all & !voters, node);
+            (voters | new, learners & !new)
+        }
+        Change::AddLearner(node) => (voters, learners | first_of(spares, node)),
+        Change::Remove(node) => {
+            let old = first_of(voters | learners, node);
+            (voters & !old, learners & !old)
+        }
+        Change::Replace(node) => {
+            let (old, new) = (first_of(voters, node), first_of(all & !voters, node));
+            if new == 0 { (voters, learners) } else { (voters & !old | new, learners & !new) }
+        }
+        Change::Demote(node) => {
+            let old = first_of(voters, node);
+            (voters & !old, learners | old)
+        }
+        Change::RemoveLeader => (voters & !leader, learners),
+    };
+    // A cluster keeps a voter.
+    if after.0 == 0 { (voters, learners) } else { after }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_takes_the_next_node_that_it_can_take() {
+        let (all, present) = (0b1_1111, (0b0_0111, 0b0_1000));
+        let after = |change| members_after(change, present, 0b0_0001, all);
+        assert_eq!(after(Change::AddVoter(0)), (0b0_1111, 0), "a learner first");
+        assert_eq!(after(Change::AddVoter(4)), (0b1_0111, 0b0_1000));
+        assert_eq!(after(Change::AddLearner(0)), (0b0_0111, 0b1_1000));
+        assert_eq!(after(Change::Remove(3)), (0b0_0111, 0));
+        assert_eq!(after(Change::Remove(4)), (0b0_0110, 0b0_1000), "from the beginning");
+        assert_eq!(after(Change::Replace(1)), (0b0_1101, 0));
+        assert_eq!(after(Change::Demote(1)), (0b0_0101, 0b0_1010));
+        assert_eq!(after(Change::RemoveLeader), (0b0_0110, 0b0_1000));
+        assert_eq!(after(Change::To { voters: 0, learners: 1 }), present, "nobody would vote");
+    }
+}

@@ -15,8 +15,6 @@ use crate::swarm::Setup;
 /// One node.
 #[derive(Clone, Debug)]
 pub(crate) struct Node<'s> {
-    /// Since when its host says that its disk is too small.
-    pub(crate) short_since: Option<u64>,
     /// That of its last process.
     pub(crate) election_timeout: u64,
     pub(crate) process: Process<'s>,
@@ -34,12 +32,6 @@ pub(crate) struct Node<'s> {
     pub(crate) was_set_back: bool,
     /// Its disk was set back or cloned once, so it may take boot numbers that were used before.
     pub(crate) repeats_boots: bool,
-    /// The generation of its first process after the last rollback.
-    pub(crate) rolled_back: u32,
-    /// It runs on an old copy of its disk, and has not noticed.
-    pub(crate) set_back: Option<Box<SetBack>>,
-    /// It has stopped because its state differed, and no new fault has struck the state since.
-    pub(crate) has_differed: bool,
     /// The node was started before.
     pub(crate) started: bool,
 }
@@ -81,8 +73,6 @@ pub(crate) struct Running<'s> {
     pub(crate) writing: Option<Writing>,
     /// Work on incoming snapshots, beside the batches.
     pub(crate) receiving: Option<Job>,
-    /// The last operation of that work has waited for the node's own snapshot.
-    pub(crate) is_receiving_late: bool,
     /// The files of incoming snapshots.
     pub(crate) incoming: BTreeSet<String>,
     /// The reads under way, by number. If the node led when it requested a read, its term is there too.
@@ -125,7 +115,6 @@ impl<'s> Node<'s> {
     /// A node that was never started.
     pub(crate) fn new(setup: &Setup) -> Node<'s> {
         Node {
-            short_since: None,
             election_timeout: setup.settings.election_timeout,
             process: Process::Down,
             job: None,
@@ -136,9 +125,6 @@ impl<'s> Node<'s> {
             was_full: false,
             was_set_back: false,
             repeats_boots: false,
-            rolled_back: 0,
-            set_back: None,
-            has_differed: false,
             started: false,
         }
     }
@@ -164,7 +150,7 @@ impl<'s> Node<'s> {
     /// Its disk is whole by definition: it is new, or a cluster was founded on it.
     pub(crate) fn forget_damage(&mut self) {
         (self.damaged, self.rot_unread, self.abstained, self.was_full) = (false, false, false, false);
-        (self.set_back, self.was_set_back, self.repeats_boots) = (None, false, false);
+        (self.was_set_back, self.repeats_boots) = (false, false);
     }
 
     /// A write is under way, or the node campaigns.
@@ -187,19 +173,4 @@ pub(crate) fn initialised(
         done.expect("a fresh disk takes what initialising asks for");
     }
     disk
-}
-
-/// A node that runs on an old copy of its disk, until it has noticed.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct SetBack {
-    /// The nodes that have told it what they have heard, as bits.
-    pub(crate) told: u16,
-    /// The nodes that have heard a promise of it since, as bits.
-    pub(crate) promised: u16,
-    /// The term in which its process started.
-    pub(crate) term: Term,
-
-    pub(crate) goes_on: bool,
-    /// It has kept its disk, and another process runs on a copy.
-    pub(crate) is_cloned: bool,
 }

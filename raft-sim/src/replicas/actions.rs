@@ -5,6 +5,7 @@ use raft_core::message::{Envelope, Message};
 
 use super::Host;
 use super::disks::is_of_log;
+use super::faults::{Cue, operator, set_back};
 use crate::cluster::node::{Job, Node, Reading};
 use crate::counts::{Effect, Tally};
 use crate::env::{Crash, Event};
@@ -13,9 +14,6 @@ use crate::failure::{Breach, FailureKind, blame};
 use crate::marks::{Mark, Situation};
 use crate::rules::fact::Fact;
 use crate::trace::What;
-
-/// A clock that is set back by this many election timeouts would not catch up while the healed core must converge.
-const FAR_TIMEOUTS: u64 = 100;
 
 /// The most actions at one moment. A large snapshot makes some thousands, and more than this is a loop.
 const ACTIONS_AT_ONCE_MAX: u32 = 1_000_000;
@@ -42,7 +40,7 @@ impl Host<'_, '_> {
                 Action::Send(envelope) => {
                     self.check_outgoing(node, &envelope)?;
                     has_told |= matches!(envelope.message, Message::Wake(_));
-                    self.send(node, &envelope);
+                    self.send(node, &envelope)?;
                 }
                 Action::Disk(batch) => {
                     self.check(Fact::BatchBegun { node, ops: &batch.ops, is_of_log: is_of_log(&batch.ops) })?;
@@ -54,7 +52,7 @@ impl Host<'_, '_> {
                 Action::RestoreSnapshot(job) => self.start_reading(node, Reading::Restore(job)),
                 Action::Load(job) => self.start_reading(node, Reading::Load(job)),
                 Action::Reply(ticket, outcome) => self.reply(node, ticket, outcome)?,
-                Action::ChangeEnded(id, outcome) => self.change_ended(node, id, outcome)?,
+                Action::ChangeEnded(id, outcome) => operator::change_ended(self, node, id, outcome)?,
                 // Crashes by chance would end such a loop again and again, before it has too many actions.
                 Action::RoleChanged(change) if reported.replace(change) == Some(change) => {
                     let what = format!("n{} reports a change of its role, and nothing has changed", node + 1);
@@ -88,7 +86,7 @@ impl Host<'_, '_> {
 
     /// Shows a message to all rules, before it leaves.
     fn check_outgoing(&mut self, node: usize, envelope: &Envelope) -> Result<(), Breach> {
-        self.check_going_on(node, &envelope.message)?;
+        set_back::check_going_on(self, node, &envelope.message)?;
         let checked = self.cluster.oracles.sent(node, envelope);
         self.record_objection(node, envelope, checked.is_err());
         checked.map_err(blame(node))?;
@@ -100,7 +98,6 @@ impl Host<'_, '_> {
             self.watch.marks.see(Mark::HandoverByRemoved, is_removed);
             let is_above = self.scene().is_above(envelope.to, node);
             self.watch.marks.see(Mark::GaveWay, is_above);
-            self.faults.operator.note_successor(envelope);
         }
         Ok(())
     }
@@ -159,9 +156,6 @@ impl Host<'_, '_> {
         let is_elected = leads && self.cluster.nodes[node].running().is_some_and(|running| !running.leads);
         if is_elected {
             self.env.counts.add(Effect::Elections);
-            if self.faults.operator.is_successor(self.cluster.members[node], change.term) {
-                self.env.counts.add(Effect::HandoversDone);
-            }
             let older =
                 self.cluster.nodes.iter().filter_map(Node::running).any(|other| {
                     other.replica.raft().is_leader() && other.replica.raft().term() < change.term
@@ -180,11 +174,11 @@ impl Host<'_, '_> {
             (running.leads, running.announced) = (leads, Some(*change));
         }
         if leads || change.role == RoleName::Candidate {
-            self.answer_again(node, leads);
+            self.cue(Cue::Stands { node, leads })?;
         }
         if is_elected {
             self.check(Fact::Elected { node, term: change.term })?;
-            self.add_tail(node);
+            self.cue(Cue::Elected { node, term: change.term })?;
         }
         if change.role == RoleName::PreCandidate {
             self.check(Fact::Campaigns { node })?;
@@ -199,7 +193,11 @@ impl Host<'_, '_> {
     /// A node whose damage is durably repaired may be damaged again, or another node instead.
     fn note_repair(&mut self, node: usize) {
         let one = &self.cluster.nodes[node];
-        if !one.damaged || one.set_back.is_some() || one.rot_unread || !self.scene().is_at_peace(node) {
+        if !one.damaged
+            || self.faults.set_back.is_unnoticed(node)
+            || one.rot_unread
+            || !self.scene().is_at_peace(node)
+        {
             return;
         }
         let one = &mut self.cluster.nodes[node];
@@ -207,29 +205,6 @@ impl Host<'_, '_> {
         if std::mem::take(&mut one.abstained) {
             self.env.counts.add(Effect::AbstentionsCleared);
             self.watch.ended(Situation::Abstention, node);
-        }
-    }
-
-    /// Sets a clock back. Ticks that were planned by the old clock are void. The host ticks the replica soon, as a host does that
-    /// can't trust its clock, and then plans the next tick anew.
-    pub(super) fn set_back(&mut self, node: usize, by: u64) {
-        if !self.read_clock(node) {
-            return;
-        }
-        let by = self.env.machines[node].clock.set_back(self.env.now, by);
-        if by == 0 {
-            return;
-        }
-        self.watch.overlaps.cancel(Situation::Transfer, node);
-        let (at, generation) = (self.env.now + 1, self.env.machines[node].generation);
-        let Some(running) = self.cluster.nodes[node].running_mut() else { return };
-        (running.is_set_back, running.lost_time) = (true, true);
-        running.tick_at = Some(at);
-        self.note(Fact::ClockSetBack { node });
-        self.env.plan(at, Event::Tick { node: node as u8, generation });
-        self.env.counts.add(Effect::ClocksSetBack);
-        if by >= FAR_TIMEOUTS * self.env.setup.settings.election_timeout {
-            self.env.counts.add(Effect::ClocksSetBackFar);
         }
     }
 
@@ -295,26 +270,6 @@ impl Host<'_, '_> {
         if let Some(running) = self.cluster.nodes[node].running() {
             self.cluster.oracles.handled(node, running.replica.raft());
         }
-    }
-
-    /// A clock is set back now. A host notices that only if the clock shows less than at its last reading. With leases, the host has just
-    /// read it, unless the deployment is reckless and its clocks break the bound anyway.
-    pub(super) fn read_clock(&mut self, node: usize) -> bool {
-        let (now, shown) = (self.env.now, self.scene().reading(node));
-        let is_unnoticed = self.scene().is_reckless()
-            && self.env.setup.excuses_stale_reads
-            && !self.env.setup.keeps_leases();
-        if self.env.setup.settings.lease_drift_ppm.is_none() || is_unnoticed {
-            return true;
-        }
-        let is_paused = now < self.env.machines[node].condition.paused_until;
-        let Some(running) = self.cluster.nodes[node].running_mut().filter(|_| !is_paused) else {
-            return !is_paused;
-        };
-        let before = running.replica.status();
-        running.replica.tick(shown);
-        self.watch.ticked(&before, &running.replica.status());
-        true
     }
 
     /// A leader accepted a transfer.

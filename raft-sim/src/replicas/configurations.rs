@@ -3,6 +3,7 @@
 use raft_core::Member;
 
 use super::Host;
+use super::faults::Cue;
 use crate::cluster::Cluster;
 use crate::cluster::roll::Placed;
 use crate::counts::Effect;
@@ -62,7 +63,7 @@ impl Host<'_, '_> {
             self.cluster.oracles.keeps_only(self.cluster.members[node], &self.cluster.roll.latest[node].1);
             self.record_members(node);
             if self.cluster.nodes[node].running().is_some_and(|running| running.leads) {
-                self.keep_news(node);
+                self.cue(Cue::Configured { leader: node })?;
             }
         }
         if is_new_joint {

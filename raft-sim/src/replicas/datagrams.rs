@@ -5,6 +5,7 @@ use raft_core::wire::Encoder;
 use raft_core::{Index, Instant, LogId, Term, Violation};
 
 use super::Host;
+use super::faults::{Cue, lost_handover, set_back};
 use crate::counts::Effect;
 use crate::env::network::Outgoing;
 use crate::env::{Crash, Env};
@@ -15,15 +16,14 @@ use crate::schedule::message_kind;
 
 impl Host<'_, '_> {
     /// Sends a message. A message of another cluster may follow it.
-    pub(super) fn send(&mut self, node: usize, envelope: &Envelope) {
+    pub(super) fn send(&mut self, node: usize, envelope: &Envelope) -> Result<(), Breach> {
         if matches!(envelope.message, Message::Forward(_)) && !self.env.setup.settings.forwarding {
             self.env
                 .violation
                 .get_or_insert_with(|| format!("n{} forwards a command, and must not", node + 1));
         }
         self.send_datagrams(node, envelope);
-        self.answer_question_again(node, &envelope.message);
-        self.send_foreign(node, envelope);
+        self.cue(Cue::Sent { node, envelope })
     }
 
     /// Sends a message in as many datagrams as it needs.
@@ -38,7 +38,7 @@ impl Host<'_, '_> {
             return;
         };
         let message = self.record_sent(node, to, &envelope.message);
-        if self.loses_handover(node, &envelope.message) {
+        if lost_handover::loses_handover(self, node, &envelope.message) {
             self.env.struck = self.env.struck.max(self.env.now);
             self.env.counts.add(Effect::DroppedHandover);
             return self.env.record_lost(node, message, Effect::DroppedLoss);
@@ -120,7 +120,7 @@ impl Host<'_, '_> {
             return Ok(None);
         }
         self.env.record_received(to, id);
-        self.note_late_promise(from, self.env.network.packet(id).generation, &envelope.message);
+        set_back::note_late_promise(self, from, self.env.network.packet(id).generation, &envelope.message);
         self.tick_early(to)?;
         Ok(self.take((from, to), now, &envelope)?.then_some(from))
     }
@@ -142,8 +142,7 @@ impl Host<'_, '_> {
             // Late words of an earlier incarnation say nothing about the present one.
             if self.cluster.members[from] == envelope.from {
                 self.note(Fact::Arrives { from, node: to, envelope });
-                self.note_hello(from, to, envelope);
-                self.note_told((from, to), envelope);
+                self.cue(Cue::Arrives { from, to, envelope })?;
             }
         }
         let (nodes, watch, counts) = (&mut self.cluster.nodes, &mut *self.watch, &mut self.env.counts);
@@ -172,7 +171,7 @@ impl Host<'_, '_> {
         }
         let is_present = self.cluster.members[from] == sender;
         if is_promise && is_present && result.is_ok() {
-            self.note_promise((from, to), commit);
+            set_back::note_promise(self, (from, to), commit);
         }
         if let Err(violation) = &result {
             self.reported(to, violation);
@@ -195,7 +194,7 @@ impl Host<'_, '_> {
             Violation::StatesDiffer { .. } if self.cluster.has_diverged => {}
             // The operator could not reach it to raise the limit.
             Violation::SnapshotTooLarge { .. }
-                if self.faults.has_raised_limit && self.scene().reachable() >> node & 1 == 0 => {}
+                if self.cluster.has_raised_limit && self.scene().reachable() >> node & 1 == 0 => {}
             Violation::Stranger(_)
             | Violation::MalformedSnapshot(_)
             | Violation::SnapshotDigest(_)
@@ -223,15 +222,6 @@ impl Host<'_, '_> {
         self.env.counts.add(Effect::CrashInTransfer);
         let node = if self.env.choices.below(stream, 3) == 2 { from } else { to };
         self.crash(node, Crash::Drawn)
-    }
-
-    /// Links that lose datagrams lose all requests of a removed leader to its successor, in every other term. The others still answer such a
-    /// leader, so only its own timer makes it step down. By chance alone, one of its many requests would arrive.
-    pub(super) fn loses_handover(&self, leader: usize, message: &Message) -> bool {
-        matches!(message, Message::TimeoutNow(request) if request.term.0.is_multiple_of(2))
-            && self.env.setup.network.loss_ppm > 0
-            && !self.env.is_closing()
-            && self.scene().is_removed(leader)
     }
 
     /// A message reaches a node: until now, there was nothing to do. The host has performed all earlier actions.

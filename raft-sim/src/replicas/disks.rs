@@ -3,6 +3,7 @@
 use raft_core::journal::DiskOp;
 
 use super::Host;
+use super::faults::{capacity, flaky};
 use crate::cluster::node::Process;
 use crate::counts::Effect;
 use crate::disk::SECTOR;
@@ -84,9 +85,9 @@ impl Host<'_, '_> {
         let shortfall = self.shortfall(node, op);
         if shortfall > 0 {
             self.check(Fact::DiskFull { node, shortfall })?;
-            self.note_use(node, self.env.now >= self.env.machines[node].condition.full_until);
+            capacity::note_use(self, node, self.env.now >= self.env.machines[node].condition.full_until);
         }
-        let is_flaky = self.fails_in_directory(node, op);
+        let is_flaky = flaky::fails_in_directory(self, node, op);
         let failed = match op {
             _ if shortfall > 0 => Some(Effect::DiskFull),
             _ if is_flaky => Some(Effect::WriteErrors),
@@ -109,7 +110,7 @@ impl Host<'_, '_> {
             return Err(Breach::new(FailureKind::Invariant, "disk-operation", what).at(node));
         }
         self.record_op(node, op, false);
-        self.note_use(node, false);
+        capacity::note_use(self, node, false);
         let disk = &self.env.machines[node].disk;
         match op {
             DiskOp::Sync { file } => {

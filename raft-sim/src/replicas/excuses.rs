@@ -42,9 +42,9 @@ pub(super) struct Excuses {
 impl Host<'_, '_> {
     /// From now on, any rule about the cluster may fail.
     pub(super) fn excuse_all(&mut self, exemption: Exemption) {
-        if self.faults.excuses.all.is_none() {
+        if self.excuses.all.is_none() {
             self.env.trace(None, "outside the fault model", || format!("{exemption:?}"));
-            self.faults.excuses.all = Some(exemption);
+            self.excuses.all = Some(exemption);
         }
     }
 
@@ -65,7 +65,7 @@ impl Host<'_, '_> {
 
     /// The cluster may never have a leader again.
     pub(super) fn excuse_progress(&mut self) {
-        self.faults.excuses.is_quorum_lost = true;
+        self.excuses.is_quorum_lost = true;
     }
 
     /// Listens to what the nodes say about timeouts that are too short.
@@ -75,8 +75,8 @@ impl Host<'_, '_> {
         let syncs = 4 * (disk.sync_steady + disk.sync_latency);
         let prevents_elections = round_trip.max(syncs) > settings.election_timeout;
         let prevents_commands = 2 * round_trip + syncs > settings.proposal_timeout;
-        if (prevents_elections || prevents_commands) && !self.faults.excuses.is_advised {
-            self.faults.excuses.is_advised = self.names_a_timeout();
+        if (prevents_elections || prevents_commands) && !self.excuses.is_advised {
+            self.excuses.is_advised = self.names_a_timeout();
         }
     }
 
@@ -102,18 +102,18 @@ impl Host<'_, '_> {
         let is_of_progress = failure.kind == FailureKind::Liveness && is_of_cluster;
         let is_stuck = is_of_progress && ["liveness", "standstill"].contains(&failure.oracle.as_str());
         let exemption = if is_stuck
-            && self.faults.excuses.is_quorum_lost
+            && self.excuses.is_quorum_lost
             && !self.scene().can_elect_among(self.scene().reachable())
         {
             Some(Exemption::QuorumLost)
-        } else if (is_of_progress && self.faults.excuses.is_advised)
+        } else if (is_of_progress && self.excuses.is_advised)
             || (failure.oracle == "priority" && self.may_lose_elections())
         {
             Some(Exemption::ShortTimeout)
         } else if is_of_sessions(failure, &self.cluster.oracles) && self.has_wrong_data() {
             Some(Exemption::WrongAnswers)
         } else {
-            self.faults.excuses.all.filter(|_| is_of_cluster)
+            self.excuses.all.filter(|_| is_of_cluster)
         };
         exemption.inspect(|exemption| self.env.counts.exempt(*exemption)).is_some()
     }

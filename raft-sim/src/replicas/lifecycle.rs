@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::journal::{OnDamage, Recovery, RecoveryReport};
 use raft_core::wire::{Decoder, Encoder};
-use raft_core::{Index, RestoreError};
+use raft_core::{Configuration, Incarnation, Index, Member, RestoreError};
 
 use super::Host;
-use crate::cluster::node::{Job, Process, Running};
+use super::faults::{Cue, flaky, set_back, versions};
+use crate::cluster::node::{Job, Process, Running, initialised};
 use crate::counts::{Effect, Tally};
+use crate::disk::VirtualDisk;
 use crate::disk_ops::{SNAPSHOTS, Unreadable};
 use crate::env::{Crash, Event};
 use crate::exemptions::Exemption;
@@ -16,6 +18,9 @@ use crate::failure::{Breach, FailureKind, blame};
 use crate::marks::{Mark, Situation};
 use crate::rules::fact::Fact;
 use crate::trace::What;
+
+/// The incarnations of a node differ by this much.
+const NEXT: u64 = 0x100;
 
 impl Host<'_, '_> {
     /// Ends a node's process, if there is one, and plans its next start.
@@ -32,7 +37,7 @@ impl Host<'_, '_> {
         self.interrupt_writing(node);
         self.interrupt_receiving(node);
         if power {
-            self.tear_sector(node);
+            flaky::tear_sector(self, node);
         }
         self.env.end_process(node, power, down);
         self.cluster.nodes[node].process = Process::Down;
@@ -56,7 +61,7 @@ impl Host<'_, '_> {
     pub(super) fn prepare_state(&mut self, node: usize) {
         if let Some(running) = self.cluster.nodes[node].running_mut() {
             running.replica.observations_mut().digest_every(self.env.setup.scale);
-            running.replica.observations_mut().fill(self.faults.load.filler.clone());
+            running.replica.observations_mut().fill(self.faults.load.filler().clone());
         }
     }
 
@@ -163,20 +168,20 @@ impl Host<'_, '_> {
             self.cluster.nodes[node].abstained = true;
             self.watch.overlaps.begin(Situation::Abstention, node);
             // A crash may come before a node that was set back could stop.
-            let was_set_back = self.cluster.nodes[node].set_back.take().is_some();
+            let was_set_back = self.faults.set_back.end(node);
             self.env.counts.add_many(Effect::SetBacksNoticed, was_set_back.into());
         }
         let now = self.scene().reading(node);
         let config = self.config(node);
         self.env.counts.tally_many(Tally::VariedStarts, (self.env.deployment.varied >> node & 1).into());
         self.cluster.nodes[node].election_timeout = config.raft.election_timeout.0;
-        self.note_old_start(node, &restored);
+        set_back::note_old_start(self, node, &restored);
         let started_from = restored.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);
         let of_core = config.raft.clone();
         // Each start has a seed of its own: two of them may have the same boot number.
         let seed = self.env.setup.seed ^ u64::from(self.env.machines[node].generation) << 32;
         let replica = match self.program.start(config, (journal, restored), now, seed) {
-            Err(RestoreError::OldVersion { .. }) if self.is_too_old(node) => {
+            Err(RestoreError::OldVersion { .. }) if versions::is_too_old(self, node) => {
                 self.start_again(node);
                 return Ok(());
             }
@@ -211,13 +216,51 @@ impl Host<'_, '_> {
             started_from,
             put_off: None,
             lost_time: false,
-            is_receiving_late: false,
         }));
         self.note(Fact::Started { node, config: &of_core });
+        self.cue(Cue::Started { node })?;
         self.prepare_state(node);
         self.note_restored(node);
         self.tell_room(node);
         Ok(())
+    }
+
+    /// The process of a node ended before it could run.
+    fn start_again(&mut self, node: usize) {
+        self.cluster.oracles.crashed(node);
+        self.watch.crashed(node);
+        self.env.machines[node].generation += 1;
+        let (down, generation) = (self.env.draw_down(node), self.env.machines[node].generation);
+        self.env.plan(self.env.now + down, Event::Start { node: node as u8, generation });
+    }
+
+    /// A node whose process is down gets an empty disk, and is a new member.
+    pub(super) fn replace_disk(&mut self, node: usize) {
+        let Member { id, incarnation } = self.cluster.members[node];
+        let member = Member { id, incarnation: Incarnation(incarnation.0 + NEXT) };
+        self.env.trace(Some(node), "wipe", || format!("is {member} now"));
+        self.env.counts.add(Effect::Wiped);
+        self.cluster.members[node] = member;
+        self.cluster.roll.forget(node);
+        self.note(Fact::Replaced { node });
+        self.cluster.oracles.replaced(node, member);
+        self.watch.overlaps.cancel(Situation::Abstention, node);
+        self.watch.overlaps.cancel(Situation::Rollback, node);
+        self.watch.overlaps.cancel(Situation::SetBack, node);
+        self.watch.overlaps.begin(Situation::Renewal, node);
+        let (epoch, one) =
+            (self.cluster.epochs[self.cluster.epochs.len() - 1], &mut self.cluster.nodes[node]);
+        self.env.machines[node].disk = initialised(&self.env.setup, epoch, member, &Configuration::default());
+        one.forget_damage();
+        self.faults.set_back.end(node);
+    }
+
+    pub(super) fn recovery_of(&self, disk: &VirtualDisk, node: usize) -> Result<Recovery, Breach> {
+        let config = self.env.setup.settings.journal();
+        Recovery::start(config, disk, OnDamage::Refuse).map_err(|error| {
+            let what = format!("n{} can't start from an intact disk: {error}", node + 1);
+            Breach::new(FailureKind::Invariant, "recovery-refused", what).at(node)
+        })
     }
 }
 

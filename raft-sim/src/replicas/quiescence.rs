@@ -7,12 +7,10 @@
 //!    is lost in the same way.
 
 use super::Host;
-use crate::cluster::phase::{Leadership, Phase};
-use crate::counts::{Effect, Tally};
-use crate::env::{Crash, Event};
-use crate::failure::Breach;
+use crate::cluster::phase::Phase;
+use crate::counts::Effect;
+use crate::env::Event;
 use crate::rules::fact::Fact;
-use crate::schedule::nodes_of;
 
 impl Host<'_, '_> {
     /// Notes that a node fell quiet, or what woke it.
@@ -48,47 +46,6 @@ impl Host<'_, '_> {
             running.replica.wake(now);
             running.is_quiet = false;
         }
-    }
-
-    /// The leader is lost for ever and nobody says so, and with it all that the others can do without: each vote of theirs is needed, and a
-    /// split vote stands out. In a quiet cluster this happens always, and otherwise if the setup says so; but only if the core has all
-    /// members. Then a client has one more request. Returns the core without the lost nodes.
-    pub(super) fn lose_leader(&mut self, core: u16, leadership: Leadership) -> Result<Option<u16>, Breach> {
-        let is_quiet =
-            self.env.setup.settings.quiescence && self.scene().may_sleep(self.cluster.members_of(core));
-        // The one that was left from a lost quorum is the only one that the others find when they come back.
-        let is_needed = self.cluster.lost_quorum.is_some();
-        if !(is_quiet || self.env.setup.loses_leader) || !self.scene().is_whole(core) || is_needed {
-            return Ok(None);
-        }
-        let members = self.cluster.members_of(core);
-        let can_lose = |lost: u16| self.scene().can_elect_among(members & !lost);
-        let mut lost = 1 << leadership.leader;
-        if !can_lose(lost) {
-            return Ok(None);
-        }
-        for node in nodes_of(members) {
-            if can_lose(lost | 1 << node) {
-                lost |= 1 << node;
-            }
-        }
-        self.env.counts.add(if is_quiet { Effect::QuietLeadersLost } else { Effect::LeadersLost });
-        self.note(Fact::Outside { node: leadership.leader });
-        let is_cut_off = self.env.choices.below(self.env.fault_stream, 2) == 1;
-        self.env.counts.tally_many(Tally::LeadersCutOff, is_cut_off.into());
-        for node in nodes_of(lost) {
-            self.env.machines[node].condition.abandoned = true;
-            if !is_cut_off {
-                self.crash(node, Crash::Kill { down: None })?;
-                continue;
-            }
-            for other in 0..self.cluster.nodes.len() {
-                self.env.network.sever(node, other);
-                self.env.network.sever(other, node);
-            }
-        }
-        self.clients.close_again(1);
-        Ok(Some(core & !lost))
     }
 
     /// Nothing is planned: a quiet cluster has no timers. The time goes on nevertheless, until the present stage ends.

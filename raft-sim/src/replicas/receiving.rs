@@ -3,8 +3,9 @@
 use raft_core::journal::{DiskOp, ReceiveJob};
 
 use super::Host;
+use super::faults::racing;
 use crate::cluster::node::Job;
-use crate::counts::{Effect, Tally};
+use crate::counts::Effect;
 use crate::disk_ops::{bytes_of, is_sync};
 use crate::env::{Crash, Event};
 use crate::failure::Breach;
@@ -39,7 +40,7 @@ impl Host<'_, '_> {
         generation: u32,
         event: Event,
     ) -> Result<(), Breach> {
-        if !self.env.is_op_over(node, generation, event) || self.awaits_own_snapshot(node)? {
+        if !self.env.is_op_over(node, generation, event) || racing::awaits_own_snapshot(self, node)? {
             return Ok(());
         }
         self.env.count_event(event, generation.into());
@@ -89,41 +90,6 @@ impl Host<'_, '_> {
         }
         self.watch.installed(node, &before, &after);
         self.drain(node)
-    }
-
-    /// Whether an incoming snapshot, of which only the last sync is missing, waits for one that the node takes now. It is then
-    /// installed while the batch that records the other one is under way, and that batch still speaks of the old tail.
-    fn awaits_own_snapshot(&mut self, node: usize) -> Result<bool, Breach> {
-        if !self.env.deployment.has_racing_snapshots {
-            return Ok(false);
-        }
-        let has_tail = self.scene().view(node).is_some_and(|view| view.last.index > view.commit);
-        let is_due = has_tail && !self.env.is_closing();
-        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(false) };
-        let is_ending = |job: &Job| {
-            job.next + 1 == job.ops.len() && job.ops.iter().any(|op| matches!(op, DiskOp::Sync { .. }))
-        };
-        let has_waited = std::mem::take(&mut running.is_receiving_late);
-        if has_waited || !is_due || !running.receiving.as_ref().is_some_and(is_ending) {
-            return Ok(false);
-        }
-        let generation = self.env.machines[node].generation;
-        self.ask_for_snapshot(node)?;
-        if self.env.machines[node].generation != generation {
-            return Ok(true);
-        }
-        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(true) };
-        running.is_receiving_late = running.writing.is_some();
-        Ok(running.is_receiving_late)
-    }
-
-    /// The node's own snapshot is written. An incoming one that has waited for it goes on.
-    pub(super) fn resume_receiving(&mut self, node: usize) {
-        if self.cluster.nodes[node].running().is_some_and(|running| running.is_receiving_late) {
-            self.env.counts.tally(Tally::RacingSnapshots);
-            let generation = self.env.machines[node].generation;
-            self.env.plan(self.env.now + 1, Event::ReceivingDone { node: node as u8, generation });
-        }
     }
 
     /// The state that a process leaves if it ends during this work: a part of the present write.

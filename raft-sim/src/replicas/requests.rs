@@ -4,6 +4,7 @@ use raft_core::replica::{Outcome, Ticket};
 use raft_core::{ReadBasis, Span};
 
 use super::Host;
+use super::faults::divergence;
 use crate::clients::{Body, OutcomeOf, Request};
 use crate::counts::{Effect, Tally};
 use crate::failure::{Breach, blame};
@@ -111,7 +112,7 @@ impl<'s> Host<'_, 's> {
                     self.env.counts.tally_many(Tally::ExpiriesChecked, is_checked.into());
                 }
                 if matches!(outcome, Outcome::Done(_) | Outcome::Answer(..)) {
-                    self.note_answer_from_state(node)?;
+                    divergence::note_answer_from_state(self, node)?;
                 }
                 let leads = self.cluster.nodes[node].running().is_some_and(|running| running.leads);
                 self.clients.answer(self.env, node, asker, Some(outcome), leads);
@@ -126,5 +127,25 @@ impl<'s> Host<'_, 's> {
     /// A node answers a read under a lease. Whether the answer is stale, and only because the clocks break the bound.
     pub(super) fn is_excused(&self, node: usize, ticket: Ticket) -> bool {
         self.env.setup.excuses_stale_reads && self.cluster.oracles.is_stale(node, ticket)
+    }
+
+    /// Appends entries that will not be committed, if the node leads.
+    pub(super) fn grow_tail(&mut self, node: usize, entries: u64) -> Result<(), Breach> {
+        self.ask_for_entries(node, entries);
+        self.drain(node)
+    }
+
+    /// Requests this many sessions from a leader, for clients that do not wait for the answers.
+    pub(super) fn ask_for_entries(&mut self, node: usize, entries: u64) {
+        if self.env.now < self.env.machines[node].condition.paused_until {
+            return;
+        }
+        let now = self.scene().reading(node);
+        if let Some(running) = self.cluster.nodes[node].running_mut().filter(|running| running.leads) {
+            for _ in 0..entries {
+                let ticket = running.replica.open_session(now);
+                running.tickets.insert(ticket, (NOBODY, 0));
+            }
+        }
     }
 }

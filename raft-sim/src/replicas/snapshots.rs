@@ -5,6 +5,7 @@ use raft_core::journal::{Directory, DiskOp};
 use raft_core::replica::{LoadJob, RestoreJob};
 
 use super::Host;
+use super::faults::{Cue, racing, tails};
 use crate::cluster::node::{Job, Reading, Running, Writing};
 use crate::cluster::physics::takes;
 use crate::counts::{Effect, Tally};
@@ -13,7 +14,7 @@ use crate::env::{Crash, Event};
 use crate::erased::Frozen;
 use crate::failure::{Breach, FailureKind, blame};
 use crate::rules::fact::Fact;
-use crate::rules::progress::waste::Reads;
+use crate::rules::reads::Reads;
 
 impl Host<'_, '_> {
     /// A replica froze its state. The content of the snapshot is fixed now, and each disk operation takes its time.
@@ -91,9 +92,9 @@ impl Host<'_, '_> {
         self.env.counts.add(if is_taken { Effect::SnapshotsTaken } else { Effect::SnapshotsRefused });
         if is_taken {
             self.check(Fact::SnapshotReplaced { node, before })?;
-            self.send_old_snapshot(node);
+            self.cue(Cue::SnapshotTaken { node })?;
         }
-        self.resume_receiving(node);
+        racing::resume_receiving(self, node);
         self.drain(node)
     }
 
@@ -134,7 +135,7 @@ impl Host<'_, '_> {
         let is_slow = is_slow && self.env.choices.below(stream, 2) == 1;
         self.env.counts.tally_many(Tally::SlowRestores, is_slow.into());
         let bytes =
-            if matches!(reading, Reading::Restore(_)) { self.faults.load.filler.len() as u64 } else { 0 };
+            if matches!(reading, Reading::Restore(_)) { self.faults.load.filler().len() as u64 } else { 0 };
         let at = at
             + takes(bytes, self.env.setup.disk.bytes_per_second)
             + if is_slow { self.env.choices.below(stream, timeout) } else { 0 };
@@ -156,7 +157,7 @@ impl Host<'_, '_> {
         if !self.env.is_op_over(node, generation, event) {
             return Ok(());
         }
-        if self.awaits_office(node, read) {
+        if tails::awaits_office(self, node, read) {
             self.env.plan(self.env.now + self.env.setup.settings.election_timeout / 8, event);
             return Ok(());
         }
@@ -266,5 +267,25 @@ impl Host<'_, '_> {
             running.replica.handle_loaded(now, outcome);
         }
         Ok(has_failed)
+    }
+
+    /// A host requests a snapshot, whatever the snapshot policy is.
+    pub(super) fn ask_for_snapshot(&mut self, node: usize) -> Result<(), Breach> {
+        let is_writing = |running: &Running<'_>| running.writing.is_some();
+        if self.cluster.nodes[node].running().is_none_or(is_writing)
+            || self.env.now < self.env.machines[node].condition.paused_until
+        {
+            return Ok(());
+        }
+        if let Some(running) = self.cluster.nodes[node].running_mut() {
+            running.replica.take_snapshot();
+            running.put_off = None;
+        }
+        self.note(Fact::SnapshotAsked { node });
+        self.drain(node)?;
+        if self.cluster.nodes[node].running().is_some_and(is_writing) {
+            self.env.counts.add(Effect::SnapshotsAsked);
+        }
+        Ok(())
     }
 }

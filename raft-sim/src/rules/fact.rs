@@ -8,7 +8,7 @@ use raft_core::{
     RoleChange, Span, Term, Violation,
 };
 
-use super::progress::waste::Reads;
+use super::reads::Reads;
 use crate::clients::{Asker, OutcomeOf};
 use crate::erased::Action;
 use crate::machine::Applied;

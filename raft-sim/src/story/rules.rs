@@ -117,7 +117,7 @@ pub const RULES: &[Rule] = &[
     rule("recovery-refused", "Recovery failed after a crash",
         "A server starts from whatever a crash leaves on its disk.", "Raft figure 2", "replicas/lifecycle.rs"),
     rule("ruined-disk", "Server started from a ruined disk",
-        "A server that has lost its identity, or its term and vote, refuses to start.", "Raft figure 2", "replicas/flaky.rs"),
+        "A server that has lost its identity, or its term and vote, refuses to start.", "Raft figure 2", "replicas/faults/flaky.rs"),
     rule("stopped", "Server stopped without cause",
         "A server stops only when its disk fails or its state differs from the others'.",
         OWN, "replicas/snapshots.rs"),

@@ -192,7 +192,7 @@ impl Setup {
         let round_trip = 2 * ((network.latency + network.jitter) * network.asymmetry.max(1) + distance);
         let span = round_trip + 8 * (disk.write_latency + disk.sync_latency) + settings.heartbeat_interval;
         faults.is_empty()
-            // A spare may be added near the end and cut off, without a fault of the schedule: see `world/late_news.rs`.
+            // A spare may be added near the end and cut off, without a fault of the schedule: see `replicas/faults/late_news.rs`.
             && self.spares == 0
             && self.priorities.is_empty()
             && !self.bad_link

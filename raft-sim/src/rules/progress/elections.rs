@@ -327,7 +327,7 @@ pub(crate) fn check_outsiders(scene: Scene<'_>, core: u16, members: u16) -> Resu
             nodes_of(members).any(|member| known.is_voter(scene.cluster.members[member]))
         })
     };
-    // What lost members may do is in `lost_quorum.rs`.
+    // What lost members may do is in `rules/replica/epoch.rs`.
     let lost = scene.cluster.lost_quorum.map_or(0, |lost| lost.lost);
     match nodes_of(core & !members & !lost).find(|node| campaigns_on(node) && asks_a_member(node)) {
         Some(node) => {

@@ -25,6 +25,7 @@ use crate::failure::{Breach, FailureKind};
 use crate::measures::Measure;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
+use crate::rules::reads::Reads;
 use crate::swarm::Mode;
 
 /// The most retransmissions of an append, before a leader treats the follower as unknown.
@@ -226,36 +227,6 @@ fn messages_max(nodes: u64, rounds: u64, entries: u64, requests: u64) -> u64 {
     peers * (2 * rounds + 8 * entries + 4 * requests) + 4 * requests + 16 * nodes * nodes
 }
 
-/// The bytes that one load reads, and how many of them it reads again.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Reads {
-    /// By file and offset: the end.
-    ranges: BTreeMap<(String, u64), u64>,
-    count: u64,
-    bytes: u64,
-}
-
-impl Reads {
-    /// Notes a read of a file.
-    pub(crate) fn note(&mut self, file: &str, offset: u64, bytes: u64) {
-        let end = self.ranges.entry((file.to_owned(), offset)).or_default();
-        *end = (*end).max(offset + bytes);
-        self.count += 1;
-        self.bytes += bytes;
-    }
-
-    /// Bytes that were read again.
-    fn again(&self) -> u64 {
-        let (mut distinct, mut last): (u64, Option<(&str, u64)>) = (0, None);
-        for ((file, start), end) in &self.ranges {
-            let from = last.filter(|(other, _)| other == file).map_or(*start, |(_, end)| end.max(*start));
-            distinct += end.saturating_sub(from);
-            last = Some((file, from.max(*end)));
-        }
-        self.bytes - distinct
-    }
-}
-
 impl Waste {
     #[inline(always)]
     pub(in crate::rules) fn see(
@@ -442,19 +413,6 @@ mod tests {
     };
 
     use super::*;
-
-    #[test]
-    fn what_is_read_twice_is_counted_once() {
-        let mut reads = Reads::default();
-        reads.note("a", 0, 100);
-        reads.note("a", 90, 100);
-        reads.note("b", 0, 50);
-        assert_eq!(reads.again(), 10);
-        reads.note("b", 0, 50);
-        assert_eq!(reads.again(), 60);
-        reads.note("a", 20, 30);
-        assert_eq!(reads.again(), 90, "inside of what was read");
-    }
 
     fn envelope(message: Message) -> Envelope {
         let member = |id| Member { id: NodeId(id), incarnation: Incarnation(1) };

@@ -9,28 +9,48 @@ use raft_core::message::{Envelope, ForwardOutcome, ForwardRefusal, Message, Vote
 use raft_core::replica::command::{Origin, ReplicaCommand};
 use raft_core::{Boot, ClusterId, Epoch, Index, Round, Term};
 
-use super::Host;
+use super::Cue;
+use crate::choices::{Choices, Stream};
+use crate::failure::Breach;
+use crate::replicas::Host;
 
 /// The other cluster is ahead by this many entries.
 const AHEAD: u64 = 3;
 
-impl Host<'_, '_> {
-    /// Now and then, a message of the other cluster follows one of ours.
-    pub(super) fn send_foreign(&mut self, node: usize, envelope: &Envelope) {
-        let stream = self.faults.foreign_stream;
-        if self.env.is_closing() || !self.env.choices.chance(stream, self.env.setup.network.foreign_ppm) {
-            return;
-        }
-        let mut foreign = Envelope { message: ahead(&envelope.message), ..envelope.clone() };
-        // From this message, a node learns that its epoch is over: see `lost_quorum.rs`.
-        let ends_epoch = matches!(foreign.message, Message::RecallAnswer(_));
-        if self.env.choices.below(stream, 2) == 0 || ends_epoch {
-            foreign.cluster = ClusterId(envelope.cluster.0 ^ 2);
-        } else {
-            foreign.epoch = Epoch(envelope.epoch.0 + 1);
-        }
-        self.send_datagrams(node, &foreign);
+/// The other cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Foreign {
+    stream: Stream,
+}
+
+impl Foreign {
+    pub(super) fn new(choices: &mut Choices) -> Foreign {
+        Foreign { stream: choices.stream("foreign", 0, 0) }
     }
+}
+
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+    if let Cue::Sent { node, envelope } = cue {
+        send_foreign(host, node, envelope);
+    }
+    Ok(())
+}
+
+/// Now and then, a message of the other cluster follows one of ours.
+fn send_foreign(host: &mut Host<'_, '_>, node: usize, envelope: &Envelope) {
+    let stream = host.faults.foreign.stream;
+    if host.env.is_closing() || !host.env.choices.chance(stream, host.env.setup.network.foreign_ppm) {
+        return;
+    }
+    let mut foreign = Envelope { message: ahead(&envelope.message), ..envelope.clone() };
+    // From this message, a node learns that its epoch is over: see `closing/lost_quorum.rs`.
+    let ends_epoch = matches!(foreign.message, Message::RecallAnswer(_));
+    if host.env.choices.below(stream, 2) == 0 || ends_epoch {
+        foreign.cluster = ClusterId(envelope.cluster.0 ^ 2);
+    } else {
+        foreign.epoch = Epoch(envelope.epoch.0 + 1);
+    }
+    host.send_datagrams(node, &foreign);
 }
 
 /// The same message, as a member of a cluster that is ahead would send it.
