@@ -159,11 +159,13 @@ impl Host<'_, '_> {
     }
 
     /// Shows a fact to the rules.
+    #[inline(always)]
     fn check(&mut self, fact: Fact<'_>) -> Result<(), Breach> {
         self.rules.check(fact, Scene { env: self.env, cluster: self.cluster }, self.watch)
     }
 
     /// The same, for a fact that breaks no rule by itself.
+    #[inline(always)]
     fn note(&mut self, fact: Fact<'_>) {
         self.rules.note(fact, Scene { env: self.env, cluster: self.cluster }, self.watch);
     }

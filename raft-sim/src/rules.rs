@@ -23,7 +23,8 @@ use crate::workload::OperationHandle;
 use fact::Fact;
 use notes::{Figures, Notes};
 
-/// Makes [`Rules`] from a list. Calls are static, and each `see` is inlined: a fact costs little where a rule ignores it.
+/// Makes [`Rules`] from a list. All calls up to each `see` are inlined where the host makes the fact, so a rule that ignores the
+/// fact costs nothing.
 macro_rules! rules {
     ($($name:ident: $rule:ty $([$($other:ident),+])?,)+) => {
         /// The rules of a run with our replicas.
@@ -36,6 +37,7 @@ macro_rules! rules {
         }
 
         impl Rules {
+            #[inline(always)]
             fn show(&mut self, fact: Fact<'_>, scene: Scene<'_>, watch: &mut Watch) -> Result<(), Breach> {
                 let notes = &mut Notes::new(&mut self.figures, watch);
                 $(self.$name.see(fact, scene, notes $($(, &self.$other)+)?)?;)+
@@ -78,14 +80,15 @@ rules! {
 
 impl Rules {
     /// Shows a fact to all rules. A breach is one of the fact's node, unless its rule names another one.
+    #[inline(always)]
     pub(crate) fn check(
         &mut self,
         fact: Fact<'_>,
         scene: Scene<'_>,
         watch: &mut Watch,
     ) -> Result<(), Breach> {
-        if let Some(breach) = self.deferred.take() {
-            return Err(breach);
+        if self.deferred.is_some() {
+            return self.deferred.take().map_or(Ok(()), Err);
         }
         self.show(fact, scene, watch).map_err(|breach| match breach.node.or(fact.node()) {
             Some(node) => breach.at(node),
@@ -94,8 +97,11 @@ impl Rules {
     }
 
     /// The same, where the host can't stop. The next check returns the breach.
+    #[inline(always)]
     pub(crate) fn note(&mut self, fact: Fact<'_>, scene: Scene<'_>, watch: &mut Watch) {
-        self.deferred = self.check(fact, scene, watch).err();
+        if let Err(breach) = self.check(fact, scene, watch) {
+            self.deferred = Some(breach);
+        }
     }
 
     /// A client sends a command. Returns the number of the attempt, which travels with it.

@@ -56,34 +56,6 @@ use slow_clock::SlowClock;
 use tails::Tails;
 use twin::Twins;
 
-type Handler = fn(&mut Host<'_, '_>, Cue<'_>) -> Result<(), Breach>;
-
-/// They get each cue in this order. Another order is another run.
-const FAULTS: &[Handler] = &[
-    further::handle,
-    load::handle,
-    capacity::handle,
-    tails::handle,
-    twin::handle,
-    set_back::handle,
-    slow_clock::handle,
-    old_answers::handle,
-    foreign::handle,
-    operator::handle,
-    forgotten::handle,
-    laggard::handle,
-    late_news::handle,
-    clock_back::handle,
-    divergence::handle,
-    hosts::handle,
-    overtake::handle,
-    racing::handle,
-    read_errors::handle,
-    rot::handle,
-    state_damage::handle,
-    wipe::handle,
-];
-
 /// A moment at which a fault may act.
 #[derive(Clone, Copy)]
 pub(super) enum Cue<'a> {
@@ -152,8 +124,31 @@ impl<'s> Faults<'s> {
 }
 
 impl Host<'_, '_> {
-    /// Gives a cue to all faults.
+    /// Gives a cue to all faults. Another order is another run. All is inlined, so a fault that ignores the cue costs nothing.
+    #[inline(always)]
     pub(super) fn cue(&mut self, cue: Cue<'_>) -> Result<(), Breach> {
-        FAULTS.iter().try_for_each(|handle| handle(self, cue))
+        further::handle(self, cue)?;
+        load::handle(self, cue)?;
+        capacity::handle(self, cue)?;
+        tails::handle(self, cue)?;
+        twin::handle(self, cue)?;
+        set_back::handle(self, cue)?;
+        slow_clock::handle(self, cue)?;
+        old_answers::handle(self, cue)?;
+        foreign::handle(self, cue)?;
+        operator::handle(self, cue)?;
+        forgotten::handle(self, cue)?;
+        laggard::handle(self, cue)?;
+        late_news::handle(self, cue)?;
+        clock_back::handle(self, cue)?;
+        divergence::handle(self, cue)?;
+        hosts::handle(self, cue)?;
+        overtake::handle(self, cue)?;
+        racing::handle(self, cue)?;
+        read_errors::handle(self, cue)?;
+        rot::handle(self, cue)?;
+        state_damage::handle(self, cue)?;
+        wipe::handle(self, cue)?;
+        Ok(())
     }
 }

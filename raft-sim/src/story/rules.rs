@@ -182,7 +182,7 @@ pub const RULES: &[Rule] = &[
     rule("vacuity", "Run without operations",
         "Clients issue operations in every run.", OWN, "user/kit.rs"),
     rule("panic", "The code under test panicked",
-        "Nothing that arrives from a network or a disk makes a server panic.", OWN, "run.rs"),
+        "Nothing that arrives from a network or a disk makes a server panic.", OWN, "world.rs"),
     rule("liveness", "Healthy majority makes no progress",
         "Once the faults are over, a majority elects a leader and answers its clients in time.",
         "Raft §5.6", "rules/progress/liveness.rs"),

@@ -21,6 +21,7 @@ pub(crate) struct Capacity {
     short_since: ByNode<Option<u64>>,
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Deployed => size_disks(host, host.env.deployment.disk_bytes),

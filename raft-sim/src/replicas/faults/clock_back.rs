@@ -12,6 +12,7 @@ use crate::schedule::FaultKind;
 /// A clock that is set back by this many election timeouts would not catch up while the healed core must converge.
 const FAR_TIMEOUTS: u64 = 100;
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     if let Cue::Begins { what: FaultKind::ClockBack(target, by), .. } = cue {
         for node in host.targets(*target) {

@@ -24,6 +24,7 @@ pub(crate) struct Divergences {
     has_differed: ByNode<bool>,
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     if let Cue::Begins { what: FaultKind::Diverge(target, difference), .. } = cue {
         diverge(host, *target, *difference);

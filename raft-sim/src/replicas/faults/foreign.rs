@@ -29,6 +29,7 @@ impl Foreign {
     }
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     if let Cue::Sent { node, envelope } = cue {
         send_foreign(host, node, envelope);

@@ -14,6 +14,7 @@ pub(crate) struct Forgotten {
     active: Option<(u32, usize)>,
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Begins { what: FaultKind::Forgotten, number, duration, .. } => {

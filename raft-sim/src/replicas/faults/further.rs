@@ -21,6 +21,7 @@ impl FurtherFaults {
     }
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Deployed => deploy(host),

@@ -11,6 +11,7 @@ use crate::replicas::Host;
 use crate::rules::fact::Fact;
 use crate::schedule::{FaultKind, Target};
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Begins { what: FaultKind::LeaderGone, duration, .. } => report_leader_gone(host, duration)?,

@@ -5,6 +5,7 @@ use crate::failure::Breach;
 use crate::replicas::Host;
 use crate::schedule::Shape;
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     if let Cue::Looked = cue {
         part_laggard(host);

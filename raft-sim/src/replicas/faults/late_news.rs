@@ -37,6 +37,7 @@ pub(crate) struct LateNews {
     step: Step,
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Looked => want_late_news(host)?,

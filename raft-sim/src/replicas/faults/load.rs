@@ -70,6 +70,7 @@ fn filler(bytes: u64) -> Bytes {
     Bytes::from(vec![0x5a; bytes as usize])
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Deployed => begin_steady_load(host),

@@ -44,6 +44,7 @@ pub(crate) struct OldAnswers {
     active: Option<Again>,
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Begins { what: FaultKind::OldAnswers, number, duration, .. } => {

@@ -110,6 +110,7 @@ impl Operator {
     }
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Begins { what, number, until, .. } => match *what {

@@ -10,6 +10,7 @@ use crate::schedule::{FaultKind, Shape, Target};
 /// How often the other nodes take snapshots while a leader is overtaken.
 const COMPACTIONS: u64 = 40;
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Begins { what: FaultKind::Overtake, number, duration, .. } => overtake(host, number, duration)?,

@@ -17,6 +17,7 @@ pub(crate) struct Racing {
     is_late: ByNode<bool>,
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     if let Cue::Started { node } = cue {
         host.faults.racing.is_late[node] = false;

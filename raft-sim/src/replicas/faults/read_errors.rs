@@ -6,6 +6,7 @@ use crate::failure::Breach;
 use crate::replicas::Host;
 use crate::schedule::{FaultKind, Target};
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     if let Cue::Begins { what: FaultKind::ReadErrors(target, ppm), duration, .. } = cue {
         begin_read_errors(host, *target, *ppm, duration)?;

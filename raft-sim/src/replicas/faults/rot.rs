@@ -26,6 +26,7 @@ fn is_of_last_writes(pick: u64) -> bool {
     pick % 4 == OF_LAST_WRITES
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Begins { what: FaultKind::Rot(target, pick), duration, .. } => {

@@ -76,6 +76,7 @@ impl SetBacks {
     }
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Begins { what: FaultKind::SetBack(target), number, until, .. } => {

@@ -15,6 +15,7 @@ pub(crate) struct SlowClock {
     active: Option<(u32, usize)>,
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Begins { what: FaultKind::StaleLeader(Deception::SlowClock(factor)), number, until, .. } => {

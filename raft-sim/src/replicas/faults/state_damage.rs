@@ -15,6 +15,7 @@ use crate::replicas::Host;
 use crate::replicas::records::decided;
 use crate::schedule::FaultKind;
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     if let Cue::Begins { what: FaultKind::StateDamage(target), duration, .. } = cue {
         for node in host.targets(*target) {

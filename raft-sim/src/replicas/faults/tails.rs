@@ -19,6 +19,7 @@ pub(crate) struct Tails {
     active: Option<u32>,
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Begins { what: FaultKind::Tails, number, until, .. } => begin_tails(host, number, until)?,

@@ -30,6 +30,7 @@ pub(crate) struct Twins {
     all: Vec<Twin>,
 }
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     if let Cue::Arrives { from, to, envelope } = cue {
         note_hello(host, from, to, envelope);

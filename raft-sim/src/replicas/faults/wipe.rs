@@ -10,6 +10,7 @@ use crate::marks::Mark;
 use crate::replicas::Host;
 use crate::schedule::{FaultKind, Target};
 
+#[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     if let Cue::Begins { what: FaultKind::Wipe(target), number, duration, until } = cue
         && wipe(host, *target, duration)?
