@@ -347,6 +347,11 @@ pub fn message_kind(message: &Message) -> u8 {
     }
 }
 
+/// The nodes of a mask.
+pub fn nodes_of(mask: u16) -> impl Iterator<Item = usize> {
+    (0..16).filter(move |node| mask >> node & 1 == 1)
+}
+
 /// The first node of a mask, counted from a node on.
 pub(crate) fn first_of(mask: u16, from: u8) -> u16 {
     let from = u32::from(from) % 16;
@@ -387,7 +392,22 @@ pub(crate) fn members_after(
     if after.0 == 0 { (voters, learners) } else { after }
 }
 
-/// The nodes of a mask.
-pub fn nodes_of(mask: u16) -> impl Iterator<Item = usize> {
-    (0..16).filter(move |node| mask >> node & 1 == 1)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_takes_the_next_node_that_it_can_take() {
+        let (all, present) = (0b1_1111, (0b0_0111, 0b0_1000));
+        let after = |change| members_after(change, present, 0b0_0001, all);
+        assert_eq!(after(Change::AddVoter(0)), (0b0_1111, 0), "a learner first");
+        assert_eq!(after(Change::AddVoter(4)), (0b1_0111, 0b0_1000));
+        assert_eq!(after(Change::AddLearner(0)), (0b0_0111, 0b1_1000));
+        assert_eq!(after(Change::Remove(3)), (0b0_0111, 0));
+        assert_eq!(after(Change::Remove(4)), (0b0_0110, 0b0_1000), "from the beginning");
+        assert_eq!(after(Change::Replace(1)), (0b0_1101, 0));
+        assert_eq!(after(Change::Demote(1)), (0b0_0101, 0b0_1010));
+        assert_eq!(after(Change::RemoveLeader), (0b0_0110, 0b0_1000));
+        assert_eq!(after(Change::To { voters: 0, learners: 1 }), present, "nobody would vote");
+    }
 }
