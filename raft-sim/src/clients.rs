@@ -12,7 +12,7 @@ use crate::choices::Stream;
 use crate::counts::Effect;
 use crate::env::{Env, Event};
 use crate::erased::{AnyWorkload, AskOf, Value};
-use crate::failure::{Breach, FailureKind};
+use crate::failure::Breach;
 use crate::trace::counted;
 use crate::workload::OperationHandle;
 
@@ -245,10 +245,7 @@ impl<'s> Clients<'s> {
             let witnessed = self.workload.verdict(!env.setup.skips_healing && self.are_finished())?;
             env.counts.add_many(Effect::ReadsOfOthers, witnessed.reads_of_others);
         }
-        match env.violation.take() {
-            Some(what) => Err(Breach::new(FailureKind::Invariant, "violation", what)),
-            None => Ok(()),
-        }
+        env.violation.take().map_or(Ok(()), Err)
     }
 
     /// The history is never judged again.

@@ -13,6 +13,7 @@ mod records;
 
 use crate::choices::{Choices, Stream};
 use crate::counts::{Counts, Effect};
+use crate::failure::{Breach, FailureKind};
 use crate::schedule::FaultKind;
 use crate::swarm::{Deployment, Setup};
 use crate::trace::{Fingerprint, Trace};
@@ -51,7 +52,7 @@ pub(crate) struct Env {
     /// How many of the rare long commands were sent.
     pub(crate) long_commands: u64,
     /// The first report of something impossible. It fails the run at the end, if no rule failed before.
-    pub(crate) violation: Option<String>,
+    pub(crate) violation: Option<Breach>,
     pub(crate) counts: Counts,
     pub(crate) fingerprint: Fingerprint,
     pub(crate) trace: Trace,
@@ -129,6 +130,14 @@ impl Env {
         let leaves = *now + machines[out.from].slowness(*now) * setup.network.latency / 8;
         network
             .send(choices, counts, leaves, out, &mut |at, packet| queue.push(at, Event::Deliver { packet }))
+    }
+
+    /// Something impossible was reported, perhaps by one node.
+    pub(crate) fn note_violation(&mut self, node: Option<usize>, what: impl FnOnce() -> String) {
+        self.violation.get_or_insert_with(|| Breach {
+            node,
+            ..Breach::new(FailureKind::Invariant, "violation", what())
+        });
     }
 
     /// Whether the chaos is over.

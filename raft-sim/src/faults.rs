@@ -16,8 +16,9 @@ use crate::schedule::{Fault, FaultKind, Target, nodes_of};
 use crate::trace::What;
 
 /// Each of these strikes if the fault is one of its kinds.
-const FAULTS: [fn(&mut Strike<'_, '_>) -> Result<(), Breach>; 5] =
-    [crashes::strike, time::strike, disks::strike, links::strike, stale_leader::strike];
+const FAULTS: &[Kind] = &[crashes::strike, time::strike, disks::strike, links::strike, stale_leader::strike];
+
+type Kind = fn(&mut Strike<'_, '_>) -> Result<(), Breach>;
 
 /// The processes of a run, as faults see them.
 pub(crate) trait Processes<'s> {

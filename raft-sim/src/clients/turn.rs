@@ -266,7 +266,7 @@ impl<'s> Turn<'_, 's> {
                     let what = format!(
                         "client {client} was sent to {leader}, to which its command was to be forwarded"
                     );
-                    self.env.violation.get_or_insert(what);
+                    self.env.note_violation(None, || what);
                 }
                 self.refused(client, asking);
             }
@@ -284,7 +284,7 @@ impl<'s> Turn<'_, 's> {
                 let what = format!(
                     "a session was opened or closed for client {client}, which asked for something else"
                 );
-                self.env.violation.get_or_insert(what);
+                self.env.note_violation(None, || what);
             }
         }
     }

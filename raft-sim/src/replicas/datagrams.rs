@@ -18,9 +18,7 @@ impl Host<'_, '_> {
     /// Sends a message. A message of another cluster may follow it.
     pub(super) fn send(&mut self, node: usize, envelope: &Envelope) -> Result<(), Breach> {
         if matches!(envelope.message, Message::Forward(_)) && !self.env.setup.settings.forwarding {
-            self.env
-                .violation
-                .get_or_insert_with(|| format!("n{} forwards a command, and must not", node + 1));
+            self.env.note_violation(Some(node), || format!("n{} forwards a command, and must not", node + 1));
         }
         self.send_datagrams(node, envelope);
         self.cue(Cue::Sent { node, envelope })
@@ -58,7 +56,7 @@ impl Host<'_, '_> {
         }
         // A message that is too large is never sent. The settings are drawn so that no message is too large.
         if let Err(error) = sent {
-            self.env.violation.get_or_insert_with(|| {
+            self.env.note_violation(Some(node), || {
                 format!("n{}: {} can't be encoded: {error:?}", node + 1, envelope.message.name())
             });
         }
@@ -208,7 +206,7 @@ impl Host<'_, '_> {
             | Violation::AcknowledgedBeyondLog(_)
             | Violation::StatesDiffer { .. }
             | Violation::NotForTheCore => {
-                self.env.violation.get_or_insert_with(|| format!("n{}: {violation}", node + 1));
+                self.env.note_violation(Some(node), || format!("n{}: {violation}", node + 1));
             }
         }
     }

@@ -7,7 +7,9 @@ use super::faults::{capacity, flaky};
 use crate::cluster::node::Process;
 use crate::counts::Effect;
 use crate::disk::SECTOR;
-use crate::disk_ops::{SEGMENTS, bytes_of, describe, is_sync, perform};
+use crate::disk_ops::{
+    SEGMENTS, bytes_of, describe, fault_of, interrupt, is_sync, perform, record, shortfall,
+};
 use crate::env::{Crash, Event};
 use crate::failure::{Breach, FailureKind, blame};
 use crate::rules::fact::Fact;
@@ -82,34 +84,23 @@ impl Host<'_, '_> {
 
     /// Performs an operation. Returns an effect if the operation failed.
     pub(super) fn end_op(&mut self, node: usize, op: &DiskOp) -> Result<Option<Effect>, Breach> {
-        let shortfall = self.shortfall(node, op);
+        let shortfall = shortfall(self.env, node, op);
         if shortfall > 0 {
             self.check(Fact::DiskFull { node, shortfall })?;
             capacity::note_use(self, node, self.env.now >= self.env.machines[node].condition.full_until);
         }
         let is_flaky = flaky::fails_in_directory(self, node, op);
-        let failed = match op {
-            _ if shortfall > 0 => Some(Effect::DiskFull),
-            _ if is_flaky => Some(Effect::WriteErrors),
-            DiskOp::Write { file, offset, bytes } if self.env.fails_write(node, file, *offset, bytes) => {
-                Some(Effect::WriteErrors)
-            }
-            DiskOp::Sync { file } if self.env.fails_sync(node, file) => Some(Effect::SyncErrors),
-            DiskOp::Create { .. }
-            | DiskOp::Write { .. }
-            | DiskOp::Sync { .. }
-            | DiskOp::Remove { .. }
-            | DiskOp::SyncDirectory => None,
-        };
+        let failed =
+            if is_flaky && shortfall == 0 { Some(Effect::WriteErrors) } else { fault_of(self.env, node, op) };
         if let Some(effect) = failed {
-            self.record_op(node, op, true);
+            record(self.env, node, op, true);
             return Ok(Some(effect));
         }
         if let Err(error) = perform(&mut self.env.machines[node].disk, op) {
             let what = format!("n{}: {}: {error:?}", node + 1, describe(op));
             return Err(Breach::new(FailureKind::Invariant, "disk-operation", what).at(node));
         }
-        self.record_op(node, op, false);
+        record(self.env, node, op, false);
         capacity::note_use(self, node, false);
         let disk = &self.env.machines[node].disk;
         match op {
@@ -184,34 +175,9 @@ impl Host<'_, '_> {
         Ok(true)
     }
 
-    /// The state that a process leaves if it ends during an operation: some sectors of a write have reached the cache, in order,
-    /// or a creation or removal has happened or not.
+    /// A process ends during the operation that is under way, if there is one.
     pub(super) fn interrupt_op(&mut self, node: usize) {
-        let Some(job) = self.cluster.nodes[node].job.take() else { return };
-        let Some(op) = job.ops.get(job.next) else { return };
-        match op {
-            DiskOp::Write { file, offset, bytes } => {
-                let is_torn = self.env.write_part(node, file, *offset, bytes);
-                self.env.counts.add_many(Effect::KillInWrite, is_torn.into());
-            }
-            DiskOp::Create { .. } | DiskOp::Remove { .. } => {
-                if self.env.choices.below(self.env.machines[node].disk_stream, 2) == 1 {
-                    let _ = perform(&mut self.env.machines[node].disk, op);
-                }
-            }
-            // If the power fails, it is drawn for each sector whether the sync had written it.
-            DiskOp::Sync { .. } | DiskOp::SyncDirectory => {}
-        }
-    }
-
-    /// By how many bytes a full disk is too small for an operation; 0 if it has room.
-    pub(super) fn shortfall(&self, node: usize, op: &DiskOp) -> u64 {
-        let disk = &self.env.machines[node].disk;
-        let bytes = match op {
-            DiskOp::Create { bytes, .. } => *bytes,
-            DiskOp::Write { file, offset, bytes } if disk.is_end(file, *offset) => bytes.len() as u64,
-            DiskOp::Write { .. } | DiskOp::Sync { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => 0,
-        };
-        self.env.shortfall(node, bytes)
+        let job = self.cluster.nodes[node].job.take();
+        job.iter().filter_map(|job| job.ops.get(job.next)).for_each(|op| interrupt(self.env, node, op));
     }
 }

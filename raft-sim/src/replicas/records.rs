@@ -3,12 +3,11 @@
 use std::fmt::Display;
 
 use raft_core::Configuration;
-use raft_core::journal::DiskOp;
 use raft_core::message::{Envelope, Message};
 
 use super::Host;
 use crate::env::number;
-use crate::trace::{DiskAction, Facts, What};
+use crate::trace::{Facts, What};
 
 impl Host<'_, '_> {
     /// Records what has changed in a replica.
@@ -39,20 +38,6 @@ impl Host<'_, '_> {
         if let Some(to) = to.filter(|_| is_refused) {
             self.record_sent(node, to, &envelope.message);
         }
-    }
-
-    /// Records that a disk operation ended.
-    pub(super) fn record_op(&mut self, node: usize, op: &DiskOp, failed: bool) {
-        self.env.record(Some(node), || {
-            let (action, file, bytes) = match op {
-                DiskOp::Create { file, bytes } => (DiskAction::Create, file.clone(), *bytes),
-                DiskOp::Write { file, bytes, .. } => (DiskAction::Write, file.clone(), bytes.len() as u64),
-                DiskOp::Sync { file } => (DiskAction::Sync, file.clone(), 0),
-                DiskOp::Remove { file } => (DiskAction::Remove, file.clone(), 0),
-                DiskOp::SyncDirectory => (DiskAction::SyncDirectory, String::new(), 0),
-            };
-            What::Disk { action, file, bytes, failed }
-        });
     }
 
     /// Records the newest configuration in a node's log.

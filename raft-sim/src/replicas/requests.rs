@@ -118,7 +118,7 @@ impl<'s> Host<'_, 's> {
                 self.clients.answer(self.env, node, asker, Some(outcome), leads);
             }
             None => {
-                self.env.violation.get_or_insert_with(|| format!("n{} ended {ticket:?} twice", node + 1));
+                self.env.note_violation(Some(node), || format!("n{} ended {ticket:?} twice", node + 1));
             }
         }
         Ok(())

@@ -42,7 +42,7 @@ impl Host<'_, '_> {
         let now = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         if let Err(error) = running.replica.reconfigure(now, config) {
-            self.env.violation.get_or_insert_with(|| format!("n{} refuses its settings: {error}", node + 1));
+            self.env.note_violation(Some(node), || format!("n{} refuses its settings: {error}", node + 1));
         }
         self.drain(node)
     }

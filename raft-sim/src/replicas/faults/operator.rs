@@ -400,7 +400,7 @@ pub(super) fn refused_operation(host: &mut Host<'_, '_>, why: &Refused) {
         | Refused::SoleVoter
         | Refused::FeatureLevel(_)
         | Refused::Unencodable => {
-            host.env.violation.get_or_insert_with(|| format!("an operation was refused: {why}"));
+            host.env.note_violation(None, || format!("an operation was refused: {why}"));
             return;
         }
     };

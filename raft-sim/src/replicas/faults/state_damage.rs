@@ -58,7 +58,7 @@ pub(super) fn damage_one_state(host: &mut Host<'_, '_>, node: usize, down: u64) 
             host.crash(node, Crash::Kill { down: Some(down) })
         }
         Err(why) => {
-            host.env.violation.get_or_insert_with(|| format!("no snapshot can be asked for: {why}"));
+            host.env.note_violation(Some(node), || format!("no snapshot can be asked for: {why}"));
             Ok(())
         }
     }
