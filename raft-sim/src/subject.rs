@@ -7,6 +7,7 @@
 mod capabilities;
 mod closing;
 mod io;
+mod old_datagrams;
 mod operator;
 mod process;
 mod records;

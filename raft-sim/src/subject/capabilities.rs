@@ -8,7 +8,7 @@ use crate::swarm::{Deployment, Settings, Setup, Wishes, draw_as};
 /// What a [`Subject`](super::Subject) can do beyond elections, commands and queries. The default is nothing.
 ///
 /// Each subject gets kills, power losses, pauses, slow machines, clocks that drift and jump ahead, disks that stall, fail or are full, and
-/// links that cut, lose, delay and double.
+/// links that cut, lose, delay, double, and deliver old datagrams again.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Capabilities {
     changes_members: bool,
@@ -133,6 +133,7 @@ impl Capabilities {
             | FaultKind::WriteError(_)
             | FaultKind::DiskFull(_)
             | FaultKind::StaleLeader(Deception::LateAnswers | Deception::Pause)
+            | FaultKind::OldAnswers
             | FaultKind::Losses(_)
             | FaultKind::Clog { .. } => vec![fault.clone()],
             FaultKind::Partition { shape, ref cut, messages } => {
@@ -166,7 +167,6 @@ impl Capabilities {
             | FaultKind::ReadErrors(..)
             | FaultKind::Rot(..)
             | FaultKind::RotUnnoticed(..)
-            | FaultKind::OldAnswers
             | FaultKind::Tails
             | FaultKind::Forgotten
             | FaultKind::CancelChange

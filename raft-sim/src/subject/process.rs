@@ -9,6 +9,7 @@ use raft_core::{ReadBasis, Refused};
 
 use super::closing::Closing;
 use super::io::{End, Port};
+use super::old_datagrams::{Datagram, OldDatagrams};
 use super::operator::Operator;
 use super::store::encode;
 use super::{Capabilities, Io, Reply, Request, Role, Start, Subject};
@@ -21,7 +22,7 @@ use crate::failure::{Breach, FailureKind, panic_message};
 use crate::faults::Processes;
 use crate::kv::{Kv, Response, Versioned};
 use crate::rules::raft::{Rules, View};
-use crate::schedule::Fault;
+use crate::schedule::{Fault, FaultKind};
 use crate::trace::What;
 use crate::workload::Ask;
 use crate::world::{Findings, Hosts};
@@ -32,7 +33,7 @@ pub(crate) struct Subjects<'a, 's> {
     capabilities: &'a Capabilities,
     desk: Rc<Desk<Kv>>,
     /// By node.
-    processes: Vec<Option<Process<'s>>>,
+    pub(super) processes: Vec<Option<Process<'s>>>,
     rules: Rules,
     pub(super) view: View,
     /// The requests that processes have got and not ended, by id.
@@ -41,10 +42,11 @@ pub(crate) struct Subjects<'a, 's> {
     /// The nodes that were members once, as bits.
     pub(super) known: u16,
     pub(super) operator: Operator,
+    pub(super) old: OldDatagrams,
     pub(super) closing: Option<Closing>,
 }
 
-struct Process<'s> {
+pub(super) struct Process<'s> {
     /// None until its start has returned.
     subject: Option<Box<dyn Subject + 's>>,
     port: Port,
@@ -78,6 +80,7 @@ impl<'a, 's> Subjects<'a, 's> {
             last_id: 0,
             known: (1 << env.setup.voters) - 1,
             operator: Operator::default(),
+            old: OldDatagrams::default(),
             closing: None,
         }
     }
@@ -93,7 +96,7 @@ impl<'a, 's> Subjects<'a, 's> {
         self.call(env, clients, node, |subject, io| subject.handle_request(io, request))
     }
 
-    fn call(
+    pub(super) fn call(
         &mut self,
         env: &mut Env,
         clients: &mut Clients<'_>,
@@ -261,6 +264,9 @@ impl<'c> Processes<'c> for Subjects<'_, '_> {
         number: u32,
         fault: &Fault,
     ) -> Result<(), Breach> {
+        if let (FaultKind::OldAnswers, Some(leader)) = (&fault.what, self.view.leader()) {
+            self.old.begin(env, number, leader);
+        }
         self.order(env, clients, number, fault)
     }
 }
@@ -296,7 +302,9 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
         id: u32,
     ) -> Result<(), Breach> {
         let packet = env.network.packet(id);
-        let (bytes, is_again) = (packet.bytes.clone(), packet.duplicate);
+        let datagram =
+            Datagram { from: packet.from.into(), message: packet.message, bytes: packet.bytes.clone() };
+        let is_again = packet.duplicate;
         if self.processes[node].is_some() {
             env.counts.add(Effect::Delivered);
             env.counts.add_many(Effect::DuplicateDelivered, is_again.into());
@@ -306,7 +314,9 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
             env.record_fate(id, Effect::DroppedDown);
         }
         env.network.release(id);
-        self.call(env, clients, node, |subject, io| subject.handle_datagram(io, &bytes))
+        self.call(env, clients, node, |subject, io| subject.handle_datagram(io, &datagram.bytes))?;
+        self.old.keep(node, datagram);
+        Ok(())
     }
 
     fn request(
@@ -346,6 +356,7 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
                     }
                 })
             }
+            Event::FaultGoesOn { fault } if self.old.is_due(fault) => self.deliver_old(env, clients, fault),
             Event::FaultGoesOn { fault } => self.operate(env, clients, fault),
             _ => Ok(()),
         }
