@@ -32,6 +32,7 @@ pub(crate) struct Host<'v> {
     ticks: u64,
     /// Entries are applied at each such tick; with 0, at once.
     apply_ticks: u64,
+    is_change_allowed: bool,
     is_joint_allowed: bool,
     /// Committed, and not yet applied.
     committed: VecDeque<Entry>,
@@ -84,6 +85,7 @@ impl<'v> Host<'v> {
             timeout_ticks: draw_timeout(io),
             ticks: 0,
             apply_ticks,
+            is_change_allowed: options.pre_vote || variant.has(Feature::ChangesWithoutPreVote),
             is_joint_allowed,
             committed: VecDeque::new(),
             commands: BTreeSet::new(),
@@ -174,7 +176,9 @@ impl Subject for Host<'_> {
         match request {
             Request::Command { id, bytes } => self.command(io, id, bytes),
             Request::Query { id, bytes } => self.query(io, id, bytes),
-            Request::Members { voters, learners } if is_leader => self.change_members(&voters, &learners),
+            Request::Members { voters, learners } if is_leader && self.is_change_allowed => {
+                self.change_members(&voters, &learners)
+            }
             Request::Transfer { to } if is_leader => self.node.transfer_leader(to),
             Request::Snapshot => self.compact(io),
             Request::FetchSnapshot if !self.writer.is_installing() => {

@@ -38,30 +38,25 @@ pub enum Feature {
     RequestSnapshot,
     /// Leaders call `transfer_leader`.
     Transfers,
-    /// The members change.
+    /// The members change, in runs with pre-vote.
     Changes,
-    /// Some of the members are learners.
-    Learners,
+    /// They also change in runs without pre-vote.
+    ChangesWithoutPreVote,
     /// Some runs set `Config::batch_append`.
     BatchAppend,
     /// Some runs write in the background, with `advance_append_async`.
     AsyncWrites,
     /// Some runs apply committed entries some ticks later.
     LateApply,
-    /// A leader sends `Ready::messages` at once, even if its term is not yet durable.
-    EarlySend,
 }
 
 impl Variant {
     /// The version with all features but those behind its known bugs.
     #[must_use]
     pub fn quiet(version: Version) -> Variant {
-        use Feature::{EmptyStart, FollowerReads, RequestSnapshot};
-        let off: &[Feature] = match version {
-            Version::V0_4 => &[FollowerReads, EmptyStart],
-            Version::V0_6 => &[FollowerReads, EmptyStart, RequestSnapshot],
-            Version::V0_7 => &[FollowerReads, EmptyStart],
-        };
+        use Feature::{Changes, ChangesWithoutPreVote, EmptyStart, FollowerReads, RequestSnapshot};
+        let mut off = vec![FollowerReads, EmptyStart, RequestSnapshot, ChangesWithoutPreVote];
+        off.extend((version == Version::V0_4).then_some(Changes));
         let all = Feature::NAMED.into_iter().map(|(_, feature)| feature);
         Variant { version, features: all.filter(|feature| !off.contains(feature)).collect() }
     }
@@ -97,9 +92,8 @@ impl Variant {
     }
 
     pub(crate) fn has(&self, feature: Feature) -> bool {
-        use Feature::{AsyncWrites, BatchAppend, EarlySend, Priorities, RequestSnapshot};
-        let is_since_0_6 =
-            [AsyncWrites, BatchAppend, EarlySend, Priorities, RequestSnapshot].contains(&feature);
+        use Feature::{AsyncWrites, BatchAppend, Priorities, RequestSnapshot};
+        let is_since_0_6 = [AsyncWrites, BatchAppend, Priorities, RequestSnapshot].contains(&feature);
         self.features.contains(&feature) && (self.version >= Version::V0_6 || !is_since_0_6)
     }
 }
@@ -112,17 +106,16 @@ impl Version {
 
 impl Feature {
     /// Each feature, with its name on the command line.
-    pub const NAMED: [(&str, Feature); 11] = [
+    pub const NAMED: [(&str, Feature); 10] = [
         ("follower-reads", Feature::FollowerReads),
         ("empty-start", Feature::EmptyStart),
         ("priorities", Feature::Priorities),
         ("request-snapshot", Feature::RequestSnapshot),
         ("transfers", Feature::Transfers),
         ("changes", Feature::Changes),
-        ("learners", Feature::Learners),
+        ("changes-without-pre-vote", Feature::ChangesWithoutPreVote),
         ("batch-append", Feature::BatchAppend),
         ("async-writes", Feature::AsyncWrites),
         ("late-apply", Feature::LateApply),
-        ("early-send", Feature::EarlySend),
     ];
 }

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use raft_sim::run::RunReport;
 use raft_sim::shrink::Size;
@@ -18,6 +19,7 @@ The features behind the known bugs of the version are off, and the others on.
 
   --seeds A..B    the seeds; 0..1000 by default
   --events N      the length of the faults in a run; at least 1000
+  --shrink N      shrink for at most N seconds; 60 by default
   --all           list each seed that fails, and shrink none
   --replay FILE   run this plan in place of seeds
   --out NAME      write the run to NAME.json and NAME.html
@@ -28,6 +30,7 @@ struct Arguments {
     variant: Variant,
     seeds: Range<u64>,
     events: Option<u64>,
+    shrink: Duration,
     lists_all: bool,
     replay: Option<PathBuf>,
     out: Option<String>,
@@ -50,20 +53,29 @@ fn main() -> ExitCode {
 
 fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, Box<dyn Error>> {
     let variant = Variant::quiet(named(&Version::NAMED, &words.next().ok_or("a version is needed")?)?);
-    let mut all =
-        Arguments { variant, seeds: 0..1000, events: None, lists_all: false, replay: None, out: None };
+    let mut all = Arguments {
+        variant,
+        seeds: 0..1000,
+        events: None,
+        shrink: Duration::from_secs(60),
+        lists_all: false,
+        replay: None,
+        out: None,
+    };
     while let Some(word) = words.next() {
         let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
         match (word.as_str(), word.split_at_checked(1)) {
             ("--seeds", _) => {
                 let value = value()?;
                 let (start, end) = value.split_once("..").ok_or("--seeds needs a range, such as 0..100")?;
-                all.seeds = start.parse()?..end.parse()?;
+                all.seeds =
+                    Some(start.parse()?..end.parse()?).filter(|it| !it.is_empty()).ok_or("no seed to run")?;
             }
             ("--events", _) => {
                 all.events =
                     Some(value()?.parse().ok().filter(|n| *n >= 1000).ok_or("--events needs 1000 or more")?);
             }
+            ("--shrink", _) => all.shrink = Duration::from_secs(value()?.parse()?),
             ("--all", _) => all.lists_all = true,
             ("--replay", _) => all.replay = Some(value()?.into()),
             ("--out", _) => all.out = Some(value()?),
@@ -86,14 +98,18 @@ fn run(arguments: &Arguments) -> Result<bool, Box<dyn Error>> {
         hunt().replay(&Plan::read(file).map_err(|error| format!("{}: {error}", file.display()))?)
     } else {
         let Range { start, end } = arguments.seeds;
-        let first_from = |seed| hunt().seeds(seed..end).first_failure().inspect(describe);
+        let first_from =
+            |seed| (seed < end).then(|| hunt().seeds(seed..end).first_failure())?.inspect(describe);
         let first = first_from(start);
         if arguments.lists_all || first.is_none() {
             let count = std::iter::successors(first, |last| first_from(last.seed + 1)).count();
             println!("{count} of the seeds {start}..{end} fail");
             return Ok(count > 0);
         }
-        let shrunk = first.and_then(|first| hunt().shrink(&first.plan(), &|| false));
+        #[allow(clippy::disallowed_types, reason = "the clock ends the search, and no run reads it")]
+        let began = std::time::Instant::now();
+        let shrunk =
+            first.and_then(|first| hunt().shrink(&first.plan(), &|| began.elapsed() >= arguments.shrink));
         shrunk.ok_or("the seed does not fail a second time")?.report
     };
     if let Some(story) = Story::of(&report) {

@@ -5,19 +5,18 @@ use raft_0_7::eraftpb::{ConfChangeSingle, ConfChangeV2, ConfState};
 use raft_sim::subject::{Fact, Io};
 
 use super::Host;
-use crate::{Feature, Version};
+use crate::Version;
 
 impl Host<'_> {
     /// Proposes the next step towards these members. raft-rs leaves a joint configuration by itself.
     pub(super) fn change_members(&mut self, voters: &[u64], learners: &[u64]) {
         let now = self.storage.borrow().members.clone();
-        let learners = if self.variant.has(Feature::Learners) { learners } else { &[] };
-        // 0.4.0 can't demote a voter, so that is removed first.
-        let demotion = if self.variant.version == Version::V0_4 { RemoveNode } else { AddLearnerNode };
+        // In 0.4.0 a node must be a learner from its start, or it refuses each snapshot.
+        let learners = if self.variant.version >= Version::V0_6 { learners } else { &[] };
+
         let new_voters = voters.iter().filter(|id| !now.voters.contains(id)).map(|id| (AddNode, *id));
         let new_learners = learners.iter().filter(|id| !now.learners.contains(id));
-        let new_learners =
-            new_learners.map(|id| (if now.voters.contains(id) { demotion } else { AddLearnerNode }, *id));
+        let new_learners = new_learners.map(|id| (AddLearnerNode, *id));
         let gone = now
             .voters
             .iter()

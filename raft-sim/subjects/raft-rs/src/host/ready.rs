@@ -7,7 +7,7 @@ use raft_sim::subject::{Fact, Io, Wal};
 
 use super::apply::is_change;
 use super::{Host, id_of, members, report_appended};
-use crate::Feature;
+
 use crate::library::{Ready, encode};
 use crate::storage::Record;
 
@@ -53,6 +53,8 @@ impl Host<'_> {
             self.observe(io);
             if let Some(ready) = self.node.ready() {
                 self.handle_ready(io, ready);
+                // Not before: in 0.4.0 a sole voter commits an entry in the same `Ready` that asks to write it.
+                io.report(Fact::Committed { through: self.storage.borrow().hard.commit });
             } else if self.apply_ticks > 0 || !self.apply(io) {
                 return self.answer_reads(io);
             }
@@ -111,7 +113,6 @@ impl Host<'_> {
         }
         let mut must_sync = ready.committed.iter().any(is_change);
         if let Some(hard) = ready.hard {
-            io.report(Fact::Committed { through: hard.commit });
             let own = &mut self.storage.borrow_mut().hard;
             must_sync |= (hard.term, hard.vote) != (own.term, own.vote);
             *own = hard;
@@ -125,11 +126,7 @@ impl Host<'_> {
                 read.index.get_or_insert(index);
             }
         }
-        if self.variant.has(Feature::EarlySend) || self.writer.durable.term == self.status.term {
-            ready.messages.iter().for_each(|message| self.send(io, message));
-        } else {
-            self.writer.next.messages.extend(ready.messages);
-        }
+        ready.messages.iter().for_each(|message| self.send(io, message));
         self.writer.next.messages.extend(ready.persisted_messages);
     }
 

@@ -42,8 +42,6 @@ impl Node for Adapter {
     }
 
     fn step(&mut self, message: &Message) {
-        // This version expects that a learner was one from its start. Any other node refuses each snapshot that names it as a learner.
-        self.node.raft.is_learner = !self.node.raft.promotable();
         // An error says that the message is ignored, such as an answer from a node that is no member.
         _ = self.node.step(convert(message));
     }
