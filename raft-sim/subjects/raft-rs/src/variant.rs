@@ -54,8 +54,10 @@ impl Variant {
     /// The version with all features but those behind its known bugs.
     #[must_use]
     pub fn quiet(version: Version) -> Variant {
-        use Feature::{Changes, ChangesWithoutPreVote, EmptyStart, FollowerReads, RequestSnapshot};
-        let mut off = vec![FollowerReads, EmptyStart, RequestSnapshot, ChangesWithoutPreVote];
+        use Feature::{
+            Changes, ChangesWithoutPreVote, EmptyStart, FollowerReads, Priorities, RequestSnapshot,
+        };
+        let mut off = vec![FollowerReads, EmptyStart, Priorities, RequestSnapshot, ChangesWithoutPreVote];
         off.extend((version == Version::V0_4).then_some(Changes));
         let all = Feature::NAMED.into_iter().map(|(_, feature)| feature);
         Variant { version, features: all.filter(|feature| !off.contains(feature)).collect() }

@@ -65,3 +65,29 @@ fn a_follower_that_the_quorum_needs_waits_for_ever_for_a_snapshot_of_an_uncommit
         (1..=2).for_each(|id| _ = cluster.node(id).tick());
     }
 }
+
+#[test]
+fn a_node_of_higher_priority_with_a_longer_but_older_log_blocks_each_election() {
+    let mut cluster = Cluster::new(3, &[1, 2, 3], |_| {});
+    cluster.node(2).set_priority(1);
+    cluster.node(2).campaign().unwrap();
+    cluster.deliver(|_| true);
+
+    // Node 2 is cut off with entries 2 and 3 of term 1. Node 3 leads term 2, and gives entry 2 to node 1.
+    (0..2).for_each(|_| cluster.node(2).propose(Vec::new(), b"write".to_vec()).unwrap());
+    cluster.node(3).campaign().unwrap();
+    cluster.deliver(|message| message.from != 2 && message.to != 2);
+
+    // Node 3 fails. The others are a majority, and reach each other.
+    let mut elects = |priority| {
+        cluster.node(2).set_priority(priority);
+        (0..100).any(|round| {
+            let candidate = 1 + round % 2;
+            cluster.node(candidate).campaign().unwrap();
+            cluster.deliver(|message| message.from != 3 && message.to != 3);
+            cluster.node(candidate).raft.state == StateRole::Leader
+        })
+    };
+    assert!(!elects(1));
+    assert!(elects(0), "it ends without the priority");
+}
