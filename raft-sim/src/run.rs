@@ -309,6 +309,7 @@ impl RunReport {
         let failure = self.failure.as_ref()?;
         let again = match self.is_edited {
             _ if self.is_explored => "cargo sim replay FILE, with these steps".to_owned(),
+            _ if self.trace.is_of_subject => "Hunt::replay, with the plan of this report".to_owned(),
             false if failure.oracle == "repeatable-run" => format!("cargo sim diff {0} {0}", self.seed),
             false => format!("cargo sim replay {0} --html seed-{0}.html", self.seed),
             true => format!("cargo sim replay FILE, with this edited setup of seed {}", self.seed),

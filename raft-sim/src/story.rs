@@ -53,6 +53,15 @@ impl<'a> Story<'a> {
         Some(Story { trace, failure, rule: rule_of(&failure.oracle), facts, operations })
     }
 
+    /// The file that checks a rule in this run.
+    fn file_of(&self, rule: &Rule) -> &'static str {
+        match rule.file.split('/').next().filter(|_| self.trace.is_of_subject) {
+            Some("oracle") => "rules/raft.rs",
+            Some("rules" | "replicas") => "subject.rs",
+            Some(_) | None => rule.file,
+        }
+    }
+
     /// The nodes that the facts name.
     fn members(&self) -> BTreeSet<u8> {
         let mut members = BTreeSet::new();
@@ -99,7 +108,7 @@ impl fmt::Display for Story<'_> {
         let Story { trace, failure, rule, facts, .. } = self;
         if let Some(rule) = rule {
             writeln!(f, "{}", rule.broken)?;
-            writeln!(f, "  rule:  {} ({}; raft-sim/src/{})", rule.sentence, rule.source, rule.file)?;
+            writeln!(f, "  rule:  {} ({}; raft-sim/src/{})", rule.sentence, rule.source, self.file_of(rule))?;
         }
         writeln!(f, "  found: {} [{}]\n", plain(&failure.what), failure.oracle)?;
         for Fact { place, label } in facts {
@@ -136,6 +145,7 @@ impl Story<'_> {
     pub(crate) fn for_page(&self) -> StoryOfPage {
         let Story { failure, rule, facts, operations, .. } = self;
         let (title, rule) = rule.map_or(("The run failed", None), |rule| (rule.broken, Some(rule)));
-        StoryOfPage::new(title, plain(&failure.what), rule, facts.clone(), operations.clone())
+        let rule = rule.map(|rule| Rule { file: self.file_of(rule), ..*rule });
+        StoryOfPage::new(title, plain(&failure.what), rule.as_ref(), facts.clone(), operations.clone())
     }
 }

@@ -51,6 +51,8 @@ pub struct Trace {
     /// By number of the message: the place of its [`What::Sent`] in `records`.
     sent: Vec<usize>,
     watchers: Vec<Watcher>,
+    /// The run is that of a subject, and not of our replicas.
+    pub(crate) is_of_subject: bool,
     /// The deployment of the whole run, recorded or not. It is kept here because a report is frozen, and has no private field.
     pub(crate) deployment: Deployment,
     /// The node that broke a rule, counted from 0, if the run failed at one node. It is kept here for the same reason.

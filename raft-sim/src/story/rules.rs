@@ -138,7 +138,7 @@ pub const RULES: &[Rule] = &[
         "A node neither votes nor acknowledges until its rollback check at startup has ended.",
         OWN, "rules/replica/promises.rs"),
     rule("disk-reserve", "Disk reserve used up",
-        "Client commands can't fill the reserved space of a disk.", OWN, "rules/replica/reserve.rs"),
+        "Client commands can't fill the reserved space of a disk; only the closing of a session passes.", OWN, "rules/replica/reserve.rs"),
     rule("divergence", "State divergence not detected",
         "A server whose state differs from the others' detects this and stops.", OWN, "rules/replica/divergence.rs"),
     rule("change-ended", "Membership change ended twice or never",

@@ -60,7 +60,7 @@ impl Wal {
 }
 
 fn write(offset: usize, bytes: &[u8]) -> DiskOp {
-    DiskOp::Write { file: FILE.into(), offset: offset as u64, bytes: bytes.to_vec().into() }
+    DiskOp::Write { file: FILE.into(), offset: offset as u64, bytes: bytes.to_vec() }
 }
 
 fn record_at(file: &[u8], offset: usize) -> Option<&[u8]> {

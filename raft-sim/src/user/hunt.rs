@@ -114,7 +114,7 @@ impl<'s> Hunt<'s> {
         self
     }
 
-    /// Runs the seeds on all processors, and prints one line that says what was run.
+    /// Runs the seeds on all processors, and prints one line that says what was run. A subject does not report the snapshots that it takes.
     ///
     /// # Panics
     /// If a run fails, or differs from a second one of the same seed. The message has the failure, the smallest run that fails in the same
@@ -131,7 +131,8 @@ impl<'s> Hunt<'s> {
         report.compare(&run(&plan, RunOptions::default()));
         assert!(report.failure.is_none(), "{}", failed::describe(&report, &run, &|_, _| None, None));
         let test = failed::test_name().map(|test| format!("{test}: ")).unwrap_or_default();
-        println!("{test}{summary}");
+        let Summary { seeds, operations, crashes, .. } = summary;
+        println!("{test}{seeds} seeds passed: {operations} operations answered, {crashes} crashes");
         summary
     }
 
@@ -171,7 +172,10 @@ impl<'s> Hunt<'s> {
                 Subjects::new(env, &*self.start, &self.capabilities, Rc::clone(&desk))
             })
         };
-        run_worlds(plan.clone(), &self.plan(plan.setup.seed), plan.setup.choices(), options, &world)
+        let mut report =
+            run_worlds(plan.clone(), &self.plan(plan.setup.seed), plan.setup.choices(), options, &world);
+        report.trace.is_of_subject = true;
+        report
     }
 }
 

@@ -40,9 +40,10 @@ fn no_folder_imports_itself_by_way_of_others() {
         };
         let imports: BTreeMap<String, BTreeSet<String>> = modules.map(imports).collect();
         let reached = |from: &String| {
-            let (mut seen, mut next) = (BTreeSet::new(), vec![from]);
+            let (mut seen, mut next) = (BTreeSet::new(), vec![from.clone()]);
             while let Some(module) = next.pop() {
-                next.extend(imports.get(module).into_iter().flatten().filter(|other| seen.insert(*other)));
+                let others = imports.get(&module).into_iter().flatten();
+                next.extend(others.filter(|other| seen.insert(String::clone(other))).cloned());
             }
             seen
         };
