@@ -85,7 +85,8 @@ impl<'v> Host<'v> {
             timeout_ticks: draw_timeout(io),
             ticks: 0,
             apply_ticks,
-            is_change_allowed: options.pre_vote || variant.has(Feature::ChangesWithoutPreVote),
+            is_change_allowed: variant.has(Feature::Changes)
+                && (options.pre_vote || variant.has(Feature::ChangesWithoutPreVote)),
             is_joint_allowed,
             committed: VecDeque::new(),
             commands: BTreeSet::new(),
@@ -173,15 +174,17 @@ impl Subject for Host<'_> {
 
     fn handle_request(&mut self, io: &mut Io<'_>, request: Request) {
         let is_leader = self.status.role == Role::Leader;
+        // A stored plan may ask for a feature that is off.
+        let has = |feature| self.variant.has(feature);
         match request {
             Request::Command { id, bytes } => self.command(io, id, bytes),
             Request::Query { id, bytes } => self.query(io, id, bytes),
             Request::Members { voters, learners } if is_leader && self.is_change_allowed => {
                 self.change_members(&voters, &learners)
             }
-            Request::Transfer { to } if is_leader => self.node.transfer_leader(to),
+            Request::Transfer { to } if is_leader && has(Feature::Transfers) => self.node.transfer_leader(to),
             Request::Snapshot => self.compact(io),
-            Request::FetchSnapshot if !self.writer.is_installing() => {
+            Request::FetchSnapshot if has(Feature::RequestSnapshot) && !self.writer.is_installing() => {
                 let applied = self.storage.borrow().applied;
                 self.node.request_snapshot(applied.max(1));
             }

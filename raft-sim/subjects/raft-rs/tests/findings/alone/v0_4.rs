@@ -55,6 +55,29 @@ fn a_node_that_applies_an_old_removal_again_commits_its_whole_log() {
     assert_eq!((raft.state, raft.raft_log.committed), (raft::StateRole::Follower, 4));
 }
 
+#[test]
+fn the_last_voter_is_never_elected_if_it_missed_the_commit_of_the_removal() {
+    let mut cluster = Cluster::new(2);
+    cluster.node(1).campaign().unwrap();
+    cluster.deliver(|_| true);
+
+    // The leader removes itself, and takes one more entry meanwhile. Node 2 gets the removal and nothing else.
+    let mut change = ConfChange::new();
+    (change.change_type, change.node_id) = (ConfChangeType::RemoveNode, 1);
+    cluster.node(1).propose_conf_change(Vec::new(), change).unwrap();
+    cluster.node(1).propose(Vec::new(), b"write".to_vec()).unwrap();
+    cluster.deliver(|message| message.from == 2 || message.index == 1);
+    assert_eq!(cluster.node(1).raft.prs().nodes(), [2]);
+
+    // Node 2 needs the vote of node 1, which has the longer log, and is no voter by that log.
+    for _ in 0..1_000 {
+        cluster.node(2).campaign().unwrap();
+        cluster.node(1).tick();
+        cluster.deliver(|_| true);
+        assert!((1..=2).all(|id| cluster.node(id).raft.state != raft::StateRole::Leader));
+    }
+}
+
 /// Nodes, counted from 1, that are all voters at first.
 struct Cluster {
     nodes: Vec<RawNode<MemStorage>>,

@@ -10,38 +10,33 @@ use raft_0_7 as raft;
 use shared::Cluster;
 
 #[test]
-fn without_pre_vote_a_removed_node_keeps_a_candidate_behind_in_terms() {
+fn without_pre_vote_and_check_quorum_a_leader_never_learns_of_the_higher_term_of_a_new_voter() {
     let mut cluster = Cluster::new(3, &[1, 2, 3], |_| {});
-    let mut change = |change_type, node_id, passes: &dyn Fn(&Message) -> bool| {
-        if cluster.node(1).raft.term == 0 {
-            cluster.node(1).campaign().unwrap();
-            cluster.deliver(passes);
-        }
+    let change = |cluster: &mut Cluster, change_type, node_id| {
         let change = ConfChange { change_type, node_id, ..ConfChange::default() };
         cluster.node(1).propose_conf_change(Vec::new(), change).unwrap();
-        cluster.deliver(passes);
+        cluster.deliver(|message| message.to != 3);
     };
-    // Node 3 does not learn that it is removed. Node 2 learns that it is removed, but not that it is added again.
-    change(RemoveNode, 3, &|message| message.to != 3);
-    change(RemoveNode, 2, &|message| message.to != 3);
-    change(AddNode, 2, &|_| false);
-    cluster.node(1).raft.become_follower(1, raft::INVALID_ID);
-    (0..3).for_each(|_| cluster.node(3).campaign().unwrap());
+    cluster.node(1).campaign().unwrap();
+    cluster.deliver(|_| true);
+    change(&mut cluster, RemoveNode, 3);
+    change(&mut cluster, RemoveNode, 2);
 
-    // Nodes 1 and 2 are all voters, and reach each other. Node 3 reaches only node 2, and campaigns as often as node 1.
-    let passes = |message: &Message| message.from == 2 || message.to == 2;
-    let mut tick = |ids: &[u64]| {
-        for id in ids {
-            cluster.node(*id).raft.set_randomized_election_timeout(10);
-            cluster.node(*id).tick();
-        }
-        let is_answered = cluster.deliver(passes).iter().any(|message| message.to == 1);
-        (is_answered, cluster.node(1).raft.state)
-    };
+    // Node 3 has not learned that it is removed. One request of it reaches node 2, and then it is shut down.
+    cluster.node(3).campaign().unwrap();
+    cluster.deliver(|message| message.to == 2);
+    change(&mut cluster, AddNode, 2);
+
+    // Node 2 ignores the leader for its lower term, and does not campaign, since it does not know that it is a voter.
+    let committed = cluster.node(1).raft.raft_log.committed;
+    cluster.node(1).propose(Vec::new(), b"write".to_vec()).unwrap();
     for _ in 0..1_000 {
-        assert!(matches!(tick(&[1, 2, 3]), (false, StateRole::Follower | StateRole::Candidate)));
+        (1..=2).for_each(|id| _ = cluster.node(id).tick());
+        assert!(cluster.deliver(|message| message.to != 3).iter().all(|message| message.from == 1));
     }
-    assert!((0..100).any(|_| tick(&[1, 2]) == (true, StateRole::Leader)), "it ends when node 3 stops");
+    let leader = &cluster.node(1).raft;
+    assert_eq!((leader.state, leader.term, leader.raft_log.committed), (StateRole::Leader, 1, committed));
+    assert_eq!(cluster.node(2).raft.term, 2);
 }
 
 #[test]
