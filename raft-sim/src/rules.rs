@@ -35,8 +35,6 @@ macro_rules! rules {
         pub(crate) struct Rules {
             $(pub(crate) $name: $rule,)+
             figures: Figures,
-            /// A breach that was found where the host could not stop.
-            deferred: Option<Breach>,
         }
 
         impl Rules {
@@ -90,21 +88,16 @@ impl Rules {
         scene: Scene<'_>,
         watch: &mut Watch,
     ) -> Result<(), Breach> {
-        if self.deferred.is_some() {
-            return self.deferred.take().map_or(Ok(()), Err);
-        }
         self.show(fact, scene, watch).map_err(|breach| match breach.node.or(fact.node()) {
             Some(node) => breach.at(node),
             None => breach,
         })
     }
 
-    /// The same, where the host can't stop. The next check returns the breach.
+    /// The same, where the host can't stop: no rule fails on such a fact. If a new one does, the panic fails the run.
     #[inline(always)]
     pub(crate) fn note(&mut self, fact: Fact<'_>, scene: Scene<'_>, watch: &mut Watch) {
-        if let Err(breach) = self.check(fact, scene, watch) {
-            self.deferred = Some(breach);
-        }
+        self.check(fact, scene, watch).expect("no rule fails on a fact that is only noted");
     }
 
     /// A client sends a command. Returns the number of the attempt, which travels with it.

@@ -1,6 +1,6 @@
 //! The rules of any Raft. They see the [facts](Fact) that a subject reports, and name no type of raft-core.
 //!
-//! A subject may report only some kinds of fact. A rule is then checked less, and never fails for that.
+//! A subject may report only some kinds of fact. [`Fact`] says which of them belong together.
 
 #![allow(clippy::wildcard_enum_match_arm, reason = "each rule needs a few kinds of fact")]
 

@@ -20,13 +20,13 @@ pub struct Capabilities {
 }
 
 impl Capabilities {
-    /// It takes [`Request::Members`](super::Request::Members). Some runs then have nodes that are no members at first.
+    /// It takes [`Request::Members`](super::Request::Members), and reports its role and its members. Some runs then have nodes that are no members at first.
     #[must_use]
     pub fn changes_members(self) -> Capabilities {
         Capabilities { changes_members: true, ..self }
     }
 
-    /// It takes [`Request::Transfer`](super::Request::Transfer).
+    /// It takes [`Request::Transfer`](super::Request::Transfer), and reports its role.
     #[must_use]
     pub fn transfers(self) -> Capabilities {
         Capabilities { transfers: true, ..self }
@@ -62,6 +62,11 @@ impl Capabilities {
             names.len()
         );
         Capabilities { messages: names.to_vec(), ..self }
+    }
+
+    /// Whether the operator must know the leader, and the members.
+    pub(super) fn needs(&self) -> (bool, bool) {
+        (self.transfers || self.changes_members, self.changes_members)
     }
 
     /// The number of a kind of message, for faults.

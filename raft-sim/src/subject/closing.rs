@@ -6,6 +6,7 @@
 
 use super::{Role, Subjects};
 use crate::clients::Clients;
+use crate::counts::Effect;
 use crate::env::{Condition, Env, Period};
 use crate::failure::{Breach, FailureKind};
 use crate::rules::raft::View;
@@ -96,7 +97,7 @@ impl Subjects<'_, '_> {
             }
             Stage::AskingAgain { since, roles: before } if is_done => {
                 let waiting = self.open.values().find(|open| open.since >= *since && roles == *before);
-                let Some(open) = waiting else { return Ok(true) };
+                let Some(open) = waiting else { return self.check_facts(env).map(|()| true) };
                 if env.now > open.since + REPLY_TIMEOUTS * timeout {
                     let (kind, waited) =
                         (if open.is_query { "query" } else { "command" }, env.now - open.since);
@@ -112,6 +113,20 @@ impl Subjects<'_, '_> {
             Stage::Asking | Stage::Calming | Stage::AskingAgain { .. } => {}
         }
         Ok(false)
+    }
+
+    /// The operator asks only a leader whose members it knows. Without these facts, a hunt would pass and have tested nothing.
+    fn check_facts(&self, env: &Env) -> Result<(), Breach> {
+        let (needs_leader, needs_members) = self.capabilities.needs();
+        let lacking = if needs_leader && env.counts.get(Effect::Elections) == 0 {
+            "Role"
+        } else if needs_members && self.view.nodes.iter().all(|node| node.members.is_none()) {
+            "Members"
+        } else {
+            return Ok(());
+        };
+        let what = format!("the subject reports no Fact::{lacking}, which its capabilities need");
+        Err(Breach::new(FailureKind::Gate, "facts", what))
     }
 
     /// Whether each member has applied all that a client was told of, as far as the subject reports that.

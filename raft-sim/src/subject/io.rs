@@ -191,7 +191,8 @@ impl Io<'_> {
         self.view.note(self.node, &fact);
     }
 
-    /// Performs disk operations in their order, and waits for them. The process gets no call for as long as they take.
+    /// Performs disk operations in their order, and waits for them. The process gets no call for as long as they take, but
+    /// what it sends in the present one is not delayed.
     ///
     /// A write has whole [sectors](crate::disk::SECTOR), and lies inside its file or at its end. Any other fails the run.
     ///

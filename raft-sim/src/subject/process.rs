@@ -27,10 +27,15 @@ use crate::trace::What;
 use crate::workload::Ask;
 use crate::world::{Findings, Hosts};
 
+/// A timer is looked at again after so many election timeouts. So an idle cluster does not jump to the end of time.
+const TIMER_TIMEOUTS_MAX: u64 = 4;
+/// A process may catch up on so many ticks in a row after a pause. More than this is a loop.
+const OVERDUE_MAX: u32 = 10_000;
+
 /// The processes of a subject, and what is known of them.
 pub(crate) struct Subjects<'a, 's> {
     start: &'a Start<'s>,
-    capabilities: &'a Capabilities,
+    pub(super) capabilities: &'a Capabilities,
     desk: Rc<Desk<Kv>>,
     /// By node.
     pub(super) processes: Vec<Option<Process<'s>>>,
@@ -52,6 +57,8 @@ pub(super) struct Process<'s> {
     port: Port,
     /// When the event of its timer is due.
     timer_at: Option<u64>,
+    /// How often in a row its timer was due again at once.
+    overdue: u32,
 }
 
 /// A request that a process has got.
@@ -145,7 +152,8 @@ impl<'a, 's> Subjects<'a, 's> {
     fn arm_timer(&mut self, env: &mut Env, node: usize) {
         let Some(process) = &mut self.processes[node] else { return };
         let machine = &env.machines[node];
-        let at = process.port.timer.map(|due| machine.clock.when(due).max(env.now + 1));
+        let latest = env.now + TIMER_TIMEOUTS_MAX * env.setup.settings.election_timeout;
+        let at = process.port.timer.map(|due| machine.clock.when(due).clamp(env.now + 1, latest));
         if let Some(at) = at.filter(|at| process.timer_at.is_none_or(|planned| *at < planned)) {
             process.timer_at = Some(at);
             env.plan(at, Event::Tick { node: node as u8, generation: machine.generation });
@@ -161,7 +169,15 @@ impl<'a, 's> Subjects<'a, 's> {
         if process.timer_at.is_some() {
             Ok(())
         } else if process.port.timer.take_if(|due| *due <= shown).is_some() {
-            self.call(env, clients, node, |subject, io| subject.handle_timer(io))
+            self.call(env, clients, node, |subject, io| subject.handle_timer(io))?;
+            let Some(process) = &mut self.processes[node] else { return Ok(()) };
+            process.overdue =
+                if process.port.timer.is_some_and(|due| due <= shown) { process.overdue + 1 } else { 0 };
+            if process.overdue < OVERDUE_MAX {
+                return Ok(());
+            }
+            let what = format!("n{} sets its timer to a time that is over, again and again", node + 1);
+            Err(Breach::new(FailureKind::Liveness, "busy-loop", what).at(node))
         } else {
             self.arm_timer(env, node);
             Ok(())
@@ -278,7 +294,8 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
         }
         env.counts.add_many(Effect::Restarts, (env.machines[node].generation > 0).into());
         env.record(Some(node), || What::Started { torn: 0, damaged: None });
-        self.processes[node] = Some(Process { subject: None, port: Port::new(env, node), timer_at: None });
+        self.processes[node] =
+            Some(Process { subject: None, port: Port::new(env, node), timer_at: None, overdue: 0 });
         let (start, mut refusal) = (self.start, None);
         self.run(env, clients, node, |subject, io| match start(io) {
             Ok(started) => *subject = Some(started),

@@ -43,7 +43,7 @@ impl Wal {
     }
 
     /// The operations that add a record and sync it, for [`Io::perform`] or [`Io::submit`]. They must be done before those of the next
-    /// record begin.
+    /// record begin. If they fail, end the process: later records would be lost.
     #[must_use]
     pub fn append(&mut self, record: &[u8]) -> Vec<DiskOp> {
         let body = [&(record.len() as u64).to_le_bytes(), record].concat();

@@ -117,7 +117,7 @@ impl<'s> Hunt<'s> {
     /// Runs the seeds on all processors, and prints one line that says what was run. A subject does not report the snapshots that it takes.
     ///
     /// # Panics
-    /// If a run fails, or differs from a second one of the same seed. The message has the failure, the smallest run that fails in the same
+    /// If a run fails, or the first seed gives another run when it is repeated. The message has the failure, the smallest run that fails in the same
     /// way, its page, and the command that repeats it.
     pub fn run(&self) -> Summary {
         if let Some((file, plan)) = settings::replay() {

@@ -19,6 +19,7 @@ enum Mistake {
     RepliesAnything,
     RefusesToStart,
     Loops,
+    Spins,
 }
 
 /// A cluster of one node.
@@ -32,7 +33,9 @@ struct Alone {
 impl Subject for Alone {
     fn handle_datagram(&mut self, _: &mut Io<'_>, _: &[u8]) {}
 
-    fn handle_timer(&mut self, _: &mut Io<'_>) {}
+    fn handle_timer(&mut self, io: &mut Io<'_>) {
+        io.set_timer(io.now());
+    }
 
     fn handle_request(&mut self, io: &mut Io<'_>, request: Request) {
         if let Request::Query { id, bytes } = &request {
@@ -68,6 +71,7 @@ fn hunt(mistake: Mistake) -> Hunt<'static> {
         if mistake == Mistake::RefusesToStart && !commands.is_empty() {
             return Err("the file is not empty".into());
         }
+        io.set_timer(if mistake == Mistake::Spins { 0 } else { u64::MAX });
         let mut store = Store::default();
         (1..).zip(&commands).for_each(|(index, command)| _ = store.apply(index, command));
         Ok(Alone { mistake, wal, store, last: commands.len() as u64 })
@@ -107,6 +111,7 @@ fn each_mistake_is_found() {
         (Mistake::RepliesAnything, &["outcome"]),
         (Mistake::RefusesToStart, &["recovery-refused"]),
         (Mistake::Loops, &["busy-loop"]),
+        (Mistake::Spins, &["busy-loop"]),
     ] {
         let failure = hunt(mistake).first_failure().and_then(|report| report.failure);
         assert!(failure.as_ref().is_some_and(|it| rules.contains(&&*it.oracle)), "{mistake:?}: {failure:?}");
@@ -152,4 +157,13 @@ fn the_plans_of_subjects_are_valid() {
         let hunt = Hunt::new(capabilities, |_| Err::<Alone, _>("never started".into()));
         (0..300).for_each(|seed| assert_eq!(hunt.plan(seed).validate(), Ok(()), "seed {seed}"));
     }
+}
+
+#[test]
+fn a_capability_without_its_facts_proves_nothing() {
+    let hunt = Hunt::new(Capabilities::default().transfers(), |io| {
+        Ok(Alone { mistake: Mistake::None, wal: Wal::open(io)?.0, store: Store::default(), last: 0 })
+    });
+    let hunt = hunt.nodes(1).events(1_000).faults(raft_sim::Faults::None);
+    assert_eq!(hunt.replay(&hunt.plan(0)).failure.unwrap().kind, FailureKind::Gate);
 }

@@ -33,6 +33,14 @@ impl Rule for Committed {
                 node,
                 &format!("replaces entry {index}, which it has committed"),
             ),
+            Fact::Restored { index, term }
+                if self.0.get(&index).is_some_and(|(entry, _)| entry.term != term) =>
+            {
+                let does = format!(
+                    "restores a snapshot through entry {index} of term {term}, and another entry was committed"
+                );
+                broken("committed-never-lost", node, &does)
+            }
             // By log matching, the last such entry stands for all.
             Fact::Role { role: Role::Leader, term } if own.last() > 0 => {
                 match self.0.iter().rfind(|(_, (_, committed_in))| *committed_in < term) {

@@ -4,8 +4,11 @@ use crate::trace::Role;
 
 /// Something that has happened in a process, in the terms of the Raft paper. Nodes are counted from 1.
 ///
-/// Each kind is optional. Without any, the answers of the clients and progress are still judged; with more, a failure shows sooner, and its
-/// page shows more. Report the facts of one step in the order of this list. One that repeats what is known costs nothing.
+/// Without any fact, the answers of the clients and progress are still judged; with more, a failure shows sooner, and its page shows more.
+/// Begin with `Role`: the rules for all others need it. A subject that has snapshots and reports `Appended` or `Applied` must report
+/// `Restored` too.
+///
+/// Report the facts of one step in the order of this list. `Role`, `Restored`, `Appended`, `Committed` and `Members` may repeat what is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fact<'a> {

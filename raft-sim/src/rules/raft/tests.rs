@@ -46,7 +46,11 @@ const COMMITS: Fact<'_> = Fact::Committed { through: 2 };
 
 #[test]
 fn each_rule_fires() {
-    let cases: [(&str, &[(usize, Fact<'_>)]); 15] = [
+    let cases: [(&str, &[(usize, Fact<'_>)]); 16] = [
+        (
+            "committed-never-lost",
+            &[(0, entry(2, 1, "")), (0, COMMITS), (1, Fact::Restored { index: 2, term: 2 })],
+        ),
         ("election-safety", &[(0, leads(2)), (1, leads(2))]),
         ("vote-once", &[(0, VOTES), (0, Fact::Voted { term: 2, candidate: 2 })]),
         ("vote-durable", &[(0, VOTES), (0, starts(2, None, 0))]),

@@ -88,7 +88,7 @@ impl View {
         let own = &self.nodes[node];
         match *fact {
             Fact::Role { role, term } => (own.role, own.term) == (role, term),
-            Fact::Restored { index, .. } => index == 0,
+            Fact::Restored { index, .. } => index == own.restored,
             Fact::Appended { index, term, content } => {
                 own.log.get(&index) == Some(&Entry::new(term, content))
             }
