@@ -126,7 +126,7 @@ impl<'s> Hunt<'s> {
         let seeds = settings::seeds(&self.seeds);
         let (summary, found) = self.run_seeds(seeds.clone());
         let plan = found.as_ref().map_or_else(|| self.plan(seeds.start), RunReport::plan);
-        let run = |plan: &Plan, options| quietly(|| self.run_plan(plan, &options));
+        let run = |plan: &Plan, options| self.run_candidate(plan, options);
         let mut report = found.unwrap_or_else(|| run(&plan, RunOptions::default()));
         report.compare(&run(&plan, RunOptions::default()));
         assert!(report.failure.is_none(), "{}", failed::describe(&report, &run, &|_, _| None, None));
@@ -157,7 +157,15 @@ impl<'s> Hunt<'s> {
     /// Makes a plan smaller until nothing more can be removed, or `is_over` says that it is enough. None if the plan does not fail.
     #[must_use]
     pub fn shrink(&self, plan: &Plan, is_over: &dyn Fn() -> bool) -> Option<Shrunk> {
-        shrink_with(&|plan, options| quietly(|| self.run_plan(plan, &options)), plan, is_over, &mut |_| {})
+        shrink_with(&|plan, options| self.run_candidate(plan, options), plan, is_over, &mut |_| {})
+    }
+
+    /// Runs a plan of the shrinker. A subject need not work with more nodes than it has asked for, so such a run is cut off at once.
+    fn run_candidate(&self, plan: &Plan, mut options: RunOptions) -> RunReport {
+        if self.wishes.voters.is_some_and(|most| plan.setup.voters > most) {
+            options.events_max = Some(0);
+        }
+        quietly(|| self.run_plan(plan, &options))
     }
 
     fn run_seeds(&self, seeds: Range<u64>) -> (Summary, Option<RunReport>) {
