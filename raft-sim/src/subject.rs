@@ -19,7 +19,7 @@ use std::error::Error;
 pub use raft_core::journal::DiskOp;
 
 pub use crate::rules::raft::Fact;
-pub use crate::trace::Role;
+use crate::trace::Role;
 pub use capabilities::Capabilities;
 pub use io::{DiskFailed, Io};
 pub(crate) use process::Subjects;

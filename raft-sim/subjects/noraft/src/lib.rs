@@ -9,8 +9,9 @@ use noraft::{
     Action, ClusterConfig, Log, LogEntries, LogEntry, LogIndex, LogPosition, Message, Node, NodeId, Term,
 };
 use raft_sim::Hunt;
-use raft_sim::subject::{Capabilities, Fact, Io, Reply, Request, Role, Store, Subject, Wal};
+use raft_sim::subject::{Capabilities, Fact, Io, Reply, Request, Store, Subject, Wal};
 use raft_sim::trace::Facts;
+use raft_sim::trace::Role;
 use serde::{Deserialize, Serialize};
 
 /// The most entries in one message.

@@ -12,8 +12,9 @@ use raft_core::{
     ClusterId, Configuration, Epoch, Identity, Incarnation, Instant, Member, NodeId, RoleName, Span, wire,
 };
 use raft_sim::Hunt;
-use raft_sim::subject::{Capabilities, DiskFailed, Fact, Io, Reply, Request, Role, Store, Subject};
+use raft_sim::subject::{Capabilities, DiskFailed, Fact, Io, Reply, Request, Store, Subject};
 use raft_sim::trace::Facts;
+use raft_sim::trace::Role;
 
 /// This file says that a directory is initialised.
 const READY: &str = "ready";

@@ -12,7 +12,8 @@ use std::mem::take;
 use std::rc::Rc;
 
 use raft_0_7::eraftpb::Entry;
-use raft_sim::subject::{DiskFailed, Fact, Io, Reply, Request, Role, Subject, Wal};
+use raft_sim::subject::{DiskFailed, Fact, Io, Reply, Request, Subject, Wal};
+use raft_sim::trace::Role;
 
 use crate::library::{self, ELECTION_TICKS, Node, Options, Shared, Status, decode, encode};
 use crate::storage::{Record, Storage};

@@ -12,7 +12,7 @@ use std::error::Error;
 use std::rc::Rc;
 
 use raft_0_7::eraftpb::{ConfChangeV2, ConfState, Entry, HardState, Message, Snapshot};
-use raft_sim::subject::Role;
+use raft_sim::trace::Role;
 
 use crate::Version;
 use crate::storage::Storage;

@@ -1,7 +1,8 @@
 //! The state machine applies committed entries, and answers commands and reads.
 
 use raft_0_7::eraftpb::{Entry, EntryType};
-use raft_sim::subject::{Fact, Io, Reply, Role};
+use raft_sim::subject::{Fact, Io, Reply};
+use raft_sim::trace::Role;
 
 use super::{Host, id_of, members};
 use crate::library::encode;

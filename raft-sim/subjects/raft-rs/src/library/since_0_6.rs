@@ -5,7 +5,7 @@ use std::ops::Range;
 use raft::eraftpb as own;
 use raft::{Config, RaftState, RawNode, Result, SnapshotStatus, StateRole, StorageError};
 use raft_0_7::eraftpb::{ConfChangeV2, ConfState, Entry, Message};
-use raft_sim::subject::Role;
+use raft_sim::trace::Role;
 
 use super::raft;
 use crate::library::{

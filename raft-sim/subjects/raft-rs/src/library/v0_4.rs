@@ -4,7 +4,7 @@ use raft::eraftpb as own;
 use raft::{Config, RaftState, RawNode, Result, SnapshotStatus, StateRole, StorageError};
 use raft_0_4 as raft;
 use raft_0_7::eraftpb::{ConfChangeV2, ConfState, Entry, Message};
-use raft_sim::subject::Role;
+use raft_sim::trace::Role;
 
 use super::{ELECTION_TICKS, Node, Options, Reader, Ready, Shared, Status, convert, convert_all, decode};
 
