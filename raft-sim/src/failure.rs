@@ -88,6 +88,52 @@ pub(crate) struct Breach {
     pub(crate) what: String,
     /// The node that broke it, counted from 0; none if the rule is about the whole cluster.
     pub(crate) node: Option<usize>,
+    /// What the node did, if one act broke the rule.
+    pub(crate) act: Option<Box<Act>>,
+}
+
+/// The node at which a run failed: see [`RunReport::culprit`](crate::run::RunReport::culprit).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Culprit {
+    /// The node, counted from 1.
+    pub node: u8,
+    /// What it did. None if the rule is about a span of time, or about something that the node did not do.
+    pub act: Option<Act>,
+}
+
+/// What a node did when it broke a rule.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Act {
+    /// Its kind, such as `sent`, `received`, `applied`, `recovered` or `role`.
+    pub name: &'static str,
+    /// The kind of the message that it sent or received.
+    pub message: Option<&'static str>,
+    /// The other node, counted from 1: that of the message or the vote, or the one that it contradicts.
+    pub other: Option<u64>,
+    /// The term.
+    pub term: Option<u64>,
+    /// The entry that it is about.
+    pub index: Option<u64>,
+}
+
+impl Act {
+    pub(crate) fn new(name: &'static str) -> Act {
+        Act { name, ..Act::default() }
+    }
+
+    pub(crate) fn other(self, other: u64) -> Act {
+        Act { other: Some(other), ..self }
+    }
+
+    pub(crate) fn term(self, term: u64) -> Act {
+        Act { term: Some(term), ..self }
+    }
+
+    pub(crate) fn index(self, index: u64) -> Act {
+        Act { index: Some(index), ..self }
+    }
 }
 
 impl Breach {
@@ -100,6 +146,15 @@ impl Breach {
         Breach { node: Some(node), ..self }
     }
 
+    /// The same, with what that node did.
+    pub(crate) fn by(self, act: Act) -> Breach {
+        Breach { act: Some(Box::new(act)), ..self }
+    }
+
+    pub(crate) fn culprit(&self) -> Option<Culprit> {
+        Some(Culprit { node: self.node? as u8 + 1, act: self.act.as_deref().copied() })
+    }
+
     /// What a report says of it.
     pub(crate) fn into_failure(self) -> Failure {
         Failure { kind: self.kind, oracle: self.oracle, what: self.what }
@@ -108,7 +163,7 @@ impl Breach {
 
 impl From<Failure> for Breach {
     fn from(Failure { kind, oracle, what }: Failure) -> Breach {
-        Breach { kind, oracle, what, node: None }
+        Breach { kind, oracle, what, node: None, act: None }
     }
 }
 
@@ -118,9 +173,9 @@ impl From<oracle::Failure> for Breach {
     }
 }
 
-/// Makes the failure of an oracle a breach of this node.
-pub(crate) fn blame(node: usize) -> impl Fn(oracle::Failure) -> Breach {
-    move |failure| Breach::from(failure).at(node)
+/// Makes the failure of an oracle a breach by an act of this node. The act is described only then.
+pub(crate) fn blame(node: usize, act: impl FnOnce() -> Act) -> impl FnOnce(oracle::Failure) -> Breach {
+    move |failure| Breach::from(failure).at(node).by(act())
 }
 
 /// The words of a panic.

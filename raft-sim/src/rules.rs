@@ -50,6 +50,9 @@ macro_rules! rules {
 
 // If one fact breaks several rules, the first one is reported. In brackets: the rules whose state it reads.
 rules! {
+    busy_loops: progress::busy_loop::BusyLoops,
+    damage: replica::damage::Damage,
+    foundings: replica::epoch::Foundings,
     headway: progress::headway::Headways,
     answers: progress::answers::Answers,
     rounds: progress::rounds::RoundAnswers,
@@ -88,10 +91,7 @@ impl Rules {
         scene: Scene<'_>,
         watch: &mut Watch,
     ) -> Result<(), Breach> {
-        self.show(fact, scene, watch).map_err(|breach| match breach.node.or(fact.node()) {
-            Some(node) => breach.at(node),
-            None => breach,
-        })
+        self.show(fact, scene, watch).map_err(|breach| attribute(breach, fact))
     }
 
     /// The same, where the host can't stop: no rule fails on such a fact. If a new one does, the panic fails the run.
@@ -114,4 +114,13 @@ impl Rules {
     pub(crate) fn into_figures(self) -> Figures {
         self.figures
     }
+}
+
+/// Adds the node of a fact and its act to the breach that the fact has shown.
+#[cold]
+fn attribute(breach: Breach, fact: Fact<'_>) -> Breach {
+    let Some(node) = fact.node().filter(|node| breach.node.is_none_or(|named| named == *node)) else {
+        return breach;
+    };
+    Breach { act: fact.act().map(Box::new), ..breach.at(node) }
 }

@@ -11,7 +11,7 @@ use crate::choices::{Choices, Decisions};
 use crate::counts::{Counts, Effect};
 use crate::env::Env;
 use crate::erased::{AnyWorkload, Desk, Program};
-use crate::failure::{Breach, Failure, FailureKind};
+use crate::failure::{Breach, Culprit, Failure, FailureKind};
 use crate::kv::Kv;
 use crate::machine::Machine;
 use crate::marks::Marks;
@@ -222,7 +222,7 @@ pub(crate) fn run_worlds<'s, H: Hosts<'s>>(
 fn run_life<'s, H: Hosts<'s>>(mut world: World<'s, H>, events_max: u64, report: &mut RunReport) -> Choices {
     world.env.fingerprint = Fingerprint(report.fingerprint);
     let breach = world.run_until(events_max.saturating_add(1)).err();
-    world.env.trace.culprit = breach.as_ref().and_then(|breach| breach.node);
+    world.env.trace.culprit = breach.as_ref().and_then(Breach::culprit);
     let failure = breach.map(Breach::into_failure);
     let World { mut env, clients, hosts, .. } = world;
     if let Some(failure) = &failure {
@@ -283,6 +283,12 @@ impl RunReport {
         Plan { setup: self.setup.clone(), deployment: self.trace.deployment.clone() }
     }
 
+    /// The node at which the run failed, and what it did. None if nothing failed, or a rule about the whole cluster.
+    #[must_use]
+    pub fn culprit(&self) -> Option<Culprit> {
+        self.failure.as_ref().and(self.trace.culprit)
+    }
+
     /// A line that names the additions that were on; empty if there were none.
     pub(crate) fn deployment_line(&self) -> String {
         let parts = self.trace.deployment.parts();
@@ -301,6 +307,7 @@ impl RunReport {
         );
         let failure = Failure::new(FailureKind::Nondeterminism, "repeatable-run", what);
         self.failure = Some(FailureReport::of(failure, self.events, self.virtual_time));
+        self.trace.culprit = None;
     }
 
     /// One line with the failure and the command that runs the seed again; none if nothing failed.
@@ -353,6 +360,8 @@ impl RunReport {
                 "what": failure.what,
                 "event": failure.event,
                 "time": failure.time,
+                "node": self.culprit().map(|culprit| culprit.node),
+                "act": self.culprit().and_then(|culprit| culprit.act),
             })
         });
         let counts: BTreeMap<_, _> = self.counts.to_map();

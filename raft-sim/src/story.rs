@@ -57,7 +57,7 @@ impl<'a> Story<'a> {
     fn file_of(&self, rule: &Rule) -> &'static str {
         match rule.file.split('/').next().filter(|_| self.trace.is_of_subject) {
             Some("oracle") => "rules/raft.rs",
-            Some("rules" | "replicas") => "subject.rs",
+            Some("rules") => "subject.rs",
             Some(_) | None => rule.file,
         }
     }

@@ -13,6 +13,7 @@ mod words;
 
 use raft_core::Raft;
 
+use crate::failure::Culprit;
 use crate::swarm::Deployment;
 
 pub use crate::compat::trace::header;
@@ -55,8 +56,8 @@ pub struct Trace {
     pub(crate) is_of_subject: bool,
     /// The deployment of the whole run, recorded or not. It is kept here because a report is frozen, and has no private field.
     pub(crate) deployment: Deployment,
-    /// The node that broke a rule, counted from 0, if the run failed at one node. It is kept here for the same reason.
-    pub(crate) culprit: Option<usize>,
+    /// The node that broke a rule, if the run failed at one node. It is kept here for the same reason.
+    pub(crate) culprit: Option<Culprit>,
 }
 
 impl Trace {

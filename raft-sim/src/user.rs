@@ -336,7 +336,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         );
         quietly(|| {
             why::search(first, failure, FUTURES, &|moment, mut futures| {
-                moment.failing(failure, report.trace.culprit, &mut futures, is_over)
+                moment.failing(failure, report.culprit().map(|it| it.node), &mut futures, is_over)
             })
         })
         .ok()

@@ -207,7 +207,7 @@ impl<'s> Moment<'s> {
     pub(crate) fn failing(
         &self,
         failure: &FailureReport,
-        node: Option<usize>,
+        node: Option<u8>,
         futures: &mut dyn Iterator<Item = u64>,
         is_over: &dyn Fn() -> bool,
     ) -> Option<u64> {
@@ -225,7 +225,8 @@ impl<'s> Moment<'s> {
             }
             let found = moment.go_on(end);
             found.is_some_and(|it| {
-                (wanted(it.kind, &it.oracle, &it.what), culprit(&it.oracle, it.node)) == same
+                (wanted(it.kind, &it.oracle, &it.what), culprit(&it.oracle, it.culprit().map(|it| it.node)))
+                    == same
             })
         };
         futures.map(|future| (!is_over()).then(|| u64::from(fails(future)))).sum()
@@ -234,7 +235,7 @@ impl<'s> Moment<'s> {
 
 /// The node that tells a failure from others. The same mistake of another node is another failure, with a cause of its own. The rules
 /// that need calm are about the whole cluster: it is chance which node shows such a failure first.
-fn culprit(oracle: &str, node: Option<usize>) -> Option<usize> {
+fn culprit(oracle: &str, node: Option<u8>) -> Option<u8> {
     node.filter(|_| !NEED_CALM.contains(&oracle))
 }
 
@@ -263,7 +264,7 @@ pub fn why_plan(
     is_over: &(dyn Fn() -> bool + Sync),
 ) -> Result<Why, NoAnswer> {
     let report = run_plan(plan, &RunOptions::default());
-    let (failure, node) = (report.failure.ok_or(NoAnswer::Passes)?, report.trace.culprit);
+    let (failure, node) = (report.failure.ok_or(NoAnswer::Passes)?, report.trace.culprit.map(|it| it.node));
     let (futures, jobs, failure) = (futures.max(1), jobs.max(1), &failure);
     std::thread::scope(|scope| {
         // A world stays on its thread, so each thread runs to the moments by itself.

@@ -21,12 +21,11 @@ mod lost_leader;
 mod lost_quorum;
 mod succession;
 
-use super::Host;
-use super::faults::capacity;
 use super::faults::operator::REGROWTH;
+use super::faults::{Host, capacity};
 use crate::choices::Choices;
 use crate::cluster::phase::{Leadership, Phase, Stage};
-use crate::failure::{Breach, blame};
+use crate::failure::Breach;
 use crate::rules::fact::Fact;
 use crate::rules::progress::bad_link::Verdict;
 use crate::rules::progress::elections::check_outsiders;
@@ -67,22 +66,22 @@ impl Stages {
 ///
 /// # Errors
 /// The time is up, or the core did not stay as it was.
-pub(super) fn advance_closing(host: &mut Host<'_, '_>) -> Result<bool, Breach> {
-    let Phase::Closing { core, stage, since, mut converged } = host.cluster.phase else {
+pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> Result<bool, Breach> {
+    let Phase::Closing { core, stage, since, mut converged } = host.cluster().phase else {
         return Ok(false);
     };
-    let members = host.cluster.members_of(core);
+    let members = host.cluster().members_of(core);
     host.note_advice();
     advice::follow_advice(host, core)?;
     host.retry_snapshots()?;
     if capacity::enlarge_disks(host) {
         // The fault has lasted until now.
-        host.cluster.phase = Phase::Closing {
+        host.enter(Phase::Closing {
             core,
             stage: Stage::Resting { deadline: host.scene().bound() },
             since,
             converged,
-        };
+        });
         return Ok(false);
     }
     host.check(Fact::Looked { members, since })?;
@@ -108,9 +107,10 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>) -> Result<bool, Breach> {
                     converged.get_or_insert(host.env.now);
                     let from = host.env.now
                         + CALM_TIMEOUTS * (host.scene().longest_timeout() + host.env.round_trip());
-                    if growth::begin_growth(host, core)? {
+                    if growth::begin_growth(host, &mut stages.growth, core)? {
                         Stage::Asking { deadline: host.scene().bound() }
-                    } else if catching_up::begin_catching_up(host, members, leader)? {
+                    } else if catching_up::begin_catching_up(host, &mut stages.catching_up, members, leader)?
+                    {
                         Stage::Loaded
                     } else {
                         Stage::Calming { from, deadline: from + host.scene().bound() - host.env.now }
@@ -118,7 +118,7 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>) -> Result<bool, Breach> {
                 }
             }
         }
-        Stage::Loaded if catching_up::has_caught_up(host, members)? => {
+        Stage::Loaded if catching_up::has_caught_up(host, &mut stages.catching_up, members)? => {
             Stage::Asking { deadline: host.scene().bound() }
         }
         Stage::Loaded => return Ok(false),
@@ -127,7 +127,7 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>) -> Result<bool, Breach> {
             Some(_) if host.env.now < from => return Ok(false),
             // Nothing more can be said before a voter with a higher priority leads.
             Some(Leadership { leader, .. })
-                if host.rules.priority.claims_are_rare(host.scene(), members, leader) =>
+                if host.rules().priority.claims_are_rare(host.scene(), members, leader) =>
             {
                 return Ok(true);
             }
@@ -142,11 +142,11 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>) -> Result<bool, Breach> {
                 return Ok(false);
             }
             // It lost leaderships meanwhile, as with disks that are too slow for elections.
-            _ if host.rules.priority.claims_are_rare(host.scene(), members, before.leader) => {
+            _ if host.rules().priority.claims_are_rare(host.scene(), members, before.leader) => {
                 return Ok(true);
             }
             _ if host
-                .rules
+                .rules()
                 .priority
                 .claims_within(host.scene(), members, before.leader)
                 .is_some_and(|within| host.env.now > from + within) =>
@@ -165,21 +165,21 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>) -> Result<bool, Breach> {
             if !is_same {
                 return Err(not_stayed(host.scene(), core, leadership));
             }
-            if host.env.now < until || host.rules.quiescence.is_falling_quiet(host.scene(), core, until)? {
+            if host.env.now < until || host.rules().quiescence.is_falling_quiet(host.scene(), core, until)? {
                 return Ok(false);
             }
-            if let Some(bad) = bad_link::begin_bad_link(host, members, leadership) {
-                host.cluster.phase = Phase::Closing { core, stage: Stage::BadLink(bad), since, converged };
+            if let Some(bad) = bad_link::begin_bad_link(host, &mut stages.bad_link, members, leadership) {
+                host.enter(Phase::Closing { core, stage: Stage::BadLink(bad), since, converged });
                 return Ok(false);
             }
             if let Some(core) = lost_leader::lose_leader(host, core, leadership)? {
                 let stage = Stage::Asking { deadline: host.scene().bound() };
-                host.cluster.phase = Phase::Closing { core, stage, since, converged };
+                host.enter(Phase::Closing { core, stage, since, converged });
                 host.clients.wake(host.env);
                 return Ok(false);
             }
             if let Some(stage) = lost_quorum::lose_quorum(host, members, leadership)? {
-                host.cluster.phase = Phase::Closing { core, stage, since, converged };
+                host.enter(Phase::Closing { core, stage, since, converged });
                 host.clients.wake(host.env);
                 return Ok(false);
             }
@@ -191,7 +191,7 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>) -> Result<bool, Breach> {
         Stage::BadLink(bad) => match bad_link::keep_bad_link(host, members, bad)? {
             Verdict::Lasts => return Ok(false),
             Verdict::Mended(bad) => {
-                host.cluster.phase = Phase::Closing { core, stage: Stage::BadLink(bad), since, converged };
+                host.enter(Phase::Closing { core, stage: Stage::BadLink(bad), since, converged });
                 return Ok(false);
             }
             Verdict::Excused => {
@@ -205,7 +205,7 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>) -> Result<bool, Breach> {
         },
         Stage::HandingOver(succession) => return succession::has_succeeded(host, members, succession),
     };
-    host.cluster.phase = Phase::Closing { core, stage: next, since, converged };
+    host.enter(Phase::Closing { core, stage: next, since, converged });
     match next {
         Stage::Resting { .. } | Stage::Loaded => {}
         Stage::Asking { .. } => host.clients.wake(host.env),
@@ -222,7 +222,7 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>) -> Result<bool, Breach> {
 
 /// The stage after the links are calm: the leader stays, or hands over to a voter with a higher priority.
 fn prefer_or_stay(host: &Host<'_, '_>, members: u16, leadership: Leadership) -> Stage {
-    match host.rules.priority.claims_within(host.scene(), members, leadership.leader) {
+    match host.rules().priority.claims_within(host.scene(), members, leadership.leader) {
         Some(_) => Stage::Preferring { leadership, from: host.env.now },
         None => {
             let until = host.env.now + STAY_TIMEOUTS * host.scene().longest_timeout();
@@ -234,23 +234,11 @@ fn prefer_or_stay(host: &Host<'_, '_>, members: u16, leadership: Leadership) -> 
 /// Goes back to the second stage.
 fn ask_again(host: &mut Host<'_, '_>, core: u16, since: u64) {
     let stage = Stage::Asking { deadline: host.scene().bound() };
-    host.cluster.phase = Phase::Closing { core, stage, since, converged: None };
-}
-
-/// The final checks of a run.
-///
-/// # Errors
-/// An oracle or a rule failed.
-pub(super) fn finish(host: &mut Host<'_, '_>) -> Result<(), Breach> {
-    host.cluster.oracles.survey()?;
-    for (node, machine) in host.env.machines.iter().enumerate() {
-        host.cluster.oracles.finish_node(node, &machine.disk).map_err(blame(node))?;
-    }
-    host.check(Fact::Finished)
+    host.enter(Phase::Closing { core, stage, since, converged: None });
 }
 
 /// The leader of the core, if the whole core follows it, and neither the core nor its operator has anything left to do.
 fn settled_leadership(host: &Host<'_, '_>, core: u16) -> Option<Leadership> {
     let is_growing = host.faults.operator.wants(REGROWTH);
-    if is_growing { None } else { liveness::converged(host.scene(), &host.rules.office, core) }
+    if is_growing { None } else { liveness::converged(host.scene(), &host.rules().office, core) }
 }

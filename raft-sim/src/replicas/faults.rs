@@ -1,7 +1,7 @@
 //! The faults that only a replica can have, and its operator. Those of any subject are in [`crate::faults`].
 //!
-//! A fault is a file. Its function `handle` gets each [`Cue`], and acts through the [`Host`]. The host may give further cues meanwhile,
-//! so a fault reaches its state through the host too. Where the host needs an answer, it calls a function of the fault.
+//! A fault is a file. Its function `handle` gets each [`Cue`]. It acts on the environment, and asks the [`Host`] for what a program around
+//! a replica could do. It can read the cluster, and can't write it.
 
 #![allow(clippy::wildcard_enum_match_arm, reason = "each fault needs a few cues of many")]
 
@@ -32,20 +32,17 @@ pub(super) mod twin;
 pub(super) mod versions;
 pub(super) mod wipe;
 
-use raft_core::Term;
-use raft_core::message::Envelope;
+use raft_core::journal::DiskOp;
+use raft_core::message::Message;
 
-use super::Host;
+use super::host::{self, Cue, Hooks};
 use crate::choices::Choices;
-use crate::env::Event;
 use crate::failure::Breach;
-use crate::schedule::FaultKind;
 use crate::swarm::Deployment;
 use capacity::Capacity;
 use divergence::Divergences;
 use foreign::Foreign;
 use forgotten::Forgotten;
-use further::FurtherFaults;
 use late_news::LateNews;
 use load::Load;
 use old_answers::OldAnswers;
@@ -54,34 +51,9 @@ use racing::Racing;
 use set_back::SetBacks;
 use slow_clock::SlowClock;
 use tails::Tails;
-use twin::Twins;
 
-/// A moment at which a fault may act.
-#[derive(Clone, Copy)]
-pub(super) enum Cue<'a> {
-    /// Before the first event.
-    Deployed,
-    /// A fault of the schedule begins. `number` is its place there.
-    Begins { what: &'a FaultKind, number: u32, duration: u64, until: u64 },
-    /// An event that a fault has planned.
-    Due(Event),
-    /// Now and then in the chaos.
-    Looked,
-    /// A process runs.
-    Started { node: usize },
-    /// A process has sent a message.
-    Sent { node: usize, envelope: &'a Envelope },
-    /// A message of a present member reaches a process, which has not handled it yet.
-    Arrives { from: usize, to: usize, envelope: &'a Envelope },
-    /// A process asks for votes, or leads.
-    Stands { node: usize, leads: bool },
-    /// A process that did not lead was elected.
-    Elected { node: usize, term: Term },
-    /// A leader has a new configuration.
-    Configured { leader: usize },
-    /// A process has taken a snapshot.
-    SnapshotTaken { node: usize },
-}
+/// The host with these faults.
+pub(super) type Host<'a, 's> = host::Host<'a, 's, Faults<'s>>;
 
 /// The state of each fault that has one. Its fields are private to the file of the fault.
 #[derive(Clone, Debug)]
@@ -90,7 +62,6 @@ pub(super) struct Faults<'s> {
     pub(super) divergence: Divergences,
     pub(super) foreign: Foreign,
     pub(super) forgotten: Forgotten,
-    pub(super) further: FurtherFaults,
     pub(super) late_news: LateNews,
     pub(super) load: Load<'s>,
     pub(super) old_answers: OldAnswers,
@@ -99,7 +70,6 @@ pub(super) struct Faults<'s> {
     pub(super) set_back: SetBacks,
     pub(super) slow_clock: SlowClock,
     pub(super) tails: Tails,
-    pub(super) twins: Twins,
 }
 
 impl<'s> Faults<'s> {
@@ -111,44 +81,59 @@ impl<'s> Faults<'s> {
             capacity: Capacity::default(),
             divergence: Divergences::default(),
             forgotten: Forgotten::default(),
-            further: FurtherFaults::default(),
             late_news: LateNews::default(),
             old_answers: OldAnswers::default(),
             racing: Racing::default(),
             set_back: SetBacks::default(),
             slow_clock: SlowClock::default(),
             tails: Tails::default(),
-            twins: Twins::default(),
         }
     }
 }
 
-impl Host<'_, '_> {
-    /// Gives a cue to all faults. Another order is another run. All is inlined, so a fault that ignores the cue costs nothing.
+impl<'s> Hooks<'s> for Faults<'s> {
+    /// Another order is another run. All is inlined, so a fault that ignores the cue costs nothing.
     #[inline(always)]
-    pub(super) fn cue(&mut self, cue: Cue<'_>) -> Result<(), Breach> {
-        further::handle(self, cue)?;
-        load::handle(self, cue)?;
-        capacity::handle(self, cue)?;
-        tails::handle(self, cue)?;
-        twin::handle(self, cue)?;
-        set_back::handle(self, cue)?;
-        slow_clock::handle(self, cue)?;
-        old_answers::handle(self, cue)?;
-        foreign::handle(self, cue)?;
-        operator::handle(self, cue)?;
-        forgotten::handle(self, cue)?;
-        laggard::handle(self, cue)?;
-        late_news::handle(self, cue)?;
-        clock_back::handle(self, cue)?;
-        divergence::handle(self, cue)?;
-        hosts::handle(self, cue)?;
-        overtake::handle(self, cue)?;
-        racing::handle(self, cue)?;
-        read_errors::handle(self, cue)?;
-        rot::handle(self, cue)?;
-        state_damage::handle(self, cue)?;
-        wipe::handle(self, cue)?;
+    fn cue(host: &mut Host<'_, 's>, cue: Cue<'_>) -> Result<(), Breach> {
+        further::handle(host, cue)?;
+        load::handle(host, cue)?;
+        capacity::handle(host, cue)?;
+        tails::handle(host, cue)?;
+        set_back::handle(host, cue)?;
+        slow_clock::handle(host, cue)?;
+        old_answers::handle(host, cue)?;
+        foreign::handle(host, cue)?;
+        operator::handle(host, cue)?;
+        forgotten::handle(host, cue)?;
+        laggard::handle(host, cue)?;
+        late_news::handle(host, cue)?;
+        clock_back::handle(host, cue)?;
+        divergence::handle(host, cue)?;
+        hosts::handle(host, cue)?;
+        overtake::handle(host, cue)?;
+        racing::handle(host, cue)?;
+        read_errors::handle(host, cue)?;
+        rot::handle(host, cue)?;
+        state_damage::handle(host, cue)?;
+        wipe::handle(host, cue)?;
+        flaky::handle(host, cue)?;
+        versions::handle(host, cue)?;
         Ok(())
+    }
+
+    fn loses_message(host: &Host<'_, 's>, node: usize, message: &Message) -> bool {
+        lost_handover::loses_handover(host, node, message)
+    }
+
+    fn fails_op(host: &mut Host<'_, 's>, node: usize, op: &DiskOp) -> bool {
+        flaky::fails_in_directory(host, node, op)
+    }
+
+    fn holds_receiving(host: &mut Host<'_, 's>, node: usize) -> Result<bool, Breach> {
+        racing::awaits_own_snapshot(host, node)
+    }
+
+    fn holds_read(host: &Host<'_, 's>, node: usize, read: u32) -> bool {
+        tails::awaits_office(host, node, read)
     }
 }

@@ -2,7 +2,7 @@
 
 use raft_core::journal::DiskOp;
 use raft_core::message::{Envelope, Message};
-use raft_core::replica::Ticket;
+use raft_core::replica::{StopReason, Ticket};
 use raft_core::{
     ChangeId, ChangeOutcome, Config, Configuration, FeatureLevel, Index, Instant, LogId, Refused, Restored,
     RoleChange, Span, Term, Violation,
@@ -11,12 +11,28 @@ use raft_core::{
 use super::reads::Reads;
 use crate::clients::{Asker, OutcomeOf};
 use crate::erased::Action;
+use crate::failure::Act;
 use crate::machine::Applied;
+use crate::trace::Facts;
 
 /// Something that has happened. `node` is where, counted from 0.
 #[derive(Clone, Copy)]
 pub(crate) enum Fact<'a> {
-    /// The recovery of a disk is done. Its process may still refuse to run.
+    /// The recovery of a disk is done. The oracles have not seen it yet.
+    Recovers { node: usize, restored: &'a Restored },
+    /// A recovery has read a disk on which each sector of these files is damaged.
+    ReadRuin { node: usize, files: &'a [&'a str], starts: bool },
+    /// The cluster is founded anew in the chaos, and this is what its first process will start from.
+    Founds { node: usize, restored: &'a Restored },
+    /// A process has taken a datagram, or has refused it.
+    Decoded { node: usize, is_corrupted: bool, is_taken: bool },
+    /// A process is asked for an action. `number` counts these questions from 0, until it has no action left.
+    Polled { node: usize, number: u32 },
+    /// A process has stopped for a reason that neither its version, its epoch nor its state explains.
+    Stopped { node: usize, reason: &'a StopReason },
+    /// A process has stopped after a read of its disk.
+    StoppedAtRead { node: usize, reason: &'a StopReason, has_failed: bool },
+    /// The oracles have seen a recovery. Its process may still refuse to run.
     Recovered { node: usize, restored: &'a Restored },
     /// A process runs. All that was known of the one before is void.
     Started { node: usize, config: &'a Config },
@@ -126,11 +142,60 @@ pub(crate) enum Fact<'a> {
     Finished,
 }
 
+impl Act {
+    pub(crate) fn sent(envelope: &Envelope) -> Act {
+        Act::of_message("sent", &envelope.message).other(envelope.to.id.0)
+    }
+
+    pub(crate) fn recovered(restored: &Restored) -> Act {
+        Act::new("recovered").term(restored.hard_state().term.0).index(restored.last().index.0)
+    }
+
+    fn of_message(name: &'static str, message: &Message) -> Act {
+        let Facts { name: message, term, index, .. } = Facts::of(message);
+        Act { message: Some(message), term, index, ..Act::new(name) }
+    }
+}
+
 impl Fact<'_> {
+    /// What its node has done. None if the fact is only a moment at which rules look.
+    pub(super) fn act(self) -> Option<Act> {
+        Some(match self {
+            Fact::Recovers { restored, .. }
+            | Fact::Recovered { restored, .. }
+            | Fact::Founds { restored, .. } => Act::recovered(restored),
+            Fact::Arrives { envelope, .. } | Fact::Took { envelope, .. } => {
+                Act::of_message("received", &envelope.message).other(envelope.from.id.0)
+            }
+            Fact::Sent { envelope, .. } => Act::sent(envelope),
+            Fact::SentAfterRollback { message, .. } => Act::of_message("sent", message),
+            Fact::Applied { applied, .. } => Act::new("applied").index(applied.index.0),
+            Fact::RoleAnnounced { change, .. } | Fact::RoleChanged { change, .. } => {
+                Act::new("role").term(change.term.0)
+            }
+            Fact::Elected { term, .. } => Act::new("role").term(term.0),
+            Fact::SnapshotBegun { last, .. } => Act::new("froze").term(last.term.0).index(last.index.0),
+            Fact::Replied { .. } | Fact::Answers { .. } => Act::new("answered"),
+            Fact::Stopped { .. } | Fact::StoppedAtRead { .. } | Fact::StoppedForDifference { .. } => {
+                Act::new("stopped")
+            }
+            Fact::BatchBegun { .. } => Act::new("wrote"),
+            Fact::Decoded { .. } => Act::new("received"),
+            _ => return None,
+        })
+    }
+
     /// The node to which it has happened; none if it is about the whole cluster.
     pub(super) fn node(self) -> Option<usize> {
         match self {
             Fact::Recovered { node, .. }
+            | Fact::Recovers { node, .. }
+            | Fact::ReadRuin { node, .. }
+            | Fact::Founds { node, .. }
+            | Fact::Decoded { node, .. }
+            | Fact::Polled { node, .. }
+            | Fact::Stopped { node, .. }
+            | Fact::StoppedAtRead { node, .. }
             | Fact::Started { node, .. }
             | Fact::Arrives { node, .. }
             | Fact::Took { node, .. }

@@ -2,6 +2,7 @@
 
 pub(crate) mod answers;
 pub(crate) mod bad_link;
+pub(crate) mod busy_loop;
 pub(crate) mod catching_up;
 pub(crate) mod elections;
 pub(crate) mod handover;

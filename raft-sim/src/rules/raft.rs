@@ -17,7 +17,7 @@ mod view;
 
 use std::fmt::Debug;
 
-use crate::failure::{Breach, FailureKind};
+use crate::failure::{Act, Breach, FailureKind};
 
 pub use fact::Fact;
 pub(crate) use view::{Members, View};
@@ -48,11 +48,19 @@ impl Default for Rules {
 impl Rules {
     /// A node reports a fact. The view does not show it yet.
     pub(crate) fn check(&mut self, node: usize, fact: &Fact<'_>, view: &View) -> Result<(), Breach> {
-        self.0.iter_mut().try_for_each(|rule| rule.check(node, fact, view))
+        self.0.iter_mut().try_for_each(|rule| rule.check(node, fact, view)).map_err(|breach| {
+            let (act, other) = (fact.act(), breach.act.as_ref().and_then(|act| act.other));
+            breach.by(Act { other: other.or(act.other), ..act })
+        })
     }
 }
 
 /// `does` follows the name of the node.
 fn broken(rule: &str, node: usize, does: &str) -> Result<(), Breach> {
     Err(Breach::new(FailureKind::Invariant, rule, format!("n{} {does}", node + 1)).at(node))
+}
+
+/// The same, if the node contradicts another one.
+fn contradicts(rule: &str, (node, other): (usize, usize), does: &str) -> Result<(), Breach> {
+    broken(rule, node, does).map_err(|breach| breach.by(Act::default().other(other as u64 + 1)))
 }

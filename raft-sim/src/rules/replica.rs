@@ -1,8 +1,10 @@
 //! The promises of this core: what it does beyond the paper, and what it tells its host.
 
 pub(crate) mod changes;
+pub(crate) mod damage;
 pub(crate) mod divergence;
 pub(crate) mod epoch;
+pub(crate) mod errors;
 pub(crate) mod invariants;
 pub(crate) mod leases;
 pub(crate) mod outcomes;

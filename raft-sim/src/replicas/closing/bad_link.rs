@@ -8,7 +8,7 @@ use crate::choices::{Choices, Stream};
 use crate::cluster::phase::{BadLink, Leadership};
 use crate::failure::Breach;
 use crate::oracle::is_quorum;
-use crate::replicas::Host;
+use crate::replicas::faults::Host;
 use crate::rules::progress::bad_link::{RETURN_TIMEOUTS, Verdict, check_bad_link};
 use crate::schedule::{Shape, nodes_of};
 use crate::trace::names;
@@ -35,36 +35,37 @@ impl BadLinks {
 /// Makes a link bad, if the leader has a majority without the voter behind it.
 pub(super) fn begin_bad_link(
     host: &mut Host<'_, '_>,
+    own: &mut BadLinks,
     members: u16,
     leadership: Leadership,
 ) -> Option<BadLink> {
-    if !host.env.setup.bad_link || host.stages.bad_link.was_bad {
+    if !host.env.setup.bad_link || own.was_bad {
         return None;
     }
-    let configuration = host.cluster.configuration_of(members);
+    let configuration = host.cluster().configuration_of(members);
     let is_spared = |node: &usize| {
         let rest = members & !(1 << *node);
-        let is_there = |member| nodes_of(rest).any(|node| host.cluster.members[node] == member);
+        let is_there = |member| nodes_of(rest).any(|node| host.cluster().members[node] == member);
         *node != leadership.leader
-            && configuration.is_voter(host.cluster.members[*node])
+            && configuration.is_voter(host.cluster().members[*node])
             && is_quorum(configuration, is_there)
     };
     let voters: Vec<usize> = nodes_of(members).filter(is_spared).collect();
     if voters.is_empty() {
         return None;
     }
-    host.stages.bad_link.was_bad = true;
-    let voter = voters[host.env.choices.below(host.stages.bad_link.stream, voters.len() as u64) as usize];
+    own.was_bad = true;
+    let voter = voters[host.env.choices.below(own.stream, voters.len() as u64) as usize];
     let (leader, others) = (1u16 << leadership.leader, host.env.all() & !(1 << voter));
     // The nodes that the voter does not hear, and the nodes that do not hear it.
-    let (deaf_to, unheard_by) = match host.env.choices.below(host.stages.bad_link.stream, 4) {
+    let (deaf_to, unheard_by) = match host.env.choices.below(own.stream, 4) {
         0 => (leader, leader),
         1 => (leader, 0),
         2 => (others, 0),
         _ => (others, others),
     };
     let row = |from: usize| if from == voter { unheard_by } else { (deaf_to >> from & 1) << voter };
-    let cut = (0..host.cluster.nodes.len()).map(row).collect();
+    let cut = (0..host.cluster().nodes.len()).map(row).collect();
     host.env.network.cut(FAULT, Shape::BadLink, cut, u32::MAX);
     host.env.trace(Some(voter), "bad link", || {
         let names = |mask| names(&nodes_of(mask).map(|node| node as u8 + 1).collect::<Vec<_>>());

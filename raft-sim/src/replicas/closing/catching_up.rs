@@ -5,7 +5,7 @@ use crate::choices::PPM;
 use crate::counts::Tally;
 use crate::env::Crash;
 use crate::failure::Breach;
-use crate::replicas::Host;
+use crate::replicas::faults::Host;
 use crate::rules::progress::catching_up::{
     COMMAND_BYTES, CatchUp, ENTRY_BYTES, Needs, SHARE, transfer_cycles, window,
 };
@@ -24,11 +24,12 @@ pub(crate) struct CatchingUp {
 /// The core has nothing to do. Begins the stage, if the run has one and the leader can do without a follower.
 pub(super) fn begin_catching_up(
     host: &mut Host<'_, '_>,
+    own: &mut CatchingUp,
     members: u16,
     leader: usize,
 ) -> Result<bool, Breach> {
     let is_spared = |node: &usize| *node != leader && host.scene().can_elect_among(members & !(1 << *node));
-    let is_due = host.env.deployment.catch_up_bytes > 0 && !host.stages.catching_up.is_done;
+    let is_due = host.env.deployment.catch_up_bytes > 0 && !own.is_done;
     let Some(follower) = nodes_of(members).find(is_spared).filter(|_| is_due) else { return Ok(false) };
     let cycle = host.scene().cycle().max(1);
     let allowed = window(host.scene()) / SHARE;
@@ -38,10 +39,10 @@ pub(super) fn begin_catching_up(
     let commands = (offer / ENTRY_BYTES).max(1);
     let count = commands.div_ceil(8);
     let rate = (count, COMMAND_BYTES, (cycle * count / commands).max(1));
-    let first = host.faults.load.begin(rate, host.env.deployment.catch_up_bytes);
-    host.stages.catching_up.is_done = true;
-    host.stages.catching_up.stage = Some(CatchUp::new(host.scene(), follower));
-    (0..host.cluster.nodes.len()).for_each(|node| host.prepare_state(node));
+    let first = host.faults.load.begin(rate);
+    own.is_done = true;
+    own.stage = Some(CatchUp::new(host.scene(), follower));
+    host.set_ballast(host.env.deployment.catch_up_bytes);
     host.env.trace(Some(follower), "steady writes", || format!("{commands} commands in {cycle} us"));
     host.env.machines[follower].condition.abandoned = true;
     host.crash(follower, Crash::Kill { down: None })?;
@@ -50,8 +51,12 @@ pub(super) fn begin_catching_up(
 }
 
 /// Takes the next step of the stage. Returns whether it is over.
-pub(super) fn has_caught_up(host: &mut Host<'_, '_>, members: u16) -> Result<bool, Breach> {
-    let Some(mut stage) = host.stages.catching_up.stage else { return Ok(true) };
+pub(super) fn has_caught_up(
+    host: &mut Host<'_, '_>,
+    own: &mut CatchingUp,
+    members: u16,
+) -> Result<bool, Breach> {
+    let Some(mut stage) = own.stage else { return Ok(true) };
     let (offered, rate) = host.faults.load.offer();
     match stage.advance(host.scene(), members, offered, rate)? {
         Needs::Time => {}
@@ -62,11 +67,11 @@ pub(super) fn has_caught_up(host: &mut Host<'_, '_>, members: u16) -> Result<boo
         }
         Needs::Nothing { snapshots } => {
             host.env.counts.tally(if snapshots == 0 { Tally::CaughtUpByLog } else { Tally::CaughtUp });
-            host.stages.catching_up.stage = None;
+            own.stage = None;
             host.faults.load.end();
             return Ok(true);
         }
     }
-    host.stages.catching_up.stage = Some(stage);
+    own.stage = Some(stage);
     Ok(false)
 }

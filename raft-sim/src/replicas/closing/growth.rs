@@ -3,7 +3,7 @@
 
 use crate::counts::Tally;
 use crate::failure::Breach;
-use crate::replicas::Host;
+use crate::replicas::faults::Host;
 use crate::replicas::faults::operator;
 use crate::replicas::faults::operator::REGROWTH;
 use crate::schedule::{Change, nodes_of};
@@ -16,11 +16,11 @@ pub(crate) struct Growth {
 }
 
 /// The core has nothing to do. Orders the change, once in a run, if the core has a node that does not vote. Returns whether it has.
-pub(super) fn begin_growth(host: &mut Host<'_, '_>, core: u16) -> Result<bool, Breach> {
-    if std::mem::replace(&mut host.stages.growth.has_grown, true) || !host.scene().is_managed() {
+pub(super) fn begin_growth(host: &mut Host<'_, '_>, own: &mut Growth, core: u16) -> Result<bool, Breach> {
+    if std::mem::replace(&mut own.has_grown, true) || !host.scene().is_managed() {
         return Ok(false);
     }
-    let votes = |node: &usize| host.cluster.configuration_of(core).is_voter(host.cluster.members[*node]);
+    let votes = |node: &usize| host.cluster().configuration_of(core).is_voter(host.cluster().members[*node]);
     let Some(spare) = nodes_of(core).find(|node| !votes(node)) else { return Ok(false) };
     let voters = nodes_of(core).filter(votes).fold(1 << spare, |voters, node| voters | 1 << node);
     host.env.counts.tally(Tally::GrownAtLast);

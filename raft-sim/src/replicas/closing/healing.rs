@@ -7,7 +7,7 @@ use crate::cluster::phase::{Phase, Stage};
 use crate::counts::Effect;
 use crate::env::{Condition, Event, Period};
 use crate::failure::Breach;
-use crate::replicas::Host;
+use crate::replicas::faults::Host;
 use crate::replicas::faults::rot::OF_LAST_WRITES;
 use crate::replicas::faults::{clock_back, late_news, rot};
 use crate::rules::fact::Fact;
@@ -29,14 +29,14 @@ pub(in crate::replicas) fn heal(host: &mut Host<'_, '_>) -> Result<(), Breach> {
     let core = draw_core(host, late_voter);
     host.env.record_healing(core);
     let stage = Stage::Resting { deadline: host.scene().bound() };
-    host.cluster.phase = Phase::Closing { core, stage, since: host.env.now, converged: None };
+    host.enter(Phase::Closing { core, stage, since: host.env.now, converged: None });
     (host.env.period, host.env.struck) = (Period::Healed, host.env.now);
     host.env.network.heal(core);
     host.note(Fact::Healed);
     // What clients waited for in vain says nothing about the healed core. Their patience would exceed its bound.
     host.clients.forget_waits();
     host.env.end_waits(core);
-    for node in 0..host.cluster.nodes.len() {
+    for node in 0..host.cluster().nodes.len() {
         if core >> node & 1 == 1 {
             heal_node(host, node)?;
         } else {
@@ -57,10 +57,10 @@ fn rot_follower(host: &mut Host<'_, '_>, core: u16) -> Result<(), Breach> {
         let mut d = Draw::new(&mut host.env.choices, stream);
         (d.below(4) == 3, d.below(1 << 32))
     };
-    let leader = host.cluster.leader();
-    let is_whole = |node: usize| core >> node & 1 == 1 && !host.cluster.nodes[node].damaged;
+    let leader = host.cluster().leader();
+    let is_whole = |node: usize| core >> node & 1 == 1 && !host.cluster().nodes[node].damaged;
     let follower =
-        nodes_of(host.cluster.members_of(core)).find(|node| is_whole(*node) && Some(*node) != leader);
+        nodes_of(host.cluster().members_of(core)).find(|node| is_whole(*node) && Some(*node) != leader);
     // The others must be able to elect a leader, should this one step down.
     let is_spared = host.scene().can_elect_with(|node| {
         if is_whole(node) && Some(node) != follower { VoteDecision::Granted } else { VoteDecision::Refused }
@@ -83,9 +83,9 @@ fn draw_core(host: &mut Host<'_, '_>, late_voter: Option<usize>) -> u16 {
     }
     let stream = host.env.fault_stream;
     let (mut whole, mut damaged): (Vec<usize>, Vec<usize>) =
-        (0..host.cluster.nodes.len()).partition(|node| !host.cluster.nodes[*node].damaged);
-    let quorum = host.cluster.nodes.len() / 2 + 1;
-    let is_one_spared = host.cluster.nodes.len().is_multiple_of(2) && !damaged.is_empty();
+        (0..host.cluster().nodes.len()).partition(|node| !host.cluster().nodes[*node].damaged);
+    let quorum = host.cluster().nodes.len() / 2 + 1;
+    let is_one_spared = host.cluster().nodes.len().is_multiple_of(2) && !damaged.is_empty();
     let least = (quorum - usize::from(is_one_spared)).min(whole.len());
     let size = host.env.choices.between(stream, least as u64, whole.len() as u64);
     let mut core = 0u16;
@@ -102,7 +102,7 @@ fn draw_core(host: &mut Host<'_, '_>, late_voter: Option<usize>) -> u16 {
             core |= 1 << node;
         }
     }
-    if (core.count_ones() as usize) < host.cluster.nodes.len() {
+    if (core.count_ones() as usize) < host.cluster().nodes.len() {
         host.env.counts.add(Effect::CoreSmallerThanCluster);
     }
     core
@@ -114,7 +114,7 @@ fn draw_core(host: &mut Host<'_, '_>, late_voter: Option<usize>) -> u16 {
 fn draw_core_of_changes(host: &mut Host<'_, '_>, late_voter: Option<usize>) -> u16 {
     let stream = host.env.fault_stream;
     let mut left: Vec<usize> =
-        (0..host.cluster.nodes.len()).filter(|node| Some(*node) != late_voter).collect();
+        (0..host.cluster().nodes.len()).filter(|node| Some(*node) != late_voter).collect();
     let mut core = late_voter.map_or(0u16, |node| 1 << node);
     while !left.is_empty() {
         let place = host.env.choices.below(stream, left.len() as u64) as usize;
@@ -126,7 +126,7 @@ fn draw_core_of_changes(host: &mut Host<'_, '_>, late_voter: Option<usize>) -> u
             core |= 1 << node;
         }
     }
-    if (core.count_ones() as usize) < host.cluster.nodes.len() {
+    if (core.count_ones() as usize) < host.cluster().nodes.len() {
         host.env.counts.add(Effect::CoreSmallerThanCluster);
     }
     core
@@ -140,7 +140,7 @@ fn heal_node(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
         host.excuse_office(node);
     }
     let generation = host.env.machines[node].generation;
-    if host.cluster.nodes[node].is_down() {
+    if host.cluster().nodes[node].is_down() {
         host.env.plan(host.env.now, Event::Start { node: node as u8, generation });
     }
     let config = host.config(node).raft;

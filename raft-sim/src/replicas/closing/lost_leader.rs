@@ -4,7 +4,7 @@ use crate::cluster::phase::Leadership;
 use crate::counts::{Effect, Tally};
 use crate::env::Crash;
 use crate::failure::Breach;
-use crate::replicas::Host;
+use crate::replicas::faults::Host;
 use crate::rules::fact::Fact;
 use crate::schedule::nodes_of;
 
@@ -17,13 +17,13 @@ pub(super) fn lose_leader(
     leadership: Leadership,
 ) -> Result<Option<u16>, Breach> {
     let is_quiet =
-        host.env.setup.settings.quiescence && host.scene().may_sleep(host.cluster.members_of(core));
+        host.env.setup.settings.quiescence && host.scene().may_sleep(host.cluster().members_of(core));
     // The one that was left from a lost quorum is the only one that the others find when they come back.
-    let is_needed = host.cluster.lost_quorum.is_some();
+    let is_needed = host.cluster().lost_quorum.is_some();
     if !(is_quiet || host.env.setup.loses_leader) || !host.scene().is_whole(core) || is_needed {
         return Ok(None);
     }
-    let members = host.cluster.members_of(core);
+    let members = host.cluster().members_of(core);
     let can_lose = |lost: u16| host.scene().can_elect_among(members & !lost);
     let mut lost = 1 << leadership.leader;
     if !can_lose(lost) {
@@ -44,7 +44,7 @@ pub(super) fn lose_leader(
             host.crash(node, Crash::Kill { down: None })?;
             continue;
         }
-        for other in 0..host.cluster.nodes.len() {
+        for other in 0..host.cluster().nodes.len() {
             host.env.network.sever(node, other);
             host.env.network.sever(other, node);
         }

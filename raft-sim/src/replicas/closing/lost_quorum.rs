@@ -10,12 +10,12 @@ use crate::cluster::phase::{Leadership, LostQuorum, Stage};
 use crate::counts::{Effect, Tally};
 use crate::env::Crash;
 use crate::exemptions::Exemption;
-use crate::failure::{Breach, FailureKind};
-use crate::replicas::Host;
+use crate::failure::Breach;
+use crate::replicas::faults::Host;
 use crate::replicas::faults::operator::REGROWTH;
 use crate::replicas::faults::{founding, operator};
 use crate::rules::fact::Fact;
-use crate::rules::replica::epoch::have_stopped;
+use crate::rules::replica::epoch::{have_stopped, not_founded};
 use crate::schedule::{Change, nodes_of};
 
 /// While the cluster grows again, a process of it ends at one look in so many, and the others come back at another one.
@@ -30,7 +30,7 @@ pub(super) fn lose_quorum(
     members: u16,
     leadership: Leadership,
 ) -> Result<Option<Stage>, Breach> {
-    let Some(known @ LostQuorum { lost, back, .. }) = host.cluster.lost_quorum else {
+    let Some(known @ LostQuorum { lost, back, .. }) = host.cluster().lost_quorum else {
         let Some(left) = draw_survivor(host, members) else { return Ok(None) };
         found_anew(host, members, left)?;
         return Ok(Some(Stage::Asking { deadline: host.scene().bound() }));
@@ -48,7 +48,7 @@ pub(super) fn lose_quorum(
 
 /// The lost members start from their old disks.
 fn bring_back(host: &mut Host<'_, '_>, known: LostQuorum) {
-    host.cluster.lost_quorum = Some(LostQuorum { back: Some(host.env.now), ..known });
+    host.note_lost_quorum(LostQuorum { back: Some(host.env.now), ..known });
     let asks_first = host.config(0).raft.recall_timeout.0 > 0;
     if !asks_first || host.env.round_trip() > host.env.setup.settings.election_timeout {
         host.excuse_all(Exemption::TwoEpochs);
@@ -59,7 +59,7 @@ fn bring_back(host: &mut Host<'_, '_>, known: LostQuorum) {
 /// If the new epoch has other members than its founder, only they reach the lost ones. Those know them by their earlier disks.
 fn hide_founder(host: &mut Host<'_, '_>, members: u16, lost: u16) {
     let Some(founder) =
-        host.cluster.lost_quorum.map(|lost| lost.founder).filter(|_| members.count_ones() > 1)
+        host.cluster().lost_quorum.map(|lost| lost.founder).filter(|_| members.count_ones() > 1)
     else {
         return;
     };
@@ -81,8 +81,8 @@ fn grow_again(host: &mut Host<'_, '_>, left: usize, lost: u16) -> Result<(), Bre
         host.replace_disk(node);
         host.bring_up(node);
     }
-    if let Some(known) = host.cluster.lost_quorum.as_mut() {
-        known.lost &= !renewed;
+    if let Some(known) = host.cluster().lost_quorum {
+        host.note_lost_quorum(LostQuorum { lost: known.lost & !renewed, ..known });
     }
     host.env.counts.add(Effect::GrownAgain);
     let change = Change::To { voters: 1 << left | renewed, learners: 0 };
@@ -92,15 +92,15 @@ fn grow_again(host: &mut Host<'_, '_>, left: usize, lost: u16) -> Result<(), Bre
 /// While the cluster of the new epoch grows, its processes end, until the lost members are back.
 pub(super) fn disturb_regrowth(host: &mut Host<'_, '_>, members: u16) -> Result<(), Breach> {
     let growing = host.faults.operator.wants(REGROWTH);
-    let Some(lost) = host.cluster.lost_quorum.filter(|lost| growing && lost.back.is_none()) else {
+    let Some(lost) = host.cluster().lost_quorum.filter(|lost| growing && lost.back.is_none()) else {
         return Ok(());
     };
     let all: Vec<usize> = nodes_of(members).collect();
-    let is_there = |node: &usize| host.cluster.nodes[*node].running().is_some();
+    let are_there = all.iter().all(|node| host.cluster().nodes[*node].running().is_some());
     match host.env.choices.below(host.env.fault_stream, DISTURBED) {
         0 => {
             // Those who come back may find nobody who tells them that their epoch is over.
-            if !all.iter().all(is_there) {
+            if !are_there {
                 host.excuse_all(Exemption::TwoEpochs);
             }
             bring_back(host, lost);
@@ -116,13 +116,13 @@ pub(super) fn disturb_regrowth(host: &mut Host<'_, '_>, members: u16) -> Result<
 
 /// The member that is left, if the run loses its quorum. Its disk is whole.
 fn draw_survivor(host: &mut Host<'_, '_>, members: u16) -> Option<usize> {
-    let voters = host.cluster.configuration_of(members).voters.len();
+    let voters = host.cluster().configuration_of(members).voters.len();
     // Without the rollback check, those who come back may elect a leader before they ask anybody.
     let is_careful = host.config(0).raft.recall_timeout.0 == 0 && !host.env.deployment.is_reckless;
     if !host.env.setup.loses_quorum || is_careful || voters < 2 {
         return None;
     }
-    let whole: Vec<usize> = nodes_of(members).filter(|node| !host.cluster.nodes[*node].damaged).collect();
+    let whole: Vec<usize> = nodes_of(members).filter(|node| !host.cluster().nodes[*node].damaged).collect();
     let which = host.env.choices.below(host.env.fault_stream, whole.len().max(1) as u64);
     whole.get(which as usize).copied()
 }
@@ -135,12 +135,8 @@ fn found_anew(host: &mut Host<'_, '_>, members: u16, left: usize) -> Result<(), 
         host.env.machines[node].condition.abandoned = node != left;
         host.crash(node, Crash::Kill { down: None })?;
     }
-    let Some(anew) = founding::found_on(host, left, false) else {
-        let what = format!("no cluster can be founded on the disk of n{}, which is a member", left + 1);
-        return Err(Breach::new(FailureKind::Invariant, "epoch", what).at(left));
-    };
-    host.cluster.oracles.founded_anew(left, anew.epoch);
-    host.cluster.lost_quorum = Some(LostQuorum { epoch: anew.epoch, lost, founder: left, back: None });
+    let anew = founding::found_on(host, left, false).ok_or_else(|| not_founded(left))?;
+    host.note_lost_quorum(LostQuorum { epoch: anew.epoch, lost, founder: left, back: None });
     host.clients.close_again(1);
     grow_again(host, left, lost)
 }

@@ -6,7 +6,7 @@ use crate::cluster::phase::{Leadership, Succession};
 use crate::counts::Effect;
 use crate::exemptions::Exemption;
 use crate::failure::Breach;
-use crate::replicas::Host;
+use crate::replicas::faults::Host;
 use crate::replicas::faults::load;
 use crate::rules::progress::succession::{Transfer, check_failed_transfer, check_succession};
 use crate::schedule::{FaultKind, nodes_of};
@@ -22,26 +22,23 @@ pub(super) fn begin_succession(
 ) -> Result<Option<Succession>, Breach> {
     let has_transfers =
         host.env.setup.faults.iter().any(|fault| matches!(fault.what, FaultKind::Transfer(_)));
-    let voters = &host.cluster.configuration_of(members).voters;
+    let voters = &host.cluster().configuration_of(members).voters;
     let is_healthy = |node: &usize| {
-        let votes = voters.contains(host.cluster.members[*node]);
+        let votes = voters.contains(host.cluster().members[*node]);
         votes
             && *node != before.leader
-            && !host.cluster.nodes[*node].damaged
+            && !host.cluster().nodes[*node].damaged
             && host.scene().is_at_peace(*node)
     };
     let Some(to) = nodes_of(members).find(is_healthy).filter(|_| has_transfers) else { return Ok(None) };
     load::begin_load_in_transfer(host)?;
-    let (id, now) = (host.cluster.members[to].id, host.scene().reading(before.leader));
-    if let Some(running) = host.cluster.nodes[before.leader].running_mut()
-        && let Err(why) = running.replica.transfer_leadership(now, Some(id))
-    {
+    let id = host.cluster().members[to].id;
+    if let Some(Err(why)) = host.transfer_leadership(before.leader, Some(id)) {
         let what = format!("n{} does not hand over to n{}: {why}", before.leader + 1, to + 1);
         check_failed_transfer(host.scene(), before.leader, what, false)?;
         host.env.counts.exempt(Exemption::SlowTransfer);
         return Ok(None);
     }
-    host.note_handover(before.leader);
     host.env.trace(Some(before.leader), "last transfer", || format!("to {id}"));
     host.drain(before.leader)?;
     let deadline = host.env.now

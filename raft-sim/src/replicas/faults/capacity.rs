@@ -3,12 +3,11 @@
 //!
 //! That takes the operator a while in the chaos. When the healed core has caught up, all disks become large enough for the other stages.
 
-use super::Cue;
+use super::{Cue, Host};
 use crate::cluster::ByNode;
 use crate::counts::Tally;
 use crate::env::Event;
 use crate::failure::Breach;
-use crate::replicas::Host;
 use crate::schedule::FaultKind;
 
 /// In the chaos, the operator takes so many election timeouts.
@@ -33,8 +32,9 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
             host.env.plan(until, Event::FaultEnds { fault: number });
         }
         Cue::Due(Event::FaultEnds { .. }) => {
-            (0..host.cluster.nodes.len()).for_each(|node| host.tell_room(node))
+            (0..host.cluster().nodes.len()).for_each(|node| host.tell_room(node))
         }
+        Cue::DiskUsed { node, is_too_small } => note_use(host, node, is_too_small),
         _ => {}
     }
     Ok(())
@@ -42,15 +42,14 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 
 /// Gives all disks this size; none means that they have no limit.
 pub(in crate::replicas) fn size_disks(host: &mut Host<'_, '_>, bytes: Option<u64>) {
-    for node in 0..host.cluster.nodes.len() {
+    for node in 0..host.cluster().nodes.len() {
         (host.env.machines[node].capacity, host.faults.capacity.short_since[node]) =
             (bytes.unwrap_or(u64::MAX), None);
         host.tell_room(node);
     }
 }
 
-/// An operation has ended that may have changed the use of a disk, or has found no room.
-pub(in crate::replicas) fn note_use(host: &mut Host<'_, '_>, node: usize, is_too_small: bool) {
+fn note_use(host: &mut Host<'_, '_>, node: usize, is_too_small: bool) {
     if host.env.machines[node].capacity == u64::MAX {
         return;
     }
@@ -67,7 +66,7 @@ pub(in crate::replicas) fn enlarge_disks(host: &mut Host<'_, '_>) -> bool {
     let is_short = host.faults.capacity.short_since.iter().any(Option::is_some);
     let delay =
         if host.env.is_healed() { 0 } else { DELAY_TIMEOUTS * host.env.setup.settings.election_timeout };
-    for node in 0..host.cluster.nodes.len() {
+    for node in 0..host.cluster().nodes.len() {
         let Some(since) = host.faults.capacity.short_since[node] else { continue };
         host.env.struck = host.env.struck.max(host.env.now);
         if host.env.now >= since + delay {

@@ -1,23 +1,30 @@
 //! What only some disks do: operations on the directory fail, a power loss leaves half a sector, and the files decay that no peer can repair.
 
+use raft_core::journal::DiskOp;
 use raft_core::journal::read::HARD_STATE_FILES;
-use raft_core::journal::{DiskOp, OnDamage, Recovery};
 
-use super::rot;
+use super::{Cue, Host, rot};
 use crate::counts::{Effect, Tally};
 use crate::disk::SECTOR;
-use crate::failure::{Breach, FailureKind};
-use crate::replicas::Host;
+use crate::failure::Breach;
 
 /// One of so many operations on a directory fails.
 const FAILS: u64 = 256;
+
+#[inline(always)]
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+    if let Cue::PowerFails { node } = cue {
+        tear_sector(host, node);
+    }
+    Ok(())
+}
 
 fn is_flaky(host: &Host<'_, '_>) -> bool {
     host.env.deployment.has_flaky_disks && !host.env.is_closing()
 }
 
 /// Whether a creation, a removal or a sync of the directory fails, and has no effect.
-pub(in crate::replicas) fn fails_in_directory(host: &mut Host<'_, '_>, node: usize, op: &DiskOp) -> bool {
+pub(super) fn fails_in_directory(host: &mut Host<'_, '_>, node: usize, op: &DiskOp) -> bool {
     let is_of_directory = !matches!(op, DiskOp::Write { .. } | DiskOp::Sync { .. });
     let stream = host.env.machines[node].disk_stream;
     let fails = is_of_directory && is_flaky(host) && host.env.choices.below(stream, FAILS) == FAILS - 1;
@@ -26,7 +33,7 @@ pub(in crate::replicas) fn fails_in_directory(host: &mut Host<'_, '_>, node: usi
 }
 
 /// The power fails. Perhaps only a part of one sector reaches the medium. A recovery may take that for damage.
-pub(in crate::replicas) fn tear_sector(host: &mut Host<'_, '_>, node: usize) {
+fn tear_sector(host: &mut Host<'_, '_>, node: usize) {
     if !is_flaky(host) || !rot::may_rot(host, node) {
         return;
     }
@@ -36,8 +43,7 @@ pub(in crate::replicas) fn tear_sector(host: &mut Host<'_, '_>, node: usize) {
     let Some(file) = disk.names().find(is_written).map(str::to_owned) else { return };
     if disk.tear(&file, host.env.choices.below(stream, SECTOR as u64) as usize) {
         host.env.counts.tally(Tally::TornSectors);
-        host.cluster.nodes[node].rot_unread = true;
-        rot::rotted(host, node, Effect::Rot, "half a sector");
+        host.note_unread_damage(node, Effect::Rot, "half a sector");
     }
 }
 
@@ -58,9 +64,5 @@ pub(super) fn ruin(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
         }
     }
     host.env.counts.tally_many(Tally::RuinedDisks, is_struck.into());
-    if !is_struck || Recovery::start(host.env.setup.settings.journal(), &disk, OnDamage::Abstain).is_err() {
-        return Ok(());
-    }
-    let what = format!("n{} starts, and each sector of {} is damaged", node + 1, files.join(" and "));
-    Err(Breach::new(FailureKind::Invariant, "ruined-disk", what).at(node))
+    if is_struck { host.start_from_ruin(node, &disk, files) } else { Ok(()) }
 }

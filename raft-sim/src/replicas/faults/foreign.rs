@@ -9,10 +9,9 @@ use raft_core::message::{Envelope, ForwardOutcome, ForwardRefusal, Message, Vote
 use raft_core::replica::command::{Origin, ReplicaCommand};
 use raft_core::{Boot, ClusterId, Epoch, Index, Round, Term};
 
-use super::Cue;
+use super::{Cue, Host};
 use crate::choices::{Choices, Stream};
 use crate::failure::Breach;
-use crate::replicas::Host;
 
 /// The other cluster is ahead by this many entries.
 const AHEAD: u64 = 3;

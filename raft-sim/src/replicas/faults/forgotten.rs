@@ -1,10 +1,9 @@
 //! A node that lags behind reaches only nodes whose disks have lost what it lacks.
 
 use super::rot::OF_LAST_WRITES;
-use super::{Cue, old_answers, rot};
+use super::{Cue, Host, old_answers, rot};
 use crate::env::Event;
 use crate::failure::Breach;
-use crate::replicas::Host;
 use crate::schedule::{FaultKind, Shape, Target};
 
 /// The node that lags behind.
@@ -30,7 +29,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 ///
 /// [`FaultKind::Forgotten`]: crate::schedule::FaultKind::Forgotten
 fn begin_forgetting(host: &mut Host<'_, '_>, fault: u32, span: u64) {
-    let Some(leader) = host.cluster.leader().filter(|_| host.faults.forgotten.active.is_none()) else {
+    let Some(leader) = host.cluster().leader().filter(|_| host.faults.forgotten.active.is_none()) else {
         return;
     };
     let lagging = old_answers::partner(host, leader);
@@ -51,9 +50,9 @@ fn forget(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
         return Ok(());
     }
     host.env.network.mend(fault);
-    let leader = host.cluster.leader();
-    let others = (0..host.cluster.nodes.len()).filter(|node| *node != lagging && Some(*node) != leader);
-    let forgetting: Vec<usize> = others.take(host.cluster.nodes.len() / 2).collect();
+    let leader = host.cluster().leader();
+    let others = (0..host.cluster().nodes.len()).filter(|node| *node != lagging && Some(*node) != leader);
+    let forgetting: Vec<usize> = others.take(host.cluster().nodes.len() / 2).collect();
     let mask = forgetting.iter().fold(0, |mask, node| mask | 1 << node);
     let pick = OF_LAST_WRITES | host.env.choices.below(host.env.fault_stream, 1 << 32) << 24;
     rot::rot(host, Target::Nodes(mask), pick, host.env.setup.settings.election_timeout / 8)?;

@@ -4,16 +4,11 @@
 
 use raft_core::journal::{FoundedAnew, OnDamage, Recovery, found_anew};
 
-use super::operator;
-use crate::cluster::changes::OpenChanges;
-use crate::cluster::roll::Roll;
+use super::{Host, operator};
 use crate::counts::{Effect, Tally};
 use crate::disk_ops::{SNAPSHOTS, perform};
 use crate::env::{Crash, Event};
-use crate::exemptions::Exemption;
-use crate::failure::{Breach, FailureKind};
-use crate::replicas::Host;
-use crate::rules::fact::Fact;
+use crate::failure::Breach;
 use crate::schedule::Change;
 
 /// The number of the order for the voters of the new epoch, less the number of epochs. The faults of a schedule have lower ones.
@@ -38,7 +33,7 @@ pub(in crate::replicas) fn found_on(
     let anew = found_anew(journal, &restored, host.env.choices.below(host.env.fault_stream, 1 << 32)).ok()?;
     perform_all(&anew.ops);
     host.env.machines[node].disk = disk;
-    host.cluster.epochs.push(anew.epoch);
+    host.note_epoch(anew.epoch);
     host.env.counts.add(Effect::FoundedAnew);
     host.env.trace(Some(node), "founded anew", || format!("epoch {}", anew.epoch.0));
     Some(anew)
@@ -53,33 +48,19 @@ pub(super) fn found_in_chaos(host: &mut Host<'_, '_>, left: usize) -> Result<(),
     let lacks_snapshots = host.env.choices.below(host.env.fault_stream, 3) == 2;
     let Some(anew) = found_on(host, left, lacks_snapshots) else { return Ok(()) };
     host.env.counts.tally(Tally::FoundedInChaos);
-    for node in (0..host.cluster.nodes.len()).filter(|node| *node != left) {
+    for node in (0..host.cluster().nodes.len()).filter(|node| *node != left) {
         host.crash(node, Crash::Kill { down: None })?;
         host.replace_disk(node);
     }
-    let (_, restored) = host.recovery_of(&host.env.machines[left].disk, left)?.finish();
-    if restored.knowledge().commit >= restored.last().index {
-        let what =
-            format!("n{} takes the first entry of its epoch as committed before an election", left + 1);
-        return Err(Breach::new(FailureKind::Invariant, "commit-quorum", what).at(left));
-    }
-    if !host.cluster.oracles.begin_epoch(left, &restored) {
-        host.env.counts.tally(Tally::FoundedWithLoss);
-        host.cut_history(Exemption::WritesLost)?;
-    }
-    host.note(Fact::Founded);
-    host.cluster.nodes[left].forget_damage();
-    host.faults.set_back.end(left);
-    host.cluster.roll = Roll::founded(restored.last().index, restored.configuration(), &host.cluster.members);
+    host.begin_epoch(left)?;
     host.faults.operator.forget();
-    host.cluster.changes = OpenChanges::default();
     host.faults.set_back.drop_copies();
     let generation = host.env.machines[left].generation;
     host.env.plan(host.env.now + 1, Event::Start { node: left as u8, generation });
     let voters = anew.before.voters.iter().fold(1 << left, |voters, voter| voters | 1u16 << (voter.id.0 - 1));
     operator::order_change(
         host,
-        ORDERS - host.cluster.epochs.len() as u32,
+        ORDERS - host.cluster().epochs.len() as u32,
         Change::To { voters, learners: 0 },
         host.env.setup.horizon,
     )

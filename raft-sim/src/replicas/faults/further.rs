@@ -1,25 +1,11 @@
 //! Sets a deployment up, and starts its further faults.
 
-use super::{Cue, divergence, founding};
+use super::{Cue, Host, divergence, founding};
 use crate::counts::Tally;
 use crate::env::Event;
 use crate::failure::Breach;
-use crate::replicas::Host;
 use crate::schedule::nodes_of;
 use crate::swarm::{Further, Settings};
-
-/// What further faults have left behind.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct FurtherFaults {
-    skips_recall: bool,
-}
-
-impl FurtherFaults {
-    /// Whether nodes start with `recall_timeout` 0.
-    pub(crate) fn skips_recall(&self) -> bool {
-        self.skips_recall
-    }
-}
 
 #[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
@@ -73,9 +59,9 @@ fn further_fault(host: &mut Host<'_, '_>, number: u32) -> Result<(), Breach> {
             route(host, distance);
         }
         Further::FoundAnew(node) => {
-            founding::found_in_chaos(host, usize::from(node) % host.cluster.nodes.len())?
+            founding::found_in_chaos(host, usize::from(node) % host.cluster().nodes.len())?
         }
-        Further::SkipRecall => host.faults.further.skips_recall = true,
+        Further::SkipRecall => host.skip_recall(),
         Further::SpreadWrongState => divergence::spread_wrong_state(host)?,
     }
     Ok(())

@@ -3,12 +3,10 @@
 
 use raft_core::Span;
 
-use super::Cue;
+use super::{Cue, Host};
 use crate::counts::Effect;
 use crate::env::Crash;
 use crate::failure::Breach;
-use crate::replicas::Host;
-use crate::rules::fact::Fact;
 use crate::schedule::{FaultKind, Target};
 
 #[inline(always)]
@@ -30,21 +28,13 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 
 /// The hosts of all other nodes learn that the leader is gone. Half of the time that is true.
 fn report_leader_gone(host: &mut Host<'_, '_>, down: u64) -> Result<(), Breach> {
-    let Some(leader) = host.cluster.leader() else { return Ok(()) };
-    let gone = host.cluster.members[leader];
+    let Some(leader) = host.cluster().leader() else { return Ok(()) };
+    let gone = host.cluster().members[leader];
     if host.env.choices.below(host.env.fault_stream, 2) == 1 {
         host.crash(leader, Crash::Kill { down: Some(down) })?;
     }
-    for node in (0..host.cluster.nodes.len()).filter(|node| *node != leader) {
-        if host.env.now < host.env.machines[node].condition.paused_until {
-            continue;
-        }
-        let now = host.scene().reading(node);
-        let Some(running) = host.cluster.nodes[node].running_mut() else { continue };
-        running.replica.handle_leader_gone(now, gone);
-        host.note(Fact::ToldLeaderGone { node });
-        host.env.counts.add(Effect::LeadersReportedGone);
-        host.drain(node)?;
+    for node in (0..host.cluster().nodes.len()).filter(|node| *node != leader) {
+        host.tell_leader_gone(node, gone)?;
     }
     Ok(())
 }

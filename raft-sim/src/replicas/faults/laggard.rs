@@ -1,8 +1,7 @@
 //! A node that misses the end of the chaos.
 
-use super::Cue;
+use super::{Cue, Host};
 use crate::failure::Breach;
-use crate::replicas::Host;
 use crate::schedule::Shape;
 
 #[inline(always)]
@@ -21,7 +20,7 @@ fn part_laggard(host: &mut Host<'_, '_>) {
         return;
     }
     host.env.struck = u64::MAX;
-    let node = host.env.choices.below(host.env.fault_stream, host.cluster.nodes.len() as u64) as usize;
+    let node = host.env.choices.below(host.env.fault_stream, host.cluster().nodes.len() as u64) as usize;
     host.env.trace(Some(node), "laggard", String::new);
     host.env.network.cut(u32::MAX, Shape::Isolate, host.env.apart(&[node]), u32::MAX);
 }

@@ -5,11 +5,10 @@
 //! to become a voter and receives no entries from that moment on, the healed core has as few other voters as possible, and the leader
 //! restarts.
 
-use super::{Cue, operator};
+use super::{Cue, Host, operator};
 use crate::counts::Effect;
 use crate::env::Crash;
 use crate::failure::Breach;
-use crate::replicas::Host;
 use crate::schedule::{Change, Shape, kinds, nodes_of};
 
 /// The number of the order and of the cut. The faults of a schedule have lower ones.
@@ -62,7 +61,7 @@ fn want_late_news(host: &mut Host<'_, '_>) -> Result<(), Breach> {
         return Ok(());
     }
     host.faults.late_news.step = Step::Awaited;
-    let node = host.env.choices.below(stream, host.cluster.nodes.len() as u64) as u8;
+    let node = host.env.choices.below(stream, host.cluster().nodes.len() as u64) as u8;
     operator::order_change(host, FAULT, Change::AddVoter(node), host.env.setup.horizon)
 }
 
@@ -72,13 +71,13 @@ fn keep_news(host: &mut Host<'_, '_>, leader: usize) {
         return;
     }
     let Some(node) =
-        (0..host.cluster.nodes.len()).find(|node| *node != leader && is_unaware(host, leader, *node))
+        (0..host.cluster().nodes.len()).find(|node| *node != leader && is_unaware(host, leader, *node))
     else {
         return;
     };
     host.env.trace(Some(node), "late news", String::new);
     host.faults.late_news.step = Step::Kept(node);
-    let cut = (0..host.cluster.nodes.len()).map(|from| if from == node { 0 } else { 1 << node }).collect();
+    let cut = (0..host.cluster().nodes.len()).map(|from| if from == node { 0 } else { 1 << node }).collect();
     host.env.network.cut(FAULT, Shape::Kinds, cut, NEWS);
     // Nothing is calm until the healing.
     host.env.struck = u64::MAX;
@@ -87,8 +86,8 @@ fn keep_news(host: &mut Host<'_, '_>, leader: usize) {
 /// Whether a node is a voter by the log of another one, and does not know it.
 fn is_unaware(host: &Host<'_, '_>, other: usize, node: usize) -> bool {
     let votes = |of: usize| {
-        let running = host.cluster.nodes[of].running()?;
-        Some(running.replica.raft().configuration().is_voter(host.cluster.members[node]))
+        let running = host.cluster().nodes[of].running()?;
+        Some(running.replica.raft().configuration().is_voter(host.cluster().members[node]))
     };
     votes(other) == Some(true) && votes(node) == Some(false)
 }
@@ -96,7 +95,7 @@ fn is_unaware(host: &Host<'_, '_>, other: usize, node: usize) -> bool {
 /// The voter that does not know it, when the core is drawn.
 pub(in crate::replicas) fn late_voter(host: &Host<'_, '_>) -> Option<usize> {
     let Step::Kept(node) = host.faults.late_news.step else { return None };
-    (0..host.cluster.nodes.len()).any(|other| is_unaware(host, other, node)).then_some(node)
+    (0..host.cluster().nodes.len()).any(|other| is_unaware(host, other, node)).then_some(node)
 }
 
 /// The leaders of the healed core that know of the new voter restart, and need its vote.
@@ -107,7 +106,7 @@ pub(in crate::replicas) fn need_late_voter(
 ) -> Result<(), Breach> {
     host.env.counts.add(Effect::LateVoters);
     for leader in nodes_of(core).filter(|other| is_unaware(host, *other, node)).collect::<Vec<_>>() {
-        if host.cluster.nodes[leader].running().is_some_and(|running| running.leads) {
+        if host.cluster().nodes[leader].running().is_some_and(|running| running.leads) {
             let down = Some(host.env.setup.settings.heartbeat_interval);
             host.crash(leader, Crash::Kill { down })?;
         }

@@ -5,17 +5,15 @@
 //! down until only a snapshot can bring it back, or until it lacks a long log, and the clients never rest.
 
 use bytes::Bytes;
-use raft_core::replica::{SessionId, SessionRequest};
 
-use super::Cue;
+use super::{Cue, Host};
 use crate::choices::{Choices, Draw, Stream};
 use crate::counts::Tally;
 use crate::env::Event;
 use crate::erased::Value;
 use crate::failure::Breach;
 use crate::machine::Padded;
-use crate::replicas::Host;
-use crate::replicas::requests::STEADY;
+use crate::replicas::host::filler;
 use crate::schedule::nodes_of;
 use crate::swarm::Deployment;
 use crate::workload::Ask;
@@ -32,26 +30,19 @@ pub(crate) struct Load<'s> {
     /// So many commands with this padding come so often.
     rate: (u64, Bytes, u64),
     offered: u64,
-    /// The ballast of snapshots.
-    filler: Bytes,
 }
 
 impl<'s> Load<'s> {
     pub(super) fn new(deployment: &Deployment, choices: &mut Choices) -> Load<'s> {
-        let (stream, filler) = (choices.stream("load", 0, 0), filler(deployment.state_bytes));
+        let stream = choices.stream("load", 0, 0);
         let rate = (1 + u64::from(deployment.steady_more), Bytes::new(), deployment.steady);
-        Load { stream, command: None, query: None, round: 0, rate, offered: 0, filler }
+        Load { stream, command: None, query: None, round: 0, rate, offered: 0 }
     }
 
-    /// The ballast of snapshots.
-    pub(crate) fn filler(&self) -> &Bytes {
-        &self.filler
-    }
-
-    /// From now on so many commands with this padding come so often, and snapshots have this ballast. Returns the first event.
-    pub(crate) fn begin(&mut self, (count, padding, interval): (u64, u64, u64), ballast: u64) -> Event {
+    /// From now on so many commands with this padding come so often. Returns the first event.
+    pub(crate) fn begin(&mut self, (count, padding, interval): (u64, u64, u64)) -> Event {
         (self.round, self.offered) = (self.round + 1, 0);
-        (self.rate, self.filler) = ((count, filler(padding), interval), filler(ballast));
+        self.rate = (count, filler(padding), interval);
         Event::Load { round: self.round }
     }
 
@@ -64,10 +55,6 @@ impl<'s> Load<'s> {
     pub(crate) fn end(&mut self) {
         self.round += 1;
     }
-}
-
-fn filler(bytes: u64) -> Bytes {
-    Bytes::from(vec![0x5a; bytes as usize])
 }
 
 #[inline(always)]
@@ -99,17 +86,10 @@ fn offer_reads(host: &mut Host<'_, '_>) -> Result<(), Breach> {
     host.env.count_event(Event::Reads, 0);
     host.env.plan(host.env.now + host.env.deployment.steady_reads, Event::Reads);
     learn_requests(host);
-    for node in nodes_of(host.cluster.addressed()) {
-        let (now, is_awake) =
-            (host.scene().reading(node), host.env.now >= host.env.machines[node].condition.paused_until);
-        if let (true, Some(running), Some(query)) =
-            (is_awake, host.cluster.nodes[node].running_mut(), &host.faults.load.query)
-        {
-            let ticket = running.replica.query(now, query);
-            running.tickets.insert(ticket, (STEADY, 0));
-            host.cluster.oracles.read_asked(node, ticket);
-            host.env.counts.tally(Tally::SteadyQueries);
-            host.drain(node)?;
+    for node in nodes_of(host.cluster().addressed()) {
+        let is_awake = host.env.now >= host.env.machines[node].condition.paused_until;
+        if let Some(query) = host.faults.load.query.clone().filter(|_| is_awake) {
+            host.offer_query(node, &query)?;
         }
     }
     Ok(())
@@ -136,24 +116,15 @@ fn offer_load(host: &mut Host<'_, '_>, round: u32, event: Event) -> Result<(), B
     let (count, padding, interval) = host.faults.load.rate.clone();
     host.env.plan(host.env.now + interval, event);
     host.faults.load.offered += count;
-    let members: Vec<usize> = nodes_of(host.cluster.addressed()).collect();
+    let members: Vec<usize> = nodes_of(host.cluster().addressed()).collect();
     let any =
         (round == 0 && !members.is_empty()).then(|| host.env.choices.pick(host.faults.load.stream, &members));
-    let leader = host.cluster.leader().filter(|leader| members.contains(leader));
+    let leader = host.cluster().leader().filter(|leader| members.contains(leader));
     let is_awake = |node: &usize| host.env.now >= host.env.machines[*node].condition.paused_until;
     let (Some(node), Some(command)) = (any.or(leader).filter(is_awake), any_command(host)) else {
         return Ok(());
     };
-    let now = host.scene().reading(node);
-    let Some(running) = host.cluster.nodes[node].running_mut() else { return Ok(()) };
-    for _ in 0..count {
-        let request = SessionRequest { session: SessionId(0), sequence: 1, unanswered: 1 };
-        let padded = Padded { command: command.clone(), attempt: 0, padding: padding.clone() };
-        let ticket = running.replica.propose(now, Some(request), padded);
-        running.tickets.insert(ticket, (STEADY, 0));
-    }
-    host.env.counts.tally_many(Tally::SteadyCommands, count);
-    host.drain(node)
+    host.offer_commands(node, &Padded { command, attempt: 0, padding }, count)
 }
 
 fn any_command<'s>(host: &mut Host<'_, 's>) -> Option<Value<'s>> {

@@ -2,11 +2,11 @@
 
 use raft_core::message::Message;
 
-use crate::replicas::Host;
+use super::Host;
 
 /// Links that lose datagrams lose all requests of a removed leader to its successor, in every other term. The others still answer such a
 /// leader, so only its own timer makes it step down. By chance alone, one of its many requests would arrive.
-pub(in crate::replicas) fn loses_handover(host: &Host<'_, '_>, leader: usize, message: &Message) -> bool {
+pub(super) fn loses_handover(host: &Host<'_, '_>, leader: usize, message: &Message) -> bool {
     matches!(message, Message::TimeoutNow(request) if request.term.0.is_multiple_of(2))
         && host.env.setup.network.loss_ppm > 0
         && !host.env.is_closing()

@@ -3,11 +3,10 @@
 
 use raft_core::message::Message;
 
-use super::Cue;
 use super::tails::{ENTRIES, TAIL};
+use super::{Cue, Host};
 use crate::env::Event;
 use crate::failure::Breach;
-use crate::replicas::Host;
 use crate::schedule::{FaultKind, Shape, kinds};
 
 /// A leader whose old answers are to be delivered again.
@@ -61,16 +60,16 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 
 /// The node that shares the tail of a leader that is cut off.
 pub(super) fn partner(host: &Host<'_, '_>, node: usize) -> usize {
-    (node + 1) % host.cluster.nodes.len()
+    (node + 1) % host.cluster().nodes.len()
 }
 
 /// Cuts the leader off with a tail. One other node has the tail too, if both together are no majority.
 fn begin_old_answers(host: &mut Host<'_, '_>, fault: u32, span: u64) -> Result<(), Breach> {
-    let Some(node) = host.cluster.leader().filter(|_| host.faults.old_answers.active.is_none()) else {
+    let Some(node) = host.cluster().leader().filter(|_| host.faults.old_answers.active.is_none()) else {
         return Ok(());
     };
     let partner = partner(host, node);
-    let side = if host.cluster.nodes.len() > 3 { vec![node, partner] } else { vec![node] };
+    let side = if host.cluster().nodes.len() > 3 { vec![node, partner] } else { vec![node] };
     host.env.network.cut(fault, Shape::Leader, host.env.apart(&side), u32::MAX);
     let generation = host.env.machines[node].generation;
     let until = host.env.now + span;
@@ -92,7 +91,7 @@ fn old_answers_go_on(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> 
     }
     let is_same = host.env.machines[again.node].generation == again.generation;
     let is_done = match again.step {
-        Step::Deposed => host.cluster.leader().is_some_and(|leader| leader != again.node),
+        Step::Deposed => host.cluster().leader().is_some_and(|leader| leader != again.node),
         Step::Following => is_level(host, again.node),
         Step::Campaigning => false,
     };
@@ -123,11 +122,11 @@ fn old_answers_go_on(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> 
 
 /// Whether a node follows the leader, and no other follower has a newer log. Such a node can be elected next.
 fn is_level(host: &Host<'_, '_>, node: usize) -> bool {
-    let Some(leader) = host.cluster.leader().filter(|leader| *leader != node) else { return false };
+    let Some(leader) = host.cluster().leader().filter(|leader| *leader != node) else { return false };
     let (Some(own), Some(of_leader)) = (host.scene().view(node), host.scene().view(leader)) else {
         return false;
     };
-    let mut others = (0..host.cluster.nodes.len())
+    let mut others = (0..host.cluster().nodes.len())
         .filter(|other| *other != leader)
         .filter_map(|other| host.scene().view(other));
     own.term == of_leader.term && others.all(|other| other.last <= own.last)
@@ -135,9 +134,9 @@ fn is_level(host: &Host<'_, '_>, node: usize) -> bool {
 
 /// Cuts the leader off. Of the other nodes, only this one may request votes.
 fn let_campaign(host: &mut Host<'_, '_>, fault: u32, node: usize) {
-    let (nodes, partner) = (host.cluster.nodes.len(), partner(host, node));
+    let (nodes, partner) = (host.cluster().nodes.len(), partner(host, node));
     let all = (1u16 << nodes) - 1;
-    if let Some(successor) = host.cluster.leader().filter(|leader| *leader != node) {
+    if let Some(successor) = host.cluster().leader().filter(|leader| *leader != node) {
         let mut cut = host.env.apart(&[successor]);
         // If the other nodes are a majority without the partner, the partner receives nothing new. Only its old answers reach
         // the node then.

@@ -5,21 +5,16 @@
 //! the nodes tell it: not whose disks are damaged, and not that a node that says that it leads was replaced.
 
 use raft_core::message::{Envelope, Message, VoteDecision};
-use raft_core::{
-    ChangeId, ChangeOutcome, Configuration, FeatureLevel, Limit, Member, MemberSet, MembershipRefused,
-    NodeId, Refused, Term,
-};
+use raft_core::{ChangeOutcome, FeatureLevel, Member, MemberSet, NodeId, Term};
 
-use super::{Cue, versions, wipe};
+use super::{Cue, Host, versions, wipe};
 use crate::choices::{Choices, Stream};
 use crate::cluster::changes::UnderWay;
-use crate::counts::{Effect, Tally};
+use crate::counts::Effect;
 use crate::env::{Crash, Event};
 use crate::failure::Breach;
-use crate::marks::{Mark, Situation};
-use crate::replicas::records::decided;
-use crate::replicas::{ABSENT, Host, address_of};
-use crate::rules::fact::Fact;
+use crate::marks::Mark;
+use crate::replicas::host::{ABSENT, address_of, decided};
 use crate::schedule::{Change, FaultKind, Shape, Target, first_of, members_after, nodes_of};
 
 /// The number of the order for the voters of the new epoch. The faults of a schedule have lower ones.
@@ -129,9 +124,13 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
             host.faults.operator.note_successor(envelope)
         }
         Cue::Elected { node, term }
-            if host.faults.operator.is_successor(host.cluster.members[node], term) =>
+            if host.faults.operator.is_successor(host.cluster().members[node], term) =>
         {
             host.env.counts.add(Effect::HandoversDone)
+        }
+        // A cancelled change is what the operator wanted. It repeats the others.
+        Cue::ChangeEnded { order, outcome: ChangeOutcome::Done | ChangeOutcome::Cancelled } => {
+            host.faults.operator.orders.retain(|it| it.fault != order || matches!(it.goal, Goal::Version(_)))
         }
         _ => {}
     }
@@ -151,8 +150,8 @@ pub(in crate::replicas) fn order_change(
 /// The operator wants other members, and the leader that accepts this is cut off at once. In half of the cases, a node loses its disk
 /// before, and the change replaces it.
 fn cut_off_change(host: &mut Host<'_, '_>, fault: u32, change: Change, until: u64) -> Result<(), Breach> {
-    let Some(leader) = host.cluster.leader() else { return Ok(()) };
-    let other = (leader + 1) % host.cluster.nodes.len();
+    let Some(leader) = host.cluster().leader() else { return Ok(()) };
+    let other = (leader + 1) % host.cluster().nodes.len();
     let is_wanted = host.env.choices.below(host.faults.operator.stream, 2) == 1;
     let is_lost = is_wanted && wipe::wipe(host, Target::Nodes(1 << other), 1)?;
     host.faults.operator.to_cut_off.push(fault);
@@ -174,8 +173,8 @@ fn cut_off(host: &mut Host<'_, '_>, fault: u32, leader: usize) {
 
 /// A member is shut down, and the operator wants it removed before it comes back.
 fn retire(host: &mut Host<'_, '_>, fault: u32, from: u8, until: u64) -> Result<(), Breach> {
-    let leader = host.cluster.leader().map_or(0, |leader| 1 << leader);
-    let others = host.cluster.members_of(host.env.all()) & !leader;
+    let leader = host.cluster().leader().map_or(0, |leader| 1 << leader);
+    let others = host.cluster().members_of(host.env.all()) & !leader;
     let retired = nodes_of(first_of(others, from)).next();
     // The others must be able to remove it.
     let Some(node) = retired.filter(|node| host.scene().may_strike(*node, VoteDecision::Refused)) else {
@@ -193,7 +192,7 @@ pub(super) fn order_renewal(host: &mut Host<'_, '_>, fault: u32, until: u64) -> 
 
 /// The operator asks this node once for the members that there are, if it says that it leads.
 pub(super) fn confirm_members(host: &mut Host<'_, '_>, fault: u32, node: usize) -> Result<(), Breach> {
-    let leads = host.cluster.nodes[node].running().is_some_and(|running| running.leads);
+    let leads = host.cluster().nodes[node].running().is_some_and(|running| running.leads);
     if host.env.is_closing() || !leads || host.env.now < host.env.machines[node].condition.paused_until {
         return Ok(());
     }
@@ -229,16 +228,17 @@ fn operate(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
     let Some(place) = place.filter(|_| !host.env.is_closing() || fault == REGROWTH) else {
         return Ok(());
     };
-    let is_under_way = host.cluster.changes.under_way.iter().any(|change| change.fault == fault);
+    let is_under_way = host.cluster().changes.under_way.iter().any(|change| change.fault == fault);
     let leader =
         any_leader(host).filter(|leader| host.env.now >= host.env.machines[*leader].condition.paused_until);
     let is_done = match (host.faults.operator.orders[place].goal, leader) {
         (Goal::Leader(to), Some(leader)) => ask_for_leader(host, leader, to),
-        (Goal::StepDown, Some(leader)) => ask_to_step_down(host, leader),
+        (Goal::StepDown, Some(leader)) => host.step_down(leader),
         (Goal::Version(to), leader) => versions::change_version(host, fault, leader, to)?,
         (Goal::Change(_) | Goal::Members(..) | Goal::Renewal, Some(leader)) if !is_under_way => {
             ask_for_members(host, leader, place)?;
-            if host.faults.operator.to_cut_off.contains(&fault) && host.cluster.changes.waits_for(1 << leader)
+            if host.faults.operator.to_cut_off.contains(&fault)
+                && host.cluster().changes.waits_for(1 << leader)
             {
                 cut_off(host, fault, leader);
             }
@@ -257,16 +257,15 @@ fn operate(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
 
 /// One of the nodes that say that they lead.
 fn any_leader(host: &mut Host<'_, '_>) -> Option<usize> {
-    let leads = |node: &usize| host.cluster.nodes[*node].running().is_some_and(|running| running.leads);
+    let leads = |node: &usize| host.cluster().nodes[*node].running().is_some_and(|running| running.leads);
     let leaders: Vec<usize> = nodes_of(host.scene().reachable()).filter(leads).collect();
     (!leaders.is_empty()).then(|| host.env.choices.pick(host.faults.operator.stream, &leaders))
 }
 
 /// Asks a leader to hand over. Returns whether it tries.
 fn ask_for_leader(host: &mut Host<'_, '_>, leader: usize, to: Option<u8>) -> bool {
-    let (now, to) = (host.scene().reading(leader), to.map(|node| NodeId(u64::from(node) + 1)));
-    let Some(running) = host.cluster.nodes[leader].running_mut() else { return false };
-    let answer = running.replica.transfer_leadership(now, to);
+    let to = to.map(|node| NodeId(u64::from(node) + 1));
+    let Some(answer) = host.transfer_leadership(leader, to) else { return false };
     host.env.trace(Some(leader), "transfer", || {
         let to = to.map_or_else(|| "to the best successor".to_owned(), |to| format!("to {to}"));
         format!("{to}: {}", decided(&answer))
@@ -274,35 +273,16 @@ fn ask_for_leader(host: &mut Host<'_, '_>, leader: usize, to: Option<u8>) -> boo
     match &answer {
         Ok(()) => {
             host.env.counts.add(Effect::HandoversAsked);
-            host.note_handover(leader);
-            host.watch.marks.see(Mark::HandoverInChange, host.cluster.changes.waits_for(1 << leader));
+            host.watch.marks.see(Mark::HandoverInChange, host.cluster().changes.waits_for(1 << leader));
         }
-        Err(why) => refused_operation(host, why),
-    }
-    answer.is_ok()
-}
-
-/// Asks a leader to give its leadership up, whether or not another one is elected in time. Returns whether it does.
-fn ask_to_step_down(host: &mut Host<'_, '_>, leader: usize) -> bool {
-    let now = host.scene().reading(leader);
-    let Some(running) = host.cluster.nodes[leader].running_mut() else { return false };
-    let answer = running.replica.step_down(now);
-    host.env.trace(Some(leader), "step down", || decided(&answer));
-    match &answer {
-        Ok(()) => {
-            host.env.counts.add(Effect::StepDownsAsked);
-            host.note_handover(leader);
-            host.note(Fact::StepsDown { node: leader });
-            host.excuse_office(leader);
-        }
-        Err(why) => refused_operation(host, why),
+        Err(why) => host.note_refusal(why),
     }
     answer.is_ok()
 }
 
 /// Asks a leader for the members of an order.
 fn ask_for_members(host: &mut Host<'_, '_>, leader: usize, place: usize) -> Result<(), Breach> {
-    let Some(running) = host.cluster.nodes[leader].running() else { return Ok(()) };
+    let Some(running) = host.cluster().nodes[leader].running() else { return Ok(()) };
     let present = running.replica.raft().configuration();
     let by_id = |set: &MemberSet| {
         let running = set.iter().filter(|member| member.id.0 < ABSENT);
@@ -322,140 +302,22 @@ fn ask_for_members(host: &mut Host<'_, '_>, leader: usize, place: usize) -> Resu
         Goal::Members(voters, learners) => (voters, learners),
         Goal::Renewal | Goal::Leader(_) | Goal::StepDown | Goal::Version(_) => present,
     };
-    let set = |mask: u16| -> MemberSet { nodes_of(mask).map(|node| host.cluster.members[node]).collect() };
+    let set = |mask: u16| -> MemberSet { nodes_of(mask).map(|node| host.cluster().members[node]).collect() };
     let (voters, learners) = (set(voters), set(learners));
     let address = |member: Member| (member, address_of(member, &host.env.deployment));
     let addresses = voters.iter().chain(&learners).map(address).collect();
-    let to = Configuration::of_voters(&voters);
     let is_forced = host.env.choices.below(host.faults.operator.stream, FORCED) == FORCED - 1;
     let target = raft_core::Target { voters, learners, addresses, is_forced };
-    let now = host.scene().reading(leader);
-    let Some(running) = host.cluster.nodes[leader].running_mut() else { return Ok(()) };
-    let answer = running.replica.change_membership(now, target.clone());
-    host.env.trace(Some(leader), "change of members", || {
-        let names =
-            |set: &MemberSet| set.iter().map(|member| member.to_string()).collect::<Vec<_>>().join(" ");
-        let (voters, learners) = (names(&target.voters), names(&target.learners));
-        format!("voters {voters}, learners {learners}: {}", decided(&answer))
-    });
-    match answer {
-        Ok(id) => {
-            host.env.counts.add(Effect::ChangesBegun);
-            note_change(host, fault, leader, id, &to, is_forced);
-        }
-        // Each node may be named twice: with its old disk, and with a new one.
-        Err(Refused::Membership(MembershipRefused::TooLarge))
-            if host.env.deployment.may_overfill(2 * host.cluster.nodes.len() as u64) =>
-        {
-            host.faults.operator.orders[place].until = host.env.now;
-        }
-        Err(why) => {
-            host.check(Fact::ChangeRefused { node: leader, why: &why, is_forced })?;
-            refused_operation(host, &why);
-        }
+    if !host.change_membership(leader, fault, &target)? {
+        host.faults.operator.orders[place].until = host.env.now;
     }
     Ok(())
-}
-
-/// A leader accepted a change that leads to these voters.
-pub(super) fn note_change(
-    host: &mut Host<'_, '_>,
-    fault: u32,
-    leader: usize,
-    id: ChangeId,
-    to: &Configuration,
-    is_forced: bool,
-) {
-    let to = Configuration::of_voters(&to.voters);
-    let term = host.cluster.nodes[leader].running().map(|running| running.replica.raft().term());
-    let is_at_old_leader = term < Some(host.cluster.oracles.committing_term());
-    host.env.counts.tally_many(Tally::ChangesAtOldLeaders, is_at_old_leader.into());
-    host.cluster.changes.under_way.push(UnderWay { fault, leader, id, to, is_forced, is_at_old_leader });
-    host.watch.overlaps.begin(Situation::Change, leader);
-}
-
-/// Counts a refusal by its reason.
-pub(super) fn refused_operation(host: &mut Host<'_, '_>, why: &Refused) {
-    let effect = match why {
-        Refused::Membership(MembershipRefused::UnderWay) => Effect::ChangesRefusedUnderWay,
-        Refused::Membership(MembershipRefused::NotReady) => Effect::ChangesRefusedNotReady,
-        Refused::Membership(MembershipRefused::NoQuorum) => Effect::ChangesRefusedNoQuorum,
-        Refused::Membership(MembershipRefused::TooLate) => Effect::CancelsRefused,
-        Refused::Busy(Limit::Handover) => Effect::ChangesRefusedHandover,
-        Refused::NoSuccessor => Effect::HandoversRefused,
-        // The host learns of a new role with the next action.
-        Refused::NotLeader(_) | Refused::Stopped => Effect::OperationsAtNoLeader,
-        Refused::Membership(
-            MembershipRefused::NoVoters
-            | MembershipRefused::Twice(_)
-            | MembershipRefused::TooLarge
-            | MembershipRefused::OldVersion(_),
-        )
-        | Refused::Busy(_)
-        | Refused::TooLarge { .. }
-        | Refused::TimedOut
-        | Refused::LeaderChanged
-        | Refused::Snapshot(_)
-        | Refused::Leads
-        | Refused::SoleVoter
-        | Refused::FeatureLevel(_)
-        | Refused::Unencodable => {
-            host.env.note_violation(None, || format!("an operation was refused: {why}"));
-            return;
-        }
-    };
-    host.env.counts.add(effect);
 }
 
 /// The operator cancels all changes under way.
 fn cancel_changes(host: &mut Host<'_, '_>) -> Result<(), Breach> {
-    for UnderWay { leader, id, .. } in host.cluster.changes.under_way.clone() {
-        let now = host.scene().reading(leader);
-        let is_paused = host.env.now < host.env.machines[leader].condition.paused_until;
-        let Some(running) = host.cluster.nodes[leader].running_mut().filter(|_| !is_paused) else {
-            continue;
-        };
-        let answer = running.replica.cancel_change(now, id);
-        host.env.trace(Some(leader), "cancel the change", || decided(&answer));
-        if let Err(why) = answer {
-            refused_operation(host, &why);
-        }
-        host.drain(leader)?;
-    }
-    Ok(())
-}
-
-/// A leader ended a change. Each accepted change ends once.
-pub(in crate::replicas) fn change_ended(
-    host: &mut Host<'_, '_>,
-    node: usize,
-    id: ChangeId,
-    outcome: ChangeOutcome,
-) -> Result<(), Breach> {
-    host.env.trace(Some(node), "change ended", || outcome.to_string());
-    let members = host.cluster.members_of(host.env.all());
-    let abstains = |node: usize| host.scene().view(node).is_some_and(|view| view.abstains);
-    let has_abstainer = nodes_of(members).any(abstains);
-    host.watch.marks.see(Mark::AbstainerInChange, has_abstainer);
-    host.check(Fact::ChangeEnded { node, id, outcome })?;
-    let place =
-        host.cluster.changes.place_of(node, id).expect("a rule has just checked that it is under way");
-    let change = host.cluster.changes.under_way.remove(place);
-    if outcome == ChangeOutcome::Done {
-        host.watch.ended(Situation::Change, node);
-    }
-    host.watch.overlaps.cancel(Situation::Change, node);
-    host.env.struck = host.env.struck.max(host.env.now);
-    host.env.counts.add(match outcome {
-        ChangeOutcome::Done => Effect::ChangesDone,
-        ChangeOutcome::Cancelled => Effect::ChangesCancelled,
-        ChangeOutcome::TimedOut => Effect::ChangesTimedOut,
-        ChangeOutcome::LeaderChanged => Effect::ChangesCutOff,
-    });
-    // A cancelled change is what the operator wanted. It repeats the others.
-    if matches!(outcome, ChangeOutcome::Done | ChangeOutcome::Cancelled) {
-        let is_done = |order: &Order| order.fault == change.fault && !matches!(order.goal, Goal::Version(_));
-        host.faults.operator.orders.retain(|order| !is_done(order));
+    for UnderWay { leader, id, .. } in host.cluster().changes.under_way.clone() {
+        host.cancel_change(leader, id)?;
     }
     Ok(())
 }

@@ -1,10 +1,9 @@
 //! A leader is cut off until only a snapshot can bring it up to date.
 
-use super::Cue;
 use super::tails::TAIL;
+use super::{Cue, Host};
 use crate::env::Event;
 use crate::failure::Breach;
-use crate::replicas::Host;
 use crate::schedule::{FaultKind, Shape, Target};
 
 /// How often the other nodes take snapshots while a leader is overtaken.
@@ -51,8 +50,9 @@ fn overtake(host: &mut Host<'_, '_>, number: u32, duration: u64) -> Result<(), B
 /// The nodes that a cut-off leader does not reach take snapshots. The cut ends as soon as the entries that the leader lacks
 /// are only in a snapshot. Later, the leader's tail would be the shorter log.
 fn compact(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
-    let others: Vec<usize> =
-        (0..host.cluster.nodes.len()).filter(|node| host.env.network.is_one_of_many(fault, *node)).collect();
+    let others: Vec<usize> = (0..host.cluster().nodes.len())
+        .filter(|node| host.env.network.is_one_of_many(fault, *node))
+        .collect();
     if host.env.is_closing() || others.is_empty() {
         return Ok(());
     }
@@ -60,8 +60,8 @@ fn compact(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
         host.ask_for_snapshot(*node)?;
     }
     let view = |node: usize| host.scene().view(node);
-    let alone = (0..host.cluster.nodes.len()).find(|node| !others.contains(node)).and_then(view);
-    let leader = host.cluster.leader().filter(|leader| others.contains(leader)).and_then(view);
+    let alone = (0..host.cluster().nodes.len()).find(|node| !others.contains(node)).and_then(view);
+    let leader = host.cluster().leader().filter(|leader| others.contains(leader)).and_then(view);
     if let (Some(alone), Some(leader)) = (alone, leader)
         && leader.first > alone.commit.next()
     {

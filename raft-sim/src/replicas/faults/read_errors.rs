@@ -1,9 +1,8 @@
 //! Reads from a disk fail.
 
-use super::Cue;
+use super::{Cue, Host};
 use crate::env::Crash;
 use crate::failure::Breach;
-use crate::replicas::Host;
 use crate::schedule::{FaultKind, Target};
 
 #[inline(always)]

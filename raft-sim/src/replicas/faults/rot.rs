@@ -4,7 +4,7 @@ use raft_core::journal::read::HARD_STATE_FILES;
 use raft_core::journal::{View, read};
 use raft_core::message::VoteDecision;
 
-use super::Cue;
+use super::{Cue, Host};
 use crate::counts::{Effect, Tally};
 use crate::disk::SECTOR;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
@@ -12,7 +12,7 @@ use crate::env::Crash;
 use crate::exemptions::Exemption;
 use crate::failure::Breach;
 use crate::oracle::is_quorum;
-use crate::replicas::{Host, first_member};
+use crate::replicas::host::first_member;
 use crate::schedule::{FaultKind, Target};
 
 /// How many sectors at the end of the log count as the last writes.
@@ -54,10 +54,10 @@ pub(in crate::replicas) fn rot(
         }
         let file = rotting_file(host, node, pick);
         if lose_file(host, node, file.as_deref(), pick) {
-            rotted(host, node, Effect::FilesGone, "a file is gone");
+            host.note_damage(node, Effect::FilesGone, "a file is gone");
             host.crash(node, Crash::Kill { down: Some(down) })?;
         } else if rot_sector(host, node, file, pick) {
-            rotted(host, node, Effect::Rot, "");
+            host.note_damage(node, Effect::Rot, "");
             host.crash(node, Crash::Kill { down: Some(down) })?;
         }
     }
@@ -67,10 +67,9 @@ pub(in crate::replicas) fn rot(
 /// Damages a synced sector of a file that is read back, without the running process noticing.
 fn rot_unnoticed(host: &mut Host<'_, '_>, target: Target, pick: u64) {
     for node in host.targets(target) {
-        let runs = host.cluster.nodes[node].running().is_some();
+        let runs = host.cluster().nodes[node].running().is_some();
         if runs && may_rot(host, node) && rot_sector(host, node, rotting_read_file(host, node, pick), pick) {
-            host.cluster.nodes[node].rot_unread = true;
-            rotted(host, node, Effect::RotUnnoticed, "unnoticed");
+            host.note_unread_damage(node, Effect::RotUnnoticed, "unnoticed");
         }
     }
 }
@@ -84,24 +83,15 @@ pub(super) fn may_rot(host: &Host<'_, '_>, node: usize) -> bool {
 /// Whether this node may have been the only voter once. If its log ends at that time after the damage, recovery refuses to start,
 /// and the node does not even vote.
 fn was_alone(host: &Host<'_, '_>, node: usize) -> bool {
-    let me = host.cluster.members[node];
+    let me = host.cluster().members[node];
     // Its directory has the founding configuration for ever, unless the whole disk was lost since.
     let has_founded_alone = host.env.setup.voters == 1 && me == first_member(1);
     host.env.setup.has_changes()
         && (has_founded_alone
-            || host.cluster.nodes[node].running().is_none_or(|running| {
+            || host.cluster().nodes[node].running().is_none_or(|running| {
                 let log = running.replica.raft().configurations();
                 log.iter().any(|(_, configuration)| is_quorum(configuration, |member| member == me))
             }))
-}
-
-pub(super) fn rotted(host: &mut Host<'_, '_>, node: usize, effect: Effect, how: &str) {
-    host.env.counts.tally_many(Tally::SecondDamages, host.cluster.nodes[node].damaged.into());
-    host.cluster.nodes[node].damaged = true;
-    host.note_quorum();
-    host.env.counts.add(effect);
-    host.cluster.oracles.rotted(node);
-    host.env.trace(Some(node), "rot", || how.to_owned());
 }
 
 /// A file that may rot before a restart: a segment, a snapshot, or a copy of the hard state.
@@ -130,7 +120,7 @@ fn last_segment(host: &Host<'_, '_>, node: usize) -> Option<String> {
 fn rotting_read_file(host: &Host<'_, '_>, node: usize, pick: u64) -> Option<String> {
     let names: Vec<&str> = host.env.machines[node].disk.durable_names().collect();
     let newest = |prefix: &str| names.iter().rfind(|name| name.starts_with(prefix)).copied();
-    let last = newest(SEGMENTS).filter(|last| !host.cluster.oracles.has_read(node, last));
+    let last = newest(SEGMENTS).filter(|last| !host.cluster().oracles.has_read(node, last));
     let closed: Vec<&str> =
         names.iter().filter(|name| name.starts_with(SEGMENTS) && Some(**name) != last).copied().collect();
     let snapshot = newest(SNAPSHOTS).filter(|_| closed.is_empty() || !pick.is_multiple_of(4));

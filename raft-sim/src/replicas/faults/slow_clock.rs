@@ -1,11 +1,10 @@
 //! A leader is cut off, and its clock is slow.
 
-use super::{Cue, operator};
+use super::{Cue, Host, operator};
 use crate::choices::PPM;
 use crate::counts::Effect;
 use crate::env::Event;
 use crate::failure::Breach;
-use crate::replicas::Host;
 use crate::schedule::{Deception, FaultKind, Shape};
 
 /// The clock that is slow.
@@ -29,7 +28,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 
 /// The leader is cut off, and its clock goes so many times slower: it stays leader in its own view.
 fn slow_leader(host: &mut Host<'_, '_>, number: u32, factor: u32, until: u64) {
-    let Some(leader) = host.cluster.leader().filter(|_| host.faults.slow_clock.active.is_none()) else {
+    let Some(leader) = host.cluster().leader().filter(|_| host.faults.slow_clock.active.is_none()) else {
         return;
     };
     host.env.counts.add(Effect::SlowClocks);

@@ -5,14 +5,11 @@
 
 use raft_core::Refused;
 
-use super::Cue;
+use super::{Cue, Host};
 use crate::cluster::node::Node;
 use crate::counts::{Effect, Tally};
 use crate::env::Crash;
 use crate::failure::Breach;
-use crate::machine::Observations;
-use crate::replicas::Host;
-use crate::replicas::records::decided;
 use crate::schedule::FaultKind;
 
 #[inline(always)]
@@ -28,10 +25,10 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 /// The state of a node is damaged; one time in four those of all other followers too, as by a command that they can't apply. A
 /// restart takes so long.
 fn damage_state(host: &mut Host<'_, '_>, node: usize, down: u64) -> Result<(), Breach> {
-    let leader = host.cluster.leader();
+    let leader = host.cluster().leader();
     let is_common = host.env.choices.below(host.env.fault_stream, 4) == 3;
-    let mut struck =
-        (0..host.cluster.nodes.len()).filter(|other| *other == node || (is_common && Some(*other) != leader));
+    let mut struck = (0..host.cluster().nodes.len())
+        .filter(|other| *other == node || (is_common && Some(*other) != leader));
     struck.try_for_each(|node| damage_one_state(host, node, down))
 }
 
@@ -40,13 +37,8 @@ pub(super) fn damage_one_state(host: &mut Host<'_, '_>, node: usize, down: u64) 
         return Ok(());
     }
     let is_second =
-        host.cluster.nodes.iter().filter_map(Node::running).any(|running| running.replica.is_damaged());
-    let now = host.scene().reading(node);
-    let Some(running) = host.cluster.nodes[node].running_mut() else { return Ok(()) };
-    *running.replica.observations_mut() = Observations::default();
-    running.replica.lose_data();
-    let answer = running.replica.request_snapshot(now);
-    host.env.trace(Some(node), "state damaged, and a snapshot wanted", || decided(&answer));
+        host.cluster().nodes.iter().filter_map(Node::running).any(|running| running.replica.is_damaged());
+    let Some(answer) = host.lose_state(node) else { return Ok(()) };
     match answer {
         Ok(()) => {
             host.env.counts.add(Effect::StatesDamaged);

@@ -1,9 +1,8 @@
 //! Each leader gets an uncommitted suffix of its own.
 
-use super::Cue;
+use super::{Cue, Host};
 use crate::env::Event;
 use crate::failure::Breach;
-use crate::replicas::Host;
 use crate::schedule::{FaultKind, Shape, kinds};
 
 /// The longest tail of a leader that is cut off, in entries.
@@ -40,9 +39,9 @@ fn begin_tails(host: &mut Host<'_, '_>, fault: u32, until: u64) -> Result<(), Br
     host.faults.tails.active = Some(fault);
     host.env.plan(until, Event::FaultEnds { fault });
     let all = host.env.all();
-    let cut = (0..host.cluster.nodes.len()).map(|node| all & !(1 << node)).collect();
+    let cut = (0..host.cluster().nodes.len()).map(|node| all & !(1 << node)).collect();
     host.env.network.cut(fault, Shape::Kinds, cut, ENTRIES);
-    let Some(leader) = host.cluster.leader() else { return Ok(()) };
+    let Some(leader) = host.cluster().leader() else { return Ok(()) };
     add_tail(host, leader);
     host.drain(leader)
 }
@@ -52,7 +51,7 @@ fn begin_tails(host: &mut Host<'_, '_>, fault: u32, until: u64) -> Result<(), Br
 fn add_tail(host: &mut Host<'_, '_>, node: usize) {
     let Some(fault) = host.faults.tails.active.filter(|_| !host.env.is_closing()) else { return };
     let all = host.env.all();
-    let mut cut = vec![0; host.cluster.nodes.len()];
+    let mut cut = vec![0; host.cluster().nodes.len()];
     cut[node] = all & !(1 << node);
     host.env.network.mend_shape(fault, Shape::Unheard);
     host.env.network.cut(fault, Shape::Unheard, cut, u32::MAX);
@@ -66,8 +65,8 @@ fn end_tails(host: &mut Host<'_, '_>, fault: u32) {
 
 /// Whether a leader's read must wait longer. While each leader gets a tail of its own, a read that a leader requested ends
 /// only when this node leads again, in a later term.
-pub(in crate::replicas) fn awaits_office(host: &Host<'_, '_>, node: usize, read: u32) -> bool {
-    let Some(running) = host.cluster.nodes[node]
+pub(super) fn awaits_office(host: &Host<'_, '_>, node: usize, read: u32) -> bool {
+    let Some(running) = host.cluster().nodes[node]
         .running()
         .filter(|_| host.faults.tails.active.is_some() && !host.env.is_closing())
     else {

@@ -5,17 +5,13 @@
 //! An earlier version is the same core with a lower [`feature_level`](raft_core::Config::feature_level). Here, it gets no message of a kind
 //! that it would not know, and must not meet a command that it does not know.
 
-use raft_core::{FeatureLevel, Index, MembershipRefused, Raft, Refused};
+use raft_core::FeatureLevel;
 
-use super::operator;
+use super::{Cue, Host};
 use crate::cluster::versions::EARLIER;
 use crate::counts::Effect;
 use crate::env::Crash;
 use crate::failure::Breach;
-use crate::marks::Situation;
-use crate::replicas::Host;
-use crate::replicas::records::decided;
-use crate::rules::fact::Fact;
 use crate::schedule::nodes_of;
 
 /// One time in so many the operator does not wait: it raises the level although some nodes run the earlier version, or starts an earlier
@@ -27,6 +23,17 @@ const NEXT: u64 = 8;
 /// committed. None of them can learn the level from a committed entry, so each meets it in the log.
 const TAKEN_BACK: u64 = 4;
 
+/// The operator starts the newer version in the place of one that is too old, but a supervisor may restart the earlier one before.
+#[inline(always)]
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+    if let Cue::TooOld { node } = cue
+        && (host.env.is_closing() || host.env.choices.below(host.faults.operator.stream(), 2) == 0)
+    {
+        host.install_version(node, FeatureLevel::LATEST);
+    }
+    Ok(())
+}
+
 /// The operator takes the next step to a version on all nodes, and to its feature level. Returns whether all is done.
 pub(super) fn change_version(
     host: &mut Host<'_, '_>,
@@ -34,10 +41,10 @@ pub(super) fn change_version(
     leader: Option<usize>,
     to: FeatureLevel,
 ) -> Result<bool, Breach> {
-    let level =
-        leader.and_then(|leader| Some(host.cluster.nodes[leader].running()?.replica.raft().feature_level()));
+    let level = leader
+        .and_then(|leader| Some(host.cluster().nodes[leader].running()?.replica.raft().feature_level()));
     let others: Vec<usize> =
-        (0..host.cluster.nodes.len()).filter(|node| host.cluster.versions.of(*node) != to).collect();
+        (0..host.cluster().nodes.len()).filter(|node| host.cluster().versions.of(*node) != to).collect();
     let is_all = others.is_empty();
     let is_hasty = host.env.choices.below(host.faults.operator.stream(), HASTY) == HASTY - 1;
     let is_next = host.env.choices.below(host.faults.operator.stream(), NEXT) == NEXT - 1;
@@ -48,8 +55,11 @@ pub(super) fn change_version(
             let node = host.env.choices.pick(host.faults.operator.stream(), &others);
             install(host, node, to)?;
         }
-    } else if let Some(leader) = leader.filter(|_| level != Some(to)) {
-        ask_for_level(host, fault, leader, to)?;
+    } else if let Some(leader) = leader.filter(|_| level != Some(to))
+        && host.change_feature_level(leader, fault, to)?
+        && to > EARLIER
+    {
+        take_back(host, leader)?;
     }
     Ok(is_all && level == Some(to))
 }
@@ -57,10 +67,10 @@ pub(super) fn change_version(
 /// Whether a version that knows only this level could start from the disk of each member. Members that keep newer entries take snapshots.
 fn do_logs_without(host: &mut Host<'_, '_>, level: FeatureLevel) -> Result<bool, Breach> {
     let needs = |node: &usize| {
-        let running = host.cluster.nodes[*node].running();
+        let running = host.cluster().nodes[*node].running();
         running.is_none_or(|running| running.replica.raft().needed_feature_level() > level)
     };
-    let members = host.cluster.members_of(host.env.all());
+    let members = host.cluster().members_of(host.env.all());
     let needing: Vec<usize> = nodes_of(members).filter(needs).collect();
     for node in &needing {
         host.ask_for_snapshot(*node)?;
@@ -71,46 +81,9 @@ fn do_logs_without(host: &mut Host<'_, '_>, level: FeatureLevel) -> Result<bool,
 /// A node starts with another version.
 fn install(host: &mut Host<'_, '_>, node: usize, version: FeatureLevel) -> Result<(), Breach> {
     host.env.counts.add(if version == EARLIER { Effect::Downgrades } else { Effect::Upgrades });
-    replace_version(host, node, version);
+    host.install_version(node, version);
     let down = Some(host.env.setup.settings.heartbeat_interval);
-    if host.cluster.nodes[node].is_down() { Ok(()) } else { host.crash(node, Crash::Kill { down }) }
-}
-
-fn replace_version(host: &mut Host<'_, '_>, node: usize, version: FeatureLevel) {
-    host.env.trace(Some(node), "version", || format!("knows {version} now"));
-    host.cluster.versions.install(node, version);
-    let all = host.env.all();
-    if [0, all].contains(&(host.cluster.versions.newer & all)) {
-        host.watch.ended(Situation::Versions, 0);
-    } else {
-        host.watch.overlaps.begin(Situation::Versions, 0);
-    }
-}
-
-/// Asks a leader for another feature level.
-fn ask_for_level(host: &mut Host<'_, '_>, fault: u32, leader: usize, to: FeatureLevel) -> Result<(), Breach> {
-    let now = host.scene().reading(leader);
-    let Some(running) = host.cluster.nodes[leader].running_mut() else { return Ok(()) };
-    let present = running.replica.raft().configuration().clone();
-    let answer = running.replica.change_feature_level(now, to);
-    host.env.trace(Some(leader), "feature level", || format!("to {to}: {}", decided(&answer)));
-    match answer {
-        Ok(id) => {
-            host.env.counts.add(if to == EARLIER { Effect::LevelsLowered } else { Effect::LevelsRaised });
-            operator::note_change(host, fault, leader, id, &present, false);
-            host.cluster.versions.is_raised |= to > EARLIER;
-            host.check(Fact::LevelAccepted { node: leader, present: &present, to })?;
-            if to > EARLIER { take_back(host, leader) } else { Ok(()) }
-        }
-        Err(Refused::Membership(MembershipRefused::OldVersion(_))) => {
-            host.env.counts.add(Effect::LevelsRefused);
-            Ok(())
-        }
-        Err(why) => {
-            operator::refused_operation(host, &why);
-            Ok(())
-        }
-    }
+    if host.cluster().nodes[node].is_down() { Ok(()) } else { host.crash(node, Crash::Kill { down }) }
 }
 
 /// A leader has begun to raise the level. Sometimes, all others go back to the earlier version before they have heard of it.
@@ -118,32 +91,6 @@ fn take_back(host: &mut Host<'_, '_>, leader: usize) -> Result<(), Breach> {
     if host.env.choices.below(host.faults.operator.stream(), TAKEN_BACK) != TAKEN_BACK - 1 {
         return Ok(());
     }
-    let others = (0..host.cluster.nodes.len()).filter(|node| *node != leader);
+    let others = (0..host.cluster().nodes.len()).filter(|node| *node != leader);
     others.into_iter().try_for_each(|node| install(host, node, EARLIER))
-}
-
-/// An earlier version does not start from its disk, or has stopped, since the feature level was raised. The operator starts the newer one,
-/// but a supervisor may restart the earlier one before.
-/// Returns whether that is the reason.
-pub(in crate::replicas) fn is_too_old(host: &mut Host<'_, '_>, node: usize) -> bool {
-    let is_reason = host.cluster.versions.is_raised && host.cluster.versions.of(node) == EARLIER;
-    if is_reason {
-        host.env.counts.add(Effect::OldVersionsStopped);
-        if host.env.is_closing() || host.env.choices.below(host.faults.operator.stream(), 2) == 0 {
-            replace_version(host, node, FeatureLevel::LATEST);
-        }
-    }
-    is_reason
-}
-
-/// Whether a node of the earlier version met a command of the newer one because it got the log from its beginning: it joined, or had lost
-/// its log.
-pub(in crate::replicas) fn began_too_old(host: &mut Host<'_, '_>, node: usize) -> bool {
-    let is_damaged = host.cluster.nodes[node].damaged;
-    let begins = |raft: &Raft| {
-        let (at, known) = &raft.configurations()[0];
-        *at == Index(0) && (known.voters.is_empty() || is_damaged)
-    };
-    let begins = host.cluster.nodes[node].running().is_some_and(|running| begins(running.replica.raft()));
-    begins && is_too_old(host, node)
 }

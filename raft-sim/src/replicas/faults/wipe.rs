@@ -2,12 +2,11 @@
 
 use raft_core::message::VoteDecision;
 
-use super::{Cue, flaky, operator};
+use super::{Cue, Host, flaky, operator};
 use crate::counts::Effect;
 use crate::env::Crash;
 use crate::failure::Breach;
 use crate::marks::Mark;
-use crate::replicas::Host;
 use crate::schedule::{FaultKind, Target};
 
 #[inline(always)]
@@ -28,7 +27,7 @@ pub(super) fn wipe(host: &mut Host<'_, '_>, target: Target, down: u64) -> Result
             host.env.counts.add(Effect::WipesSkipped);
             continue;
         }
-        host.watch.marks.see(Mark::WipedInChange, host.cluster.changes.is_busy());
+        host.watch.marks.see(Mark::WipedInChange, host.cluster().changes.is_busy());
         host.crash(node, Crash::Kill { down: Some(down) })?;
         flaky::ruin(host, node)?;
         host.replace_disk(node);

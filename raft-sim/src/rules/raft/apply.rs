@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Fact, Rule, View, broken};
+use super::{Fact, Rule, View, broken, contradicts};
 use crate::failure::Breach;
 
 /// By index: a hash of the entry, and the node that applied it first.
@@ -19,17 +19,17 @@ impl Rule for Applied {
             return broken("apply-order", node, &format!("applies entry {index} after entry {before}"));
         }
         if let Some((skipped, (_, other))) = self.0.range(before + 1..index).next() {
-            return broken(
+            return contradicts(
                 "apply-order",
-                node,
+                (node, *other),
                 &format!("leaves entry {skipped} out, which n{} applied", other + 1),
             );
         }
         match *self.0.entry(index).or_insert((digest, node)) {
             (first, _) if first == digest => Ok(()),
-            (_, other) => broken(
+            (_, other) => contradicts(
                 "state-machine-safety",
-                node,
+                (node, other),
                 &format!("applies another entry at {index} than n{} did", other + 1),
             ),
         }

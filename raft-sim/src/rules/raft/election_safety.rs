@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Fact, Rule, View, broken};
+use super::{Fact, Rule, View, contradicts};
 use crate::failure::Breach;
 use crate::trace::Role;
 
@@ -15,7 +15,11 @@ impl Rule for Leaders {
         let Fact::Role { role: Role::Leader, term } = *fact else { return Ok(()) };
         match *self.0.entry(term).or_insert(node) {
             first if first == node => Ok(()),
-            first => broken("election-safety", node, &format!("leads in term {term}, as n{} did", first + 1)),
+            first => contradicts(
+                "election-safety",
+                (node, first),
+                &format!("leads in term {term}, as n{} did", first + 1),
+            ),
         }
     }
 }

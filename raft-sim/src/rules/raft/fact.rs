@@ -1,5 +1,6 @@
 //! What a process tells the rules.
 
+use crate::failure::Act;
 use crate::trace::Role;
 
 /// Something that has happened in a process, in the terms of the Raft paper. Nodes are counted from 1.
@@ -86,4 +87,21 @@ pub enum Fact<'a> {
         /// The last index that the state has applied.
         index: u64,
     },
+}
+
+impl Fact<'_> {
+    pub(super) fn act(&self) -> Act {
+        match *self {
+            Fact::Recovered { term, last, .. } => Act::new("recovered").term(term).index(last),
+            Fact::Role { term, .. } => Act::new("role").term(term),
+            Fact::Restored { index, term } => Act::new("restored").term(term).index(index),
+            Fact::Appended { index, term, .. } => Act::new("appended").term(term).index(index),
+            Fact::Voted { term, candidate } => Act::new("voted").term(term).other(candidate),
+            Fact::Acknowledged { term, through } => Act::new("acknowledged").term(term).index(through),
+            Fact::Committed { through } => Act::new("committed").index(through),
+            Fact::Applied { index, .. } => Act::new("applied").index(index),
+            Fact::Members { .. } => Act::new("members"),
+            Fact::Read { index, .. } => Act::new("read").index(index),
+        }
+    }
 }

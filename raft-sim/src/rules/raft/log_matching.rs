@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::view::Entry;
-use super::{Fact, Rule, View, broken};
+use super::{Fact, Rule, View, contradicts};
 use crate::failure::Breach;
 
 /// By index and term.
@@ -35,11 +35,11 @@ impl Rule for Entries {
         }
         let follows_another = known.previous.zip(own.previous).is_some_and(|(one, other)| one != other);
         if known.entry != own.entry || follows_another {
-            let other = (known.nodes & !own.nodes).trailing_zeros() + 1;
-            return broken(
+            let other = (known.nodes & !own.nodes).trailing_zeros() as usize;
+            return contradicts(
                 "log-matching",
-                node,
-                &format!("and n{other} differ through entry {index} of term {term}"),
+                (node, other),
+                &format!("and n{} differ through entry {index} of term {term}", other + 1),
             );
         }
         (known.previous, known.nodes) = (known.previous.or(own.previous), known.nodes | own.nodes);

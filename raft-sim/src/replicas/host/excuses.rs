@@ -1,7 +1,7 @@
 //! Where the [exemptions](crate::exemptions) apply. A fault that no Raft can survive still strikes, and the run goes on. Only if a rule
 //! fails that the exemption covers does the run end without a failure.
 
-use super::Host;
+use super::{Hooks, Host};
 use crate::cluster::node::Node;
 use crate::exemptions::Exemption;
 use crate::failure::{Breach, FailureKind};
@@ -39,9 +39,9 @@ pub(super) struct Excuses {
     is_advised: bool,
 }
 
-impl Host<'_, '_> {
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// From now on, any rule about the cluster may fail.
-    pub(super) fn excuse_all(&mut self, exemption: Exemption) {
+    pub(in crate::replicas) fn excuse_all(&mut self, exemption: Exemption) {
         if self.excuses.all.is_none() {
             self.env.trace(None, "outside the fault model", || format!("{exemption:?}"));
             self.excuses.all = Some(exemption);
@@ -57,7 +57,7 @@ impl Host<'_, '_> {
     }
 
     /// A fault has struck disks or members. Notes if no leader can be elected any more, even with all nodes.
-    pub(super) fn note_quorum(&mut self) {
+    pub(in crate::replicas) fn note_quorum(&mut self) {
         if !self.scene().can_elect_with(|node| self.scene().vote_of_disk(node)) {
             self.excuse_progress();
         }
@@ -69,7 +69,7 @@ impl Host<'_, '_> {
     }
 
     /// Listens to what the nodes say about timeouts that are too short.
-    pub(crate) fn note_advice(&mut self) {
+    pub(in crate::replicas) fn note_advice(&mut self) {
         let (settings, disk, round_trip) =
             (&self.env.setup.settings, &self.env.setup.disk, self.env.round_trip());
         let syncs = 4 * (disk.sync_steady + disk.sync_latency);
@@ -97,7 +97,7 @@ impl Host<'_, '_> {
     }
 
     /// Whether an exemption covers this failure. It is counted then.
-    pub(crate) fn excuses(&mut self, failure: &Breach) -> bool {
+    pub(in crate::replicas) fn excuses(&mut self, failure: &Breach) -> bool {
         let is_of_cluster = !OF_ONE_NODE.contains(&failure.oracle.as_str());
         let is_of_progress = failure.kind == FailureKind::Liveness && is_of_cluster;
         let is_stuck = is_of_progress && ["liveness", "standstill"].contains(&failure.oracle.as_str());

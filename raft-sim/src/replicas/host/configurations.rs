@@ -2,8 +2,7 @@
 
 use raft_core::Member;
 
-use super::Host;
-use super::faults::Cue;
+use super::{Cue, Hooks, Host};
 use crate::cluster::Cluster;
 use crate::cluster::roll::Placed;
 use crate::counts::Effect;
@@ -13,7 +12,7 @@ use crate::marks::{Mark, Situation};
 use crate::rules::fact::Fact;
 use crate::schedule::nodes_of;
 
-impl Host<'_, '_> {
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Looks at the configurations of a node's log.
     pub(super) fn note_configurations(&mut self, node: usize) -> Result<(), Breach> {
         let commit = self.scene().commit_of(node);

@@ -6,25 +6,25 @@ use raft_core::journal::{OnDamage, Recovery, RecoveryReport};
 use raft_core::wire::{Decoder, Encoder};
 use raft_core::{Configuration, Incarnation, Index, Member, RestoreError};
 
-use super::Host;
-use super::faults::{Cue, flaky, set_back, versions};
+use super::{Cue, Hooks, Host};
 use crate::cluster::node::{Job, Process, Running, initialised};
 use crate::counts::{Effect, Tally};
 use crate::disk::VirtualDisk;
 use crate::disk_ops::{SNAPSHOTS, Unreadable};
 use crate::env::{Crash, Event};
 use crate::exemptions::Exemption;
-use crate::failure::{Breach, FailureKind, blame};
+use crate::failure::{Act, Breach, blame};
 use crate::marks::{Mark, Situation};
 use crate::rules::fact::Fact;
+use crate::rules::replica::errors;
 use crate::trace::What;
 
 /// The incarnations of a node differ by this much.
 const NEXT: u64 = 0x100;
 
-impl Host<'_, '_> {
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Ends a node's process, if there is one, and plans its next start.
-    pub(super) fn crash(&mut self, node: usize, crash: Crash) -> Result<(), Breach> {
+    pub(in crate::replicas) fn crash(&mut self, node: usize, crash: Crash) -> Result<(), Breach> {
         let (power, down) = self.env.draw_crash(node, crash);
         match &self.cluster.nodes[node].process {
             Process::Down if !power => return Ok(()),
@@ -37,7 +37,7 @@ impl Host<'_, '_> {
         self.interrupt_writing(node);
         self.interrupt_receiving(node);
         if power {
-            flaky::tear_sector(self, node);
+            self.cue(Cue::PowerFails { node })?;
         }
         self.env.end_process(node, power, down);
         self.cluster.nodes[node].process = Process::Down;
@@ -51,7 +51,7 @@ impl Host<'_, '_> {
     }
 
     /// A node that was kept down starts.
-    pub(super) fn bring_up(&mut self, node: usize) {
+    pub(in crate::replicas) fn bring_up(&mut self, node: usize) {
         self.env.machines[node].condition.abandoned = false;
         let generation = self.env.machines[node].generation;
         self.env.plan(self.env.now + 1, Event::Start { node: node as u8, generation });
@@ -61,12 +61,12 @@ impl Host<'_, '_> {
     pub(super) fn prepare_state(&mut self, node: usize) {
         if let Some(running) = self.cluster.nodes[node].running_mut() {
             running.replica.observations_mut().digest_every(self.env.setup.scale);
-            running.replica.observations_mut().fill(self.faults.load.filler().clone());
+            running.replica.observations_mut().fill(self.overrides.ballast.clone());
         }
     }
 
     /// A process starts and reads its disk.
-    pub(super) fn start(&mut self, node: usize) -> Result<(), Breach> {
+    pub(in crate::replicas) fn start(&mut self, node: usize) -> Result<(), Breach> {
         if self.env.machines[node].condition.abandoned || !self.cluster.nodes[node].is_down() {
             return Ok(());
         }
@@ -91,7 +91,7 @@ impl Host<'_, '_> {
                         self.note_quorum();
                         return self.start(node);
                     }
-                    again => again.map_err(|error| refused(node, &error))?,
+                    again => again.map_err(|error| errors::refused(node, &error))?,
                 }
             }
             // The process ends, and its supervisor starts it again.
@@ -103,7 +103,7 @@ impl Host<'_, '_> {
                 self.env.plan(self.env.now + down, Event::Start { node: node as u8, generation });
                 return Ok(());
             }
-            Err(error) => return Err(refused(node, &error)),
+            Err(error) => return Err(errors::refused(node, &error)),
         };
         self.count_report(node, recovery.report());
         let ops = recovery.ops().to_vec();
@@ -143,10 +143,7 @@ impl Host<'_, '_> {
             self.cluster.nodes[node].damaged = true;
             self.note_quorum();
         }
-        if restored.hard_state().abstaining && !self.cluster.nodes[node].damaged {
-            let what = format!("n{} abstains, and its disk is whole", node + 1);
-            return Err(Breach::new(FailureKind::Invariant, "abstaining", what).at(node));
-        }
+        self.check(Fact::Recovers { node, restored: &restored })?;
         self.env.record(Some(node), || What::Recovered {
             boot: restored.boot().0,
             term: restored.hard_state().term.0,
@@ -155,7 +152,7 @@ impl Host<'_, '_> {
         self.cluster
             .oracles
             .recovered(node, &restored, &report, &self.env.machines[node].disk)
-            .map_err(blame(node))?;
+            .map_err(blame(node, || Act::recovered(&restored)))?;
         self.env.fingerprint.add(restored.boot().0);
         self.env.struck = self.env.struck.max(self.env.now);
         if std::mem::take(&mut self.cluster.nodes[node].was_full) {
@@ -168,20 +165,20 @@ impl Host<'_, '_> {
             self.cluster.nodes[node].abstained = true;
             self.watch.overlaps.begin(Situation::Abstention, node);
             // A crash may come before a node that was set back could stop.
-            let was_set_back = self.faults.set_back.end(node);
+            let was_set_back = self.rollbacks.end(node);
             self.env.counts.add_many(Effect::SetBacksNoticed, was_set_back.into());
         }
         let now = self.scene().reading(node);
         let config = self.config(node);
         self.env.counts.tally_many(Tally::VariedStarts, (self.env.deployment.varied >> node & 1).into());
         self.cluster.nodes[node].election_timeout = config.raft.election_timeout.0;
-        set_back::note_old_start(self, node, &restored);
+        self.note_old_start(node, &restored);
         let started_from = restored.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);
         let of_core = config.raft.clone();
         // Each start has a seed of its own: two of them may have the same boot number.
         let seed = self.env.setup.seed ^ u64::from(self.env.machines[node].generation) << 32;
         let replica = match self.program.start(config, (journal, restored), now, seed) {
-            Err(RestoreError::OldVersion { .. }) if versions::is_too_old(self, node) => {
+            Err(RestoreError::OldVersion { .. }) if self.is_too_old(node)? => {
                 self.start_again(node);
                 return Ok(());
             }
@@ -189,9 +186,9 @@ impl Host<'_, '_> {
                 if self.env.deployment.may_overfill(self.cluster.nodes.len() as u64) =>
             {
                 self.excuse_all(Exemption::RefusedFounding);
-                return Err(refused(node, &error));
+                return Err(errors::refused(node, &error));
             }
-            replica => replica.map_err(|error| refused(node, &error))?,
+            replica => replica.map_err(|error| errors::refused(node, &error))?,
         };
         let wire = self.env.setup.settings.wire();
         self.cluster.nodes[node].process = Process::Running(Box::new(Running {
@@ -235,7 +232,7 @@ impl Host<'_, '_> {
     }
 
     /// A node whose process is down gets an empty disk, and is a new member.
-    pub(super) fn replace_disk(&mut self, node: usize) {
+    pub(in crate::replicas) fn replace_disk(&mut self, node: usize) {
         let Member { id, incarnation } = self.cluster.members[node];
         let member = Member { id, incarnation: Incarnation(incarnation.0 + NEXT) };
         self.env.trace(Some(node), "wipe", || format!("is {member} now"));
@@ -252,19 +249,15 @@ impl Host<'_, '_> {
             (self.cluster.epochs[self.cluster.epochs.len() - 1], &mut self.cluster.nodes[node]);
         self.env.machines[node].disk = initialised(&self.env.setup, epoch, member, &Configuration::default());
         one.forget_damage();
-        self.faults.set_back.end(node);
+        self.rollbacks.end(node);
     }
 
-    pub(super) fn recovery_of(&self, disk: &VirtualDisk, node: usize) -> Result<Recovery, Breach> {
+    pub(in crate::replicas) fn recovery_of(
+        &self,
+        disk: &VirtualDisk,
+        node: usize,
+    ) -> Result<Recovery, Breach> {
         let config = self.env.setup.settings.journal();
-        Recovery::start(config, disk, OnDamage::Refuse).map_err(|error| {
-            let what = format!("n{} can't start from an intact disk: {error}", node + 1);
-            Breach::new(FailureKind::Invariant, "recovery-refused", what).at(node)
-        })
+        Recovery::start(config, disk, OnDamage::Refuse).map_err(|error| errors::refused_intact(node, &error))
     }
-}
-
-fn refused(node: usize, error: &RestoreError) -> Breach {
-    let what = format!("n{} can't start: {error}", node + 1);
-    Breach::new(FailureKind::Invariant, "recovery-refused", what).at(node)
 }

@@ -1,15 +1,38 @@
 //! The settings that hosts give their nodes.
 
+use bytes::Bytes;
 use raft_core::replica::ReplicaConfig;
 use raft_core::{Config, Span};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::Host;
+use super::{Hooks, Host};
 use crate::failure::Breach;
+use crate::rules::fact::Fact;
+use crate::swarm::Deployment;
 
-impl Host<'_, '_> {
+/// What has changed for all nodes since the run began.
+#[derive(Clone, Debug)]
+pub(super) struct Overrides {
+    /// Nodes start with `recall_timeout` 0.
+    skips_recall: bool,
+    /// Makes snapshots longer.
+    pub(super) ballast: Bytes,
+}
+
+impl Overrides {
+    pub(super) fn new(deployment: &Deployment) -> Overrides {
+        Overrides { skips_recall: false, ballast: filler(deployment.state_bytes) }
+    }
+}
+
+/// So many bytes that mean nothing.
+pub(in crate::replicas) fn filler(bytes: u64) -> Bytes {
+    Bytes::from(vec![0x5a; bytes as usize])
+}
+
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// The settings with which a node starts.
-    pub(super) fn config(&self, node: usize) -> ReplicaConfig {
+    pub(in crate::replicas) fn config(&self, node: usize) -> ReplicaConfig {
         let mut config = self.env.setup.settings.replica();
         config.raft.priority = self.scene().priority(node);
         config.raft.feature_level = self.cluster.versions.of(node);
@@ -19,7 +42,7 @@ impl Host<'_, '_> {
         if self.env.is_closing() {
             config.raft.catch_up_timeout = Config::default().catch_up_timeout;
         }
-        if self.faults.further.skips_recall() {
+        if self.overrides.skips_recall {
             config.raft.recall_timeout = Span(0);
         }
         if self.env.deployment.varied >> node & 1 == 1 {
@@ -30,12 +53,29 @@ impl Host<'_, '_> {
     }
 
     /// The limit of the deployment for snapshots, until the operator has raised it.
-    pub(super) fn snapshot_limit(&self) -> Option<u64> {
+    pub(in crate::replicas) fn snapshot_limit(&self) -> Option<u64> {
         self.env.deployment.snapshot_bytes_max.filter(|_| !self.cluster.has_raised_limit)
     }
 
+    /// That limit does not hold for the settings from now on.
+    pub(in crate::replicas) fn raise_snapshot_limit(&mut self) {
+        self.cluster.has_raised_limit = true;
+        self.note(Fact::LimitRaised);
+    }
+
+    /// From now on, nodes start without the rollback check.
+    pub(in crate::replicas) fn skip_recall(&mut self) {
+        self.overrides.skips_recall = true;
+    }
+
+    /// From now on, snapshots have so many bytes of ballast.
+    pub(in crate::replicas) fn set_ballast(&mut self, bytes: u64) {
+        self.overrides.ballast = filler(bytes);
+        (0..self.cluster.nodes.len()).for_each(|node| self.prepare_state(node));
+    }
+
     /// Replaces the settings of a node, if it runs.
-    pub(super) fn reconfigure(&mut self, node: usize, config: Config) -> Result<(), Breach> {
+    pub(in crate::replicas) fn reconfigure(&mut self, node: usize, config: Config) -> Result<(), Breach> {
         if self.env.now < self.env.machines[node].condition.paused_until {
             return Ok(());
         }

@@ -2,8 +2,7 @@
 
 use raft_core::journal::{DiskOp, ReceiveJob};
 
-use super::Host;
-use super::faults::racing;
+use super::{Hooks, Host};
 use crate::cluster::node::Job;
 use crate::counts::Effect;
 use crate::disk_ops::{bytes_of, is_sync};
@@ -11,7 +10,7 @@ use crate::env::{Crash, Event};
 use crate::failure::Breach;
 use crate::marks::Mark;
 
-impl Host<'_, '_> {
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// A replica requests operations on files that no batch uses. Each operation takes its time.
     pub(super) fn start_receiving(&mut self, node: usize, job: ReceiveJob) {
         let Some(running) = self.cluster.nodes[node].running_mut() else { return };
@@ -40,7 +39,7 @@ impl Host<'_, '_> {
         generation: u32,
         event: Event,
     ) -> Result<(), Breach> {
-        if !self.env.is_op_over(node, generation, event) || racing::awaits_own_snapshot(self, node)? {
+        if !self.env.is_op_over(node, generation, event) || F::holds_receiving(self, node)? {
             return Ok(());
         }
         self.env.count_event(event, generation.into());

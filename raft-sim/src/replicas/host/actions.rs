@@ -3,30 +3,23 @@
 use raft_core::RoleName;
 use raft_core::message::{Envelope, Message};
 
-use super::Host;
 use super::disks::is_of_log;
-use super::faults::{Cue, operator, set_back};
+use super::{Cue, Hooks, Host};
 use crate::cluster::node::{Job, Node, Reading};
 use crate::counts::{Effect, Tally};
 use crate::env::{Crash, Event};
 use crate::erased::{Action, show_states};
-use crate::failure::{Breach, FailureKind, blame};
+use crate::failure::{Act, Breach, blame};
 use crate::marks::{Mark, Situation};
 use crate::rules::fact::Fact;
 use crate::trace::What;
 
-/// The most actions at one moment. A large snapshot makes some thousands, and more than this is a loop.
-const ACTIONS_AT_ONCE_MAX: u32 = 1_000_000;
-
-impl Host<'_, '_> {
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Performs all actions that a replica has ready.
-    pub(super) fn drain(&mut self, node: usize) -> Result<(), Breach> {
-        let (mut reported, mut has_told, applied) = (None, false, self.env.counts.get(Effect::Applied));
+    pub(in crate::replicas) fn drain(&mut self, node: usize) -> Result<(), Breach> {
+        let (mut has_told, applied) = (false, self.env.counts.get(Effect::Applied));
         for number in 0.. {
-            if number == ACTIONS_AT_ONCE_MAX {
-                let what = format!("n{} has one action after another, without end", node + 1);
-                return Err(Breach::new(FailureKind::Liveness, "busy-loop", what).at(node));
-            }
+            self.check(Fact::Polled { node, number })?;
             let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
             let action = running.replica.poll_action();
             self.record_changes(node);
@@ -52,16 +45,11 @@ impl Host<'_, '_> {
                 Action::RestoreSnapshot(job) => self.start_reading(node, Reading::Restore(job)),
                 Action::Load(job) => self.start_reading(node, Reading::Load(job)),
                 Action::Reply(ticket, outcome) => self.reply(node, ticket, outcome)?,
-                Action::ChangeEnded(id, outcome) => operator::change_ended(self, node, id, outcome)?,
-                // Crashes by chance would end such a loop again and again, before it has too many actions.
-                Action::RoleChanged(change) if reported.replace(change) == Some(change) => {
-                    let what = format!("n{} reports a change of its role, and nothing has changed", node + 1);
-                    return Err(Breach::new(FailureKind::Liveness, "busy-loop", what).at(node));
-                }
+                Action::ChangeEnded(id, outcome) => self.change_ended(node, id, outcome)?,
                 Action::RoleChanged(change) => self.role_changed(node, &change)?,
             }
         }
-        self.cluster.oracles.check_paper(node).map_err(blame(node))?;
+        self.cluster.oracles.check_paper(node).map_err(blame(node, || Act::new("handled")))?;
         self.note_stop(node)?;
         self.check(Fact::Drained { node })?;
         self.note_configurations(node)?;
@@ -86,10 +74,10 @@ impl Host<'_, '_> {
 
     /// Shows a message to all rules, before it leaves.
     fn check_outgoing(&mut self, node: usize, envelope: &Envelope) -> Result<(), Breach> {
-        set_back::check_going_on(self, node, &envelope.message)?;
+        self.check_going_on(node, envelope)?;
         let checked = self.cluster.oracles.sent(node, envelope);
         self.record_objection(node, envelope, checked.is_err());
-        checked.map_err(blame(node))?;
+        checked.map_err(blame(node, || Act::sent(envelope)))?;
         self.check(Fact::Sent { node, envelope })?;
         let has_several = matches!(&envelope.message, Message::Append(append) if append.entries.len() > 1);
         self.env.counts.add_many(Effect::LongAppends, has_several.into());
@@ -115,13 +103,19 @@ impl Host<'_, '_> {
             self.env.fingerprint.add(one.command ^ one.index.0);
             let (index, command) = (one.index.0, one.command);
             self.env.record(Some(node), || What::Applied { index, command: format!("{command:016x}") });
-            self.cluster.oracles.applied(node, one.index, one.command).map_err(blame(node))?;
+            self.cluster
+                .oracles
+                .applied(node, one.index, one.command)
+                .map_err(blame(node, || Act::new("applied").index(index)))?;
             if !self.scene().is_really_wrong(one.differs) {
                 self.cluster.oracles.responded(one.index, one.response_bytes);
             }
             self.check(Fact::Applied { node, applied: &one })?;
             if let Some(state) = one.state.filter(|_| !self.scene().is_really_wrong(one.differs)) {
-                self.cluster.oracles.state(node, one.index, state).map_err(blame(node))?;
+                self.cluster
+                    .oracles
+                    .state(node, one.index, state)
+                    .map_err(blame(node, || Act::new("applied").index(index)))?;
             }
         }
         Ok(())
@@ -194,7 +188,7 @@ impl Host<'_, '_> {
     fn note_repair(&mut self, node: usize) {
         let one = &self.cluster.nodes[node];
         if !one.damaged
-            || self.faults.set_back.is_unnoticed(node)
+            || self.rollbacks.is_unnoticed(node)
             || one.rot_unread
             || !self.scene().is_at_peace(node)
         {
@@ -272,14 +266,8 @@ impl Host<'_, '_> {
         }
     }
 
-    /// A leader accepted a transfer.
-    pub(super) fn note_handover(&mut self, node: usize) {
-        self.update_view(node);
-        self.note(Fact::HandsOver { node });
-    }
-
     /// The time that a node counted is not visible any more. If the node leads, it may step down at any time.
-    pub(super) fn excuse_office(&mut self, node: usize) {
+    pub(in crate::replicas) fn excuse_office(&mut self, node: usize) {
         self.note(Fact::Excused { node });
         if let Some(running) = self.cluster.nodes[node].running_mut() {
             running.campaigns_since = running.campaigns_since.map(|_| 0); // Its votes may seem to take any time.

@@ -4,17 +4,16 @@ use raft_core::message::{Envelope, Message, StateDigest};
 use raft_core::wire::Encoder;
 use raft_core::{Index, Instant, LogId, Term, Violation};
 
-use super::Host;
-use super::faults::{Cue, lost_handover, set_back};
+use super::{Cue, Hooks, Host};
 use crate::counts::Effect;
 use crate::env::network::Outgoing;
 use crate::env::{Crash, Env};
-use crate::failure::{Breach, FailureKind};
+use crate::failure::Breach;
 use crate::marks::Heard;
 use crate::rules::fact::Fact;
 use crate::schedule::message_kind;
 
-impl Host<'_, '_> {
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Sends a message. A message of another cluster may follow it.
     pub(super) fn send(&mut self, node: usize, envelope: &Envelope) -> Result<(), Breach> {
         if matches!(envelope.message, Message::Forward(_)) && !self.env.setup.settings.forwarding {
@@ -25,18 +24,23 @@ impl Host<'_, '_> {
     }
 
     /// Sends a message in as many datagrams as it needs.
-    pub(super) fn send_datagrams(&mut self, node: usize, envelope: &Envelope) {
+    pub(in crate::replicas) fn send_datagrams(&mut self, node: usize, envelope: &Envelope) {
         self.send_by(node, None, envelope);
     }
 
     /// Sends a message of a node's process, or of another process that has an encoder of its own.
-    pub(super) fn send_by(&mut self, node: usize, encoder: Option<&mut Encoder>, envelope: &Envelope) {
+    pub(in crate::replicas) fn send_by(
+        &mut self,
+        node: usize,
+        encoder: Option<&mut Encoder>,
+        envelope: &Envelope,
+    ) {
         // A message to an earlier incarnation reaches the present one, at the same address.
         let Some(to) = self.cluster.members.iter().position(|member| member.id == envelope.to.id) else {
             return;
         };
         let message = self.record_sent(node, to, &envelope.message);
-        if lost_handover::loses_handover(self, node, &envelope.message) {
+        if F::loses_message(self, node, &envelope.message) {
             self.env.struck = self.env.struck.max(self.env.now);
             self.env.counts.add(Effect::DroppedHandover);
             return self.env.record_lost(node, message, Effect::DroppedLoss);
@@ -63,7 +67,7 @@ impl Host<'_, '_> {
     }
 
     /// A datagram reaches a machine.
-    pub(super) fn receive(&mut self, to: usize, id: u32) -> Result<(), Breach> {
+    pub(in crate::replicas) fn receive(&mut self, to: usize, id: u32) -> Result<(), Breach> {
         let piece_from = self.hand_over(to, id)?;
         self.env.network.release(id);
         self.drain(to)?;
@@ -93,19 +97,17 @@ impl Host<'_, '_> {
         if packet.generation != generation_now {
             counts.add(Effect::EarlierBoot);
         }
-        let envelope = match running.decoder.handle_datagram(now, &packet.bytes) {
-            Err(_) if packet.corrupted => {
-                counts.add(Effect::CorruptRefused);
+        let (decoded, is_corrupted) = (running.decoder.handle_datagram(now, &packet.bytes), packet.corrupted);
+        self.check(Fact::Decoded { node: to, is_corrupted, is_taken: decoded.is_ok() })?;
+        let envelope = match decoded {
+            Err(_) if is_corrupted => {
+                self.env.counts.add(Effect::CorruptRefused);
                 self.env.record_fate(id, Effect::CorruptRefused);
                 return Ok(None);
             }
-            Ok(_) if packet.corrupted => {
-                let what = format!("n{} took a datagram with a flipped bit", to + 1);
-                return Err(Breach::new(FailureKind::Invariant, "wire-checksum", what).at(to));
-            }
             // Datagrams of two boots may contradict each other.
             Err(_) => {
-                counts.add(Effect::Violations);
+                self.env.counts.add(Effect::Violations);
                 self.env.record_fate(id, Effect::Violations);
                 return Ok(None);
             }
@@ -118,7 +120,7 @@ impl Host<'_, '_> {
             return Ok(None);
         }
         self.env.record_received(to, id);
-        set_back::note_late_promise(self, from, self.env.network.packet(id).generation, &envelope.message);
+        self.note_late_promise(from, self.env.network.packet(id).generation, &envelope.message);
         self.tick_early(to)?;
         Ok(self.take((from, to), now, &envelope)?.then_some(from))
     }
@@ -140,7 +142,8 @@ impl Host<'_, '_> {
             // Late words of an earlier incarnation say nothing about the present one.
             if self.cluster.members[from] == envelope.from {
                 self.note(Fact::Arrives { from, node: to, envelope });
-                self.cue(Cue::Arrives { from, to, envelope })?;
+                self.note_hello(from, to, envelope);
+                self.note_told((from, to), envelope);
             }
         }
         let (nodes, watch, counts) = (&mut self.cluster.nodes, &mut *self.watch, &mut self.env.counts);
@@ -169,7 +172,7 @@ impl Host<'_, '_> {
         }
         let is_present = self.cluster.members[from] == sender;
         if is_promise && is_present && result.is_ok() {
-            set_back::note_promise(self, (from, to), commit);
+            self.note_promise((from, to), commit);
         }
         if let Err(violation) = &result {
             self.reported(to, violation);

@@ -6,13 +6,13 @@
 //! 2. Then its leader is killed or cut off for ever, and nobody says so. The next requests must find another leader. In some of the other runs a leader
 //!    is lost in the same way.
 
-use super::Host;
+use super::{Hooks, Host};
 use crate::cluster::phase::Phase;
 use crate::counts::Effect;
 use crate::env::Event;
 use crate::rules::fact::Fact;
 
-impl Host<'_, '_> {
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Notes that a node fell quiet, or what woke it.
     pub(super) fn note_quiet(&mut self, node: usize) {
         let Some(running) = self.cluster.nodes[node].running_mut() else { return };
@@ -40,7 +40,7 @@ impl Host<'_, '_> {
 
     /// The hosts of the healed core know that something was wrong, and wake their nodes: a quiet cluster would not notice that its leader
     /// is gone before the next request.
-    pub(super) fn wake(&mut self, node: usize) {
+    pub(in crate::replicas) fn wake(&mut self, node: usize) {
         let now = self.scene().reading(node);
         if let Some(running) = self.cluster.nodes[node].running_mut().filter(|running| running.is_quiet) {
             running.replica.wake(now);
@@ -49,7 +49,7 @@ impl Host<'_, '_> {
     }
 
     /// Nothing is planned: a quiet cluster has no timers. The time goes on nevertheless, until the present stage ends.
-    pub(super) fn pass_quiet_time(&mut self) -> bool {
+    pub(in crate::replicas) fn pass_quiet_time(&mut self) -> bool {
         let is_possible =
             self.env.setup.settings.quiescence && matches!(self.cluster.phase, Phase::Closing { .. });
         if is_possible {

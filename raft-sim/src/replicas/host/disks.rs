@@ -2,24 +2,22 @@
 
 use raft_core::journal::DiskOp;
 
-use super::Host;
-use super::faults::{capacity, flaky};
+use super::{Cue, Hooks, Host};
 use crate::cluster::node::Process;
 use crate::counts::Effect;
 use crate::disk::SECTOR;
-use crate::disk_ops::{
-    SEGMENTS, bytes_of, describe, fault_of, interrupt, is_sync, perform, record, shortfall,
-};
+use crate::disk_ops::{SEGMENTS, bytes_of, fault_of, interrupt, is_sync, perform, record, shortfall};
 use crate::env::{Crash, Event};
-use crate::failure::{Breach, FailureKind, blame};
+use crate::failure::{Act, Breach, blame};
 use crate::rules::fact::Fact;
+use crate::rules::replica::errors;
 
 /// Whether a batch holds a part of the log.
 pub(super) fn is_of_log(ops: &[DiskOp]) -> bool {
     ops.iter().any(|op| matches!(op, DiskOp::Sync { file } if file.starts_with(SEGMENTS)))
 }
 
-impl Host<'_, '_> {
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Starts the next operation of a node's job, or ends the job.
     pub(super) fn begin_op(&mut self, node: usize) -> Result<(), Breach> {
         let generation = self.env.machines[node].generation;
@@ -46,14 +44,17 @@ impl Host<'_, '_> {
         let writing = running.writing.as_ref().and_then(|writing| writing.job.ops.iter().find_map(created));
         oracles
             .files_removed(node, &self.env.machines[node].disk, writing.as_deref(), &running.incoming)
-            .map_err(blame(node))?;
+            .map_err(blame(node, || Act::new("removed")))?;
         Ok(())
     }
 
     /// A host sealed its journal. If nothing is left to write, the whole journal must be vouched for.
     pub(super) fn check_sealed(&self, node: usize) -> Result<(), Breach> {
         if self.cluster.nodes[node].running().is_some_and(|running| running.replica.is_disk_idle()) {
-            self.cluster.oracles.sealed(node, &self.env.machines[node].disk).map_err(blame(node))?;
+            self.cluster
+                .oracles
+                .sealed(node, &self.env.machines[node].disk)
+                .map_err(blame(node, || Act::new("sealed")))?;
         }
         Ok(())
     }
@@ -87,30 +88,31 @@ impl Host<'_, '_> {
         let shortfall = shortfall(self.env, node, op);
         if shortfall > 0 {
             self.check(Fact::DiskFull { node, shortfall })?;
-            capacity::note_use(self, node, self.env.now >= self.env.machines[node].condition.full_until);
+            let is_too_small = self.env.now >= self.env.machines[node].condition.full_until;
+            self.cue(Cue::DiskUsed { node, is_too_small })?;
         }
-        let is_flaky = flaky::fails_in_directory(self, node, op);
+        let is_flaky = F::fails_op(self, node, op);
         let failed =
             if is_flaky && shortfall == 0 { Some(Effect::WriteErrors) } else { fault_of(self.env, node, op) };
         if let Some(effect) = failed {
             record(self.env, node, op, true);
             return Ok(Some(effect));
         }
-        if let Err(error) = perform(&mut self.env.machines[node].disk, op) {
-            let what = format!("n{}: {}: {error:?}", node + 1, describe(op));
-            return Err(Breach::new(FailureKind::Invariant, "disk-operation", what).at(node));
-        }
+        perform(&mut self.env.machines[node].disk, op)
+            .map_err(|error| errors::invalid_op(node, op, &error))?;
         record(self.env, node, op, false);
-        capacity::note_use(self, node, false);
+        self.cue(Cue::DiskUsed { node, is_too_small: false })?;
         let disk = &self.env.machines[node].disk;
         match op {
             DiskOp::Sync { file } => {
                 self.env.counts.add(Effect::Syncs);
-                self.cluster.oracles.synced(node, file, disk).map_err(blame(node))?;
+                self.cluster.oracles.synced(node, file, disk).map_err(blame(node, || Act::new("synced")))?;
             }
-            DiskOp::SyncDirectory => {
-                self.cluster.oracles.directory_synced(node, disk).map_err(blame(node))?
-            }
+            DiskOp::SyncDirectory => self
+                .cluster
+                .oracles
+                .directory_synced(node, disk)
+                .map_err(blame(node, || Act::new("synced")))?,
             DiskOp::Remove { file }
                 if file.starts_with(SEGMENTS) && self.cluster.nodes[node].running().is_some() =>
             {

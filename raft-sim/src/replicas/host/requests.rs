@@ -1,13 +1,14 @@
 //! Replicas take the requests of clients, and answer them.
 
-use raft_core::replica::{Outcome, Ticket};
+use raft_core::replica::{Outcome, SessionId, SessionRequest, Ticket};
 use raft_core::{ReadBasis, Span};
 
-use super::Host;
-use super::faults::divergence;
+use super::{Hooks, Host};
 use crate::clients::{Body, OutcomeOf, Request};
 use crate::counts::{Effect, Tally};
-use crate::failure::{Breach, blame};
+use crate::erased::Value;
+use crate::exemptions::Exemption;
+use crate::failure::{Act, Breach, blame};
 use crate::machine::Padded;
 use crate::marks::{Mark, Situation};
 use crate::rules::fact::Fact;
@@ -22,13 +23,17 @@ const LEASE_OVERLAPS: [(Situation, Mark); 4] = [
 ];
 
 /// The number of a client that does not wait for its answer.
-pub(super) const NOBODY: u32 = u32::MAX;
+const NOBODY: u32 = u32::MAX;
 /// The number of the clients of a steady load.
-pub(super) const STEADY: u32 = u32::MAX - 1;
+const STEADY: u32 = u32::MAX - 1;
 
-impl<'s> Host<'_, 's> {
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// A request reaches a process.
-    pub(super) fn take_request(&mut self, node: usize, request: Request<'s>) -> Result<(), Breach> {
+    pub(in crate::replicas) fn take_request(
+        &mut self,
+        node: usize,
+        request: Request<'s>,
+    ) -> Result<(), Breach> {
         let now = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         let (replica, settings) = (&mut running.replica, &self.env.setup.settings);
@@ -72,7 +77,10 @@ impl<'s> Host<'_, 's> {
         }
         match outcome {
             Outcome::Answer(_, basis) => {
-                self.cluster.oracles.read_answered(node, ticket, basis).map_err(blame(node))?;
+                self.cluster
+                    .oracles
+                    .read_answered(node, ticket, basis)
+                    .map_err(blame(node, || Act::new("read")))?;
                 if basis == ReadBasis::Lease {
                     let overlaps = &self.watch.overlaps;
                     let (changes, hands_over) =
@@ -108,11 +116,11 @@ impl<'s> Host<'_, 's> {
                         .cluster
                         .oracles
                         .expired(node, running.replica.applied(), request)
-                        .map_err(blame(node))?;
+                        .map_err(blame(node, || Act::new("expired")))?;
                     self.env.counts.tally_many(Tally::ExpiriesChecked, is_checked.into());
                 }
                 if matches!(outcome, Outcome::Done(_) | Outcome::Answer(..)) {
-                    divergence::note_answer_from_state(self, node)?;
+                    self.note_answer_from_state(node)?;
                 }
                 let leads = self.cluster.nodes[node].running().is_some_and(|running| running.leads);
                 self.clients.answer(self.env, node, asker, Some(outcome), leads);
@@ -124,19 +132,57 @@ impl<'s> Host<'_, 's> {
         Ok(())
     }
 
+    /// A node answers a client from its state. If that is wrong, the history is judged up to this answer.
+    fn note_answer_from_state(&mut self, node: usize) -> Result<(), Breach> {
+        if !self.scene().is_really_wrong(self.scene().differs(node)) {
+            return Ok(());
+        }
+        self.env.counts.tally(Tally::WrongAnswers);
+        self.cut_history(Exemption::WrongAnswers)
+    }
+
+    /// A node gets a query of the steady load, if it runs. The oracles judge the answer.
+    pub(in crate::replicas) fn offer_query(&mut self, node: usize, query: &Value<'s>) -> Result<(), Breach> {
+        let now = self.scene().reading(node);
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
+        let ticket = running.replica.query(now, query);
+        running.tickets.insert(ticket, (STEADY, 0));
+        self.cluster.oracles.read_asked(node, ticket);
+        self.env.counts.tally(Tally::SteadyQueries);
+        self.drain(node)
+    }
+
+    /// A node gets a command of the steady load so many times, if it runs. Its session does not exist.
+    pub(in crate::replicas) fn offer_commands(
+        &mut self,
+        node: usize,
+        command: &Padded<Value<'s>>,
+        count: u64,
+    ) -> Result<(), Breach> {
+        let now = self.scene().reading(node);
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
+        for _ in 0..count {
+            let request = SessionRequest { session: SessionId(0), sequence: 1, unanswered: 1 };
+            let ticket = running.replica.propose(now, Some(request), command.clone());
+            running.tickets.insert(ticket, (STEADY, 0));
+        }
+        self.env.counts.tally_many(Tally::SteadyCommands, count);
+        self.drain(node)
+    }
+
     /// A node answers a read under a lease. Whether the answer is stale, and only because the clocks break the bound.
     pub(super) fn is_excused(&self, node: usize, ticket: Ticket) -> bool {
         self.env.setup.excuses_stale_reads && self.cluster.oracles.is_stale(node, ticket)
     }
 
     /// Appends entries that will not be committed, if the node leads.
-    pub(super) fn grow_tail(&mut self, node: usize, entries: u64) -> Result<(), Breach> {
+    pub(in crate::replicas) fn grow_tail(&mut self, node: usize, entries: u64) -> Result<(), Breach> {
         self.ask_for_entries(node, entries);
         self.drain(node)
     }
 
     /// Requests this many sessions from a leader, for clients that do not wait for the answers.
-    pub(super) fn ask_for_entries(&mut self, node: usize, entries: u64) {
+    pub(in crate::replicas) fn ask_for_entries(&mut self, node: usize, entries: u64) {
         if self.env.now < self.env.machines[node].condition.paused_until {
             return;
         }

@@ -5,11 +5,11 @@ use std::fmt::Display;
 use raft_core::Configuration;
 use raft_core::message::{Envelope, Message};
 
-use super::Host;
+use super::{Hooks, Host};
 use crate::env::number;
 use crate::trace::{Facts, What};
 
-impl Host<'_, '_> {
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Records what has changed in a replica.
     pub(super) fn record_changes(&mut self, node: usize) {
         if !self.env.trace.is_on() {
@@ -62,7 +62,7 @@ impl Host<'_, '_> {
 }
 
 /// Whether a node accepted what it was asked for, in words.
-pub(super) fn decided<T, E: Display>(answer: &Result<T, E>) -> String {
+pub(in crate::replicas) fn decided<T, E: Display>(answer: &Result<T, E>) -> String {
     match answer {
         Ok(_) => "accepted".to_owned(),
         Err(why) => format!("refused: {why}"),

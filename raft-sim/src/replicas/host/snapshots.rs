@@ -4,26 +4,23 @@ use raft_core::Loaded;
 use raft_core::journal::{Directory, DiskOp};
 use raft_core::replica::{LoadJob, RestoreJob};
 
-use super::Host;
-use super::faults::{Cue, racing, tails};
+use super::{Cue, Hooks, Host};
 use crate::cluster::node::{Job, Reading, Running, Writing};
 use crate::cluster::physics::takes;
 use crate::counts::{Effect, Tally};
 use crate::disk_ops::{Unreadable, bytes_of, is_sync};
 use crate::env::{Crash, Event};
 use crate::erased::Frozen;
-use crate::failure::{Breach, FailureKind, blame};
+use crate::failure::{Act, Breach, blame};
 use crate::rules::fact::Fact;
 use crate::rules::reads::Reads;
+use crate::rules::replica::errors;
 
-impl Host<'_, '_> {
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// A replica froze its state. The content of the snapshot is fixed now, and each disk operation takes its time.
     pub(super) fn start_writing(&mut self, node: usize, job: &dyn Frozen) -> Result<(), Breach> {
         self.env.counts.add(Effect::SnapshotsFrozen);
-        let (ops, written) = job.write().map_err(|error| {
-            let what = format!("n{} can't write its snapshot: {error}", node + 1);
-            Breach::new(FailureKind::Invariant, "snapshot", what).at(node)
-        })?;
+        let (ops, written) = job.write().map_err(|error| errors::unwritten(node, &error))?;
         self.check(Fact::SnapshotBegun { node, ops: &ops, last: job.last(), length: written.meta().length })?;
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         let replica = &running.replica;
@@ -33,7 +30,7 @@ impl Host<'_, '_> {
         self.cluster
             .oracles
             .froze_as(node, last, Some(digests).filter(|_| !self.scene().is_really_wrong(differs)))
-            .map_err(blame(node))?;
+            .map_err(blame(node, || Act::new("froze").term(last.term.0).index(last.index.0)))?;
         self.env.trace(Some(node), "snapshot", || format!("of {last}"));
         self.plan_writing(node);
         Ok(())
@@ -94,7 +91,7 @@ impl Host<'_, '_> {
             self.check(Fact::SnapshotReplaced { node, before })?;
             self.cue(Cue::SnapshotTaken { node })?;
         }
-        racing::resume_receiving(self, node);
+        self.cue(Cue::SnapshotEnded { node })?;
         self.drain(node)
     }
 
@@ -135,7 +132,7 @@ impl Host<'_, '_> {
         let is_slow = is_slow && self.env.choices.below(stream, 2) == 1;
         self.env.counts.tally_many(Tally::SlowRestores, is_slow.into());
         let bytes =
-            if matches!(reading, Reading::Restore(_)) { self.faults.load.filler().len() as u64 } else { 0 };
+            if matches!(reading, Reading::Restore(_)) { self.overrides.ballast.len() as u64 } else { 0 };
         let at = at
             + takes(bytes, self.env.setup.disk.bytes_per_second)
             + if is_slow { self.env.choices.below(stream, timeout) } else { 0 };
@@ -157,7 +154,7 @@ impl Host<'_, '_> {
         if !self.env.is_op_over(node, generation, event) {
             return Ok(());
         }
-        if tails::awaits_office(self, node, read) {
+        if F::holds_read(self, node, read) {
             self.env.plan(self.env.now + self.env.setup.settings.election_timeout / 8, event);
             return Ok(());
         }
@@ -184,24 +181,12 @@ impl Host<'_, '_> {
         self.drain(node)?;
         let stopped =
             self.cluster.nodes[node].running().and_then(|running| running.replica.stopped().cloned());
-        match stopped {
-            // Data that is read back is checked. Damage ends the process, and its next start repairs it.
-            Some(reason) if has_failed => {
-                self.env.counts.add(Effect::ReadErrors);
-                self.env.trace(Some(node), "stopped", || reason.to_string());
-                self.crash(node, Crash::Kill { down: None })
-            }
-            Some(reason) if self.cluster.nodes[node].damaged => {
-                self.env.counts.add(Effect::RotRead);
-                self.env.trace(Some(node), "stopped", || reason.to_string());
-                self.crash(node, Crash::Kill { down: None })
-            }
-            Some(reason) => {
-                let what = format!("n{} stopped: {reason}", node + 1);
-                Err(Breach::new(FailureKind::Invariant, "stopped", what).at(node))
-            }
-            None => Ok(()),
-        }
+        let Some(reason) = stopped else { return Ok(()) };
+        self.check(Fact::StoppedAtRead { node, reason: &reason, has_failed })?;
+        // Data that is read back is checked. Damage ends the process, and its next start repairs it.
+        self.env.counts.add(if has_failed { Effect::ReadErrors } else { Effect::RotRead });
+        self.env.trace(Some(node), "stopped", || reason.to_string());
+        self.crash(node, Crash::Kill { down: None })
     }
 
     /// Reads a snapshot into the state. Returns whether a read failed.
@@ -234,7 +219,7 @@ impl Host<'_, '_> {
         self.cluster
             .oracles
             .restored_as(node, applied, Some(digests).filter(|_| !self.scene().is_really_wrong(is_wrong)))
-            .map_err(blame(node))?;
+            .map_err(blame(node, || Act::new("restored").index(applied.0)))?;
         self.env.fingerprint.add(applied.0);
         self.env.trace(Some(node), "restored", || format!("{applied}"));
         Ok(has_failed)
@@ -270,7 +255,7 @@ impl Host<'_, '_> {
     }
 
     /// A host requests a snapshot, whatever the snapshot policy is.
-    pub(super) fn ask_for_snapshot(&mut self, node: usize) -> Result<(), Breach> {
+    pub(in crate::replicas) fn ask_for_snapshot(&mut self, node: usize) -> Result<(), Breach> {
         let is_writing = |running: &Running<'_>| running.writing.is_some();
         if self.cluster.nodes[node].running().is_none_or(is_writing)
             || self.env.now < self.env.machines[node].condition.paused_until

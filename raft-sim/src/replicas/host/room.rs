@@ -1,16 +1,15 @@
 //! The host tells its replica when only the reserve of the disk is left, and puts off a snapshot that has no room.
 
-use super::Host;
-use super::faults::racing;
+use super::{Cue, Hooks, Host};
 use crate::counts::Tally;
 use crate::failure::Breach;
 
 /// The host keeps this part of its disk in reserve.
 const RESERVE_PART: u64 = 8;
 
-impl Host<'_, '_> {
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// A node's host says whether there is room beside the reserve.
-    pub(super) fn tell_room(&mut self, node: usize) {
+    pub(in crate::replicas) fn tell_room(&mut self, node: usize) {
         let is_low = self.env.now < self.env.machines[node].condition.low_until || self.is_nearly_full(node);
         let end = self.scene().end_of(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return };
@@ -21,7 +20,7 @@ impl Host<'_, '_> {
     }
 
     /// Whether only the reserve of a disk is left.
-    pub(super) fn is_nearly_full(&self, node: usize) -> bool {
+    pub(in crate::replicas) fn is_nearly_full(&self, node: usize) -> bool {
         let one = &self.env.machines[node];
         one.capacity < u64::MAX && one.disk.used() > one.capacity - one.capacity / RESERVE_PART
     }
@@ -38,19 +37,19 @@ impl Host<'_, '_> {
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         running.replica.handle_snapshot_put_off();
         running.put_off = Some(bytes);
-        racing::resume_receiving(self, node);
+        self.cue(Cue::SnapshotEnded { node })?;
         self.drain(node)
     }
 
     /// Whether there is room for the snapshot that a host has put off, if it has.
-    pub(super) fn fits_put_off(&self, node: usize) -> Option<bool> {
+    pub(in crate::replicas) fn fits_put_off(&self, node: usize) -> Option<bool> {
         let one = &self.env.machines[node];
         let bytes = self.cluster.nodes[node].running()?.put_off?;
         Some(one.capacity.saturating_sub(one.disk.used()) >= bytes)
     }
 
     /// The hosts ask for the snapshots that they have put off, where there is room now.
-    pub(crate) fn retry_snapshots(&mut self) -> Result<(), Breach> {
+    pub(in crate::replicas) fn retry_snapshots(&mut self) -> Result<(), Breach> {
         for node in 0..self.cluster.nodes.len() {
             if self.fits_put_off(node) == Some(true) {
                 self.ask_for_snapshot(node)?;
