@@ -82,6 +82,7 @@ extern crate alloc;
 
 #[cfg(doc)]
 mod action;
+mod collections;
 #[doc(hidden)]
 pub mod compat;
 #[cfg(doc)]

@@ -9,9 +9,9 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::collections;
 use crate::message::VoteDecision;
 use crate::types::{Epoch, FeatureLevel, Member, NodeId};
-use crate::wire::canonical;
 pub use member_set::MemberSet;
 pub use target::Target;
 
@@ -26,7 +26,7 @@ pub struct Configuration {
     /// The members that receive the log and do not vote.
     pub learners: MemberSet,
     /// The address of each member, in the format of the host's transport ("10.0.0.1:7000"). The core never reads it.
-    #[serde(deserialize_with = "canonical::ascending_map")]
+    #[serde(deserialize_with = "collections::ascending_map")]
     pub addresses: BTreeMap<Member, String>,
     /// The cluster's epoch. It changes only in [`found_anew`](crate::journal::found_anew).
     pub epoch: Epoch,

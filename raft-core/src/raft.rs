@@ -45,6 +45,7 @@ mod snapshot;
 mod snapshot_request;
 mod status;
 mod stop;
+mod targets;
 mod term;
 mod transfer;
 mod votes;

@@ -9,7 +9,7 @@ use core::slice;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Entry;
-use crate::wire::canonical;
+use crate::collections;
 
 /// Entries in a shared block of memory. The disk, each follower and the state machine get the same block, and a clone copies
 /// no entry.
@@ -96,7 +96,7 @@ impl Serialize for Entries {
 
 impl<'de> Deserialize<'de> for Entries {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Entries, D::Error> {
-        canonical::growing_vec::<D, Entry>(deserializer).map(Entries::from)
+        collections::growing_vec::<D, Entry>(deserializer).map(Entries::from)
     }
 }
 
@@ -144,6 +144,6 @@ mod tests {
     fn it_is_written_and_read_as_a_list() {
         let bytes = postcard::to_allocvec(&run(3)).expect("a run can be written");
         assert_eq!(bytes, postcard::to_allocvec(&run(3).to_vec()).expect("so can a list"));
-        assert_eq!(canonical::parse::<Entries>(&bytes), Ok(run(3)));
+        assert_eq!(crate::wire::canonical::parse::<Entries>(&bytes), Ok(run(3)));
     }
 }

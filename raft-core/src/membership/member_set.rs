@@ -7,8 +7,8 @@ use core::{iter, slice};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::collections;
 use crate::types::Member;
-use crate::wire::canonical;
 
 /// Members in ascending order, each once.
 ///
@@ -104,7 +104,7 @@ impl Serialize for MemberSet {
 
 impl<'de> Deserialize<'de> for MemberSet {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<MemberSet, D::Error> {
-        canonical::ascending_list(deserializer).map(|members| MemberSet(members.into()))
+        collections::ascending_list(deserializer).map(|members| MemberSet(members.into()))
     }
 }
 
@@ -138,7 +138,7 @@ mod tests {
                 prop_assert!(ours.iter().eq(theirs.iter().copied()));
                 let bytes = postcard::to_allocvec(&ours).expect("a set can be written");
                 prop_assert_eq!(&bytes, &postcard::to_allocvec(&theirs).expect("so can the other"));
-                prop_assert_eq!(canonical::parse::<MemberSet>(&bytes), Ok(ours.clone()));
+                prop_assert_eq!(crate::wire::canonical::parse::<MemberSet>(&bytes), Ok(ours.clone()));
             }
         }
     }

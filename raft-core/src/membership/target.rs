@@ -1,15 +1,12 @@
 //! The members that a cluster should have, and the configurations on the way there.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
 use super::{Configuration, MemberSet};
-use crate::error::MembershipRefused;
-use crate::journal;
-use crate::snapshot::SnapshotMeta;
-use crate::types::{Index, LogId, Member, Term};
+use crate::types::Member;
 
 /// The members that a cluster should have: the whole set, whatever it has now.
 ///
@@ -39,24 +36,6 @@ impl Target {
     pub(crate) fn of(present: &Configuration) -> Target {
         let (voters, learners) = (present.voters.clone(), present.learners.clone());
         Target { voters, learners, addresses: present.addresses.clone(), is_forced: false }
-    }
-
-    /// Checks the target itself, and that a snapshot can hold each configuration on the way to it.
-    pub(crate) fn check(&self, present: &Configuration) -> Result<(), MembershipRefused> {
-        if self.voters.is_empty() {
-            return Err(MembershipRefused::NoVoters);
-        }
-        let mut ids = BTreeSet::new();
-        for member in self.voters.iter().chain(&self.learners) {
-            if !ids.insert(member.id) {
-                return Err(MembershipRefused::Twice(member.id));
-            }
-        }
-        let fits = |configuration: Configuration| configuration == *present || configuration.fits_snapshot();
-        let fit = [self.with_newcomers(present), self.joint(present), self.configuration(present)]
-            .into_iter()
-            .all(fits);
-        if fit { Ok(()) } else { Err(MembershipRefused::TooLarge) }
     }
 
     /// Adds the present addresses of the members that have none here.
@@ -99,13 +78,5 @@ impl Target {
             }
         }
         with
-    }
-}
-
-impl Configuration {
-    /// Whether the metadata of every snapshot has room for this configuration.
-    pub(crate) fn fits_snapshot(&self) -> bool {
-        let (last, configuration) = (LogId { term: Term(u64::MAX), index: Index(u64::MAX) }, self.clone());
-        journal::can_hold(&SnapshotMeta { last, configuration, length: u64::MAX, digest: u64::MAX })
     }
 }

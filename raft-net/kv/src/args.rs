@@ -9,7 +9,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::config::addresses::{host_of, node_id};
 use crate::config::{LogFormat, NodeAddresses};
-use crate::service::feature_level::Level;
+use crate::level::Level;
 use crate::{files, program};
 
 /// A replicated key-value store: HTTP and a line protocol in front of a Raft cluster over UDP.

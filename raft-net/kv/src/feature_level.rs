@@ -7,10 +7,10 @@ use crate::client::{Answer, Question};
 use crate::commands::{ask_nodes, good};
 use crate::exit::{Exit, Fatal};
 use crate::failure::FailureBody;
+use crate::level::{Level, WantedLevel};
 use crate::print::say;
 use crate::program;
 use crate::report::LevelReport;
-use crate::service::feature_level::{Level, WantedLevel};
 
 const PATH: &str = "/feature-level";
 

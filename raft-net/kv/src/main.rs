@@ -16,6 +16,7 @@ mod feature_level;
 mod files;
 mod http;
 mod init;
+mod level;
 mod line;
 mod log;
 mod long;

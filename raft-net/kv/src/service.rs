@@ -3,7 +3,7 @@
 mod advice;
 mod elections;
 mod failures;
-pub(crate) mod feature_level;
+mod feature_level;
 mod many;
 pub(crate) mod members;
 pub(crate) mod names;

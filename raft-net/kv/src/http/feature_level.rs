@@ -7,8 +7,8 @@ use axum::response::Response;
 
 use super::{json, read_json};
 use crate::failure::Failure;
+use crate::level::WantedLevel;
 use crate::service::Service;
-use crate::service::feature_level::WantedLevel;
 
 /// `GET /feature-level`.
 pub(super) async fn show(State(service): State<Arc<Service>>) -> Result<Response, Failure> {
