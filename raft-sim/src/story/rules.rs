@@ -252,6 +252,8 @@ pub const RULES: &[Rule] = &[
     rule("disk-use", "Room on the disk wasted",
         "A node uses no more room than its state and settings explain, and unfinished files never keep it from starting.",
         OWN, "rules/progress/room.rs"),
+    rule("facts", "Subject reports too little",
+        "A subject reports the facts that its capabilities need.", OWN, "subject/closing.rs"),
 ];
 
 #[cfg(test)]

@@ -7,12 +7,13 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 77] = [
+const ORACLES: [&str; 78] = [
     "advice",
     "membership-change",
     "outcome",
     "catching-up",
     "disk-use",
+    "ruined-disk",
     "session-table",
     // The ghost oracles, in raft-sim/src/oracle.
     "abstaining",

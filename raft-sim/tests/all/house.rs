@@ -24,21 +24,35 @@ fn children(folder: &Path) -> BTreeSet<String> {
     entries.filter_map(|entry| Some(entry.path().file_stem()?.to_str()?.to_owned())).collect()
 }
 
+/// The children of a folder that the code of one of them names after `prefix`.
+fn imports(folder: &Path, name: &str, prefix: &str) -> BTreeSet<String> {
+    // `Configuration::elects` counts votes, and the public path of their type is that of messages.
+    let code = code(&folder.join(name)).replace("use crate::message::VoteDecision;", "");
+    // In a module's own file, `super` is the folder.
+    let own = fs::read_to_string(folder.join(name).with_extension("rs")).unwrap_or_default();
+    let paths = code.split(prefix).skip(1).chain(own.split("\nuse super::").skip(1));
+    let first = |path: &str| path.chars().take_while(|it| it.is_alphanumeric() || *it == '_').collect();
+    paths.map(first).filter(|other| other != name).collect()
+}
+
 #[test]
 fn no_folder_imports_itself_by_way_of_others() {
-    for source in ["raft-sim/src", "raft-net/src"].map(|source| root().join(source)) {
+    for (source, prefix) in [
+        ("raft-core/src", "crate::"),
+        ("raft-sim/src", "crate::"),
+        ("raft-sim/src/replicas", "crate::replicas::"),
+        ("raft-sim/src/rules", "crate::rules::"),
+        ("raft-sim/check/src", "crate::"),
+        ("raft-net/src", "crate::"),
+        ("raft-net/kv/src", "crate::"),
+        ("fuzz/harness/src", "crate::"),
+    ] {
+        let source = root().join(source);
         // What a release had in another place is re-exported by way of `compat`.
         let modules =
             children(&source).into_iter().filter(|name| !["lib", "main", "compat"].contains(&&**name));
-        let imports = |name: String| {
-            let code = code(&source.join(&name));
-            let first =
-                |path: &str| path.chars().take_while(|it| it.is_alphanumeric() || *it == '_').collect();
-            let all: BTreeSet<String> =
-                code.split("crate::").skip(1).map(first).filter(|other| *other != name).collect();
-            (name, all)
-        };
-        let imports: BTreeMap<String, BTreeSet<String>> = modules.map(imports).collect();
+        let imports: BTreeMap<String, BTreeSet<String>> =
+            modules.map(|name| (name.clone(), imports(&source, &name, prefix))).collect();
         let reached = |from: &String| {
             let (mut seen, mut next) = (BTreeSet::new(), vec![from.clone()]);
             while let Some(module) = next.pop() {
@@ -72,4 +86,19 @@ fn no_rule_can_change_the_world() {
     for mutable in ["mut Env", "mut Cluster", "mut Clients", "Cell<", "crate::replicas"] {
         assert!(!code.contains(mutable), "{mutable}");
     }
+}
+
+/// The types keep a fault from writing the cluster. These methods of the host are there for the stages after the healing.
+#[test]
+fn no_fault_judges_or_talks_to_a_rule() {
+    let code = code(&root().join("raft-sim/src/replicas/faults"));
+    assert!(code.contains("host.crash("));
+    for call in ["Breach::new", "crate::rules", ".rules()", "host.enter(", "host.finish("] {
+        assert!(!code.contains(call), "{call}");
+    }
+}
+
+#[test]
+fn only_rules_say_what_a_replica_has_broken() {
+    assert!(!code(&root().join("raft-sim/src/replicas")).contains("Breach::new"));
 }

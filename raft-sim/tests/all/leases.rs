@@ -39,9 +39,14 @@ fn runs(edit: fn(&mut Setup)) -> impl Iterator<Item = RunReport> {
 
 #[test]
 fn a_leader_whose_clock_slows_down_answers_stale_reads() {
-    let found = runs(|setup| setup.excuses_stale_reads = false).find_map(|report| report.failure_line());
-    let line = found.expect("one of them has a stale read");
-    assert!(line.contains("stale-read"), "{line}");
+    let found = runs(|setup| setup.excuses_stale_reads = false).find(|report| report.failure.is_some());
+    let report = found.expect("one of them has a stale read");
+    let (failure, culprit) = (report.failure.as_ref().unwrap(), report.culprit().unwrap());
+    assert_eq!(failure.oracle, "stale-read", "{}", failure.what);
+    assert!(failure.what.starts_with(&format!("n{}", culprit.node)), "{culprit:?}: {}", failure.what);
+    assert_eq!(culprit.act.map(|act| act.name), Some("read"));
+    let json = &report.to_json()["failure"];
+    assert_eq!((&json["node"], &json["act"]["name"]), (&culprit.node.into(), &"read".into()));
 }
 
 /// A lease decides about reads alone.

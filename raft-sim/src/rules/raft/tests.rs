@@ -1,6 +1,7 @@
 //! Each rule fires, and what is surprising but correct passes.
 
 use super::{Fact, Rules, View};
+use crate::failure::{Act, Culprit};
 use crate::trace::Role;
 
 /// The rule that the last fact breaks. `Recovered` begins a new process.
@@ -73,6 +74,15 @@ fn each_rule_fires() {
     for (rule, facts) in cases {
         assert_eq!(broken_by(facts).as_deref(), Some(rule), "{facts:?}");
     }
+}
+
+#[test]
+fn a_breach_has_the_fact_and_the_node_that_it_contradicts() {
+    let (mut rules, view) = (Rules::default(), View::new(3));
+    assert_eq!(rules.check(2, &entry(4, 7, "a"), &view), Ok(()));
+    let breach = rules.check(0, &entry(4, 7, "b"), &view).expect_err("the logs differ");
+    let act = Act::new("appended").other(3).term(7).index(4);
+    assert_eq!(breach.culprit(), Some(Culprit { node: 1, act: Some(act) }));
 }
 
 #[test]
