@@ -6,11 +6,13 @@ mod begin_with;
 pub mod command;
 mod config;
 mod digests;
+mod format;
 mod forward;
 mod found_ahead;
 mod membership;
 mod plain;
 pub mod recording;
+mod replay;
 mod request;
 mod room;
 pub mod sessions;
@@ -26,21 +28,21 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 pub use self::action::{ActionOf, ReplicaAction};
 pub use self::begin_with::begin_with;
 pub use self::config::ReplicaConfig;
+pub use self::format::{Format, Versioned};
 pub use self::found_ahead::found_anew_ahead;
 pub use self::plain::{Plain, PlainMachine};
+pub use self::replay::{ReplayError, Replayed, replay_directory};
 pub use self::request::{Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
 pub use self::room::DiskUse;
 pub use self::snapshots::{LoadJob, LoadOutcome, RestoreJob, RestoredState, SnapshotJob};
 pub use self::state_machine::StateMachine;
 pub use self::stop::StopReason;
 
-use self::command::{ReplicaCommand, decode_all};
+use self::command::ReplicaCommand;
 use self::digests::Digests;
 use self::forward::dedup::ForwardDedup;
 use self::sessions::Sessions;
@@ -296,7 +298,7 @@ impl<S: StateMachine> Replica<S> {
     ///
     /// A command of a session is applied at most once, however often it is proposed under one sequence number.
     pub fn propose(&mut self, now: Instant, request: Option<SessionRequest>, command: S::Command) -> Ticket {
-        self.propose_encoded(now, request, encode_command(&command))
+        self.propose_encoded(now, request, encode_command::<S>(&command))
     }
 
     fn propose_encoded(
@@ -570,8 +572,8 @@ impl<S: StateMachine> Replica<S> {
 }
 
 /// Encodes a command, and checks that it can be decoded. An undecodable command in the log would stop every member.
-fn encode_command<C: Serialize + DeserializeOwned>(command: &C) -> Result<Bytes, Refused> {
-    let bytes = postcard::to_allocvec(command).map_err(|_| Refused::Unencodable)?;
-    decode_all::<C>(&bytes).map_err(|_| Refused::Unencodable)?;
+fn encode_command<S: StateMachine>(command: &S::Command) -> Result<Bytes, Refused> {
+    let bytes = S::COMMANDS.encode(command).map_err(|_| Refused::Unencodable)?;
+    S::COMMANDS.decode(&bytes).map_err(|_| Refused::Unencodable)?;
     Ok(Bytes::from(bytes))
 }

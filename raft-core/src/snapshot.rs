@@ -115,6 +115,15 @@ pub fn write_value<T: Serialize>(value: &T, out: &mut dyn Sink) {
 /// # Errors
 /// The source fails, or its bytes are not exactly one such value.
 pub fn read_value<T: DeserializeOwned>(input: &mut dyn Source) -> Result<T, SourceError> {
+    let bytes = read_to_end(input)?;
+    match postcard::take_from_bytes(&bytes) {
+        Ok((value, [])) => Ok(value),
+        Ok((_, rest)) => Err(SourceError { what: format!("{} bytes are left over", rest.len()) }),
+        Err(error) => Err(SourceError { what: format!("{error}") }),
+    }
+}
+
+pub(crate) fn read_to_end(input: &mut dyn Source) -> Result<Vec<u8>, SourceError> {
     const PIECE: usize = 64 << 10;
     let mut bytes = Vec::new();
     loop {
@@ -123,13 +132,8 @@ pub fn read_value<T: DeserializeOwned>(input: &mut dyn Source) -> Result<T, Sour
         let count = input.read(&mut bytes[start..])?;
         bytes.truncate(start + count);
         if count < PIECE {
-            break;
+            return Ok(bytes);
         }
-    }
-    match postcard::take_from_bytes(&bytes) {
-        Ok((value, [])) => Ok(value),
-        Ok((_, rest)) => Err(SourceError { what: format!("{} bytes are left over", rest.len()) }),
-        Err(error) => Err(SourceError { what: format!("{error}") }),
     }
 }
 

@@ -2,10 +2,11 @@
 
 use alloc::format;
 use alloc::vec::Vec;
+use core::fmt::Display;
 
 use bytes::Bytes;
 
-use super::command::{Origin, ReplicaCommand, decode_all};
+use super::command::{Origin, ReplicaCommand};
 use super::sessions::Claim;
 use super::tickets::{ForwardState, Waiting};
 use super::{Outcome, OutcomeOf, Replica, SessionRequest, StateMachine, StopReason};
@@ -58,7 +59,8 @@ impl<S: StateMachine> Replica<S> {
                 Ok(Outcome::Closed)
             }
             ReplicaCommand::Command { session, body, .. } => {
-                let command: S::Command = decode_all(body)
+                let command = S::COMMANDS
+                    .decode(body)
                     .map_err(|error| StopReason::Undecodable { at: entry.id(), what: format!("{error}") })?;
                 match session {
                     None => Ok(Outcome::Done(self.state.apply(entry.index, command))),
@@ -75,15 +77,17 @@ impl<S: StateMachine> Replica<S> {
         request: SessionRequest,
         command: S::Command,
     ) -> Result<OutcomeOf<S>, StopReason> {
-        let broken = |error| StopReason::Response { at: entry.id(), what: format!("{error}") };
+        let broken = |error: &dyn Display| StopReason::Response { at: entry.id(), what: format!("{error}") };
         match self.sessions.claim(entry.index, request) {
             Claim::Fresh => {
                 let response = self.state.apply(entry.index, command);
-                let bytes = postcard::to_allocvec(&response).map_err(broken)?;
+                let bytes = S::RESPONSES.encode(&response).map_err(|error| broken(&error))?;
                 self.sessions.record(request, Bytes::from(bytes));
                 Ok(Outcome::Done(response))
             }
-            Claim::Duplicate(bytes) => Ok(Outcome::Done(decode_all(&bytes).map_err(broken)?)),
+            Claim::Duplicate(bytes) => {
+                Ok(Outcome::Done(S::RESPONSES.decode(&bytes).map_err(|error| broken(&error))?))
+            }
             Claim::Expired => Ok(Outcome::Expired),
         }
     }

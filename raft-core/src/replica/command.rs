@@ -34,7 +34,7 @@ pub enum ReplicaCommand<'a> {
         session: Option<SessionRequest>,
         /// The origin, if the command was forwarded.
         origin: Option<Origin>,
-        /// The state machine's command, in postcard.
+        /// The state machine's command, in its [`Format`](super::Format).
         body: &'a [u8],
     },
     /// Closes a session. Since [`FeatureLevel::CLOSED_SESSIONS`].

@@ -5,7 +5,7 @@ pub(super) mod dedup;
 use bytes::Bytes;
 
 use self::dedup::{Decision, Known, Request};
-use super::command::{Origin, ReplicaCommand, decode_all};
+use super::command::{Origin, ReplicaCommand};
 use super::tickets::{ForwardState, Forwarded, Waiting};
 use super::{Outcome, OutcomeOf, Replica, ReplicaAction, StateMachine, Ticket};
 use crate::error::{Limit, Refused};
@@ -216,7 +216,7 @@ impl<S: StateMachine> Replica<S> {
         let origin = Origin { member: request.from, boot: request.boot, request: request.number };
         let is_readable = match command {
             ReplicaCommand::Open { .. } | ReplicaCommand::Close { .. } => true,
-            ReplicaCommand::Command { body, .. } => decode_all::<S::Command>(body).is_ok(),
+            ReplicaCommand::Command { body, .. } => S::COMMANDS.decode(body).is_ok(),
         };
         if command.origin() != Some(origin) || !is_readable {
             return Err(ForwardRefusal::Malformed);

@@ -1,14 +1,13 @@
 //! A state machine that is a serde type: it needs `apply` and `query`, and the rest follows from the type.
 
-use alloc::vec::Vec;
 use core::ops::Deref;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::StateMachine;
-use crate::snapshot::{Sink, Source, SourceError, read_value, write_value};
+use super::{Format, StateMachine};
+use crate::snapshot::{Sink, Source, SourceError};
 use crate::types::Index;
 
 /// A state that can be serialized whole, with its commands and queries. Inside of [`Plain`] it is a [`StateMachine`].
@@ -49,6 +48,12 @@ pub trait PlainMachine: Clone + Serialize + DeserializeOwned + Send {
     type Query: Clone;
     /// The answer to a query.
     type Answer;
+    /// How commands are stored in the log. If their type has changed since a release, see [`Versioned`](super::Versioned).
+    const COMMANDS: Format<Self::Command> = Format::FIRST;
+    /// How sessions store responses, to answer retries.
+    const RESPONSES: Format<Self::Response> = Format::FIRST;
+    /// How snapshots store the state.
+    const STATE: Format<Self> = Format::FIRST;
     /// Applies a committed command.
     fn apply(&mut self, command: Self::Command) -> Self::Response;
     /// Answers a query.
@@ -75,6 +80,8 @@ impl<T: PlainMachine> StateMachine for Plain<T> {
     type Query = T::Query;
     type Answer = T::Answer;
     type Image = T;
+    const COMMANDS: Format<T::Command> = T::COMMANDS;
+    const RESPONSES: Format<T::Response> = T::RESPONSES;
 
     fn apply(&mut self, _index: Index, command: T::Command) -> T::Response {
         self.0.apply(command)
@@ -89,17 +96,17 @@ impl<T: PlainMachine> StateMachine for Plain<T> {
     }
 
     fn write(image: &T, out: &mut dyn Sink) {
-        write_value(image, out);
+        T::STATE.write(image, out);
     }
 
     fn restore(input: &mut dyn Source) -> Result<Plain<T>, SourceError> {
-        read_value(input).map(Plain)
+        T::STATE.read(input).map(Plain)
     }
 
     /// # Panics
     /// If the value's own `Serialize` fails, as it does in snapshots.
     fn digest(&self) -> Option<u64> {
-        let bytes = postcard::to_extend(&self.0, Vec::new()).expect("a state machine can be serialized");
+        let bytes = T::STATE.encode(&self.0).expect("a state machine can be serialized");
         Some(xxh3_64(&bytes))
     }
 }

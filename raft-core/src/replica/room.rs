@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::command::{ReplicaCommand, decode_all};
+use super::command::ReplicaCommand;
 use super::{Replica, StateMachine};
 use crate::error::Refused;
 use crate::types::{Instant, LogId};
@@ -68,6 +68,8 @@ fn frees_room<S: StateMachine>(command: &ReplicaCommand<'_>) -> bool {
         ReplicaCommand::Open { .. } => false,
         // A session keeps its last response.
         ReplicaCommand::Close { .. } => true,
-        ReplicaCommand::Command { body, .. } => decode_all(body).is_ok_and(|command| S::frees_room(&command)),
+        ReplicaCommand::Command { body, .. } => {
+            S::COMMANDS.decode(body).is_ok_and(|command| S::frees_room(&command))
+        }
     }
 }

@@ -154,6 +154,11 @@ impl Sessions {
         self.digest
     }
 
+    /// All stored responses.
+    pub(super) fn responses(&self) -> impl Iterator<Item = &Bytes> {
+        self.open.values().flat_map(|session| session.responses.values())
+    }
+
     /// Encodes the table in postcard, for a snapshot.
     pub(super) fn encode(&self) -> Vec<u8> {
         let table: Vec<_> = self.open.iter().map(|(id, session)| (*id, session)).collect();

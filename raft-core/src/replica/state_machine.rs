@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::format::Format;
 use crate::snapshot::{Sink, Source, SourceError};
 use crate::types::Index;
 
@@ -18,6 +19,10 @@ pub trait StateMachine {
     type Answer;
     /// A frozen view of the state. It is cheap to make, and its content never changes.
     type Image: Clone + Send;
+    /// How commands are stored in the log. If their type has changed since a release, see [`Versioned`](super::Versioned).
+    const COMMANDS: Format<Self::Command> = Format::FIRST;
+    /// How sessions store responses, to answer retries.
+    const RESPONSES: Format<Self::Response> = Format::FIRST;
     /// Applies a committed command. `index` grows from call to call.
     fn apply(&mut self, index: Index, command: Self::Command) -> Self::Response;
     /// Answers a query.
@@ -25,10 +30,12 @@ pub trait StateMachine {
     /// Freezes the state as it is now, for a snapshot.
     fn freeze(&self) -> Self::Image;
     /// Writes an image. It must write the same bytes each time. It may run on another thread, in parallel with `apply`.
-    /// [`snapshot::write_value`](crate::snapshot::write_value) does this for any serde type.
+    /// [`snapshot::write_value`](crate::snapshot::write_value) does this for any serde type, and [`Format::write`] for one that has
+    /// changed.
     fn write(image: &Self::Image, out: &mut dyn Sink);
     /// Reads the bytes of [`write`](StateMachine::write) back, to their end.
-    /// [`snapshot::read_value`](crate::snapshot::read_value) does this for any serde type.
+    /// [`snapshot::read_value`](crate::snapshot::read_value) does this for any serde type, and [`Format::read`] for one that has
+    /// changed.
     ///
     /// # Errors
     /// The source fails, or its bytes are not such a state.

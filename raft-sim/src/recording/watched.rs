@@ -1,7 +1,7 @@
 //! The state machine of a recorded node, with a note of each command that it applies.
 
 use raft_core::Index;
-use raft_core::replica::StateMachine;
+use raft_core::replica::{Format, StateMachine};
 use raft_core::snapshot::{Sink, Source, SourceError};
 
 /// Wraps a state machine. It has no queries, because a recording has none.
@@ -24,6 +24,8 @@ impl<S: StateMachine> StateMachine for Watched<S> {
     type Query = ();
     type Answer = ();
     type Image = S::Image;
+    const COMMANDS: Format<S::Command> = S::COMMANDS;
+    const RESPONSES: Format<S::Response> = S::RESPONSES;
 
     fn apply(&mut self, index: Index, command: S::Command) -> S::Response {
         self.applied.push(index);

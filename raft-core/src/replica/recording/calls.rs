@@ -82,7 +82,7 @@ impl<S: StateMachine> Recorder<S> {
 
     /// See [`Replica::propose`](crate::replica::Replica::propose).
     pub fn propose(&mut self, now: Instant, request: Option<SessionRequest>, command: S::Command) -> Ticket {
-        let body = encode_command(&command);
+        let body = encode_command::<S>(&command);
         self.note(now, || Event::Propose(request, body.as_ref().ok().cloned()));
         self.replica.propose_encoded(now, request, body)
     }

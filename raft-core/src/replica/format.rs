@@ -1,0 +1,189 @@
+//! How commands, responses and states are stored, and how their types can change from release to release.
+//!
+//! ```text
+//! version 1        the value in postcard
+//! version 2, 3 ..  0xFF, the version, the value in postcard, and a zero if version 1 would read these bytes without it
+//! ```
+//!
+//! Version 1 has no mark, so a type needs no preparation before its first change. Any bytes may be a value of version 1. Therefore a
+//! reader tries the oldest version first, and a writer makes sure that no older version reads what it writes.
+
+use alloc::string::ToString;
+use alloc::vec::Vec;
+use core::fmt;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::command::decode_all;
+use crate::snapshot::{Sink, Source, SourceError, read_to_end, read_value, write_value};
+
+/// The first byte of all versions but the first. Few values of version 1 begin with it, so its reader gives up at once.
+const MARK: u8 = 0xFF;
+
+/// A type that replaces another one in stored data. [`Format::VERSIONED`] then reads both.
+///
+/// Keep the previous type exactly as it was released; only its name may change.
+///
+/// # Example
+/// ```
+/// use raft_core::replica::{Format, Versioned};
+/// use serde::{Deserialize, Serialize};
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct PutV1 {
+///     key: String,
+/// }
+///
+/// #[derive(Clone, Serialize, Deserialize)]
+/// struct Put {
+///     key: String,
+///     ttl: Option<u64>,
+/// }
+///
+/// impl Versioned for Put {
+///     type Previous = PutV1;
+///     const PREVIOUS: Format<PutV1> = Format::FIRST;
+///
+///     fn upgrade(PutV1 { key }: PutV1) -> Put {
+///         Put { key, ttl: None }
+///     }
+///
+///     fn downgrade(&self) -> Option<PutV1> {
+///         Some(PutV1 { key: self.key.clone() })
+///     }
+/// }
+///
+/// // In the `StateMachine` or `PlainMachine`:
+/// const COMMANDS: Format<Put> = Format::VERSIONED;
+/// ```
+pub trait Versioned: Serialize + DeserializeOwned {
+    /// The type of the release before.
+    type Previous;
+    /// Its format: [`Format::FIRST`], or [`Format::VERSIONED`] if it has replaced a type too.
+    const PREVIOUS: Format<Self::Previous>;
+    /// What a stored value of the previous type means now.
+    fn upgrade(previous: Self::Previous) -> Self;
+    /// The nearest value of the previous type, if there is one.
+    ///
+    /// It is stored in place of this value only if [`upgrade`](Versioned::upgrade) gives this value back, so nothing is lost. Members
+    /// that still run the release before can read it, and that allows a rolling upgrade.
+    fn downgrade(&self) -> Option<Self::Previous>;
+}
+
+/// How the values of a type are stored: [`Format::FIRST`] until the type changes, and [`Format::VERSIONED`] from then on.
+pub struct Format<T> {
+    version: u8,
+    encode: fn(&T) -> Result<Vec<u8>, postcard::Error>,
+    decode: fn(&[u8]) -> Result<T, Unreadable>,
+}
+
+impl<T: Serialize + DeserializeOwned> Format<T> {
+    /// The value in postcard. This is the default.
+    pub const FIRST: Format<T> = Format {
+        version: 1,
+        encode: |value| postcard::to_allocvec(value),
+        decode: |bytes| decode_all(bytes).map_err(Unreadable::Bytes),
+    };
+
+    /// Writes a state: the body of a [`StateMachine::write`](super::StateMachine::write).
+    ///
+    /// With [`Format::VERSIONED`], up to three encodings of the value and one copy of it are in memory meanwhile.
+    ///
+    /// # Panics
+    /// If the value's own `Serialize` fails.
+    pub fn write(&self, value: &T, out: &mut dyn Sink) {
+        if self.version == 1 {
+            return write_value(value, out);
+        }
+        out.write(&self.encode(value).expect("a state machine's image can be serialized"));
+    }
+
+    /// Reads a state of this version or an earlier one: the body of a [`StateMachine::restore`](super::StateMachine::restore).
+    ///
+    /// # Errors
+    /// The source fails, or its bytes are not exactly one such value.
+    pub fn read(&self, input: &mut dyn Source) -> Result<T, SourceError> {
+        if self.version == 1 {
+            return read_value(input);
+        }
+        self.decode(&read_to_end(input)?).map_err(|error| SourceError { what: error.to_string() })
+    }
+}
+
+impl<T: Versioned> Format<T> {
+    /// Reads all versions of the type, and writes each value in the oldest version that can hold it.
+    pub const VERSIONED: Format<T> =
+        Format { version: T::PREVIOUS.version + 1, encode: encode_versioned, decode: decode_versioned };
+}
+
+impl<T> Format<T> {
+    pub(super) fn encode(&self, value: &T) -> Result<Vec<u8>, postcard::Error> {
+        (self.encode)(value)
+    }
+
+    pub(super) fn decode(&self, bytes: &[u8]) -> Result<T, Unreadable> {
+        (self.decode)(bytes)
+    }
+}
+
+impl<T> fmt::Debug for Format<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Format(version {})", self.version)
+    }
+}
+
+fn encode_versioned<T: Versioned>(value: &T) -> Result<Vec<u8>, postcard::Error> {
+    let head = [MARK, T::PREVIOUS.version + 1];
+    let mut marked = postcard::to_extend(value, head.to_vec())?;
+    if let Some(previous) = value.downgrade() {
+        let older = T::PREVIOUS.encode(&previous)?;
+        if postcard::to_extend(&T::upgrade(previous), head.to_vec())? == marked {
+            return Ok(older);
+        }
+    }
+    // A value in postcard never begins with another whole value of its type. So one more byte is enough.
+    for _ in 0..2 {
+        if T::PREVIOUS.decode(&marked).is_err() {
+            return Ok(marked);
+        }
+        marked.push(0);
+    }
+    Err(postcard::Error::SerdeSerCustom)
+}
+
+fn decode_versioned<T: Versioned>(bytes: &[u8]) -> Result<T, Unreadable> {
+    let known = T::PREVIOUS.version + 1;
+    match (T::PREVIOUS.decode(bytes), bytes) {
+        (Ok(previous), _) => Ok(T::upgrade(previous)),
+        (Err(_), [MARK, version, value @ ..]) if *version == known => {
+            match postcard::take_from_bytes(value).map_err(Unreadable::Bytes)? {
+                (value, [] | [0]) => Ok(value),
+                (_, _) => Err(Unreadable::Bytes(postcard::Error::DeserializeBadEncoding)),
+            }
+        }
+        (Err(_), &[MARK, found, ..]) if found > known => Err(Unreadable::Newer { found, known }),
+        (Err(error), _) => Err(error),
+    }
+}
+
+/// Why bytes are no value of a format.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Unreadable {
+    Bytes(postcard::Error),
+    Newer { found: u8, known: u8 },
+}
+
+impl fmt::Display for Unreadable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Unreadable::Bytes(error) => error.fmt(f),
+            Unreadable::Newer { found, known } => {
+                write!(f, "it is marked as version {found} of its type, and this program has version {known}")
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

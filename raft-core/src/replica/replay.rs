@@ -1,0 +1,149 @@
+//! Applies a stored snapshot and log to a state machine, without a cluster.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use core::fmt;
+
+use super::command::ReplicaCommand;
+use super::sessions::{Claim, Sessions};
+use super::{ReplicaConfig, RestoreJob, RestoredState, StateMachine};
+use crate::entry::{Entry, Payload};
+use crate::journal::{Directory, Files, Journal, JournalConfig, OnDamage, ReadBytes, Recovery, perform};
+use crate::load::{LoadRequest, Loaded, Wanted};
+use crate::types::LogId;
+use crate::write::Restored;
+
+/// So many bytes of the log are read at once.
+const LOAD_BYTES: u64 = 16 << 20;
+
+/// What a data directory holds.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Replayed<S> {
+    /// The state after the last entry of the log, committed or not.
+    pub state: S,
+    /// The last entry that its snapshot covers, if it has one.
+    pub snapshot: Option<LogId>,
+    /// How many stored responses of sessions the snapshot has.
+    pub responses: u64,
+    /// How many commands were applied after the snapshot.
+    pub commands: u64,
+}
+
+/// Why a data directory can't be replayed. Its text says what can't be read, and what to do.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ReplayError(String);
+
+impl fmt::Display for ReplayError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// Tests show their errors in this form.
+impl fmt::Debug for ReplayError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl core::error::Error for ReplayError {}
+
+/// For a test that a state machine still reads what an earlier release has stored. Restores the snapshot of a data directory, reads its
+/// stored responses, and applies the whole log. `state` is the empty state, and `config` has the limits of the sessions.
+///
+/// Compare the state with what that release answered: a type may read old bytes without an error, and give them another meaning.
+///
+/// The directory is copied to memory, and not changed.
+///
+/// # Errors
+/// The directory is damaged, or the state machine can't read a part of it.
+pub fn replay_directory<S: StateMachine>(
+    directory: &impl Directory,
+    state: S,
+    config: &ReplicaConfig,
+) -> Result<Replayed<S>, ReplayError> {
+    let mut files = Files::new();
+    for name in directory.names().map_err(|error| ReplayError(error.to_string()))? {
+        let bytes = directory.read(&name, 0, u64::MAX);
+        files.insert(name.clone(), bytes.map_err(|error| ReplayError(format!("{name}: {error}")))?);
+    }
+    let recovery = Recovery::start(JournalConfig::default(), &files, OnDamage::Refuse)
+        .map_err(|error| ReplayError(error.to_string()))?;
+    perform(&mut files, recovery.ops());
+    let (journal, restored) = recovery.finish();
+    replay(&journal, &restored, state, config, &mut |file, offset, bytes| files.read(file, offset, bytes))
+}
+
+/// The operations of the recovery are performed, and `read` reads the directory.
+pub(super) fn replay<S: StateMachine>(
+    journal: &Journal,
+    restored: &Restored,
+    state: S,
+    config: &ReplicaConfig,
+    read: &mut ReadBytes<'_>,
+) -> Result<Replayed<S>, ReplayError> {
+    let (sessions_max, session_bytes_max) = (config.sessions_max, config.session_bytes_max);
+    let snapshot = restored.snapshot().map(|snapshot| snapshot.last);
+    let last = snapshot.unwrap_or_default();
+    let mut content = match journal.plan_restore() {
+        Some(plan) => RestoreJob { plan, last, sessions_max, session_bytes_max }
+            .read(read)
+            .map_err(|error| unreadable(format!("the snapshot of {last}"), error.what, "the state"))?,
+        None => RestoredState { state, sessions: Sessions::new(sessions_max, session_bytes_max) },
+    };
+    let (mut responses, mut commands) = (0, 0);
+    for response in content.sessions.responses() {
+        let what = || format!("a response in the snapshot of {last}");
+        S::RESPONSES.decode(response).map_err(|error| unreadable(what(), error, "`RESPONSES`"))?;
+        responses += 1;
+    }
+    let (mut from, through) = (last.index.next(), restored.last().index);
+    while from <= through {
+        let term_starts = [restored.base()].iter().chain(restored.term_starts()).copied().collect();
+        let wanted = Wanted::Entries { from, through, term_starts, bytes_max: LOAD_BYTES };
+        let entries = match journal.plan_load(&LoadRequest { number: 0, wanted }).run(read) {
+            Loaded::Entries(entries) if !entries.is_empty() => entries,
+            Loaded::Entries(_) | Loaded::Chunk(_) | Loaded::Gone | Loaded::Damaged => {
+                return Err(ReplayError(format!("entry {from} can't be read")));
+            }
+        };
+        for entry in entries {
+            commands += u64::from(apply(&mut content, &entry)?);
+            from = entry.index.next();
+        }
+    }
+    Ok(Replayed { state: content.state, snapshot, responses, commands })
+}
+
+/// Applies an entry as a replica does, for whom no client waits. Returns whether the state machine got a command.
+fn apply<S: StateMachine>(content: &mut RestoredState<S>, entry: &Entry) -> Result<bool, ReplayError> {
+    let (RestoredState { state, sessions }, Payload::Command(bytes)) = (content, &entry.payload) else {
+        return Ok(false);
+    };
+    let failed = |error| ReplayError(format!("entry {}: {error}", entry.index));
+    match ReplicaCommand::decode(bytes).map_err(failed)? {
+        ReplicaCommand::Open { .. } => _ = sessions.open(entry.index),
+        ReplicaCommand::Close { session, .. } => sessions.close(session),
+        ReplicaCommand::Command { session, body, .. } => {
+            let what = || format!("the command of the entry {}", entry.id());
+            let command =
+                S::COMMANDS.decode(body).map_err(|error| unreadable(what(), error, "`COMMANDS`"))?;
+            if session.is_none_or(|request| sessions.claim(entry.index, request) == Claim::Fresh) {
+                let response = state.apply(entry.index, command);
+                if let Some(request) = session {
+                    sessions.record(request, S::RESPONSES.encode(&response).map_err(failed)?.into());
+                }
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
+fn unreadable(what: String, error: impl fmt::Display, format: &str) -> ReplayError {
+    ReplayError(format!(
+        "{what} can't be read ({error}); if its type has changed, keep the old one, implement `Versioned` for the new one, and use \
+         `Format::VERSIONED` for {format}"
+    ))
+}
