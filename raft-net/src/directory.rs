@@ -12,7 +12,7 @@
 //! [`initialise_set`] initialises all directories of a cluster on one machine. On several machines there are two steps. First
 //! [`generate`] on each machine returns a public [`MemberRecord`]. Then [`bootstrap`] on each machine writes a [`FoundingRecord`]
 //! that lists all members. If a crash interrupts `bootstrap`, call it again. If a crash interrupts `generate`, wipe the directory
-//! and call it again. A member that comes later gets its directory from [`generate`] and [`join`].
+//! and call it again. A member that comes later gets its directory from [`prepare`], or in two steps from [`generate`] and [`join`].
 
 mod anew;
 mod beginning;
@@ -20,6 +20,7 @@ mod migration;
 mod read;
 mod record;
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::net::SocketAddr;
@@ -169,6 +170,28 @@ pub fn join(
     initialise(directory, members, &Configuration::default(), Some(secret))
 }
 
+/// [`generate`] and [`join`] in one step. `members` is the [`record`](crate::Node::record) of any member, and `address` is where the
+/// others reach the newcomer. Start a node from the directory, and give the result to [`Node::add_member`](crate::Node::add_member) or
+/// [`Node::replace_member`](crate::Node::replace_member).
+///
+/// # Errors
+/// As [`generate`] and [`join`]. If the directory was empty, wipe it before another try.
+pub fn prepare(
+    directory: &Path,
+    id: NodeId,
+    address: SocketAddr,
+    members: &FoundingRecord,
+    secret: &ClusterSecret,
+) -> Result<MemberRecord, DirectoryError> {
+    let newcomer = MemberRecord { address: Some(address), ..generate(directory, id)? };
+    // The newcomer may replace the member that has its number. During an earlier replacement, a number has two members.
+    let by_number =
+        members.members.iter().chain([&newcomer]).map(|record| (record.member.id, record.clone()));
+    let all = by_number.collect::<BTreeMap<_, _>>().into_values().collect();
+    join(directory, &FoundingRecord { members: all, ..members.clone() }, secret)?;
+    Ok(newcomer)
+}
+
 fn initialise(
     directory: &Path,
     record: &FoundingRecord,
@@ -235,7 +258,8 @@ pub fn is_served(directory: &Path) -> Result<bool, DirectoryError> {
     lock::is_held(directory)
 }
 
-/// The journal's files of a directory, for [`journal::read`] and [`Recovery`]. Changes nothing.
+/// The journal's files of a directory, for [`journal::read`], [`Recovery`] and
+/// [`replay_directory`](raft_core::replica::replay_directory). The files with keys are not needed. Changes nothing.
 ///
 /// # Errors
 /// [`DirectoryError::NotInitialised`] if there is no such directory; [`DirectoryError::Io`].

@@ -9,6 +9,7 @@
 
 mod advising;
 mod engine;
+mod handshakes;
 mod peers;
 mod receiving;
 mod request;
@@ -42,6 +43,7 @@ use crate::status::NodeStatus;
 use crate::udp::{BufferBytes, UdpTransport};
 
 use engine::{Engine, Parts};
+use handshakes::Handshakes;
 use peers::Peers;
 pub(crate) use request::Request;
 use room::Room;
@@ -109,7 +111,7 @@ where
         datagram_bytes_max: config.wire.datagram_bytes_max,
         limits: SessionLimits::default(),
     };
-    let secure = Secure::new(secure, now).map_err(StartError::Secure)?;
+    let secure = Secure::with_jobs(secure, now).map_err(StartError::Secure)?;
     let wire = WireConfig { datagram_bytes_max: secure.payload_bytes_max(), ..config.wire };
     wire.validate().map_err(StartError::Config)?;
     let bytes = config.socket_buffer_bytes;
@@ -129,6 +131,8 @@ where
     let disk = Disk::start(files).map_err(no_thread)?;
     let space =
         (reserve_bytes > 0).then(|| disk::room::watch(config.directory)).transpose().map_err(no_thread)?;
+    let handshakes = Handshakes::start()
+        .map_err(|error| StartError::System(format!("no thread for handshakes: {error}")))?;
     let (recording, replica) = Recording::start(config.record.map(|record| (record, build)), replica, clock);
     let parts = Parts {
         replica,
@@ -147,8 +151,17 @@ where
     };
     let (engine, status) = Engine::new(parts);
     let span = tracing::info_span!("raft", node = identity.member.id.0);
-    let event_loop =
-        EventLoop { engine, recording, requests, disk, jobs, udp, outbox: Vec::new(), paused_until: None };
+    let event_loop = EventLoop {
+        engine,
+        recording,
+        requests,
+        disk,
+        jobs,
+        handshakes,
+        udp,
+        outbox: Vec::new(),
+        paused_until: None,
+    };
     tokio::spawn(tracing::Instrument::instrument(event_loop.run(), span));
     Ok(status)
 }
@@ -195,6 +208,7 @@ struct EventLoop<S: StateMachine> {
     requests: mpsc::Receiver<Request<S>>,
     disk: Disk,
     jobs: Jobs<S>,
+    handshakes: Handshakes,
     udp: UdpTransport,
     /// Stored only to reuse its capacity.
     outbox: Vec<Transmit>,
@@ -247,6 +261,9 @@ where
             if shutting_down && self.engine.is_settled() {
                 return StopReason::Shutdown;
             }
+            while let Some(job) = self.engine.poll_handshake() {
+                self.handshakes.run(job);
+            }
             self.flush(shutting_down);
             let wake = self.wake(shutting_down);
             if timer.deadline() != wake {
@@ -263,6 +280,10 @@ where
                 },
                 done = self.jobs.next() => match done {
                     Some(done) => self.engine.handle_job(done),
+                    None => return StopReason::Broken,
+                },
+                computed = self.handshakes.next() => match computed {
+                    Some((computed, took)) => self.engine.handle_handshake(computed, took),
                     None => return StopReason::Broken,
                 },
                 received = self.udp.recv(&mut handler), if !shutting_down =>

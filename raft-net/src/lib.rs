@@ -22,16 +22,15 @@
 //! # Which type to use
 //!
 //! [`Node`] is a running member; [`NodeConfig`] has its data directory and the addresses of all members. Any member takes
-//! commands and queries.
+//! commands and queries. A [`Client`] repeats them through elections, and has each command applied once.
 //!
 //! # A node on this machine
 //!
 //! ```no_run
-//! use raft_core::{Index, NodeId};
-//! # use raft_core::replica::StateMachine;
-//! # use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
+//! # use raft_net::{Index, StateMachine};
+//! # use raft_net::snapshot::{Sink, Source, SourceError, read_value, write_value};
 //! use raft_net::secure::{ClusterSecret, ClusterSecrets};
-//! use raft_net::{Node, NodeConfig, directory};
+//! use raft_net::{Node, NodeConfig, NodeId, directory};
 //! # struct Counter(u64);
 //! # impl StateMachine for Counter {
 //! #     type Command = u64;
@@ -55,8 +54,7 @@
 //! // `Counter` is a `StateMachine` of yours.
 //! let config = NodeConfig::new(folder, NodeId(1), "127.0.0.1:7001".parse()?, secrets);
 //! let node = Node::start(config, Counter(0)).await?;
-//! node.watch_status().wait_for(|status| status.raft.leader.is_some()).await?;
-//! println!("the sum is {}", node.propose(5).await?);
+//! println!("the sum is {}", node.client().propose(5).await?);
 //! node.shutdown().await;
 //! # Ok(())
 //! # }
@@ -65,6 +63,7 @@
 //! `examples/embed_node.rs` starts three nodes in one process.
 #![forbid(unsafe_code)]
 
+mod client;
 mod clock;
 #[doc(hidden)]
 pub mod compat;
@@ -75,15 +74,31 @@ pub mod directory;
 mod disk;
 pub mod error;
 mod event_loop;
+mod leaders;
+mod members;
 pub mod node;
 mod recording;
 pub mod secure;
 pub mod status;
 pub mod udp;
 
+pub use client::{Client, ClientError};
 pub use config::{DiskConfig, NodeConfig, RecordConfig};
 pub use contact::Contact;
 pub use disk::Faults;
 pub use error::{ChangeError, DirectoryError, ProposeError, QueryError, StartError, StopReason, Stopped};
+pub use leaders::{Leaders, Leadership};
+pub use members::MemberError;
 pub use node::{Consistency, FeatureLevels, Node};
 pub use status::{DiskFigures, LogLine, NetworkFigures, NodeStatus, SafetyProof};
+
+// With these, a program needs no dependency on raft-core of its own.
+pub use raft_core;
+pub use raft_core::replica::{
+    Format, Plain, PlainMachine, ReplicaConfig, SessionId, SessionRequest, StateMachine, Versioned,
+    replay_directory,
+};
+pub use raft_core::{
+    Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Limit, Member, MembershipRefused, NodeId,
+    Refused, RoleName, Span, Target, Term, snapshot,
+};

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use raft_core::compat::Translate;
 use raft_core::replica::{SessionId, SessionRequest, StateMachine};
@@ -13,8 +16,12 @@ use crate::contact::Contact;
 use crate::directory::FoundingRecord;
 use crate::error::{ChangeError, ProposeError, QueryError, StartError, StopReason, Stopped};
 use crate::event_loop::{self, Request};
+use crate::leaders::Leaders;
 use crate::secure::Connection;
 use crate::status::{LogLine, NodeStatus};
+
+/// Calls that repeat themselves go on for ten election timeouts, and at least so long.
+const PATIENCE_MIN: Duration = Duration::from_secs(10);
 
 /// How fresh the answer to a query is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,11 +54,40 @@ pub struct Node<S: StateMachine> {
     requests: mpsc::Sender<Request<S>>,
     status: watch::Receiver<NodeStatus>,
     contacts: watch::Receiver<BTreeMap<Member, Contact>>,
+    /// Numbers the calls of all handles that are passed to the leader.
+    calls: Arc<AtomicU64>,
+    patience: Duration,
 }
 
 impl<S: StateMachine> Clone for Node<S> {
     fn clone(&self) -> Node<S> {
-        Node { requests: self.requests.clone(), status: self.status.clone(), contacts: self.contacts.clone() }
+        Node {
+            requests: self.requests.clone(),
+            status: self.status.clone(),
+            contacts: self.contacts.clone(),
+            calls: Arc::clone(&self.calls),
+            patience: self.patience,
+        }
+    }
+}
+
+impl<S: StateMachine> Node<S> {
+    /// How long a call that repeats itself goes on by default.
+    pub(crate) fn patience(&self) -> Duration {
+        self.patience
+    }
+
+    pub(crate) fn next_call(&self) -> u64 {
+        self.calls.fetch_add(1, Ordering::Relaxed)
+    }
+
+    pub(crate) async fn send(&self, request: Request<S>) -> Result<(), Stopped> {
+        self.requests.send(request).await.map_err(|_| Stopped)
+    }
+
+    /// Asks to close a session, unless that would have to wait.
+    pub(crate) fn abandon_session(&self, session: SessionId) {
+        let _ = self.requests.try_send(Request::Close { session, reply: oneshot::channel().0 });
     }
 }
 
@@ -81,11 +117,14 @@ where
     ) -> Result<Node<S>, StartError> {
         let (requests, inbox) = mpsc::channel(config.requests_max.max(1));
         let (told, contacts) = watch::channel(BTreeMap::new());
+        let elections = Duration::from_micros(config.replica.raft.election_timeout.0).saturating_mul(10);
         let status = event_loop::start(config, state, inbox, told, translate).await?;
-        Ok(Node { requests, status, contacts })
+        Ok(Node { requests, status, contacts, calls: Arc::default(), patience: elections.max(PATIENCE_MIN) })
     }
 
     /// Applies a command. A follower forwards it to the leader, unless forwarding is turned off.
+    ///
+    /// This is one try. A [`client`](Node::client) tries again by itself, and applies the command once.
     ///
     /// # Errors
     /// [`ProposeError`]. After [`UnknownOutcome`](ProposeError::UnknownOutcome) the command may still be applied.
@@ -147,6 +186,9 @@ where
     /// Changes the members of the cluster, if this node leads, and waits for the end of the change. `edit` makes the whole set of members
     /// that the cluster should have from those that it has. Newcomers need a [`Contact`] in the target's addresses. Their
     /// directories are made by [`directory::join`](crate::directory::join).
+    ///
+    /// For one member, [`add_member`](Node::add_member), [`replace_member`](Node::replace_member) and
+    /// [`remove_member`](Node::remove_member) are simpler, and work at any node.
     ///
     /// New voters first receive the log, which may take a while. Dropping the future does not end the change.
     ///
@@ -225,7 +267,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn set_address(&self, id: NodeId, address: SocketAddr) -> Result<(), Stopped> {
-        self.requests.send(Request::SetAddress { id, address }).await.map_err(|_| Stopped)
+        self.send(Request::SetAddress { id, address }).await
     }
 
     /// Does not listen to a member any more, nor send to it, until this node stops: for a member that disturbs the others, because it is
@@ -234,7 +276,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn ignore(&self, id: NodeId) -> Result<(), Stopped> {
-        self.requests.send(Request::Ignore { id }).await.map_err(|_| Stopped)
+        self.send(Request::Ignore { id }).await
     }
 
     /// The current status. Waits for the event loop.
@@ -254,6 +296,21 @@ where
     #[must_use]
     pub fn watch_status(&self) -> watch::Receiver<NodeStatus> {
         self.status.clone()
+    }
+
+    /// Who leads now, and then each change of that.
+    ///
+    /// ```no_run
+    /// # async fn follow(node: raft_net::Node<impl raft_net::StateMachine<Command: Send, Response: Send, Query: Send, Answer: Send> + Send + 'static>) {
+    /// let mut leaders = node.leaders();
+    /// while let Some(leadership) = leaders.next().await {
+    ///     println!("{:?} leads in {}; this node: {}", leadership.leader, leadership.term, leadership.is_here);
+    /// }
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn leaders(&self) -> Leaders {
+        Leaders::new(self.status.clone())
     }
 
     /// What another member last said of itself. After a member has moved, this is newer than its [`Contact`] in the configuration.
@@ -318,7 +375,7 @@ where
 
     async fn ask<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request<S>) -> Result<T, Stopped> {
         let (reply, answer) = oneshot::channel();
-        self.requests.send(request(reply)).await.map_err(|_| Stopped)?;
+        self.send(request(reply)).await?;
         answer.await.map_err(|_| Stopped)
     }
 }

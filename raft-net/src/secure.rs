@@ -28,11 +28,14 @@ mod connection;
 mod datagram;
 mod dropped;
 mod handshake;
+mod initiating;
+mod jobs;
 mod keys;
 mod limit;
 mod opening;
 mod peer;
 mod randomness;
+mod responding;
 mod secrets;
 mod session;
 mod window;
@@ -44,9 +47,9 @@ use std::net::SocketAddr;
 use raft_core::{Boot, Instant, Member};
 
 use dropped::DropCounters;
-use handshake::{Initiating, Local};
+use jobs::Jobs;
 use limit::HandshakeLimit;
-use peer::{PeerState, Pending};
+use peer::PeerState;
 use secrets::Secrets;
 
 pub use config::{
@@ -55,6 +58,7 @@ pub use config::{
 pub use connection::{Connection, ConnectionState};
 pub use datagram::SEAL_BYTES;
 pub use dropped::Dropped;
+pub(crate) use jobs::{Computed, Job};
 pub use keys::{ClusterSecret, ClusterSecrets, KeyError, PrivateKey, PublicKey};
 pub use peer::Traffic;
 pub use randomness::Randomness;
@@ -164,6 +168,7 @@ impl std::error::Error for SealError {}
 pub struct Secure {
     /// The settings. The fields below replace its `peers` and `secrets`.
     config: SecureConfig,
+    public: PublicKey,
     prologue: [u8; 24],
     secrets: Secrets,
     /// Invariant: at most [`PEERS_MAX`], no two with one member or one key.
@@ -172,6 +177,8 @@ pub struct Secure {
     initiations: u64,
     randomness: Randomness,
     limit: HandshakeLimit,
+    /// None if the steps of handshakes are computed at once.
+    jobs: Option<Jobs>,
     transmits: VecDeque<Transmit>,
     dropped: DropCounters,
     went_back: Option<WentBack>,
@@ -195,20 +202,36 @@ impl Secure {
     /// # Errors
     /// As [`new`](Secure::new).
     pub fn with_randomness(
+        config: SecureConfig,
+        now: Instant,
+        randomness: Randomness,
+    ) -> Result<Secure, SecureError> {
+        Secure::start(config, now, randomness, None)
+    }
+
+    /// As [`new`](Secure::new), for a host that computes the handshakes: see [`poll_job`](Secure::poll_job).
+    pub(crate) fn with_jobs(config: SecureConfig, now: Instant) -> Result<Secure, SecureError> {
+        Secure::start(config, now, Randomness::os(), Some(Jobs::default()))
+    }
+
+    fn start(
         mut config: SecureConfig,
         now: Instant,
         mut randomness: Randomness,
+        jobs: Option<Jobs>,
     ) -> Result<Secure, SecureError> {
         config.validate()?;
         randomness.number().map_err(|_| SecureError::NoRandomness)?;
         let peers = std::mem::take(&mut config.peers);
         let mut secure = Secure {
+            public: config.key.public(),
             prologue: datagram::prologue(config.cluster, config.epoch),
             secrets: Secrets::new(&config),
             peers: peers.into_iter().map(|peer| PeerState::new(peer, now)).collect(),
             initiations: 0,
             randomness,
             limit: HandshakeLimit::new(now),
+            jobs,
             transmits: VecDeque::new(),
             dropped: DropCounters::default(),
             went_back: None,
@@ -287,7 +310,7 @@ impl Secure {
     /// The error in the new table. The old table stays then.
     pub fn set_peers(&mut self, now: Instant, peers: Vec<Peer>) -> Result<(), SecureError> {
         self.advance(now);
-        self.config.validate_peers(&peers)?;
+        self.config.validate_peers(self.public, &peers)?;
         let mut before = std::mem::take(&mut self.peers);
         for peer in peers {
             let same = |held: &PeerState| held.peer.member == peer.member && held.peer.public == peer.public;
@@ -361,37 +384,6 @@ impl Secure {
         for payload in waiting {
             self.send(place, &payload);
         }
-    }
-
-    /// Begins a handshake with a peer, if one is due.
-    fn initiate_if_due(&mut self, place: usize) {
-        let due = self.peers[place].initiation_at(self.now, self.secrets.current().mark());
-        if due > self.now || self.transmits.len() >= TRANSMITS_MAX {
-            return;
-        }
-        let jitter = self.randomness.number().unwrap_or(self.initiations);
-        let address = self.peers[place].initiation_address();
-        self.peers[place].note_initiation(self.now, jitter);
-        let Some(address) = address else { return };
-        // If there are no random numbers now, a later attempt begins the handshake.
-        let Some(local) = self.free_index() else { return };
-        let secret = self.secrets.current();
-        let own = Local { key: &self.config.key, prologue: &self.prologue, psk: secret.psk() };
-        let peer = &mut self.peers[place];
-        self.initiations += 1;
-        let hello = datagram::Hello {
-            from: self.config.own,
-            boot: self.config.boot,
-            number: self.initiations,
-            to: peer.peer.member,
-        };
-        let Ok((initiating, noise)) = Initiating::begin(&own, &peer.peer.public, hello, &mut self.randomness)
-        else {
-            return;
-        };
-        let key = secret.mac_key_of(&self.config, &peer.peer.public);
-        peer.pending = Some(Pending { local, initiating, secret: secret.mark(), known: peer.newest.0 });
-        self.transmits.push_back(Transmit { address, datagram: datagram::initiation(local, &noise, &key) });
     }
 
     /// An index that no session or handshake here has.

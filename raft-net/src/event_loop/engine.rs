@@ -1,6 +1,8 @@
 //! The part of the event loop that never waits: events go in, replies and datagrams come out.
 
+mod amendments;
 mod members;
+mod publishing;
 mod room;
 
 use std::collections::BTreeMap;
@@ -18,7 +20,9 @@ use raft_core::{
 };
 use tokio::sync::watch;
 
-use self::members::{ASIDE, Attempt, Change};
+use self::amendments::Amendments;
+use self::members::{ASIDE, Asker, Attempt, Change};
+use self::publishing::end_office;
 use super::advising::Advising;
 use super::peers::Peers;
 use super::receiving::Receiving;
@@ -35,7 +39,7 @@ use crate::counters::Counters;
 use crate::disk::{Answer, BatchReport, Disk, JobDone, Jobs};
 use crate::error::{ChangeError, ProposeError, StopReason};
 use crate::recording::Recording;
-use crate::secure::{Secure, Transmit, WentBack};
+use crate::secure::{Computed, Job, Secure, Transmit, WentBack};
 use crate::status::{DiskFigures, LogLine, NetworkFigures, NodeStatus, Proven, SafetyProof};
 use crate::udp::SendReport;
 
@@ -88,6 +92,7 @@ pub(super) struct Engine<S: StateMachine> {
     waiters: BTreeMap<Ticket, Waiter<S>>,
     changes: BTreeMap<ChangeId, Change>,
     attempts: Vec<Attempt>,
+    amendments: Amendments,
     /// How long an attempt waits for the voters.
     voters_timeout: Span,
     /// When the last batch ended, if no record marks it as durable yet.
@@ -165,6 +170,7 @@ impl<S: StateMachine> Engine<S> {
             waiters: BTreeMap::new(),
             changes: BTreeMap::new(),
             attempts: Vec::new(),
+            amendments: Amendments::default(),
             voters_timeout,
             seal_from: None,
             votes: Votes::default(),
@@ -192,9 +198,7 @@ impl<S: StateMachine> Engine<S> {
         self.network.datagrams_in += 1;
         self.receiving.note_success();
         // The sessions count their dropped datagrams by reason.
-        let Ok(Some(received)) = self.secure.handle_datagram(now, from, datagram) else {
-            return self.look_for_old_disks(now);
-        };
+        let Ok(Some(received)) = self.secure.handle_datagram(now, from, datagram) else { return };
         if let [ASIDE, text @ ..] = received.payload {
             let (from, text) = (received.from, text.to_vec());
             return self.handle_aside(from, &text);
@@ -207,6 +211,18 @@ impl<S: StateMachine> Engine<S> {
             Ok(None) => {}
             Err(_) => self.drop_message("wire"),
         }
+    }
+
+    /// The next step of a handshake to compute.
+    pub(super) fn poll_handshake(&mut self) -> Option<Job> {
+        self.secure.poll_job()
+    }
+
+    /// Handles the end of such a step.
+    pub(super) fn handle_handshake(&mut self, computed: Computed, took: Span) {
+        let now = self.clock.now();
+        self.secure.handle_computed(now, computed, took);
+        self.look_for_old_disks(now);
     }
 
     /// Notes that reading from the socket failed. The event loop tries again. Only the first failure of a series is logged.
@@ -299,7 +315,10 @@ impl<S: StateMachine> Engine<S> {
                 self.publish(now);
                 let _ = reply.send((answer, self.status.borrow().clone()));
             }
-            Request::ChangeMembership { edit, reply } => self.begin_change(now, edit, reply),
+            Request::ChangeMembership { edit, reply } => {
+                self.begin_change(now, edit(self.replica.raft().configuration()), Asker::Handle(reply));
+            }
+            Request::Amend { call, amendment, tell } => self.ask_leader(call, amendment, tell),
             Request::ChangeFeatureLevel { level, reply } => self.begin_level_change(now, level, reply),
             Request::FeatureLevels { reply } => drop(reply.send(self.feature_levels())),
             Request::Advice { reply } => drop(reply.send(self.replica.advice())),
@@ -564,69 +583,4 @@ impl<S: StateMachine> Engine<S> {
         self.stopped = Some(reason);
         self.publish(self.clock.now());
     }
-
-    fn publish(&mut self, now: Instant) {
-        self.published = now;
-        self.is_published = true;
-        let mut raft = self.replica.status();
-        raft.applied = self.replica.applied();
-        self.disk.entries += raft.durable.0.saturating_sub(self.durable.0);
-        self.durable = raft.durable;
-        let dropped = self.all_dropped();
-        self.network.dropped = dropped.iter().map(|(_, count)| count).sum();
-        for (reason, count) in dropped {
-            self.counters.dropped(reason, count);
-        }
-        for (kind, count) in self.violations.counts() {
-            self.counters.violations(kind, count);
-        }
-        let safety_broken = self.violations.proofs().to_vec();
-        let is_current = self.votes.term == raft.term;
-        let votes = |members: &Vec<Member>| if is_current { members.clone() } else { Vec::new() };
-        let (votes_for, votes_against) = (votes(&self.votes.granted), votes(&self.votes.refused));
-        let (elections, disk, network) = (self.elections, self.disk, self.network);
-        let stopped = self.stopped.clone();
-        let present = self.replica.raft().configuration();
-        self.status.send_modify(|status| {
-            let is_same = *status.configuration == *present;
-            let configuration =
-                if is_same { Arc::clone(&status.configuration) } else { Arc::new(present.clone()) };
-            *status = NodeStatus {
-                raft,
-                configuration,
-                votes_for,
-                votes_against,
-                elections,
-                disk,
-                network,
-                safety_broken,
-                is_removed: self.is_removed,
-                stopped,
-                cluster: status.cluster,
-                epoch: status.epoch,
-                boot: status.boot,
-            };
-            if status.stopped.is_some() {
-                end_office(status);
-            }
-        });
-        self.counters.publish(&self.status.borrow());
-    }
-}
-
-/// After a panic, or with its runtime, an engine ends without a last status.
-impl<S: StateMachine> Drop for Engine<S> {
-    fn drop(&mut self) {
-        self.status.send_modify(|status| {
-            status.stopped.get_or_insert(StopReason::Broken);
-            end_office(status);
-        });
-        self.counters.publish(&self.status.borrow());
-    }
-}
-
-/// A node that has stopped does not lead, and knows no leader.
-fn end_office(status: &mut NodeStatus) {
-    (status.raft.role, status.raft.leader) = (RoleName::Follower, None);
-    status.raft.progress.clear();
 }

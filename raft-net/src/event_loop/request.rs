@@ -4,10 +4,11 @@ use std::net::SocketAddr;
 
 use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest, StateMachine};
 use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Refused, Target};
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::directory::FoundingRecord;
 use crate::error::{ChangeError, ProposeError, QueryError};
+use crate::members::{Amendment, Progress};
 use crate::node::FeatureLevels;
 use crate::secure::Connection;
 use crate::status::{LogLine, NodeStatus};
@@ -47,6 +48,11 @@ pub(crate) enum Request<S: StateMachine> {
     ChangeMembership {
         edit: Edit,
         reply: Reply<Result<ChangeOutcome, ChangeError>>,
+    },
+    Amend {
+        call: u64,
+        amendment: Amendment,
+        tell: mpsc::Sender<Progress>,
     },
     ChangeFeatureLevel {
         level: FeatureLevel,
@@ -114,7 +120,8 @@ impl<S: StateMachine> Request<S> {
             }
             Request::CancelChange { reply, .. } => drop(reply.send(Err(ChangeError::Stopped))),
             Request::Transfer { reply, .. } => drop(reply.send(Err(ChangeError::Stopped))),
-            Request::Record { .. }
+            Request::Amend { .. }
+            | Request::Record { .. }
             | Request::FeatureLevels { .. }
             | Request::Advice { .. }
             | Request::Ignore { .. }

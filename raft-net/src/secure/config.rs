@@ -109,15 +109,14 @@ impl SecureConfig {
                 return Err(SecureError::Setting { setting, rule });
             }
         }
-        self.validate_peers(&self.peers)
+        self.validate_peers(self.key.public(), &self.peers)
     }
 
     /// Checks a table of peers.
-    pub(crate) fn validate_peers(&self, peers: &[Peer]) -> Result<(), SecureError> {
+    pub(crate) fn validate_peers(&self, own_key: PublicKey, peers: &[Peer]) -> Result<(), SecureError> {
         if peers.len() > PEERS_MAX {
             return Err(SecureError::TooManyPeers { peers: peers.len() });
         }
-        let own_key = self.key.public();
         for (place, peer) in peers.iter().enumerate() {
             if peer.member == self.own {
                 return Err(SecureError::PeerIsSelf(peer.member));

@@ -1,6 +1,7 @@
 //! The two messages of Noise IKpsk2, which create a session.
 
 use snow::{Builder, HandshakeState, StatelessTransportState};
+use zeroize::Zeroizing;
 
 use super::config::SecureError;
 use super::datagram::{
@@ -16,18 +17,20 @@ pub(crate) const SUITE: &str = "Noise_IKpsk2_25519_AESGCM_BLAKE2s";
 /// In IKpsk2 the secret is mixed in at the end of the second message.
 const PSK_POSITION: u8 = 2;
 
-/// The inputs of this member to all its handshakes.
-pub(crate) struct Local<'a> {
-    pub(crate) key: &'a PrivateKey,
-    pub(crate) prologue: &'a [u8],
-    pub(crate) psk: &'a [u8; 32],
+/// The inputs of this member to one handshake.
+pub(crate) struct Local {
+    pub(crate) key: PrivateKey,
+    pub(crate) prologue: [u8; 24],
+    pub(crate) psk: Zeroizing<[u8; 32]>,
+    /// A stream for this handshake alone.
+    pub(crate) randomness: Randomness,
 }
 
-fn builder<'a>(local: &'a Local<'a>, randomness: &mut Randomness) -> Result<Builder<'a>, snow::Error> {
-    Builder::with_resolver(SUITE.parse()?, Primitives::new(randomness))
+fn builder(local: &Local) -> Result<Builder<'_>, snow::Error> {
+    Builder::with_resolver(SUITE.parse()?, Primitives::new(&local.randomness))
         .local_private_key(local.key.bytes())?
-        .prologue(local.prologue)?
-        .psk(PSK_POSITION, local.psk)
+        .prologue(&local.prologue)?
+        .psk(PSK_POSITION, &local.psk)
 }
 
 /// A handshake that this member began.
@@ -36,13 +39,12 @@ pub(crate) struct Initiating(HandshakeState);
 impl Initiating {
     /// Begins a handshake with the member that has this key.
     pub(crate) fn begin(
-        local: &Local<'_>,
+        local: &Local,
         peer: &PublicKey,
         hello: Hello,
-        randomness: &mut Randomness,
     ) -> Result<(Initiating, [u8; INITIATION_NOISE_BYTES]), SecureError> {
         let mut noise = [0; INITIATION_NOISE_BYTES];
-        let begun = builder(local, randomness)
+        let begun = builder(local)
             .and_then(|builder| builder.remote_public_key(peer.as_bytes())?.build_initiator())
             .and_then(|mut state| {
                 let written = state.write_message(&hello.to_bytes(), &mut noise)?;
@@ -79,13 +81,9 @@ pub(crate) struct Responding {
 
 impl Responding {
     /// Reads a first message. This proves that its sender has the private half of `key`.
-    pub(crate) fn read(
-        local: &Local<'_>,
-        noise: &[u8],
-        randomness: &mut Randomness,
-    ) -> Result<Responding, Dropped> {
+    pub(crate) fn read(local: &Local, noise: &[u8]) -> Result<Responding, Dropped> {
         let mut payload = [0; HELLO_BYTES];
-        let read = builder(local, randomness).and_then(Builder::build_responder).and_then(|mut state| {
+        let read = builder(local).and_then(Builder::build_responder).and_then(|mut state| {
             let bytes = state.read_message(noise, &mut payload)?;
             Ok((state, bytes))
         });

@@ -96,10 +96,10 @@ impl PublicKey {
 
     /// Whether the key has low order. Everybody can compute the shared secret of such a key and any other key.
     pub(crate) fn is_weak(&self) -> bool {
-        // Clamping makes every scalar a multiple of the cofactor, so the result for a low-order point is zero.
-        let mut agreed = [0; KEY_BYTES];
-        let dh = x25519(&[1; KEY_BYTES]);
-        dh.dh(&self.0, &mut agreed).is_err() || agreed == [0; KEY_BYTES]
+        // Each key that is parsed is checked, and a multiplication would take milliseconds in an unoptimised build.
+        let mut point = self.0;
+        point[KEY_BYTES - 1] &= 0x7F; // X25519 ignores this bit.
+        LOW_ORDER.contains(&point)
     }
 }
 
@@ -135,6 +135,23 @@ fn random_bytes() -> Result<[u8; KEY_BYTES], getrandom::Error> {
     let mut bytes = [0; KEY_BYTES];
     getrandom::fill(&mut bytes)?;
     Ok(bytes)
+}
+
+/// The coordinates of the points of order 1, 2, 4 and 8 on Curve25519 and its twist. 0 and 1 can also be spelled p and p + 1.
+const LOW_ORDER: [[u8; KEY_BYTES]; 7] = [
+    spelled(0x00, 0x00, 0x00),
+    spelled(0x01, 0x00, 0x00),
+    spelled(0xEC, 0xFF, 0x7F),
+    spelled(0xED, 0xFF, 0x7F),
+    spelled(0xEE, 0xFF, 0x7F),
+    *b"\xE0\xEB\x7A\x7C\x3B\x41\xB8\xAE\x16\x56\xE3\xFA\xF1\x9F\xC4\x6A\xDA\x09\x8D\xEB\x9C\x32\xB1\xFD\x86\x62\x05\x16\x5F\x49\xB8\x00",
+    *b"\x5F\x9C\x95\xBC\xA3\x50\x8C\x24\xB1\xD0\xB1\x55\x9C\x83\xEF\x5B\x04\x44\x5C\xC4\x58\x1C\x8E\x86\xD8\x22\x4E\xDD\xD0\x9F\x11\x57",
+];
+
+const fn spelled(first: u8, between: u8, last: u8) -> [u8; KEY_BYTES] {
+    let mut bytes = [between; KEY_BYTES];
+    (bytes[0], bytes[KEY_BYTES - 1]) = (first, last);
+    bytes
 }
 
 fn x25519(private: &[u8; KEY_BYTES]) -> Box<dyn Dh> {
@@ -314,6 +331,24 @@ mod tests {
         assert_eq!(agree(&one, &two), agree(&two, &one));
         assert_ne!(agree(&one, &two), agree(&one, &one));
         assert!(!one.public().is_weak());
+    }
+
+    /// Clamping makes every scalar a multiple of the cofactor, so the secret with a point of low order is zero.
+    #[test]
+    fn a_key_is_weak_if_its_shared_secret_is_zero() {
+        let dh = x25519(&[1; KEY_BYTES]);
+        let mut weak = std::collections::BTreeSet::new();
+        for point in LOW_ORDER {
+            for (first, last) in [(0, 0), (0, 0x80), (1, 0), (2, 0x80), (0, 0x40)] {
+                let (mut key, mut agreed) = (point, [0; KEY_BYTES]);
+                key[0] ^= first;
+                key[KEY_BYTES - 1] ^= last;
+                let is_zero = dh.dh(&key, &mut agreed).is_err() || agreed == [0; KEY_BYTES];
+                assert_eq!(PublicKey(key).is_weak(), is_zero, "{key:02x?}");
+                weak.extend(is_zero.then_some(key));
+            }
+        }
+        assert_eq!(weak.len(), 14);
     }
 
     #[test]

@@ -26,7 +26,8 @@ const SILENCE: Span = Span::from_millis(500);
 pub(crate) struct Pending {
     /// The index of the handshake. The answer contains it.
     pub(crate) local: u32,
-    pub(crate) initiating: Initiating,
+    /// None while a job computes a step of it.
+    pub(crate) initiating: Option<Initiating>,
     /// The mark of the cluster secret that it was begun with.
     pub(crate) secret: u64,
     /// The peer's highest boot at that time. If the answer has a lower boot, the peer's boot went back.
@@ -139,8 +140,8 @@ impl PeerState {
     }
 
     /// Delays this member's next initiation after an answer to the peer's: the peer's handshake will be complete sooner.
-    pub(crate) fn note_answered(&mut self, now: Instant) {
-        self.retry_at = self.retry_at.max(now.plus(RETRY_MIN));
+    pub(crate) fn note_answered(&mut self, now: Instant, allowance: Span) {
+        self.retry_at = self.retry_at.max(now.plus(RETRY_MIN).plus(allowance));
     }
 
     /// The address for the next initiation: by turns the peer's last source address and its address in the table. None as long as neither
@@ -155,6 +156,9 @@ impl PeerState {
     /// When the next initiation is due: at once without a session, or else when the session must be renewed or the peer is
     /// silent.
     pub(crate) fn initiation_at(&self, now: Instant, secret: u64) -> Instant {
+        if self.pending.as_ref().is_some_and(|pending| pending.initiating.is_none()) {
+            return Instant(u64::MAX);
+        }
         let wanted = match self.sessions.current() {
             None => Instant(0),
             Some(session) => {

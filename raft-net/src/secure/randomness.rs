@@ -50,7 +50,7 @@ impl Randomness {
     }
 
     /// A separate stream of random bytes for one handshake.
-    fn fork(&mut self) -> Randomness {
+    pub(crate) fn fork(&mut self) -> Randomness {
         match &mut self.0 {
             Source::Os => Randomness::os(),
             Source::Seeded { seed, drawn } => {
@@ -71,8 +71,8 @@ impl Random for Randomness {
 pub(crate) struct Primitives(Randomness);
 
 impl Primitives {
-    pub(crate) fn new(randomness: &mut Randomness) -> Box<Primitives> {
-        Box::new(Primitives(randomness.fork()))
+    pub(crate) fn new(randomness: &Randomness) -> Box<Primitives> {
+        Box::new(Primitives(randomness.clone()))
     }
 }
 

@@ -4,11 +4,14 @@
 //! locks of the other tests' nodes, and a node that restarts just then would be refused.
 #![allow(clippy::unwrap_used, reason = "a test that can't go on fails there")]
 
+mod client;
 mod cluster;
 mod disk_damage;
 mod disk_every_operation;
 mod faults;
+mod leaders;
 mod membership;
+mod one_member;
 mod recording;
 mod references;
 mod released;
@@ -17,3 +20,4 @@ mod secure_recovery;
 mod secure_sessions;
 mod snapshots;
 mod tutorial;
+mod versions;

@@ -7,7 +7,6 @@ const FIRST_HALL: &str = include_str!("../../../docs/tutorial/first/src/hall.rs"
 
 /// The reader's program, with the `println!` of this module.
 #[allow(dead_code, reason = "`main` has fixed ports, so the test calls `run`")]
-#[allow(clippy::wildcard_enum_match_arm, reason = "the reader's crate has no such lint")]
 mod program {
     use std::cell::RefCell;
 

@@ -8,9 +8,9 @@ use raft_core::{
 use tokio::sync::oneshot;
 
 use super::Engine;
+use super::amendments::{AMEND, Call};
 use crate::contact::Contact;
 use crate::error::ChangeError;
-use crate::event_loop::request::Edit;
 use crate::event_loop::room::is_due;
 use crate::node::FeatureLevels;
 
@@ -36,31 +36,40 @@ pub(super) struct Attempt {
     target: Target,
     /// From then on a refusal is final.
     pub(super) until: Instant,
-    reply: oneshot::Sender<Result<ChangeOutcome, ChangeError>>,
+    asker: Asker,
 }
 
 /// A change of the members or of the feature level under way.
 pub(super) struct Change {
     /// The new voters.
     newcomers: Vec<NodeId>,
-    reply: oneshot::Sender<Result<ChangeOutcome, ChangeError>>,
+    asker: Asker,
+}
+
+/// Who waits for the end of a change.
+pub(super) enum Asker {
+    /// A caller of this node.
+    Handle(oneshot::Sender<Result<ChangeOutcome, ChangeError>>),
+    /// A member that asked for an amendment.
+    Call(Call),
 }
 
 impl<S: StateMachine> Engine<S> {
-    /// Begins a change of the members. The reply is sent at its end.
-    pub(super) fn begin_change(
-        &mut self,
-        now: Instant,
-        edit: Edit,
-        reply: oneshot::Sender<Result<ChangeOutcome, ChangeError>>,
-    ) {
+    /// Begins a change of the members. The asker is told at its end.
+    pub(super) fn begin_change(&mut self, now: Instant, mut target: Target, asker: Asker) {
         let present = self.replica.raft().configuration();
-        let mut target = edit(present);
         if let Err(what) = self.peers.complete(&mut target, present) {
-            return drop(reply.send(Err(ChangeError::Contact(what))));
+            return self.tell(asker, Err(ChangeError::Contact(what)));
         }
         let (before, until) = (present.clone(), now.plus(self.voters_timeout));
-        self.try_change(now, Attempt { before, target, until, reply });
+        self.try_change(now, Attempt { before, target, until, asker });
+    }
+
+    fn tell(&mut self, asker: Asker, result: Result<ChangeOutcome, ChangeError>) {
+        match asker {
+            Asker::Handle(reply) => drop(reply.send(result)),
+            Asker::Call(call) => self.end_amendment(call, result),
+        }
     }
 
     /// Tries the changes again that wait for the voters: all of them if a voter has answered, or else those whose time is over.
@@ -85,13 +94,13 @@ impl<S: StateMachine> Engine<S> {
         let may_wait = now < attempt.until && self.attempts.len() < ATTEMPTS_MAX;
         match begun {
             Ok(id) => {
-                let Attempt { before, target, reply, .. } = attempt;
+                let Attempt { before, target, asker, .. } = attempt;
                 let newcomers = target.voters.iter().filter(|member| !before.voters.contains(*member));
                 let newcomers = newcomers.map(|member| member.id).collect();
-                self.changes.insert(id, Change { newcomers, reply });
+                self.changes.insert(id, Change { newcomers, asker });
             }
             Err(Refused::Membership(MembershipRefused::NoQuorum)) if may_wait => self.attempts.push(attempt),
-            Err(refused) => drop(attempt.reply.send(Err(ChangeError::Refused(refused)))),
+            Err(refused) => self.tell(attempt.asker, Err(ChangeError::Refused(refused))),
         }
     }
 
@@ -103,7 +112,9 @@ impl<S: StateMachine> Engine<S> {
         reply: oneshot::Sender<Result<ChangeOutcome, ChangeError>>,
     ) {
         match self.replica.change_feature_level(now, level) {
-            Ok(id) => drop(self.changes.insert(id, Change { newcomers: Vec::new(), reply })),
+            Ok(id) => {
+                drop(self.changes.insert(id, Change { newcomers: Vec::new(), asker: Asker::Handle(reply) }))
+            }
             Err(refused) => drop(reply.send(Err(ChangeError::Refused(refused)))),
         }
     }
@@ -113,7 +124,7 @@ impl<S: StateMachine> Engine<S> {
         tracing::info!(%id, %outcome, "membership change");
         self.publish(self.clock.now());
         if let Some(change) = self.changes.remove(&id) {
-            drop(change.reply.send(Ok(outcome)));
+            self.tell(change.asker, Ok(outcome));
         }
     }
 
@@ -154,7 +165,7 @@ impl<S: StateMachine> Engine<S> {
         }
     }
 
-    /// Whether all members know [`LOW`] and [`HERE`].
+    /// Whether all members know [`LOW`], [`HERE`] and [`AMEND`].
     pub(super) fn has_further_asides(&self) -> bool {
         self.replica.raft().feature_level() >= FeatureLevel::DURABLE_COMMITS
     }
@@ -171,17 +182,20 @@ impl<S: StateMachine> Engine<S> {
     }
 
     /// Sends a datagram that is for the node at the other end, and not for its core.
-    pub(super) fn send_aside(&mut self, to: Member, text: &str) {
-        let payload = [&[ASIDE], text.as_bytes()].concat();
+    pub(super) fn send_aside(&mut self, to: Member, text: impl AsRef<[u8]>) {
+        let payload = [&[ASIDE], text.as_ref()].concat();
         if let Err(error) = self.secure.seal(self.clock.now(), to, &payload) {
             tracing::debug!(%error, "a question or answer about the members can't be sent");
         }
     }
 
-    /// A peer tells of itself, asks who the members are, or answers with one of them.
+    /// A peer tells of itself, speaks of an amendment, asks who the members are, or answers with one of them.
     pub(super) fn handle_aside(&mut self, from: Member, text: &[u8]) {
         if text == LOW.as_bytes() {
             return self.room.note_low(self.clock.now(), from);
+        }
+        if let Some(note) = text.strip_prefix(AMEND.as_bytes()) {
+            return self.handle_amend(from, note);
         }
         let contact = |text| std::str::from_utf8(text).ok()?.parse::<Contact>().ok();
         if let Some(contact) = text.strip_prefix(HERE.as_bytes()).and_then(contact) {
@@ -195,7 +209,7 @@ impl<S: StateMachine> Engine<S> {
             let raft = self.replica.raft();
             let record = self.peers.record(raft.identity(), raft.feature_level());
             for member in &record.members {
-                self.send_aside(from, &member.to_string());
+                self.send_aside(from, member.to_string());
             }
             return;
         }

@@ -1,0 +1,213 @@
+//! Carries changes of single members to the leader, and its answers back.
+//!
+//! The caller asks again and again, each time the leader of that moment. A leader takes a question only in the term that it names, and
+//! remembers how the last calls have ended. So a late copy does not undo a later change, or begin one that was refused.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use raft_core::replica::StateMachine;
+use raft_core::{Boot, ChangeOutcome, FeatureLevel, Member, MembershipRefused, Refused, Term};
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+
+use super::Engine;
+use super::members::Asker;
+use crate::error::ChangeError;
+use crate::members::{Amendment, MemberError, Progress};
+
+/// A [`Note`] follows, in postcard.
+pub(super) const AMEND: &str = "amend ";
+/// How many calls a leader remembers.
+const CALLS_MAX: usize = 256;
+/// The longest reason that is sent, in bytes. The note must fit the shortest datagram.
+const REASON_BYTES_MAX: usize = 160;
+
+/// Names a call in the whole cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Call {
+    from: Member,
+    boot: Boot,
+    number: u64,
+}
+
+/// Append-only: the position of a variant is its number on the wire.
+#[derive(Serialize, Deserialize)]
+enum Note {
+    Question { boot: Boot, number: u64, term: Term, amendment: Amendment },
+    Answer { boot: Boot, number: u64, progress: Progress },
+}
+
+#[derive(Default)]
+pub(super) struct Amendments {
+    /// The open calls of this node, and whom each has asked last.
+    asked: BTreeMap<u64, (Member, mpsc::Sender<Progress>)>,
+    /// The calls that this node has taken as the leader, oldest first.
+    taken: VecDeque<(Call, Progress)>,
+}
+
+impl<S: StateMachine> Engine<S> {
+    /// Asks the leader once. Without one, the call asks again later.
+    pub(super) fn ask_leader(&mut self, number: u64, amendment: Amendment, tell: mpsc::Sender<Progress>) {
+        let raft = self.replica.raft();
+        let (own, boot, term) = (raft.identity().member, raft.boot(), raft.term());
+        // Nobody tells a removed node more. That a newcomer has taken its place, it knows itself.
+        let is_there = |(newcomer, _): &(Member, String)| raft.configuration().names(*newcomer);
+        if self.is_removed
+            && amendment.leaving == Some(own.id)
+            && amendment.newcomer.as_ref().is_none_or(is_there)
+        {
+            return drop(tell.try_send(Progress::Done(raft.status().commit)));
+        }
+        let Some(leader) = raft.leader() else { return };
+        if leader != own && !self.has_further_asides() {
+            let error = MemberError::FeatureLevel(FeatureLevel::DURABLE_COMMITS);
+            return drop(tell.try_send(Progress::Failed(error)));
+        }
+        self.amendments.asked.retain(|_, (_, tell)| !tell.is_closed());
+        self.amendments.asked.insert(number, (leader, tell));
+        self.send_note(leader, Note::Question { boot, number, term, amendment });
+    }
+
+    pub(super) fn handle_amend(&mut self, from: Member, bytes: &[u8]) {
+        match postcard::take_from_bytes(bytes) {
+            Ok((note, [])) => self.handle_note(from, note),
+            Ok(_) | Err(_) => self.drop_message("wire"),
+        }
+    }
+
+    fn handle_note(&mut self, from: Member, note: Note) {
+        match note {
+            Note::Question { boot, number, term, amendment } => {
+                self.handle_question(Call { from, boot, number }, term, &amendment);
+            }
+            Note::Answer { boot, number, progress } => {
+                let Some((asked, tell)) = self.amendments.asked.get(&number) else { return };
+                // What an earlier leader refuses, the present one may have taken.
+                let counts = from == *asked || matches!(progress, Progress::Done(_));
+                if counts && boot == self.replica.raft().boot() {
+                    drop(tell.try_send(progress));
+                }
+            }
+        }
+    }
+
+    fn handle_question(&mut self, call: Call, term: Term, amendment: &Amendment) {
+        if let Some((_, progress)) = self.amendments.taken.iter().find(|(taken, _)| *taken == call) {
+            return self.answer(call, progress.clone());
+        }
+        let raft = self.replica.raft();
+        let present = raft.configuration();
+        // A removed member keeps its sessions for a while.
+        let may_ask = present.names(call.from);
+        let is_free = self.changes.is_empty() && self.attempts.is_empty() && present.outgoing.is_empty();
+        if !raft.is_leader() || raft.term() != term || !may_ask || !is_free {
+            return;
+        }
+        let target = amendment.target(present);
+        if self.amendments.taken.len() == CALLS_MAX {
+            self.amendments.taken.pop_front();
+        }
+        self.amendments.taken.push_back((call, Progress::UnderWay));
+        match target {
+            Ok(target) => self.begin_change(self.clock.now(), target, Asker::Call(call)),
+            Err(error) => self.end_call(call, Some(Progress::Failed(error))),
+        }
+    }
+
+    /// The change of a call has ended, or could not begin.
+    pub(super) fn end_amendment(&mut self, call: Call, result: Result<ChangeOutcome, ChangeError>) {
+        let progress = match result {
+            Ok(ChangeOutcome::Done) => Some(Progress::Done(self.replica.status().commit)),
+            Ok(ChangeOutcome::LeaderChanged) | Err(ChangeError::Stopped) => None,
+            Ok(ChangeOutcome::Cancelled) => Some(Progress::Failed(MemberError::Cancelled)),
+            Ok(ChangeOutcome::TimedOut) => Some(Progress::Failed(MemberError::NotCaughtUp)),
+            Err(ChangeError::Contact(what)) => Some(Progress::Failed(MemberError::Contact(shortened(what)))),
+            Err(ChangeError::Refused(refused)) => lasting(refused).map(Progress::Failed),
+        };
+        self.end_call(call, progress);
+    }
+
+    /// Without an answer, the next question of the call begins the change again.
+    fn end_call(&mut self, call: Call, answer: Option<Progress>) {
+        self.amendments.taken.retain(|(taken, _)| *taken != call);
+        if let Some(progress) = answer {
+            self.amendments.taken.push_back((call, progress.clone()));
+            self.answer(call, progress);
+        }
+    }
+
+    fn answer(&mut self, Call { from, boot, number }: Call, progress: Progress) {
+        self.send_note(from, Note::Answer { boot, number, progress });
+    }
+
+    fn send_note(&mut self, to: Member, note: Note) {
+        if to == self.replica.raft().identity().member {
+            return self.handle_note(to, note);
+        }
+        let bytes = postcard::to_extend(&note, AMEND.as_bytes().to_vec());
+        self.send_aside(to, bytes.expect("a vector grows, and a note has only shapes that postcard knows"));
+    }
+}
+
+/// The error for a refusal, unless a later try may pass.
+fn lasting(refused: Refused) -> Option<MemberError> {
+    use MembershipRefused::{NoQuorum, NoVoters, NotReady, OldVersion, TooLarge, TooLate, Twice, UnderWay};
+    let Refused::Membership(why) = refused else { return None };
+    match why {
+        UnderWay | NotReady => None,
+        NoVoters => Some(MemberError::LastVoter),
+        NoQuorum => Some(MemberError::NoQuorum),
+        Twice(_) | TooLarge | TooLate | OldVersion(_) => {
+            Some(MemberError::Refused(shortened(refused.to_string())))
+        }
+    }
+}
+
+fn shortened(mut text: String) -> String {
+    while text.len() > REASON_BYTES_MAX {
+        text.pop();
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::{Incarnation, Index, NodeId};
+
+    use super::*;
+    use crate::secure::{DATAGRAM_BYTES_MIN, SEAL_BYTES};
+
+    fn bytes(note: &Note) -> Vec<u8> {
+        postcard::to_allocvec(note).unwrap()
+    }
+
+    #[test]
+    fn the_bytes_of_a_note_do_not_change() {
+        let (boot, number) = (Boot(3), 4);
+        let newcomer = Some((Member { id: NodeId(7), incarnation: Incarnation(8) }, String::from("c")));
+        let amendment = Amendment { leaving: Some(NodeId(6)), newcomer };
+        let question = Note::Question { boot, number, term: Term(5), amendment };
+        assert_eq!(bytes(&question), [0, 3, 4, 5, 1, 6, 1, 7, 8, 1, b'c']);
+        let answer = |progress| bytes(&Note::Answer { boot, number, progress });
+        assert_eq!(answer(Progress::UnderWay), [1, 3, 4, 0]);
+        assert_eq!(answer(Progress::Done(Index(9))), [1, 3, 4, 1, 9]);
+        assert_eq!(answer(Progress::Failed(MemberError::Refused(String::new()))), [1, 3, 4, 2, 7, 0]);
+    }
+
+    #[test]
+    fn the_longest_notes_fit_the_shortest_datagram() {
+        let (boot, number) = (Boot(u64::MAX), u64::MAX);
+        let member = Member { id: NodeId(u64::MAX), incarnation: Incarnation(u64::MAX) };
+        let public = crate::secure::PrivateKey::from_bytes([1; 32]).public();
+        let address = "[ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff%4294967295]:65535".parse().unwrap();
+        let newcomer = Some((member, crate::Contact { public, address, note: String::new() }.to_string()));
+        let amendment = Amendment { leaving: Some(member.id), newcomer };
+        let progress = Progress::Failed(MemberError::Contact(shortened("ä".repeat(1_000))));
+        for note in [
+            Note::Question { boot, number, term: Term(u64::MAX), amendment },
+            Note::Answer { boot, number, progress },
+        ] {
+            assert!(1 + AMEND.len() + bytes(&note).len() + SEAL_BYTES <= DATAGRAM_BYTES_MIN);
+        }
+    }
+}

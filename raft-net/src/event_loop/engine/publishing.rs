@@ -1,0 +1,77 @@
+//! The status that handles see.
+
+use std::sync::Arc;
+
+use raft_core::replica::StateMachine;
+use raft_core::{Instant, Member, RoleName};
+
+use super::Engine;
+use crate::error::StopReason;
+use crate::status::NodeStatus;
+
+impl<S: StateMachine> Engine<S> {
+    pub(super) fn publish(&mut self, now: Instant) {
+        self.published = now;
+        self.is_published = true;
+        let mut raft = self.replica.status();
+        raft.applied = self.replica.applied();
+        self.disk.entries += raft.durable.0.saturating_sub(self.durable.0);
+        self.durable = raft.durable;
+        let dropped = self.all_dropped();
+        self.network.dropped = dropped.iter().map(|(_, count)| count).sum();
+        for (reason, count) in dropped {
+            self.counters.dropped(reason, count);
+        }
+        for (kind, count) in self.violations.counts() {
+            self.counters.violations(kind, count);
+        }
+        let safety_broken = self.violations.proofs().to_vec();
+        let is_current = self.votes.term == raft.term;
+        let votes = |members: &Vec<Member>| if is_current { members.clone() } else { Vec::new() };
+        let (votes_for, votes_against) = (votes(&self.votes.granted), votes(&self.votes.refused));
+        let (elections, disk, network) = (self.elections, self.disk, self.network);
+        let stopped = self.stopped.clone();
+        let present = self.replica.raft().configuration();
+        self.status.send_modify(|status| {
+            let is_same = *status.configuration == *present;
+            let configuration =
+                if is_same { Arc::clone(&status.configuration) } else { Arc::new(present.clone()) };
+            *status = NodeStatus {
+                raft,
+                configuration,
+                votes_for,
+                votes_against,
+                elections,
+                disk,
+                network,
+                safety_broken,
+                is_removed: self.is_removed,
+                stopped,
+                cluster: status.cluster,
+                epoch: status.epoch,
+                boot: status.boot,
+            };
+            if status.stopped.is_some() {
+                end_office(status);
+            }
+        });
+        self.counters.publish(&self.status.borrow());
+    }
+}
+
+/// After a panic, or with its runtime, an engine ends without a last status.
+impl<S: StateMachine> Drop for Engine<S> {
+    fn drop(&mut self) {
+        self.status.send_modify(|status| {
+            status.stopped.get_or_insert(StopReason::Broken);
+            end_office(status);
+        });
+        self.counters.publish(&self.status.borrow());
+    }
+}
+
+/// A node that has stopped does not lead, and knows no leader.
+pub(super) fn end_office(status: &mut NodeStatus) {
+    (status.raft.role, status.raft.leader) = (RoleName::Follower, None);
+    status.raft.progress.clear();
+}

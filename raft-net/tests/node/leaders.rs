@@ -1,0 +1,38 @@
+//! The changes of the leader, as a program sees them.
+
+use std::time::Duration;
+
+use raft_net::{Leaders, Leadership};
+use raft_net_support::nodes::Cluster;
+
+async fn next(leaders: &mut Leaders) -> Option<Leadership> {
+    tokio::time::timeout(Duration::from_secs(30), leaders.next()).await.expect("a change within 30 s")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_change_is_told_once_and_a_stop_ends_the_office() {
+    let mut cluster = Cluster::started(3).await;
+    let first = cluster.settled().await;
+    let second = cluster.followers(first)[0];
+    let mut leaders = cluster.nodes[&second].leaders();
+    let before = next(&mut leaders).await.unwrap();
+    assert_eq!((before.leader.map(|leader| leader.id), before.is_here), (Some(first), false));
+
+    // The status changes with each command, and the leader does not.
+    cluster.nodes[&second].client().propose(String::new()).await.unwrap();
+    if let Ok(news) = tokio::time::timeout(Duration::from_millis(100), leaders.next()).await {
+        assert_ne!(news, Some(before));
+    }
+
+    let mut now = before;
+    while !now.is_here {
+        let _ = cluster.nodes[&cluster.settled().await].transfer_leadership(Some(second)).await;
+        now = tokio::time::timeout(Duration::from_secs(3), leaders.next()).await.map_or(now, Option::unwrap);
+    }
+    assert_eq!(now.leader.map(|leader| leader.id), Some(second));
+    assert!(now.term > before.term);
+
+    cluster.stop_all().await;
+    assert_eq!(next(&mut leaders).await.map(|last| (last.leader, last.is_here)), Some((None, false)));
+    assert_eq!(next(&mut leaders).await, None);
+}
