@@ -23,6 +23,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(200);
 /// opened by the first command, again if it has expired, and closed when the last clone is dropped. A client is a handle of its node,
 /// and keeps it running.
 ///
+/// No session is opened while the disk is low. Then send commands that [free room](StateMachine::frees_room) with [`Node::propose`].
+///
 /// If a future is dropped, its command may still be applied, once.
 pub struct Client<S: StateMachine> {
     node: Node<S>,
@@ -119,6 +121,8 @@ where
             if tries.is_uncertain {
                 return None;
             }
+            // With more clients than `sessions_max`, each new session ends another one.
+            tries.pause_after(Refused::TimedOut).await?;
         }
     }
 

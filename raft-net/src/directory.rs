@@ -183,6 +183,11 @@ pub fn prepare(
     members: &FoundingRecord,
     secret: &ClusterSecret,
 ) -> Result<MemberRecord, DirectoryError> {
+    if members.members.iter().all(|record| record.member.id == id) {
+        let what =
+            format!("it lists no member but {id}, so the newcomer would know nobody; give it another number");
+        return Err(DirectoryError::Founding(what));
+    }
     let newcomer = MemberRecord { address: Some(address), ..generate(directory, id)? };
     // The newcomer may replace the member that has its number. During an earlier replacement, a number has two members.
     let by_number =

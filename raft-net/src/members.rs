@@ -25,8 +25,8 @@ const ASK_EVERY: Duration = Duration::from_millis(100);
 pub enum MemberError {
     /// This member has the newcomer's number.
     Taken(Member),
-    /// There is no member of this number to replace.
-    NoSuchMember(NodeId),
+    /// There is no voter of this number to replace.
+    NoSuchVoter(NodeId),
     /// The newcomer has no address, or its key can't be used.
     Contact(String),
     /// The member is the last voter.
@@ -39,7 +39,8 @@ pub enum MemberError {
     Cancelled,
     /// The leader refused it for another reason.
     Refused(String),
-    /// This node does not lead, and the cluster has a lower feature level than this, so the leader may not understand the request.
+    /// This node does not lead, and the cluster has a lower feature level than this, so the leader may not understand the request. If
+    /// this node led when the call began, the members may change all the same.
     FeatureLevel(FeatureLevel),
     /// No leader has worked on it for ten election timeouts, or ten seconds if that is longer. The members may change all the same.
     TimedOut,
@@ -53,7 +54,7 @@ impl fmt::Display for MemberError {
             MemberError::Taken(member) => {
                 write!(f, "{member} has the newcomer's number; replace that member, or choose another number")
             }
-            MemberError::NoSuchMember(id) => write!(f, "{id} is no member; add the newcomer instead"),
+            MemberError::NoSuchVoter(id) => write!(f, "{id} is no voter; add the newcomer instead"),
             MemberError::Contact(what) | MemberError::Refused(what) => f.write_str(what),
             MemberError::LastVoter => f.write_str("this is the last voter; add another one first"),
             MemberError::NoQuorum => {
@@ -67,7 +68,7 @@ impl fmt::Display for MemberError {
                 write!(f, "below feature level {}, only the leader takes this; ask it, or raise the level", needed.0)
             }
             MemberError::TimedOut => f.write_str(
-                "no leader has taken the change: this node reaches none, or another change is under way; repeat the call to be sure",
+                "no leader has taken the change: this node reaches none, or is no member; repeat the call to be sure",
             ),
             MemberError::Stopped => f.write_str("the node has stopped; repeat the call at another one to be sure"),
         }
@@ -87,6 +88,7 @@ pub(crate) struct Amendment {
 /// What a leader says of an amendment.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Progress {
+    /// It is under way, or waits for a change that is.
     UnderWay,
     /// It is committed, at this index or before.
     Done(Index),
@@ -101,20 +103,17 @@ impl Amendment {
         let others = |set: &MemberSet| -> Vec<Member> {
             set.iter().filter(|member| !leaves(*member) && Some(*member) != newcomer).collect()
         };
-        let (mut voters, mut learners) = (others(&present.voters), others(&present.learners));
+        let (mut voters, learners) = (others(&present.voters), others(&present.learners));
         if let Some(newcomer) = newcomer {
             if let Some(other) = voters.iter().chain(&learners).find(|other| other.id == newcomer.id) {
                 return Err(MemberError::Taken(*other));
             }
-            // It takes the role of the member that leaves. If that has left, it has that role already.
-            let has_place_in =
-                |set: &MemberSet| set.iter().any(|member| leaves(member) || member == newcomer);
-            match self.leaving {
-                Some(_) if has_place_in(&present.voters) => voters.push(newcomer),
-                Some(_) if has_place_in(&present.learners) => learners.push(newcomer),
-                Some(id) => return Err(MemberError::NoSuchMember(id)),
-                None => voters.push(newcomer),
+            // After an earlier try, the newcomer may have the place already.
+            let has_place = present.voters.iter().any(|voter| leaves(voter) || voter == newcomer);
+            if let Some(id) = self.leaving.filter(|_| !has_place) {
+                return Err(MemberError::NoSuchVoter(id));
             }
+            voters.push(newcomer);
         }
         // A member that is there keeps its contact, which may have a note.
         let is_known = |member: &Member| present.addresses.contains_key(member);
@@ -138,14 +137,16 @@ where
     /// Any member takes this call. It passes it to the leader, and to the next one if the leader changes. Dropping the future does not end
     /// a change that has begun.
     ///
+    /// The next leader does not know whether the last one has made the change, and makes it again. So do not begin the opposite change
+    /// of a member while a call is open.
+    ///
     /// # Errors
     /// [`MemberError`].
     pub async fn add_member(&self, newcomer: &MemberRecord) -> Result<(), MemberError> {
         self.amend(Amendment { leaving: None, newcomer: Some(contact_of(newcomer)?) }).await
     }
 
-    /// Replaces a member in one change, as [`add_member`](Node::add_member) adds one. The newcomer gets the role of the old member, and may
-    /// have its number.
+    /// Replaces a voter in one change, as [`add_member`](Node::add_member) adds one. The newcomer may have its number.
     ///
     /// # Errors
     /// [`MemberError`].
@@ -228,11 +229,10 @@ mod tests {
     #[test]
     fn an_amendment_has_one_result_before_during_and_after_an_earlier_try() {
         type Members = (&'static [u64], &'static [u64]);
-        let cases: [(_, _, [Members; 3]); 5] = [
+        let cases: [(_, _, [Members; 3]); 4] = [
             (None, Some(31), [(&[11], &[51]), (&[11], &[31, 51]), (&[11, 31], &[51])]),
             (Some(2), Some(31), [(&[11, 21], &[]), (&[11, 21], &[31]), (&[11, 31], &[])]),
             (Some(2), Some(22), [(&[11, 21], &[]), (&[11, 21], &[22]), (&[11, 22], &[])]),
-            (Some(5), Some(52), [(&[11], &[51]), (&[11], &[51, 52]), (&[11], &[52])]),
             (Some(2), None, [(&[11, 21], &[51]), (&[11, 21], &[22, 51]), (&[11], &[51])]),
         ];
         for (leaving, newcomer, stages) in cases {
@@ -251,6 +251,11 @@ mod tests {
     fn a_newcomer_takes_no_number_or_place_by_mistake() {
         assert_eq!(amended((&[11, 21], &[]), None, Some(22)), Err(MemberError::Taken(member(21))));
         assert_eq!(amended((&[11, 21], &[]), Some(1), Some(22)), Err(MemberError::Taken(member(21))));
-        assert_eq!(amended((&[11], &[]), Some(2), Some(31)), Err(MemberError::NoSuchMember(NodeId(2))));
+        for learners in [&[][..], &[21], &[31]] {
+            assert_eq!(
+                amended((&[11], learners), Some(2), Some(31)),
+                Err(MemberError::NoSuchVoter(NodeId(2)))
+            );
+        }
     }
 }

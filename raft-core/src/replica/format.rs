@@ -23,7 +23,8 @@ const MARK: u8 = 0xFF;
 
 /// A type that replaces another one in stored data. [`Format::VERSIONED`] then reads both.
 ///
-/// Keep the previous type exactly as it was released; only its name may change.
+/// Keep the previous type exactly as it was released; only its name may change. Equal values must have equal bytes, so use `BTreeMap`
+/// and not `HashMap`.
 ///
 /// # Example
 /// ```
@@ -68,6 +69,8 @@ pub trait Versioned: Serialize + DeserializeOwned {
     ///
     /// It is stored in place of this value only if [`upgrade`](Versioned::upgrade) gives this value back, so nothing is lost. Members
     /// that still run the release before can read it, and that allows a rolling upgrade.
+    ///
+    /// Return `None` rather than invent a field that this type has dropped: the release before would take it for true.
     fn downgrade(&self) -> Option<Self::Previous>;
 }
 
@@ -138,7 +141,10 @@ fn encode_versioned<T: Versioned>(value: &T) -> Result<Vec<u8>, postcard::Error>
     let mut marked = postcard::to_extend(value, head.to_vec())?;
     if let Some(previous) = value.downgrade() {
         let older = T::PREVIOUS.encode(&previous)?;
-        if postcard::to_extend(&T::upgrade(previous), head.to_vec())? == marked {
+        // Only what is read back counts: the previous type may have fields that it does not store.
+        if let Ok(previous) = T::PREVIOUS.decode(&older)
+            && postcard::to_extend(&T::upgrade(previous), head.to_vec())? == marked
+        {
             return Ok(older);
         }
     }

@@ -57,7 +57,11 @@ async fn commands_of_many_tasks_are_applied_once_while_leaders_stop() {
     });
     let tasks: Vec<_> = tasks.collect();
     let mut stopped = 0;
-    while stopped < 2 {
+    for round in 0.. {
+        assert!(round < 300, "node 1 does not hand over");
+        if stopped == 2 {
+            break;
+        }
         let leader = cluster.settled().await;
         if leader == home {
             let _ = cluster.nodes[&home].transfer_leadership(None).await;
@@ -91,7 +95,7 @@ async fn a_command_that_is_committed_twice_is_applied_once() {
     let before = logged(&cluster.nodes[&leader], is_command).await;
 
     // The others commit the command. Its own node applies it only after the sync, and gives the try up before that.
-    cluster.faults[&home].delay_syncs(Duration::from_secs(2));
+    cluster.faults[&home].delay_syncs(Duration::from_secs(4));
     let mend = async {
         until_logged(&cluster.nodes[&leader], before + 2, is_command).await;
         cluster.faults[&home].delay_syncs(Duration::ZERO);
@@ -114,7 +118,7 @@ async fn a_session_that_expires_during_a_command_leaves_its_outcome_unknown() {
     client.propose(String::from("first")).await.unwrap();
     let before = logged(leader, is_command).await;
 
-    cluster.faults[&home].delay_syncs(Duration::from_secs(2));
+    cluster.faults[&home].delay_syncs(Duration::from_secs(4));
     let expire = async {
         until_logged(leader, before + 1, is_command).await;
         leader.open_session().await.unwrap();

@@ -24,8 +24,9 @@ async fn each_change_is_told_once_and_a_stop_ends_the_office() {
         assert_ne!(news, Some(before));
     }
 
-    let mut now = before;
+    let (mut now, began) = (before, std::time::Instant::now());
     while !now.is_here {
+        assert!(began.elapsed().as_secs() < 60, "no handover");
         let _ = cluster.nodes[&cluster.settled().await].transfer_leadership(Some(second)).await;
         now = tokio::time::timeout(Duration::from_secs(3), leaders.next()).await.map_or(now, Option::unwrap);
     }

@@ -12,8 +12,8 @@ async fn prepared(cluster: &mut Cluster, asked: NodeId, id: NodeId) -> MemberRec
     directory::prepare(&cluster.directory(id), id, address, &members, &cluster.secrets.current).unwrap()
 }
 
-fn voters(node: &Node<List>) -> Vec<u64> {
-    let members = node.status().configuration;
+async fn voters(node: &Node<List>) -> Vec<u64> {
+    let members = node.fresh_status().await.configuration;
     assert!(members.learners.is_empty() && members.outgoing.is_empty(), "{members:?}");
     members.voters.iter().map(|voter| voter.id.0).collect()
 }
@@ -30,7 +30,7 @@ async fn a_follower_adds_a_member_replaces_one_and_removes_the_leader_and_itself
     cluster.start(NodeId(4)).await;
     for _ in 0..2 {
         assert_eq!(node.add_member(&fourth).await, Ok(()));
-        assert_eq!(voters(&node), [1, 2, 3, 4]);
+        assert_eq!(voters(&node).await, [1, 2, 3, 4]);
     }
 
     // A disk is lost, and the server comes back with its number at another address.
@@ -45,14 +45,23 @@ async fn a_follower_adds_a_member_replaces_one_and_removes_the_leader_and_itself
     assert_eq!(cluster.nodes[&other].client().query(()).await.unwrap(), ["first"]);
 
     assert_eq!(node.remove_member(leader).await, Ok(()));
-    assert!(!voters(&node).contains(&leader.0));
+    assert!(!voters(&node).await.contains(&leader.0));
     assert_eq!(node.remove_member(home).await, Ok(()));
     let last = &cluster.nodes[&NodeId(4)];
     assert_eq!(last.client().propose(String::from("second")).await, Ok(2));
-    assert_eq!(voters(last), [other.0, 4]);
+    assert_eq!(voters(last).await, [other.0, 4]);
 
     assert_eq!(last.remove_member(other).await, Ok(()));
     assert_eq!(last.remove_member(NodeId(4)).await, Err(MemberError::LastVoter));
+    let (path, members) = (cluster.directory(NodeId(5)), last.record().await.unwrap());
+    let alone = directory::prepare(
+        &path,
+        NodeId(4),
+        cluster.addresses[&NodeId(4)],
+        &members,
+        &cluster.secrets.current,
+    );
+    assert!(alone.unwrap_err().to_string().ends_with("give it another number") && !path.exists());
     cluster.stop_all().await;
 }
 
@@ -77,7 +86,7 @@ async fn calls_wait_for_each_other_and_go_on_at_the_next_leader() {
     }
     let node = &cluster.nodes[&followers[0]];
     node.client().propose(String::new()).await.unwrap();
-    assert_eq!(voters(node), [1, 2, 3, 4, 5]);
+    assert_eq!(voters(node).await, [1, 2, 3, 4, 5]);
     cluster.stop_all().await;
 }
 
@@ -94,7 +103,7 @@ async fn a_follower_tells_why_the_members_stay() {
     let node = cluster.nodes[&home].clone();
 
     let absent = prepared(&mut cluster, home, NodeId(4)).await;
-    assert_eq!(node.replace_member(NodeId(9), &absent).await, Err(MemberError::NoSuchMember(NodeId(9))));
+    assert_eq!(node.replace_member(NodeId(9), &absent).await, Err(MemberError::NoSuchVoter(NodeId(9))));
     let nowhere = MemberRecord { address: None, ..absent.clone() };
     assert!(node.add_member(&nowhere).await.unwrap_err().to_string().contains("needs the address"));
     let copy = MemberRecord { public: directory::member(&cluster.directory(home)).unwrap().public, ..absent };
@@ -105,7 +114,7 @@ async fn a_follower_tells_why_the_members_stay() {
     // Until then, it counts as heard lately.
     tokio::time::sleep(std::time::Duration::from_micros(3 * STEADY_ELECTION_TIMEOUT.0)).await;
     assert_eq!(node.remove_member(home).await, Err(MemberError::NoQuorum));
-    assert_eq!(voters(&node), [1, 2, 3]);
+    assert_eq!(voters(&node).await, [1, 2, 3]);
 
     // Without a majority, no leader is left.
     cluster.nodes.remove(&leader).unwrap().shutdown().await;
@@ -127,5 +136,24 @@ async fn at_a_feature_level_of_older_versions_only_the_leader_takes_the_call() {
     node.client().query(()).await.unwrap();
     assert_eq!(node.remove_member(other).await, Err(MemberError::FeatureLevel(FeatureLevel(2))));
     assert_eq!(cluster.nodes[&leader].remove_member(other).await, Ok(()));
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_was_replaced_does_not_speak_for_its_successor() {
+    let mut cluster = Cluster::started(3).await;
+    let leader = cluster.settled().await;
+    let id = cluster.followers(leader)[0];
+    let (old, path, address) =
+        (cluster.nodes[&id].clone(), cluster.directory(NodeId(9)), free_addresses(1)[0]);
+    let members = old.record().await.unwrap();
+    let newcomer = directory::prepare(&path, id, address, &members, &cluster.secrets.current).unwrap();
+    let mut config = cluster.config(id);
+    (config.directory, config.listen) = (path, address);
+    config.addresses.clear();
+    cluster.nodes.insert(NodeId(9), Node::start(config, List::default()).await.unwrap());
+    assert_eq!(old.replace_member(id, &newcomer).await, Ok(()));
+    assert_eq!(old.remove_member(id).await, Err(MemberError::TimedOut));
+    assert!(cluster.nodes[&leader].status().configuration.voters.contains(newcomer.member));
     cluster.stop_all().await;
 }

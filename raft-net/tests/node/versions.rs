@@ -177,18 +177,24 @@ async fn two_releases_share_a_cluster_until_a_command_needs_the_new_one() {
     assert_eq!(client.propose(put("b", 3, None)).await, Ok(Before(None, None)));
     assert_eq!(old.client().query(()).await, Ok(2));
 
+    let began = std::time::Instant::now();
+    let pause = async || {
+        assert!(began.elapsed().as_secs() < 60, "no handover");
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+    };
+
     // An old leader lets no command into the log that it can't read.
     while old.status().raft.leader.is_none_or(|leader| leader.id != NodeId(3)) {
         let _ =
             tokio::join!(one.transfer_leadership(Some(NodeId(3))), two.transfer_leadership(Some(NodeId(3))));
-        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        pause().await;
     }
     assert_eq!(client.propose(put("b", 4, Some(60))).await, Err(ClientError::Refused(Refused::Unencodable)));
 
     // An old follower stops before it, and goes on in the new release.
     while old.status().raft.leader.is_none_or(|leader| leader.id == NodeId(3)) {
         let _ = old.transfer_leadership(None).await;
-        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        pause().await;
     }
     client.propose(put("b", 4, Some(60))).await.unwrap();
     let reason = old.stopped().await;

@@ -101,3 +101,25 @@ fn bytes_that_are_missing_or_left_over_are_an_error() {
         assert!(THREE.decode(&[&stored, rest].concat()).is_err(), "{rest:?}");
     }
 }
+
+#[test]
+fn a_field_that_the_previous_version_did_not_store_is_not_lost() {
+    #[derive(Serialize, Deserialize)]
+    struct Old(u8, #[serde(skip)] u8);
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct New(u8, u8);
+    impl Versioned for New {
+        type Previous = Old;
+        const PREVIOUS: Format<Old> = Format::FIRST;
+
+        fn upgrade(Old(key, hits): Old) -> New {
+            New(key, hits)
+        }
+
+        fn downgrade(&self) -> Option<Old> {
+            Some(Old(self.0, self.1))
+        }
+    }
+    let stored = Format::VERSIONED.encode(&New(1, 7)).expect("it can be written");
+    assert_eq!(Format::VERSIONED.decode(&stored), Ok(New(1, 7)));
+}

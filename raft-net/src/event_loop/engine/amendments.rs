@@ -1,7 +1,7 @@
 //! Carries changes of single members to the leader, and its answers back.
 //!
 //! The caller asks again and again, each time the leader of that moment. A leader takes a question only in the term that it names, and
-//! remembers how the last calls have ended. So a late copy does not undo a later change, or begin one that was refused.
+//! remembers how the last calls have ended. So a copy that arrives after its call has its answer changes nothing.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -50,12 +50,11 @@ impl<S: StateMachine> Engine<S> {
     pub(super) fn ask_leader(&mut self, number: u64, amendment: Amendment, tell: mpsc::Sender<Progress>) {
         let raft = self.replica.raft();
         let (own, boot, term) = (raft.identity().member, raft.boot(), raft.term());
-        // Nobody tells a removed node more. That a newcomer has taken its place, it knows itself.
-        let is_there = |(newcomer, _): &(Member, String)| raft.configuration().names(*newcomer);
-        if self.is_removed
-            && amendment.leaving == Some(own.id)
-            && amendment.newcomer.as_ref().is_none_or(is_there)
-        {
+        // Nobody tells a removed node more. It knows itself whether the change that removed it was this one.
+        let is_reached = || {
+            amendment.target(raft.configuration()).is_ok_and(|it| it.voters == raft.configuration().voters)
+        };
+        if self.is_removed && amendment.leaving == Some(own.id) && is_reached() {
             return drop(tell.try_send(Progress::Done(raft.status().commit)));
         }
         let Some(leader) = raft.leader() else { return };
@@ -98,10 +97,11 @@ impl<S: StateMachine> Engine<S> {
         let raft = self.replica.raft();
         let present = raft.configuration();
         // A removed member keeps its sessions for a while.
-        let may_ask = present.names(call.from);
-        let is_free = self.changes.is_empty() && self.attempts.is_empty() && present.outgoing.is_empty();
-        if !raft.is_leader() || raft.term() != term || !may_ask || !is_free {
+        if !raft.is_leader() || raft.term() != term || !present.names(call.from) {
             return;
+        }
+        if !self.changes.is_empty() || !self.attempts.is_empty() || !present.outgoing.is_empty() {
+            return self.answer(call, Progress::UnderWay);
         }
         let target = amendment.target(present);
         if self.amendments.taken.len() == CALLS_MAX {
