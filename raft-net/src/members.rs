@@ -37,7 +37,7 @@ pub enum MemberError {
     NotCaughtUp,
     /// Somebody called [`Node::cancel_change`].
     Cancelled,
-    /// The leader refused it for another reason.
+    /// It was refused for another reason.
     Refused(String),
     /// This node does not lead, and the cluster has a lower feature level than this, so the leader may not understand the request. If
     /// this node led when the call began, the members may change all the same.

@@ -157,3 +157,19 @@ async fn a_node_that_was_replaced_does_not_speak_for_its_successor() {
     assert!(cluster.nodes[&leader].status().configuration.voters.contains(newcomer.member));
     cluster.stop_all().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_that_fits_no_datagram_says_so() {
+    let mut cluster = Cluster::initialised(2);
+    for id in (1..=2).map(NodeId) {
+        let mut config = cluster.config(id);
+        config.wire.datagram_bytes_max = raft_net::secure::DATAGRAM_BYTES_MIN;
+        cluster.nodes.insert(id, Node::start(config, List::default()).await.unwrap());
+    }
+    let home = cluster.followers(cluster.settled().await)[0];
+    let address = "[::ffff:127.100.100.100]:10000".parse().ok();
+    let newcomer = MemberRecord { address, ..prepared(&mut cluster, home, NodeId(u64::MAX)).await };
+    let error = cluster.nodes[&home].add_member(&newcomer).await.unwrap_err().to_string();
+    assert!(error.ends_with("raise datagram_bytes_max"), "{error}");
+    cluster.stop_all().await;
+}

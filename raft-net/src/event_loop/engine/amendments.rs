@@ -14,13 +14,14 @@ use super::Engine;
 use super::members::Asker;
 use crate::error::ChangeError;
 use crate::members::{Amendment, MemberError, Progress};
+use crate::secure::SEAL_BYTES;
 
 /// A [`Note`] follows, in postcard.
 pub(super) const AMEND: &str = "amend ";
 /// How many calls a leader remembers.
 const CALLS_MAX: usize = 256;
-/// The longest reason that is sent, in bytes. The note must fit the shortest datagram.
-const REASON_BYTES_MAX: usize = 160;
+/// The most bytes of an answer beside its reason.
+const ANSWER_BYTES_MAX: usize = 40;
 
 /// Names a call in the whole cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +36,13 @@ pub(super) struct Call {
 enum Note {
     Question { boot: Boot, number: u64, term: Term, amendment: Amendment },
     Answer { boot: Boot, number: u64, progress: Progress },
+}
+
+impl Note {
+    fn encode(&self) -> Vec<u8> {
+        let bytes = postcard::to_extend(self, AMEND.as_bytes().to_vec());
+        bytes.expect("a vector grows, and a note has only shapes that postcard knows")
+    }
 }
 
 #[derive(Default)]
@@ -62,9 +70,17 @@ impl<S: StateMachine> Engine<S> {
             let error = MemberError::FeatureLevel(FeatureLevel::DURABLE_COMMITS);
             return drop(tell.try_send(Progress::Failed(error)));
         }
+        let question = Note::Question { boot, number, term, amendment };
+        let bytes = 1 + question.encode().len() + SEAL_BYTES;
+        if leader != own && bytes > self.secure.payload_bytes_max() + SEAL_BYTES {
+            let what = format!(
+                "the request needs a datagram of {bytes} bytes; ask the leader, or raise datagram_bytes_max"
+            );
+            return drop(tell.try_send(Progress::Failed(MemberError::Refused(what))));
+        }
         self.amendments.asked.retain(|_, (_, tell)| !tell.is_closed());
         self.amendments.asked.insert(number, (leader, tell));
-        self.send_note(leader, Note::Question { boot, number, term, amendment });
+        self.send_note(leader, question);
     }
 
     pub(super) fn handle_amend(&mut self, from: Member, bytes: &[u8]) {
@@ -121,7 +137,7 @@ impl<S: StateMachine> Engine<S> {
             Ok(ChangeOutcome::LeaderChanged) | Err(ChangeError::Stopped) => None,
             Ok(ChangeOutcome::Cancelled) => Some(Progress::Failed(MemberError::Cancelled)),
             Ok(ChangeOutcome::TimedOut) => Some(Progress::Failed(MemberError::NotCaughtUp)),
-            Err(ChangeError::Contact(what)) => Some(Progress::Failed(MemberError::Contact(shortened(what)))),
+            Err(ChangeError::Contact(what)) => Some(Progress::Failed(MemberError::Contact(what))),
             Err(ChangeError::Refused(refused)) => lasting(refused).map(Progress::Failed),
         };
         self.end_call(call, progress);
@@ -136,7 +152,12 @@ impl<S: StateMachine> Engine<S> {
         }
     }
 
-    fn answer(&mut self, Call { from, boot, number }: Call, progress: Progress) {
+    fn answer(&mut self, Call { from, boot, number }: Call, mut progress: Progress) {
+        if let Progress::Failed(MemberError::Contact(what) | MemberError::Refused(what)) = &mut progress {
+            while what.len() + ANSWER_BYTES_MAX > self.secure.payload_bytes_max() {
+                what.pop();
+            }
+        }
         self.send_note(from, Note::Answer { boot, number, progress });
     }
 
@@ -144,8 +165,7 @@ impl<S: StateMachine> Engine<S> {
         if to == self.replica.raft().identity().member {
             return self.handle_note(to, note);
         }
-        let bytes = postcard::to_extend(&note, AMEND.as_bytes().to_vec());
-        self.send_aside(to, bytes.expect("a vector grows, and a note has only shapes that postcard knows"));
+        self.send_aside(to, note.encode());
     }
 }
 
@@ -157,17 +177,8 @@ fn lasting(refused: Refused) -> Option<MemberError> {
         UnderWay | NotReady => None,
         NoVoters => Some(MemberError::LastVoter),
         NoQuorum => Some(MemberError::NoQuorum),
-        Twice(_) | TooLarge | TooLate | OldVersion(_) => {
-            Some(MemberError::Refused(shortened(refused.to_string())))
-        }
+        Twice(_) | TooLarge | TooLate | OldVersion(_) => Some(MemberError::Refused(refused.to_string())),
     }
-}
-
-fn shortened(mut text: String) -> String {
-    while text.len() > REASON_BYTES_MAX {
-        text.pop();
-    }
-    text
 }
 
 #[cfg(test)]
@@ -175,7 +186,6 @@ mod tests {
     use raft_core::{Incarnation, Index, NodeId};
 
     use super::*;
-    use crate::secure::{DATAGRAM_BYTES_MIN, SEAL_BYTES};
 
     fn bytes(note: &Note) -> Vec<u8> {
         postcard::to_allocvec(note).unwrap()
@@ -192,22 +202,5 @@ mod tests {
         assert_eq!(answer(Progress::UnderWay), [1, 3, 4, 0]);
         assert_eq!(answer(Progress::Done(Index(9))), [1, 3, 4, 1, 9]);
         assert_eq!(answer(Progress::Failed(MemberError::Refused(String::new()))), [1, 3, 4, 2, 7, 0]);
-    }
-
-    #[test]
-    fn the_longest_notes_fit_the_shortest_datagram() {
-        let (boot, number) = (Boot(u64::MAX), u64::MAX);
-        let member = Member { id: NodeId(u64::MAX), incarnation: Incarnation(u64::MAX) };
-        let public = crate::secure::PrivateKey::from_bytes([1; 32]).public();
-        let address = "[ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff%4294967295]:65535".parse().unwrap();
-        let newcomer = Some((member, crate::Contact { public, address, note: String::new() }.to_string()));
-        let amendment = Amendment { leaving: Some(member.id), newcomer };
-        let progress = Progress::Failed(MemberError::Contact(shortened("ä".repeat(1_000))));
-        for note in [
-            Note::Question { boot, number, term: Term(u64::MAX), amendment },
-            Note::Answer { boot, number, progress },
-        ] {
-            assert!(1 + AMEND.len() + bytes(&note).len() + SEAL_BYTES <= DATAGRAM_BYTES_MIN);
-        }
     }
 }
