@@ -18,8 +18,8 @@ const ALLOWANCE_FACTOR: u64 = 16;
 /// A job may also take long because its thread was paused.
 const ALLOWANCE_MAX: Span = Span::from_millis(2_000);
 
-/// A computation that needs nothing of the sessions.
-pub(crate) struct Job(Box<dyn FnOnce() -> Computed + Send>);
+/// A computation that needs nothing of the sessions. It is `Sync` because [`Secure`] is.
+pub(crate) struct Job(Box<dyn FnOnce() -> Computed + Send + Sync>);
 
 /// What is left to do after a job. It gets the additional time that a peer is allowed for its own step.
 pub(crate) struct Computed(Box<Rest>);
@@ -65,8 +65,8 @@ impl Secure {
     /// Runs `step`, and then `rest` with its result: now, or as a job.
     pub(super) fn compute<T: Send + 'static>(
         &mut self,
-        step: impl FnOnce() -> T + Send + 'static,
-        rest: impl FnOnce(&mut Secure, T, Span) -> Result<(), Dropped> + Send + 'static,
+        step: impl FnOnce() -> T + Send + Sync + 'static,
+        rest: impl FnOnce(&mut Secure, T, Span) -> Result<(), Dropped> + Send + Sync + 'static,
     ) -> Result<(), Dropped> {
         let Some(jobs) = &mut self.jobs else { return rest(self, step(), Span(0)) };
         jobs.open += 1;
