@@ -4,11 +4,9 @@
 use std::net::UdpSocket;
 use std::sync::mpsc;
 
-use raft_core::replica::StateMachine;
-use raft_core::snapshot::{Sink, Source, SourceError};
-use raft_core::{Index, NodeId};
 use raft_net::secure::{ClusterSecret, ClusterSecrets};
-use raft_net::{Node, NodeConfig, directory};
+use raft_net::snapshot::{Sink, Source, SourceError};
+use raft_net::{Index, Node, NodeConfig, NodeId, StateMachine, directory};
 use serde::{Deserialize, Serialize};
 
 /// What is replicated.
@@ -62,10 +60,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         nodes.push(Node::start(config, Orders(sender)).await?);
         committed.push(receiver);
     }
-    // On whatever node: a follower forwards to the leader. Wait until there is one.
-    nodes[0].watch_status().wait_for(|status| status.raft.leader.is_some()).await?;
+    // On whatever node: a follower forwards to the leader, and a client waits until there is one.
     for (node, item) in nodes.iter().zip(["tea", "milk", "sugar"]) {
-        let index = node.propose(Order { item: item.to_string(), count: 2 }).await?;
+        let index = node.client().propose(Order { item: item.to_string(), count: 2 }).await?;
         println!("{item} is committed as {index}");
     }
     for (id, receiver) in (1..).zip(&committed) {
