@@ -123,7 +123,8 @@ impl fmt::Display for MembershipRefused {
 /// A limit that keeps a node from taking more work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
-    /// [`Config::proposals_max`](crate::Config::proposals_max).
+    /// Too many proposals wait: [`Config::proposals_max`](crate::Config::proposals_max), or more than the state machine
+    /// [applies in time](crate::replica::Replica::apply_wait).
     Proposals,
     /// The leader hands its leadership over. It takes proposals again if that fails.
     Handover,
@@ -148,7 +149,7 @@ pub enum Limit {
 impl fmt::Display for Limit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Limit::Proposals => write!(f, "proposals_max is reached"),
+            Limit::Proposals => write!(f, "proposals_max is reached, or the state machine is behind"),
             Limit::Handover => write!(f, "the leadership is being handed over"),
             Limit::Reads => write!(f, "reads_max is reached"),
             Limit::UncommittedBytes => write!(f, "uncommitted_bytes_max is reached"),

@@ -6,6 +6,7 @@ mod advice;
 mod applying;
 mod budget;
 mod candidate;
+mod checkpoints;
 mod diagnose;
 mod doubling;
 mod durability;
@@ -190,6 +191,7 @@ impl Raft {
             last_at_round: Index(0),
             has_newer_log: false,
             is_disk_low: false,
+            uses_checkpoints: false,
             is_quiet: false,
             is_wanted: false,
             notices: Queue::default(),

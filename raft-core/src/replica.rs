@@ -1,10 +1,12 @@
 //! The core together with a state machine: client sessions, forwarding, reads, the write queue. Both hosts run it.
 
 mod action;
+mod applier;
 mod apply;
 mod begin_with;
 pub mod command;
 mod config;
+mod detached;
 mod digests;
 mod format;
 mod forward;
@@ -22,7 +24,10 @@ mod snapshots;
 pub mod snapshots;
 mod state_machine;
 mod stop;
+pub mod store;
 mod tickets;
+mod time;
+mod work;
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -30,8 +35,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 pub use self::action::{ActionOf, ReplicaAction};
+pub use self::applier::Applier;
 pub use self::begin_with::begin_with;
 pub use self::config::ReplicaConfig;
+pub use self::detached::DetachError;
 pub use self::format::{Format, Versioned};
 pub use self::found_ahead::found_anew_ahead;
 pub use self::plain::{Plain, PlainMachine};
@@ -41,13 +48,21 @@ pub use self::room::DiskUse;
 pub use self::snapshots::{LoadJob, LoadOutcome, RestoreJob, RestoredState, SnapshotJob};
 pub use self::state_machine::StateMachine;
 pub use self::stop::StopReason;
+pub use self::time::{Now, Time};
+pub use self::work::{Work, Worked};
 
+use self::applier::Glance;
 use self::command::ReplicaCommand;
+use self::detached::Backlog;
 use self::digests::Digests;
 use self::forward::dedup::ForwardDedup;
 use self::sessions::Sessions;
+use self::snapshots::Form;
+use self::store::{Misfit, Owner};
 use self::tickets::{Tickets, Waiting};
+use self::time::Stamps;
 use crate::action::{Action, Status};
+use crate::config::ConfigError;
 use crate::error::{Limit, Refused, RestoreError, Violation};
 use crate::journal::Journal;
 use crate::message::{Envelope, Message};
@@ -72,10 +87,14 @@ use crate::write::Restored;
 #[derive(Clone, Debug)]
 pub struct Replica<S: StateMachine> {
     config: ReplicaConfig,
-    state: S,
+    /// None while the host has it.
+    applier: Option<Applier<S>>,
+    /// None unless the replica is detached.
+    backlog: Option<Backlog>,
+    glance: Glance,
+    stamps: Stamps,
     raft: Raft,
     journal: Journal,
-    sessions: Sessions,
     tickets: Tickets<S::Query>,
     dedup: ForwardDedup,
     digests: Digests,
@@ -83,6 +102,9 @@ pub struct Replica<S: StateMachine> {
     out: VecDeque<ReplicaAction<S::Response, S::Answer, S::Image>>,
     /// The state and the session table contain all entries through this index.
     applied: Index,
+    /// The last entry that a state on disk had at the start. Those through it count as applied once they are known to be committed.
+    resumes_at: LogId,
+    misfit: Option<Misfit>,
     /// The host's last reading of its clock.
     reading: Instant,
     /// The time of this boot, as the core counts it. It never goes back.
@@ -96,11 +118,11 @@ pub struct Replica<S: StateMachine> {
     /// The snapshot that the host reads into a new state. No entry is applied meanwhile.
     restoring: Option<LogId>,
     /// A snapshot is being written.
-    snapshotting: bool,
+    snapshotting: Option<Form>,
     /// The host requested a snapshot.
     snapshot_wanted: bool,
-    /// The disk had no room for the last snapshot, and the host has not requested another one since.
-    is_snapshot_put_off: bool,
+    /// The disk had no room for such a snapshot, and the host has not requested another one since.
+    put_off: Option<Form>,
     /// The last snapshot was too long.
     refused: Option<snapshots::TooLong>,
     /// The host said that the state is damaged. A snapshot of the leader replaces it. Until then, it answers no query.
@@ -109,7 +131,10 @@ pub struct Replica<S: StateMachine> {
 }
 
 impl<S: StateMachine> Replica<S> {
-    /// Starts a member from the data on its disk. `state` is the empty state. A snapshot on the disk replaces it, and then
+    /// Starts a member that calls its state machine itself, from `poll_action`. So the state machine must be quick; if it is not,
+    /// take [`detached`](Replica::detached).
+    ///
+    /// The member starts from the data on its disk. `state` is the empty state. A snapshot on the disk replaces it, and then
     /// the entries of the log are applied as soon as they are known to be committed.
     ///
     /// `seed` is a random number. Draw another one for each start: it tells two starts apart that have the same boot number.
@@ -124,34 +149,57 @@ impl<S: StateMachine> Replica<S> {
         now: Instant,
         seed: u64,
     ) -> Result<Replica<S>, RestoreError> {
+        let (replica, mut applier) = Replica::with_applier(config, journal, disk, state, now, seed)?;
+        if applier.state.store().is_some() {
+            let rule = "must be started by Replica::detached";
+            return Err(RestoreError::Config(ConfigError { setting: "a state on disk", rule }));
+        }
+        Ok(Replica { glance: applier.glance(), applier: Some(applier), ..replica })
+    }
+
+    fn with_applier(
+        config: ReplicaConfig,
+        journal: Journal,
+        disk: Restored,
+        state: S,
+        now: Instant,
+        seed: u64,
+    ) -> Result<(Replica<S>, Applier<S>), RestoreError> {
         config.validate().map_err(RestoreError::Config)?;
         let raft = Raft::new(config.raft.clone(), disk, now, seed)?;
         let (term, sessions) = (raft.term(), Sessions::new(config.sessions_max, config.session_bytes_max));
         let digests = Digests::new(raft.snapshot_last().index);
-        Ok(Replica {
-            state,
+        let owner = Owner { cluster: raft.identity().cluster, member: raft.identity().member };
+        let applier = Applier::new(RestoredState { state, sessions }, LogId::default(), owner);
+        let replica = Replica {
+            applier: None,
+            backlog: None,
+            glance: Glance::default(),
+            stamps: Stamps::new(now),
             raft,
             journal,
-            sessions,
             tickets: Tickets::new(config.tickets_max),
             dedup: ForwardDedup::default(),
             digests,
             out: VecDeque::new(),
             applied: Index(0),
+            resumes_at: LogId::default(),
+            misfit: None,
             reading: now,
             now,
             first_led: None,
             term,
             unseen_through: Index(0),
             restoring: None,
-            snapshotting: false,
+            snapshotting: None,
             snapshot_wanted: false,
-            is_snapshot_put_off: false,
+            put_off: None,
             refused: None,
             is_damaged: false,
             stopped: None,
             config,
-        })
+        };
+        Ok((replica, applier))
     }
 
     /// Takes a message from the network.
@@ -199,6 +247,9 @@ impl<S: StateMachine> Replica<S> {
         for ticket in self.tickets.due(self.now) {
             self.handle_timer(ticket, self.now);
         }
+        if self.stopped.is_none() {
+            self.tick_wake(now);
+        }
     }
 
     /// The moment at which the next tick is needed, if any.
@@ -207,7 +258,8 @@ impl<S: StateMachine> Replica<S> {
         if self.stopped.is_some() {
             return None;
         }
-        let own = self.tickets.next_timer().map(|timer| self.reading.plus(timer.since(self.now)));
+        let own = self.tickets.next_timer().into_iter().chain(self.next_wake()).min();
+        let own = own.map(|timer| self.reading.plus(timer.since(self.now)));
         self.raft.next_tick().into_iter().chain(own).min()
     }
 
@@ -373,21 +425,24 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// The state, as applied so far: for stale reads.
+    ///
+    /// # Panics
+    /// This method and the next two, if the replica is [detached](Replica::detached).
     #[must_use]
     pub fn state(&self) -> &S {
-        &self.state
+        &self.applier().state
     }
 
     /// The state, for methods that need `&mut`. A change that is not made by a log entry breaks all guarantees.
     #[must_use]
     pub fn state_mut(&mut self) -> &mut S {
-        &mut self.state
+        &mut self.applier_mut().state
     }
 
     /// The session table, as applied so far.
     #[must_use]
     pub fn sessions(&self) -> &Sessions {
-        &self.sessions
+        &self.applier().sessions
     }
 
     /// The state and the sessions are applied through this index.
@@ -406,6 +461,14 @@ impl<S: StateMachine> Replica<S> {
     #[must_use]
     pub fn pending(&self) -> Vec<Ticket> {
         self.tickets.open()
+    }
+
+    fn applier(&self) -> &Applier<S> {
+        self.applier.as_ref().expect("the state of a detached replica is in its applier")
+    }
+
+    fn applier_mut(&mut self) -> &mut Applier<S> {
+        self.applier.as_mut().expect("the state of a detached replica is in its applier")
     }
 
     fn advance(&mut self, reading: Instant) {
@@ -464,6 +527,7 @@ impl<S: StateMachine> Replica<S> {
         }
         if self.raft.is_leader() {
             let bytes = self.encode(command)?;
+            self.check_pace()?;
             let id = self.propose_to_core(now, bytes)?;
             self.tickets.insert(ticket, Waiting::Logged(id));
             return Ok(());
@@ -472,7 +536,7 @@ impl<S: StateMachine> Replica<S> {
         let other = leader.filter(|leader| *leader != self.raft.identity().member);
         match other {
             Some(to) if self.config.forwarding => {
-                self.check_disk_for(command)?;
+                self.check_pace().and_then(|()| self.check_disk_for(command))?;
                 self.forward(self.now, ticket, to, command)
             }
             Some(_) | None => {

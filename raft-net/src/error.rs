@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use raft_core::journal::FoundAnewError;
+use raft_core::replica::store::Misfit;
 use raft_core::{ClusterId, ConfigError, Member, NodeId, Refused, RestoreError};
 
 use crate::secure::SecureError;
@@ -40,6 +41,20 @@ impl fmt::Display for StartError {
             StartError::Secure(error) => error.fmt(f),
             StartError::System(what) => f.write_str(what),
         }
+    }
+}
+
+impl StartError {
+    pub(crate) fn of_misfit(path: PathBuf, misfit: Misfit) -> StartError {
+        let error = io::Error::new(io::ErrorKind::InvalidData, misfit);
+        StartError::Directory(DirectoryError::Io { path, doing: "start with this store", error })
+    }
+
+    /// Why a state on disk was refused, if that is the error.
+    #[must_use]
+    pub fn misfit(&self) -> Option<&Misfit> {
+        let StartError::Directory(DirectoryError::Io { error, .. }) = self else { return None };
+        error.get_ref()?.downcast_ref()
     }
 }
 

@@ -8,6 +8,7 @@
 //! All events of one round share one batch and few messages, since the core builds them when it is polled.
 
 mod advising;
+mod applying;
 mod engine;
 mod handshakes;
 mod peers;
@@ -20,13 +21,14 @@ mod votes;
 mod watchdog;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use raft_core::compat::Translate;
-use raft_core::journal::RecoveryReport;
-use raft_core::replica::{Replica, StateMachine};
+use raft_core::journal::{Journal, RecoveryReport};
+use raft_core::replica::{Applier, DetachError, Replica, ReplicaConfig, StateMachine};
 use raft_core::wire::{Decoder, Encoder, WireConfig};
-use raft_core::{Boot, Epoch, Member};
+use raft_core::{Boot, Epoch, Member, Restored};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -42,6 +44,8 @@ use crate::secure::{Secure, SecureConfig, SessionLimits, Transmit};
 use crate::status::NodeStatus;
 use crate::udp::{BufferBytes, UdpTransport};
 
+use applying::Applying;
+pub(crate) use applying::{Stale, StaleAsker};
 use engine::{Engine, Parts};
 use handshakes::Handshakes;
 use peers::Peers;
@@ -81,14 +85,11 @@ where
     log_recovery(identity.member, boot, &report);
 
     let clock = Clock::start();
-    let now = clock.now();
-    let seed = getrandom::u64().map_err(|error| StartError::System(error.to_string()))?;
     let known_level = config.replica.raft.feature_level;
     let voters_timeout = config.replica.raft.election_timeout.min(config.replica.raft.read_timeout);
-    let replica = Replica::new(config.replica, journal, restored, state, now, seed).map_err(|error| {
-        let directory = config.directory.clone();
-        StartError::Directory(crate::DirectoryError::Restore { directory, error })
-    })?;
+    let (replica, applier) =
+        detach(config.replica, (journal, restored), state, clock, config.directory.clone()).await?;
+    let now = clock.now();
     let own = Contact {
         public: key.public(),
         address: config.addresses.get(&identity.member.id).copied().unwrap_or(config.listen),
@@ -124,16 +125,18 @@ where
 
     let no_thread = |error| StartError::System(format!("no thread for the disk: {error}"));
     let (reserve_bytes, segment_bytes) = (config.disk.reserve_bytes, config.journal.segment_bytes);
+    let restoring = reader.for_another_thread("raft-apply");
     let jobs =
         Jobs::start(&files, reader, reserve_bytes.min(segment_bytes.saturating_mul(2))).map_err(no_thread)?;
-    let threads = [files.activity()].into_iter().chain(jobs.activities());
+    let threads = [files.activity(), restoring.activity()].into_iter().chain(jobs.activities());
     let watchdog = Watchdog::new(&config.disk, threads);
     let disk = Disk::start(files).map_err(no_thread)?;
     let space =
         (reserve_bytes > 0).then(|| disk::room::watch(config.directory)).transpose().map_err(no_thread)?;
     let handshakes = Handshakes::start()
         .map_err(|error| StartError::System(format!("no thread for handshakes: {error}")))?;
-    let (recording, replica) = Recording::start(config.record.map(|record| (record, build)), replica, clock);
+    let (recording, replica) =
+        Recording::start(config.record.map(|record| (record, build)), replica, &applier, clock);
     let parts = Parts {
         replica,
         secure,
@@ -151,12 +154,15 @@ where
     };
     let (engine, status) = Engine::new(parts);
     let span = tracing::info_span!("raft", node = identity.member.id.0);
+    let applying = Applying::start(applier, restoring, span.clone())
+        .map_err(|error| StartError::System(format!("no thread for the state machine: {error}")))?;
     let event_loop = EventLoop {
         engine,
         recording,
         requests,
         disk,
         jobs,
+        applying,
         handshakes,
         udp,
         outbox: Vec::new(),
@@ -202,12 +208,41 @@ async fn open(
     opened.map_err(StartError::Directory)
 }
 
+/// Starts the replica on a thread that may block: a state on disk is opened.
+async fn detach<S>(
+    config: ReplicaConfig,
+    (journal, restored): (Journal, Restored),
+    state: S,
+    clock: Clock,
+    directory: PathBuf,
+) -> Result<(Replica<S>, Applier<S>), StartError>
+where
+    S: StateMachine<Response: Send, Query: Send, Answer: Send> + Send + 'static,
+{
+    let seed = getrandom::u64().map_err(|error| StartError::System(error.to_string()))?;
+    let task = tokio::task::spawn_blocking(move || {
+        Replica::detached(config, journal, restored, state, clock.now(), seed)
+    });
+    match task.await.map_err(|error| StartError::System(format!("the state machine died: {error}")))? {
+        Ok((replica, applier)) => {
+            if let Some(misfit) = replica.misfit() {
+                tracing::warn!(%misfit, "the state on disk is replaced by a copy");
+            }
+            Ok((replica, applier))
+        }
+        Err(DetachError::Restore(error)) => Err(crate::DirectoryError::Restore { directory, error }.into()),
+        Err(DetachError::Misfit(misfit)) => Err(StartError::of_misfit(directory, misfit)),
+        Err(error) => Err(StartError::System(error.to_string())),
+    }
+}
+
 struct EventLoop<S: StateMachine> {
     engine: Engine<S>,
     recording: Recording,
     requests: mpsc::Receiver<Request<S>>,
     disk: Disk,
     jobs: Jobs<S>,
+    applying: Applying<S>,
     handshakes: Handshakes,
     udp: UdpTransport,
     /// Stored only to reuse its capacity.
@@ -222,7 +257,7 @@ where
 {
     async fn run(mut self) {
         let reason = self.serve().await;
-        let EventLoop { mut engine, recording, mut requests, disk, jobs, udp, .. } = self;
+        let EventLoop { mut engine, recording, mut requests, disk, jobs, applying, udp, .. } = self;
         tracing::info!(%reason, "the node stops");
         // These requests arrived too late. They had no effect, and their callers get an error that says so.
         requests.close();
@@ -239,6 +274,9 @@ where
         });
         if closed.await.is_err() {
             tracing::warn!("a thread of the disk hangs; the directory is in use until this process ends");
+        }
+        if tokio::time::timeout(timeout, applying.close(reason == StopReason::Shutdown)).await.is_err() {
+            tracing::warn!("the state machine does not return; it is dropped when it does");
         }
         engine.end_recording();
         if tokio::time::timeout(timeout, recording.close()).await.is_err() {
@@ -265,6 +303,9 @@ where
                 self.handshakes.run(job);
             }
             self.flush(shutting_down);
+            if let Some(work) = self.engine.poll_work() {
+                self.applying.run(work);
+            }
             let wake = self.wake(shutting_down);
             if timer.deadline() != wake {
                 timer.as_mut().reset(wake);
@@ -278,6 +319,7 @@ where
                     Some(answer) => self.engine.handle_disk(answer),
                     None => return StopReason::Broken,
                 },
+                report = self.applying.next() => self.engine.handle_report(report),
                 done = self.jobs.next() => match done {
                     Some(done) => self.engine.handle_job(done),
                     None => return StopReason::Broken,
@@ -314,6 +356,9 @@ where
         if let Some(answer) = self.disk.try_answer() {
             self.engine.handle_disk(answer);
         }
+        while let Some(report) = self.applying.try_next() {
+            self.engine.handle_report(Some(report));
+        }
         while let Some(done) = self.jobs.try_next() {
             self.engine.handle_job(done);
         }
@@ -334,6 +379,10 @@ where
     fn handle_request(&mut self, request: Option<Request<S>>) -> bool {
         match request {
             Some(Request::Shutdown) | None => true,
+            Some(Request::Stale(stale)) => {
+                self.applying.ask(stale);
+                false
+            }
             Some(request) => {
                 self.engine.handle_request(request);
                 false

@@ -12,7 +12,7 @@
 //! ```
 //!
 //! - [`directory`] creates and opens data directories; [`config`] has all settings of a node.
-//! - [`node`] is the handle. The event loop behind it is one task that owns all state.
+//! - [`node`] is the handle. The event loop behind it is one task that owns all state but the state machine, which has a thread.
 //! - One thread performs the journal's batches. After its first error, nothing is ever written, synced or sent.
 //! - [`secure`] has Noise sessions without I/O, [`udp`] the socket.
 //!
@@ -95,8 +95,8 @@ pub use status::{DiskFigures, LogLine, NetworkFigures, NodeStatus, SafetyProof};
 // With these, a program needs no dependency on raft-core of its own.
 pub use raft_core;
 pub use raft_core::replica::{
-    Format, Plain, PlainMachine, ReplicaConfig, SessionId, SessionRequest, StateMachine, Versioned,
-    replay_directory,
+    Format, Now, Plain, PlainMachine, ReplicaConfig, SessionId, SessionRequest, StateMachine, Time,
+    Versioned, replay_directory, store,
 };
 pub use raft_core::{
     Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Limit, Member, MembershipRefused, NodeId,

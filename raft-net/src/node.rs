@@ -9,13 +9,13 @@ use std::time::Duration;
 use raft_core::compat::Translate;
 use raft_core::replica::{SessionId, SessionRequest, StateMachine};
 use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Member, NodeId, Target};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use crate::config::NodeConfig;
 use crate::contact::Contact;
 use crate::directory::FoundingRecord;
 use crate::error::{ChangeError, ProposeError, QueryError, StartError, StopReason, Stopped};
-use crate::event_loop::{self, Request};
+use crate::event_loop::{self, Request, Stale, StaleAsker};
 use crate::leaders::Leaders;
 use crate::secure::Connection;
 use crate::status::{LogLine, NodeStatus};
@@ -29,7 +29,7 @@ pub enum Consistency {
     /// The answer contains every command that any node had acknowledged when the query was made.
     #[default]
     Linearizable,
-    /// The answer comes at once, from the state of this node. It may be old.
+    /// The answer comes from the state of this node, without a message. It may be old.
     Stale,
 }
 
@@ -56,6 +56,8 @@ pub struct Node<S: StateMachine> {
     contacts: watch::Receiver<BTreeMap<Member, Contact>>,
     /// Numbers the calls of all handles that are passed to the leader.
     calls: Arc<AtomicU64>,
+    /// Limits the stale queries that wait for the state machine.
+    stale: Arc<Semaphore>,
     patience: Duration,
 }
 
@@ -66,6 +68,7 @@ impl<S: StateMachine> Clone for Node<S> {
             status: self.status.clone(),
             contacts: self.contacts.clone(),
             calls: Arc::clone(&self.calls),
+            stale: Arc::clone(&self.stale),
             patience: self.patience,
         }
     }
@@ -99,7 +102,8 @@ where
     S::Query: Send,
     S::Answer: Send,
 {
-    /// Recovers the data directory and starts the node. `state` is the empty state: the log is applied to it.
+    /// Recovers the data directory and starts the node. `state` is the empty state: the log is applied to it. Or it is
+    /// [`OnDisk`](crate::store::OnDisk), and goes on from its store. It gets a thread of its own.
     ///
     /// # Errors
     /// [`StartError`]; its text contains the cure.
@@ -116,10 +120,18 @@ where
         translate: Option<Translate>,
     ) -> Result<Node<S>, StartError> {
         let (requests, inbox) = mpsc::channel(config.requests_max.max(1));
+        let stale = Arc::new(Semaphore::new(requests.max_capacity()));
         let (told, contacts) = watch::channel(BTreeMap::new());
         let elections = Duration::from_micros(config.replica.raft.election_timeout.0).saturating_mul(10);
         let status = event_loop::start(config, state, inbox, told, translate).await?;
-        Ok(Node { requests, status, contacts, calls: Arc::default(), patience: elections.max(PATIENCE_MIN) })
+        Ok(Node {
+            requests,
+            status,
+            contacts,
+            calls: Arc::default(),
+            stale,
+            patience: elections.max(PATIENCE_MIN),
+        })
     }
 
     /// Applies a command. A follower forwards it to the leader, unless forwarding is turned off.
@@ -165,12 +177,11 @@ where
     /// # Errors
     /// [`QueryError`]. A query changes nothing, so a retry is always safe.
     pub async fn query(&self, query: S::Query, consistency: Consistency) -> Result<S::Answer, QueryError> {
+        if consistency == Consistency::Stale {
+            return self.ask_state(query, StaleAsker::Query).await.map_err(|Stopped| QueryError::Stopped);
+        }
         let (reply, answer) = oneshot::channel();
-        let request = match consistency {
-            Consistency::Linearizable => Request::Query { query, reply },
-            Consistency::Stale => Request::QueryStale { query, reply },
-        };
-        self.requests.send(request).await.map_err(|_| QueryError::Stopped)?;
+        self.requests.send(Request::Query { query, reply }).await.map_err(|_| QueryError::Stopped)?;
         answer.await.unwrap_or(Err(QueryError::Stopped))
     }
 
@@ -180,7 +191,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn inspect(&self, query: S::Query) -> Result<(S::Answer, NodeStatus), Stopped> {
-        self.ask(|reply| Request::Inspect { query, reply }).await
+        self.ask_state(query, StaleAsker::Inspect).await
     }
 
     /// Changes the members of the cluster, if this node leads, and waits for the end of the change. `edit` makes the whole set of members
@@ -371,6 +382,15 @@ where
         request: impl FnOnce(oneshot::Sender<Result<T, ChangeError>>) -> Request<S>,
     ) -> Result<T, ChangeError> {
         self.ask(request).await.unwrap_or(Err(ChangeError::Stopped))
+    }
+
+    async fn ask_state<T>(
+        &self,
+        query: S::Query,
+        asker: fn(oneshot::Sender<T>) -> StaleAsker<S::Answer>,
+    ) -> Result<T, Stopped> {
+        let permit = Arc::clone(&self.stale).acquire_owned().await.map_err(|_| Stopped)?;
+        self.ask(|reply| Request::Stale(Stale { query, asker: asker(reply), _permit: permit })).await
     }
 
     async fn ask<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request<S>) -> Result<T, Stopped> {

@@ -19,7 +19,7 @@ use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use raft_core::replica::recording::{Head, MAGIC, Part, Recorder, Tape};
-use raft_core::replica::{Replica, StateMachine};
+use raft_core::replica::{Applier, Replica, StateMachine};
 use raft_core::snapshot::Sink;
 use tokio::sync::oneshot;
 
@@ -46,6 +46,7 @@ impl Recording {
     pub(crate) fn start<S>(
         config: Option<(RecordConfig, u64)>,
         replica: Replica<S>,
+        applier: &Applier<S>,
         clock: Clock,
     ) -> (Recording, Recorder<S>)
     where
@@ -76,7 +77,9 @@ impl Recording {
             tracing::warn!(%error, "there is no recording: no thread for it");
             return (Recording::default(), recorder);
         }
-        recorder.record(head, tape(parts));
+        if !recorder.record_detached(head, tape(parts), applier) {
+            tracing::warn!("there is no recording: it would begin with a copy of the state on disk");
+        }
         (Recording { is_full, done: Some(done) }, recorder)
     }
 

@@ -112,6 +112,7 @@ impl<S: StateMachine> Run<'_, '_, S> {
                 snapshot = Some(last.index);
             }
         }
+        self.check_applied()?;
         // The recorded node has reported the same violation.
         let _ = self.player.tell(now, event, restored);
         // A newer snapshot may have made this one useless.

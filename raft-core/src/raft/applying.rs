@@ -62,6 +62,11 @@ impl Applying {
         }
     }
 
+    /// For a state machine that has applied the entries through this index.
+    pub(super) fn after(applied: Index) -> Applying {
+        Applying { handed_out: applied, applied, bytes_since_snapshot: 0, phase: ENTRIES }
+    }
+
     /// Notes an installed snapshot: it replaces the state next, whatever the host does now. It is durable with this write.
     pub(super) fn install(&mut self, snapshot: SnapshotMeta, needs: WriteNumber) {
         self.phase = Phase::Snapshot(Box::new(snapshot), needs);

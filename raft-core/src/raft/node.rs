@@ -60,6 +60,8 @@ pub(super) struct Node {
     pub(super) loads: Loads,
     /// The current snapshot: one that this node took and made durable, or one that it received and installed.
     pub(super) snapshot: Option<Box<SnapshotMeta>>,
+    /// The state is on disk: see `checkpoints.rs`.
+    pub(super) uses_checkpoints: bool,
     /// An incoming snapshot. There is no image while one comes in.
     #[serde(skip)]
     pub(super) receiving: Option<Box<Receiving>>,

@@ -71,6 +71,8 @@ fn next_message(node: &mut Node, peer: &mut Progress, round: Round) -> Option<Me
     match want {
         // A peer in its rollback check would drop the pieces.
         Some(want) if want.first <= node.log.base().index && (peer.is_starting || is_silent(node, peer)) => {}
+        // The host is asked for a whole snapshot.
+        Some(want) if want.first <= node.log.base().index && node.has_checkpoint() => {}
         Some(want) if want.first <= node.log.base().index => {
             // The log no longer has the entries that the peer needs. The base is above 0, so there is a snapshot at or above it.
             let snapshot =
@@ -122,7 +124,7 @@ fn append_message(node: &mut Node, peer: &mut Progress, want: Want, round: Round
 
 /// Whether a peer has been silent for an election timeout. It may be down, and gets no snapshot, and no entries with a probe, before it
 /// has answered a heartbeat or an empty probe.
-fn is_silent(node: &Node, peer: &Progress) -> bool {
+pub(super) fn is_silent(node: &Node, peer: &Progress) -> bool {
     node.now.since(peer.heard) >= node.config.election_timeout
 }
 

@@ -3,6 +3,7 @@
 
 use alloc::boxed::Box;
 
+use super::role::Role;
 use super::{Node, Raft};
 use crate::error::Refused;
 use crate::membership::Configuration;
@@ -28,6 +29,11 @@ impl Raft {
         self.check_offer(&snapshot).map_err(Refused::Snapshot)?;
         self.node.applying.bytes_since_snapshot = self.unsnapshotted_bytes_after(snapshot.last.index);
         let needed = self.note_replacement();
+        if let Role::Leader(leader) = &mut self.role
+            && self.node.is_checkpoint(&snapshot)
+        {
+            leader.end_transfers();
+        }
         self.node.compact(snapshot, needed);
         self.rouse(false); // The time of a write is measured, and that of a quiet node stands still.
         Ok(())
@@ -39,7 +45,10 @@ impl Raft {
             (snapshot.length <= self.node.config.snapshot_bytes_max, "it is longer than snapshot_bytes_max"),
             (!self.node.applying.has_snapshot(), "a newer one is being installed"),
             (!self.node.applying.is_damaged(), "the state is damaged"),
-            (last.index > self.snapshot_last().index, "the current one is as new"),
+            (
+                last.index > self.snapshot_last().index || self.node.is_other_form(snapshot),
+                "the current one is as new",
+            ),
             (last.index <= self.node.applying.applied, "it covers entries that are not applied"),
             (self.node.log.holds(last), "it covers an entry that the log does not hold"),
             (
@@ -51,13 +60,13 @@ impl Raft {
         rules.into_iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, why)| Err(why))
     }
 
-    /// Bytes of the applied entries after an index, as far as they are in memory.
+    /// Bytes of the entries after an index that were handed out, as far as they are in memory.
     fn unsnapshotted_bytes_after(&self, index: Index) -> u64 {
         let applied = self
             .node
             .log
             .iter()
-            .filter(|entry| entry.index > index && entry.index <= self.node.applying.applied);
+            .filter(|entry| entry.index > index && entry.index <= self.node.applying.handed_out);
         applied.map(crate::entry::Entry::size).sum()
     }
 
@@ -71,6 +80,14 @@ impl Raft {
     #[must_use]
     pub fn applied_since_snapshot(&self) -> u64 {
         self.node.applying.bytes_since_snapshot
+    }
+
+    pub(crate) fn last_index(&self) -> Index {
+        self.node.log.last().index
+    }
+
+    pub(crate) fn is_sole_voter(&self) -> bool {
+        self.node.is_sole_voter()
     }
 
     /// How many terms the log has. Each takes a little memory until a snapshot replaces its entries.

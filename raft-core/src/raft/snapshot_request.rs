@@ -70,8 +70,10 @@ impl Raft {
     #[must_use]
     pub fn requested_snapshot(&self) -> Option<Index> {
         let Role::Leader(leader) = &self.role else { return None };
-        let current = self.snapshot_last().index;
-        leader.requesters.iter().map(|requester| requester.least).filter(|least| *least > current).min()
+        let current = if self.has_checkpoint() { Index(0) } else { self.snapshot_last().index };
+        let asked =
+            leader.requesters.iter().map(|requester| requester.least).filter(|least| *least > current);
+        asked.chain(leader.whole_wanted(&self.node)).min()
     }
 }
 
@@ -154,7 +156,7 @@ impl Leader {
             if is_served {
                 return None;
             }
-            requester.begin(node.snapshot.as_deref());
+            requester.begin(node.snapshot.as_deref().filter(|current| !node.is_checkpoint(current)));
             let piece = chunk_message(node, &mut requester.progress, *round)?;
             if requester.progress.is_doubled(node.now, &node.config) {
                 *second_copy = Some(Box::new((member, piece.clone())));

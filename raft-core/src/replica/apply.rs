@@ -1,95 +1,51 @@
 //! Applies committed entries, and answers the clients that wait for them.
 
-use alloc::format;
 use alloc::vec::Vec;
-use core::fmt::Display;
 
-use bytes::Bytes;
-
-use super::command::{Origin, ReplicaCommand};
-use super::sessions::Claim;
+use super::applier::{Applied, Rules};
+use super::command::Origin;
 use super::tickets::{ForwardState, Waiting};
-use super::{Outcome, OutcomeOf, Replica, SessionRequest, StateMachine, StopReason};
-use crate::entry::{Entry, Payload};
+use super::{Outcome, OutcomeOf, Replica, StateMachine, StopReason};
+use crate::entry::Entry;
 use crate::types::{Index, LogId};
 
 impl<S: StateMachine> Replica<S> {
-    /// Applies committed entries in order. If this version does not understand an entry, the node stops *before* it applies
-    /// any part of the entry. So every member of this version stops at the same entry, in the same state.
+    /// Applies committed entries in order, or leaves that to a detached applier.
     pub(super) fn apply(&mut self, entries: &[Entry]) {
+        if self.backlog.is_some() {
+            return self.queue(entries);
+        }
+        let rules = Rules::of(&self.config);
         for entry in entries {
-            assert!(entry.index == self.applied.next(), "the core hands out entries in order, once");
-            if let Err(reason) = self.apply_entry(entry) {
+            let applied = self.applier_mut().apply(entry, rules);
+            if let Err(reason) = applied.and_then(|applied| self.note_applied(applied)) {
                 self.stop(reason);
                 return;
             }
         }
+        self.glance = self.applier().glance();
         self.raft.handle_applied(self.applied);
         self.answer_queries();
     }
 
-    fn apply_entry(&mut self, entry: &Entry) -> Result<(), StopReason> {
-        match &entry.payload {
-            Payload::Noop | Payload::Configuration(_) => {
-                self.applied = entry.index;
-            }
-            Payload::Command(bytes) => {
-                let command = ReplicaCommand::decode(bytes)
-                    .map_err(|error| StopReason::Undecodable { at: entry.id(), what: format!("{error}") })?;
-                if command.feature_level() > self.config.raft.feature_level {
-                    let what = format!("it needs feature level {}", command.feature_level().0);
-                    return Err(StopReason::Undecodable { at: entry.id(), what });
-                }
-                let outcome = self.execute(entry, command)?;
-                self.applied = entry.index;
-                self.answer_waiter(entry.id(), command.origin(), outcome);
-            }
-        }
-        self.end_displaced(entry.id());
-        self.take_digest(entry.id())
-    }
-
-    fn execute(&mut self, entry: &Entry, command: ReplicaCommand<'_>) -> Result<OutcomeOf<S>, StopReason> {
-        match command {
-            ReplicaCommand::Open { .. } => {
-                Ok(Outcome::Opened(self.sessions.open(entry.index).for_clients(self.raft.identity().epoch)))
-            }
-            ReplicaCommand::Close { session, .. } => {
-                self.sessions.close(session);
-                Ok(Outcome::Closed)
-            }
-            ReplicaCommand::Command { session, body, .. } => {
-                let command = S::COMMANDS
-                    .decode(body)
-                    .map_err(|error| StopReason::Undecodable { at: entry.id(), what: format!("{error}") })?;
-                match session {
-                    None => Ok(Outcome::Done(self.state.apply(entry.index, command))),
-                    Some(request) => self.execute_once(entry, request, command),
-                }
-            }
-        }
-    }
-
-    /// Applies a session's command unless it was applied before (thesis §6.3).
-    fn execute_once(
+    /// Ends the requests that an applied entry decides, and compares its digest.
+    pub(super) fn note_applied(
         &mut self,
-        entry: &Entry,
-        request: SessionRequest,
-        command: S::Command,
-    ) -> Result<OutcomeOf<S>, StopReason> {
-        let broken = |error: &dyn Display| StopReason::Response { at: entry.id(), what: format!("{error}") };
-        match self.sessions.claim(entry.index, request) {
-            Claim::Fresh => {
-                let response = self.state.apply(entry.index, command);
-                let bytes = S::RESPONSES.encode(&response).map_err(|error| broken(&error))?;
-                self.sessions.record(request, Bytes::from(bytes));
-                Ok(Outcome::Done(response))
-            }
-            Claim::Duplicate(bytes) => {
-                Ok(Outcome::Done(S::RESPONSES.decode(&bytes).map_err(|error| broken(&error))?))
-            }
-            Claim::Expired => Ok(Outcome::Expired),
+        applied: Applied<S::Response, S::Answer>,
+    ) -> Result<(), StopReason> {
+        let Applied { id, is_command, outcome, digest } = applied;
+        self.applied = id.index;
+        if is_command {
+            self.stamps.applied_at = self.now;
         }
+        if let Some((origin, mut outcome)) = outcome {
+            if let Outcome::Opened(session) = &mut outcome {
+                *session = session.for_clients(self.raft.identity().epoch);
+            }
+            self.answer_waiter(id, origin, outcome);
+        }
+        self.end_displaced(id);
+        digest.map_or(Ok(()), |digest| self.take_digest(digest))
     }
 
     /// Ends the request that waits for this entry. The proposer finds it by term and index. A member that forwarded the
@@ -120,12 +76,12 @@ impl<S: StateMachine> Replica<S> {
     /// Answers the queries whose index is applied, and no others. A linearizable read has two steps. The core finds the index
     /// through which the state must be applied (thesis §6.4). Then the query waits for that index here, and only here.
     pub(super) fn answer_queries(&mut self) {
-        if self.is_damaged {
+        if self.is_damaged || self.backlog.is_some() {
             return;
         }
         let visible: Index = self.applied;
         while let Some((ticket, query, basis)) = self.tickets.take_ready(visible) {
-            let answer = self.state.query(query);
+            let answer = self.state().query(query);
             self.reply(ticket, Outcome::Answer(answer, basis));
         }
     }

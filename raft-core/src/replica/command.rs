@@ -1,9 +1,11 @@
-//! The bytes inside [`Payload::Command`](crate::Payload::Command): a command and its origin.
+//! The bytes inside [`Payload::Command`](crate::Payload::Command): a command and its origin. For a state machine that keeps the
+//! time, a [stamp](split_stamp) comes first.
 
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+pub use super::time::split_stamp;
 use super::{SessionId, SessionRequest};
 use crate::types::{Boot, FeatureLevel, Member};
 

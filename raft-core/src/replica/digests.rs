@@ -140,17 +140,11 @@ impl<S: StateMachine> Replica<S> {
         self.digests.get(self.raft.identity().member, index)
     }
 
-    /// Takes the digest of the state after its last entry, if one is due, and sends it to the other members.
+    /// Takes the digest of the state after its last entry, and sends it to the other members.
     ///
     /// # Errors
     /// A majority has already sent another digest: this replica must stop.
-    pub(super) fn take_digest(&mut self, last: LogId) -> Result<(), StopReason> {
-        // No index is a multiple of 0, which turns the digests off.
-        if !last.index.0.is_multiple_of(self.config.digest_every) {
-            return Ok(());
-        }
-        let Some(state) = self.state.digest() else { return Ok(()) };
-        let ours = StateDigest { last, state, sessions: self.sessions.digest() };
+    pub(super) fn take_digest(&mut self, ours: StateDigest) -> Result<(), StopReason> {
         let own = self.raft.identity().member;
         self.digests.is_copy = self.digests.is_copy && !self.digests.is_confirmed(own);
         self.digests.store(own, self.raft.boot(), ours);

@@ -191,7 +191,7 @@ impl<S: StateMachine> Replica<S> {
         if let Err(refusal) = self.check_forwarded(request, command) {
             return Some(Decision::Refused(refusal));
         }
-        Some(match self.propose_to_core(now, command.clone()) {
+        Some(match self.check_pace().and_then(|()| self.propose_to_core(now, command.clone())) {
             Ok(id) => Decision::Accepted(id),
             Err(refused) => Decision::Refused(match refused {
                 Refused::NotLeader(_) | Refused::LeaderChanged => ForwardRefusal::NotLeader,

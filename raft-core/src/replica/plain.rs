@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Format, StateMachine};
+use super::{Format, Now, StateMachine, Time};
 use crate::snapshot::{Sink, Source, SourceError};
 use crate::types::Index;
 
@@ -58,6 +58,16 @@ pub trait PlainMachine: Clone + Serialize + DeserializeOwned + Send {
     fn apply(&mut self, command: Self::Command) -> Self::Response;
     /// Answers a query.
     fn query(&self, query: Self::Query) -> Self::Answer;
+    /// See [`StateMachine::time`].
+    fn time(&self) -> Option<Time> {
+        None
+    }
+    /// See [`StateMachine::advance`].
+    fn advance(&mut self, _now: Now) {}
+    /// See [`StateMachine::wake_at`].
+    fn wake_at(&self) -> Option<Time> {
+        None
+    }
 }
 
 /// Makes a [`StateMachine`] of a [`PlainMachine`]. A snapshot is the whole value in postcard, and the digest is a hash of the same bytes.
@@ -89,6 +99,18 @@ impl<T: PlainMachine> StateMachine for Plain<T> {
 
     fn query(&self, query: T::Query) -> T::Answer {
         self.0.query(query)
+    }
+
+    fn time(&self) -> Option<Time> {
+        self.0.time()
+    }
+
+    fn advance(&mut self, now: Now) {
+        self.0.advance(now);
+    }
+
+    fn wake_at(&self) -> Option<Time> {
+        self.0.wake_at()
     }
 
     fn freeze(&self) -> T {

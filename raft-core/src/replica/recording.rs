@@ -24,6 +24,7 @@
 //! Architecture Invariant: a recording has no keys and no secrets, because the replica has none. It does have the users' data.
 
 mod calls;
+mod detached;
 mod event;
 mod frame;
 mod image;
@@ -39,7 +40,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Boot, Member};
 
-pub use event::{Checkpoint, Event};
+pub use event::{Checkpoint, Event, Further};
 pub use part::Part;
 pub use player::{OnDisk, Player};
 pub use reader::{Ending, FormatError, Reader, Told};

@@ -4,9 +4,9 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use core::fmt;
 
-use super::command::ReplicaCommand;
+use super::command::{ReplicaCommand, split_stamp};
 use super::sessions::{Claim, Sessions};
-use super::{ReplicaConfig, RestoreJob, RestoredState, StateMachine};
+use super::{Now, ReplicaConfig, RestoreJob, RestoredState, StateMachine};
 use crate::entry::{Entry, Payload};
 use crate::journal::{Directory, Files, Journal, JournalConfig, OnDamage, ReadBytes, Recovery, perform};
 use crate::load::{LoadRequest, Loaded, Wanted};
@@ -122,6 +122,13 @@ fn apply<S: StateMachine>(content: &mut RestoredState<S>, entry: &Entry) -> Resu
         return Ok(false);
     };
     let failed = |error| ReplayError(format!("entry {}: {error}", entry.index));
+    let (stamp, bytes) = split_stamp(bytes).map_err(failed)?;
+    if let Some(now) = Now::of(state, entry.index, stamp) {
+        state.advance(now);
+    }
+    if stamp.is_some() && bytes.is_empty() {
+        return Ok(false);
+    }
     match ReplicaCommand::decode(bytes).map_err(failed)? {
         ReplicaCommand::Open { .. } => _ = sessions.open(entry.index),
         ReplicaCommand::Close { session, .. } => sessions.close(session),

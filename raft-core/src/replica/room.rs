@@ -3,12 +3,10 @@
 use bytes::Bytes;
 
 use super::command::ReplicaCommand;
-use super::{Replica, StateMachine};
+use super::snapshots::Form;
+use super::{Applier, Replica, StateMachine};
 use crate::error::Refused;
 use crate::types::{Instant, LogId};
-
-/// What a session adds to a snapshot beside its responses, at most.
-const SESSION_BYTES: u64 = 64;
 
 /// The room that a replica takes on its disk, and will take. All in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,6 +15,7 @@ pub struct DiskUse {
     /// The current snapshot. It stays on the disk until the next one is whole.
     pub snapshot: u64,
     /// A snapshot that is taken now. Without [`StateMachine::snapshot_bytes`], all commands since the current one count as new data.
+    /// For a state on disk it is 0: no room is kept for the copy that a follower may need.
     pub next_snapshot: u64,
     /// What the log can grow by before it needs another file.
     pub segment_room: u64,
@@ -27,11 +26,12 @@ impl<S: StateMachine> Replica<S> {
     #[must_use]
     pub fn disk_use(&self) -> DiskUse {
         let snapshot = self.journal.snapshot().map_or(0, |snapshot| snapshot.length);
-        let sessions = self.sessions.bytes() + SESSION_BYTES * self.sessions.count() as u64;
-        let next_snapshot = match self.state.snapshot_bytes() {
+        let bytes = self.applier.as_ref().map_or(self.glance.snapshot_bytes, Applier::snapshot_bytes);
+        let next_snapshot = match bytes {
+            _ if self.raft.uses_checkpoints() => 0,
             // The state is empty until the snapshot is read.
             Some(_) if self.applied < self.raft.snapshot_last().index => snapshot,
-            Some(state) => state.saturating_add(sessions),
+            Some(bytes) => bytes,
             None => snapshot.saturating_add(self.raft.applied_since_snapshot()),
         };
         DiskUse { snapshot, next_snapshot, segment_room: self.journal.segment_room() }
@@ -40,17 +40,17 @@ impl<S: StateMachine> Replica<S> {
     /// The disk had no room for a [`SnapshotJob`](super::SnapshotJob), and the host has removed its file. The node goes on with its
     /// log, and takes no snapshot before the host calls [`take_snapshot`](Replica::take_snapshot).
     pub fn handle_snapshot_put_off(&mut self) {
-        (self.snapshotting, self.is_snapshot_put_off) = (false, true);
+        self.put_off = self.put_off.max(self.snapshotting.take().or(Some(Form::Any)));
         self.journal.give_up_snapshot();
     }
 
-    /// Proposes an encoded [`ReplicaCommand`] to the core.
+    /// Proposes an encoded [`ReplicaCommand`] to the core; or no bytes, for a wake-up.
     pub(super) fn propose_to_core(&mut self, now: Instant, command: Bytes) -> Result<LogId, Refused> {
         let is_low = self.raft.check_disk_reserve().is_err();
-        let passes =
-            is_low && ReplicaCommand::decode(&command).is_ok_and(|command| frees_room::<S>(&command));
+        let frees_room = || ReplicaCommand::decode(&command).is_ok_and(|command| frees_room::<S>(&command));
+        let passes = is_low && (command.is_empty() || frees_room());
         self.raft.handle_disk_low(is_low && !passes);
-        let proposed = self.raft.propose(now, command);
+        let proposed = self.propose_stamped(now, command);
         self.raft.handle_disk_low(is_low);
         proposed
     }

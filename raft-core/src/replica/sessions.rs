@@ -3,7 +3,9 @@
 //! The table depends on the log alone. Its limits, and the order in which sessions expire, use indexes and never clocks. So
 //! every member discards the same session at the same entry.
 
-use alloc::collections::BTreeMap;
+mod notes;
+
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -40,6 +42,8 @@ pub struct Sessions {
     digest: u64,
     sessions_max: usize,
     bytes_max: u64,
+    /// What the store of a state on disk does not have yet.
+    changed: Option<BTreeSet<notes::Place>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +67,7 @@ impl Sessions {
             digest: 0,
             sessions_max,
             bytes_max,
+            changed: None,
         }
     }
 
@@ -100,6 +105,9 @@ impl Sessions {
             session.unanswered = request.unanswered;
             let kept = session.responses.split_off(&request.unanswered);
             for (sequence, response) in core::mem::replace(&mut session.responses, kept) {
+                self.changed
+                    .iter_mut()
+                    .for_each(|changed| _ = changed.insert((request.session, Some(sequence))));
                 self.bytes -= response_size(&response);
                 self.digest = self.digest.wrapping_sub(response_digest(request.session, sequence, &response));
             }
@@ -120,6 +128,7 @@ impl Sessions {
     /// # Panics
     /// If the request was not claimed just before.
     pub fn record(&mut self, request: SessionRequest, response: Bytes) {
+        self.note_change((request.session, Some(request.sequence)));
         let session = self.open.get_mut(&request.session).expect("its claim found the session");
         self.bytes += response_size(&response);
         self.digest = self.digest.wrapping_add(response_digest(request.session, request.sequence, &response));
@@ -170,6 +179,14 @@ impl Sessions {
     /// with the same last use, or more than the limits allow.
     pub(super) fn decode(bytes: &[u8], sessions_max: usize, bytes_max: u64) -> Option<Sessions> {
         let table: Vec<(SessionId, Session)> = super::command::decode_all(bytes).ok()?;
+        Sessions::from_table(table, sessions_max, bytes_max)
+    }
+
+    fn from_table(
+        table: impl IntoIterator<Item = (SessionId, Session)>,
+        sessions_max: usize,
+        bytes_max: u64,
+    ) -> Option<Sessions> {
         let mut sessions = Sessions::new(sessions_max, bytes_max);
         for (id, session) in table {
             sessions.digest = sessions.digest.wrapping_add(session.digest(id));
@@ -189,6 +206,13 @@ impl Sessions {
         let last = self.by_use.last_key_value();
         assert!(last.is_none_or(|(last, _)| *last < index), "entries are applied in order");
         self.by_use.insert(index, session);
+        self.note_change((session, None));
+    }
+
+    fn note_change(&mut self, place: notes::Place) {
+        if let Some(changed) = &mut self.changed {
+            changed.insert(place);
+        }
     }
 
     fn expire_oldest(&mut self) {
@@ -201,7 +225,9 @@ impl Sessions {
         let Some(session) = self.open.remove(&id) else { return };
         self.by_use.remove(&session.last_use);
         self.digest = self.digest.wrapping_sub(session.digest(id));
+        self.note_change((id, None));
         for (sequence, response) in &session.responses {
+            self.note_change((id, Some(*sequence)));
             self.bytes -= response_size(response);
             self.digest = self.digest.wrapping_sub(response_digest(id, *sequence, response));
         }

@@ -1,27 +1,25 @@
-//! Snapshots of the replica: when it takes one, what the content is, and how it restores its state from one.
-//!
-//! ```text
-//! content = length of the session table (8 bytes, little-endian), session table, the state machine's own bytes
-//! ```
+//! Snapshots of the replica: when it takes one, and how it restores its state from one.
 
+mod jobs;
+
+use alloc::boxed::Box;
 use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec;
-use core::fmt;
+use alloc::string::ToString;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::jobs::{LoadJob, LoadOutcome, RestoreJob, RestoredState, SnapshotJob};
+pub(super) use self::jobs::{read_content, read_sessions, write_content};
+use super::applier::Rules;
 use super::sessions::Sessions;
 use super::{ActionOf, Outcome, Replica, ReplicaAction, StateMachine, StopReason};
 use crate::error::Refused;
-use crate::journal::{
-    DiskOp, LoadPlan, ReadBytes, RestorePlan, SnapshotPlan, SnapshotWriteError, WrittenSnapshot,
-};
-use crate::load::{LoadRequest, Loaded};
+use crate::journal::WrittenSnapshot;
 use crate::membership::Configuration;
+use crate::message::StateDigest;
 use crate::raft::Advice;
-use crate::snapshot::{Sink, Source, SourceError};
-use crate::types::{Instant, LogId};
+use crate::snapshot::SourceError;
+use crate::types::{Index, Instant, LogId};
 
 /// A snapshot that was refused for its length. The next one would be too, until enough entries have changed the state.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -31,146 +29,22 @@ pub(super) struct TooLong {
     again_at: u64,
 }
 
-/// A snapshot to write, on any thread. Pass the result to `handle_snapshot_written`.
-#[derive(Clone)]
-pub struct SnapshotJob<I> {
-    plan: SnapshotPlan,
-    last: LogId,
-    configuration: Configuration,
-    sessions: Sessions,
-    image: I,
-    write: fn(&I, &mut dyn Sink),
+/// A form of snapshots. A later one includes the earlier one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Form {
+    /// The copy of a state on disk, for a follower. The log is cut without it.
+    Copy,
+    /// A snapshot of a state in memory, or a checkpoint.
+    Any,
 }
 
-impl<I> fmt::Debug for SnapshotJob<I> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "snapshot of {}", self.last)
-    }
-}
-
-impl<I> SnapshotJob<I> {
-    /// The last entry that it covers.
-    #[must_use]
-    pub fn last(&self) -> LogId {
-        self.last
-    }
-
-    /// Writes and syncs the file. `perform` does one operation on the data directory, as for a batch. Nothing else writes to
-    /// this file, so the operations may run in parallel with the batches.
-    ///
-    /// # Errors
-    /// `perform` failed: call `handle_disk_failed`, or `handle_snapshot_put_off` if there was only no room. Or the state machine wrote different bytes the second time: call
-    /// `handle_snapshot_failed`.
-    pub fn write<E>(
-        &self,
-        perform: &mut dyn FnMut(DiskOp) -> Result<(), E>,
-    ) -> Result<WrittenSnapshot, SnapshotWriteError<E>> {
-        let content = |out: &mut dyn Sink| {
-            write_content(&self.sessions, &|out| (self.write)(&self.image, out), out);
-        };
-        self.plan.write(self.last, &self.configuration, &content, perform)
-    }
-}
-
-/// Writes the content of a snapshot.
-pub(super) fn write_content(sessions: &Sessions, state: &dyn Fn(&mut dyn Sink), out: &mut dyn Sink) {
-    let sessions = sessions.encode();
-    out.write(&(sessions.len() as u64).to_le_bytes());
-    out.write(&sessions);
-    state(out);
-}
-
-/// Reads the content of a snapshot with so many bytes.
-pub(super) fn read_content<S: StateMachine>(
-    source: &mut dyn Source,
-    bytes: u64,
-    (sessions_max, session_bytes_max): (usize, u64),
-) -> Result<RestoredState<S>, SourceError> {
-    let mut length = [0; 8];
-    read_exactly(source, &mut length)?;
-    let length = u64::from_le_bytes(length);
-    if length > bytes {
-        return Err(SourceError { what: format!("a session table of {length} bytes") });
-    }
-    let mut table = vec![0; length as usize];
-    read_exactly(source, &mut table)?;
-    let sessions = Sessions::decode(&table, sessions_max, session_bytes_max)
-        .ok_or_else(|| SourceError { what: String::from("the session table can't be read") })?;
-    Ok(RestoredState { state: S::restore(source)?, sessions })
-}
-
-/// A snapshot to read into a state machine, on any thread. Pass the result to `handle_restored`.
+/// A snapshot that is to be taken of the present state.
 #[derive(Clone, Debug)]
-pub struct RestoreJob {
-    pub(super) plan: RestorePlan,
+pub(super) struct DueSnapshot {
     pub(super) last: LogId,
-    pub(super) sessions_max: usize,
-    pub(super) session_bytes_max: u64,
-}
-
-/// The state and the sessions that a snapshot contains.
-#[derive(Clone, Debug)]
-pub struct RestoredState<S> {
-    pub(super) state: S,
-    pub(super) sessions: Sessions,
-}
-
-impl RestoreJob {
-    /// Reads the snapshot. `read` returns the requested number of bytes of a file in the data directory, from an offset on.
-    ///
-    /// # Errors
-    /// The file can't be read, differs from the file that was written, or is refused by the state machine's `restore`.
-    pub fn read<S: StateMachine>(&self, read: &mut ReadBytes<'_>) -> Result<RestoredState<S>, SourceError> {
-        let mut source = self.plan.open(read);
-        let limits = (self.sessions_max, self.session_bytes_max);
-        let restored = read_content(&mut source, self.plan.snapshot().length, limits)?;
-        source.finish()?;
-        Ok(restored)
-    }
-}
-
-fn read_exactly(source: &mut dyn Source, buffer: &mut [u8]) -> Result<(), SourceError> {
-    if source.read(buffer)? == buffer.len() {
-        Ok(())
-    } else {
-        Err(SourceError { what: String::from("it ends too early") })
-    }
-}
-
-/// A part of the log or of a snapshot to read back, on any thread. Pass the result to `handle_loaded`.
-#[derive(Clone, Debug)]
-pub struct LoadJob {
-    pub(super) request: LoadRequest,
-    pub(super) plan: LoadPlan,
-}
-
-/// The result of a [`LoadJob`].
-#[derive(Clone, Debug)]
-pub struct LoadOutcome {
-    pub(super) request: LoadRequest,
-    pub(super) loaded: Loaded,
-}
-
-impl LoadJob {
-    /// What is to be read.
-    #[must_use]
-    pub fn request(&self) -> &LoadRequest {
-        &self.request
-    }
-
-    /// Reads the data. `read` returns the requested number of bytes of a file in the data directory, from an offset on.
-    #[must_use]
-    pub fn run(&self, read: &mut ReadBytes<'_>) -> LoadOutcome {
-        LoadOutcome { request: self.request.clone(), loaded: self.plan.run(read) }
-    }
-}
-
-impl LoadOutcome {
-    /// The data, or the reason why there is none.
-    #[must_use]
-    pub fn loaded(&self) -> &Loaded {
-        &self.loaded
-    }
+    configuration: Configuration,
+    /// It is no checkpoint.
+    pub(super) is_whole: bool,
 }
 
 impl<S: StateMachine> Replica<S> {
@@ -178,7 +52,7 @@ impl<S: StateMachine> Replica<S> {
     /// new to cover, no snapshot is being written or restored, and no follower is receiving the current one.
     pub fn take_snapshot(&mut self) {
         self.snapshot_wanted = true;
-        self.is_snapshot_put_off = false;
+        self.put_off = None;
     }
 
     /// The state of this node's state machine is damaged, and its disk is whole: requests a snapshot of the leader, which replaces the
@@ -193,6 +67,7 @@ impl<S: StateMachine> Replica<S> {
         self.raft.request_snapshot(now)?;
         self.forget_own_digests();
         self.is_damaged = true;
+        self.drop_backlog_if_damaged();
         Ok(())
     }
 
@@ -219,20 +94,20 @@ impl<S: StateMachine> Replica<S> {
         self.refused.filter(|refused| refused.bytes > self.config.raft.snapshot_bytes_max)
     }
 
-    /// The next snapshot to take: one is due or requested, and nothing prevents it.
+    /// The next snapshot of a state that is in this replica.
     pub(super) fn poll_snapshot(&mut self) -> Option<ActionOf<S>> {
-        let grown = self.raft.applied_since_snapshot() >= self.config.snapshot_after_bytes
-            || self.raft.term_count() > self.config.snapshot_after_terms;
-        // A snapshot that covers less than the follower has applied is of no use to it.
-        let is_requested = self.raft.requested_snapshot().is_some_and(|least| self.applied >= least);
-        let is_futile =
-            self.too_long().is_some_and(|refused| self.raft.applied_since_snapshot() < refused.again_at);
-        let is_wanted = self.snapshot_wanted || ((grown || is_requested) && !is_futile);
-        let is_new = self.applied > self.raft.snapshot_last().index;
-        if !is_wanted
-            || !is_new
-            || self.snapshotting
-            || self.is_snapshot_put_off
+        if self.backlog.is_some() {
+            return None;
+        }
+        let due = self.take_due_snapshot()?;
+        let content = (self.sessions().clone(), self.state().freeze());
+        Some(self.snapshot_action(due, Some(content)))
+    }
+
+    /// The next snapshot to take: one is due or requested, and nothing prevents it.
+    pub(super) fn take_due_snapshot(&mut self) -> Option<DueSnapshot> {
+        let form = self.wanted_snapshot()?;
+        if self.snapshotting.is_some()
             || self.is_damaged
             || self.restoring.is_some()
             || self.raft.is_snapshot_pinned()
@@ -243,20 +118,61 @@ impl<S: StateMachine> Replica<S> {
         let configuration =
             self.raft.configuration_at(self.applied).filter(|then| then.fits_snapshot())?.clone();
         self.snapshot_wanted = false;
-        self.snapshotting = true;
-        Some(ReplicaAction::TakeSnapshot(SnapshotJob {
-            plan: self.journal.plan_snapshot(),
+        self.snapshotting = Some(form);
+        Some(DueSnapshot {
             last,
             configuration,
-            sessions: self.sessions.clone(),
-            image: self.state.freeze(),
-            write: S::write,
-        }))
+            is_whole: form == Form::Copy || !self.raft.uses_checkpoints(),
+        })
+    }
+
+    fn wanted_snapshot(&self) -> Option<Form> {
+        if self.put_off == Some(Form::Any) {
+            return None;
+        }
+        let waiting = self.backlog.as_ref().map_or(0, |backlog| backlog.bytes);
+        let grown = self.raft.applied_since_snapshot().saturating_sub(waiting)
+            >= self.config.snapshot_after_bytes
+            || self.raft.term_count() > self.config.snapshot_after_terms;
+        // A snapshot that covers less than the follower has applied is of no use to it.
+        let is_requested = self.raft.requested_snapshot().is_some_and(|least| self.applied >= least);
+        let is_futile =
+            self.too_long().is_some_and(|refused| self.raft.applied_since_snapshot() < refused.again_at);
+        let current = self.raft.snapshot_last().index;
+        let is_new = self.applied > current;
+        if !self.raft.uses_checkpoints() {
+            let is_wanted = self.snapshot_wanted || ((grown || is_requested) && !is_futile);
+            return (is_wanted && is_new).then_some(Form::Any);
+        }
+        if self.applied < current.max(self.resumes_at.index) {
+            return None;
+        }
+        if is_requested && !is_futile && self.put_off.is_none() {
+            return Some(Form::Copy);
+        }
+        let has_copy = current > Index(0) && !self.raft.has_checkpoint();
+        let is_wanted = has_copy || (is_new && (self.snapshot_wanted || grown));
+        (is_wanted && !self.raft.is_snapshot_awaited()).then_some(Form::Any)
+    }
+
+    /// A detached applier has frozen the state, or synced it.
+    pub(super) fn take_frozen(&mut self, due: DueSnapshot, content: Option<(Sessions, S::Image)>) {
+        if self.is_damaged {
+            self.snapshotting = None;
+        } else {
+            let action = self.snapshot_action(due, content);
+            self.out.push_back(action);
+        }
+    }
+
+    fn snapshot_action(&mut self, due: DueSnapshot, content: Option<(Sessions, S::Image)>) -> ActionOf<S> {
+        let (DueSnapshot { last, configuration, .. }, plan) = (due, self.journal.plan_snapshot());
+        ReplicaAction::TakeSnapshot(SnapshotJob { plan, last, configuration, content, write: S::try_write })
     }
 
     /// The snapshot is complete and synced, its directory too.
     pub fn handle_snapshot_written(&mut self, now: Instant, written: &WrittenSnapshot) {
-        self.snapshotting = false;
+        self.snapshotting = None;
         if self.stopped.is_some() {
             return;
         }
@@ -278,7 +194,7 @@ impl<S: StateMachine> Replica<S> {
     /// for the same image. The node stops, because no member could check such a snapshot.
     pub fn handle_snapshot_failed(&mut self, now: Instant, what: &str) {
         self.advance(now);
-        self.snapshotting = false;
+        self.snapshotting = None;
         self.stop(StopReason::Snapshot { what: what.to_string() });
     }
 
@@ -289,7 +205,10 @@ impl<S: StateMachine> Replica<S> {
         self.restoring = Some(last);
         let (sessions_max, session_bytes_max) = (self.config.sessions_max, self.config.session_bytes_max);
         let job = RestoreJob { plan, last, sessions_max, session_bytes_max };
-        self.out.push_back(ReplicaAction::RestoreSnapshot(job));
+        match &mut self.backlog {
+            Some(backlog) => backlog.restore = Some(Box::new(job)),
+            None => self.out.push_back(ReplicaAction::RestoreSnapshot(job)),
+        }
     }
 
     /// Takes the state that a [`RestoreJob`] read, or its error. After an error the node stops, and a restart finds the damage.
@@ -312,30 +231,48 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         self.advance(now);
-        // A newer snapshot has replaced this one, and may have removed its file. The newer one has its own job, now or soon.
-        if self.restoring != Some(last) || self.raft.snapshot_last() > last {
+        if self.is_overtaken(last) {
             return;
         }
-        let restored = match result {
-            Ok(restored) => restored,
-            Err(error) => return self.stop(StopReason::Snapshot { what: error.what }),
+        let rules = Rules::of(&self.config);
+        let result = result.map(|content| self.applier_mut().replace(last, content));
+        let digest = result.map(|()| self.applier_mut().digest(rules).ok().flatten());
+        self.glance = self.applier().glance();
+        match self.take_installed(last, digest) {
+            Ok(()) => self.answer_queries(),
+            Err(reason) => self.stop(reason),
+        }
+    }
+
+    /// Whether a newer snapshot has replaced this one, and may have removed its file. The newer one has its own job, now or soon.
+    fn is_overtaken(&self, last: LogId) -> bool {
+        self.restoring != Some(last) || self.raft.snapshot_last() > last
+    }
+
+    /// A snapshot has replaced the state, which may have a digest; or it could not be read.
+    pub(super) fn take_installed(
+        &mut self,
+        last: LogId,
+        result: Result<Option<StateDigest>, SourceError>,
+    ) -> Result<(), StopReason> {
+        let digest = match result {
+            Ok(digest) => digest,
+            Err(_) if self.is_overtaken(last) => return Ok(()),
+            Err(error) => return Err(StopReason::Snapshot { what: error.what }),
         };
         self.digests.note_restored(last.index, self.is_damaged);
-        (self.restoring, self.refused) = (None, None);
-        self.is_damaged = false;
-        self.state = restored.state;
-        self.sessions = restored.sessions;
+        self.restoring.take_if(|restoring| *restoring == last);
+        (self.refused, self.misfit, self.is_damaged) = (None, None, false);
+        (self.resumes_at, self.stamps.applied_at) = (LogId::default(), self.now);
         self.applied = last.index;
         self.unseen_through = self.applied;
         for ticket in self.tickets.accepted_through(self.applied) {
             self.end(ticket, Outcome::Unknown);
         }
         self.forget_own_digests();
-        if let Err(reason) = self.take_digest(last) {
-            return self.stop(reason);
-        }
+        digest.map_or(Ok(()), |digest| self.take_digest(digest))?;
         self.raft.handle_applied(self.applied);
-        self.answer_queries();
+        Ok(())
     }
 
     /// Takes the result of a [`LoadJob`]. Damage stops the node; a restart repairs it with the help of its peers.

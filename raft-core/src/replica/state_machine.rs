@@ -4,10 +4,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::format::Format;
+use super::store::{Store, StoreError};
+use super::time::{Now, Time};
 use crate::snapshot::{Sink, Source, SourceError};
 use crate::types::Index;
 
-/// The state machine that the user replicates. It must be deterministic and must not do I/O.
+/// The state machine that the user replicates. Its state is in memory. It must be deterministic and must not do I/O.
+/// For a state on disk, see [`DiskMachine`](super::store::DiskMachine).
 pub trait StateMachine {
     /// A command, which changes the state.
     type Command: Serialize + DeserializeOwned + Clone;
@@ -57,5 +60,36 @@ pub trait StateMachine {
     /// next snapshot by it, and takes one when the state has shrunk: see [`Replica::disk_use`](super::Replica::disk_use).
     fn snapshot_bytes(&self) -> Option<u64> {
         None
+    }
+    /// For a state machine that needs the time: the time of the last [`advance`](StateMachine::advance), at first the default. Keep it
+    /// in the state and its snapshots. While this is none, `advance` is not called, and entries have no stamps.
+    ///
+    /// The time is replicated, and never goes back. Between two commands it grows by at most what the clocks of the leaders count
+    /// between their arrivals. So a lease never ends early unless a leader's clock runs fast or jumps ahead. It ends late if time
+    /// is lost, in restarts and in elections.
+    fn time(&self) -> Option<Time> {
+        None
+    }
+    /// Takes the index and the time of an entry, before its command is applied; and at a wake-up, which has no command. Let
+    /// expire what is due.
+    fn advance(&mut self, _now: Now) {}
+    /// When [`advance`](StateMachine::advance) must be called, even if no client writes. It comes up to a heartbeat interval and a
+    /// commit late.
+    fn wake_at(&self) -> Option<Time> {
+        None
+    }
+    /// The store of [`OnDisk`](super::store::OnDisk). If there is one, replicas call its methods.
+    #[doc(hidden)]
+    fn store(&mut self) -> Option<&mut dyn Store<Self>>
+    where
+        Self: Sized,
+    {
+        None
+    }
+    /// Replicas call this in the place of `write`, since a store can fail.
+    #[doc(hidden)]
+    fn try_write(image: &Self::Image, out: &mut dyn Sink) -> Result<(), StoreError> {
+        Self::write(image, out);
+        Ok(())
     }
 }

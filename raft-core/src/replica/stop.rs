@@ -39,7 +39,7 @@ pub enum StopReason {
         /// The entry of the leader.
         theirs: LogId,
     },
-    /// A snapshot can't be written or read. The disk is at fault, or the state machine's `write` or `restore`.
+    /// A snapshot can't be written or read, or a state on disk can't be used. The disk is at fault, or the state machine.
     Snapshot {
         /// What is wrong.
         what: String,
@@ -109,7 +109,10 @@ impl fmt::Display for StopReason {
                 )
             }
             StopReason::Snapshot { what } => {
-                write!(f, "a snapshot can't be used ({what}); check the state machine, then restart the node")
+                write!(
+                    f,
+                    "the state or its snapshot can't be used ({what}); check the state machine and its disk, then restart the node"
+                )
             }
             StopReason::Undecodable { at, what } => {
                 write!(f, "the command of the entry {at} can't be read ({what}); start a version that can")

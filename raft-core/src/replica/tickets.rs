@@ -363,6 +363,27 @@ impl<Q> Tickets<Q> {
         }
     }
 
+    /// Copies of the first queries whose index is at most `applied`. They stay open, and their timers run on.
+    pub(super) fn copy_ready(&self, applied: Index, most: usize) -> Vec<(Index, Ticket, Q)>
+    where
+        Q: Clone,
+    {
+        let ready = self.ready.iter().take_while(|(index, _)| *index <= applied).take(most);
+        let copy = |(index, ticket): &(Index, Ticket)| match self.open.get(ticket)? {
+            Waiting::Ready { query, .. } => Some((*index, *ticket, query.clone())),
+            Waiting::Logged(_) | Waiting::Forwarded(_) | Waiting::Reading { .. } => None,
+        };
+        ready.filter_map(copy).collect()
+    }
+
+    /// What a query rests on, if it still waits for its answer.
+    pub(super) fn basis_of(&self, ticket: Ticket) -> Option<ReadBasis> {
+        match self.open.get(&ticket)? {
+            Waiting::Ready { basis, .. } => Some(*basis),
+            Waiting::Logged(_) | Waiting::Forwarded(_) | Waiting::Reading { .. } => None,
+        }
+    }
+
     /// The moment of the next timer.
     pub(super) fn next_timer(&self) -> Option<Instant> {
         self.timers.first().map(|(at, _)| *at)

@@ -221,6 +221,10 @@ impl DataReader {
         DataReader { path, hidden, activity: Activity::new("raft-reads") }
     }
 
+    pub(crate) fn for_another_thread(&self, name: &'static str) -> DataReader {
+        DataReader { activity: Activity::new(name), ..self.clone() }
+    }
+
     /// Shows the operations of the reading thread.
     pub(crate) fn activity(&self) -> Activity {
         self.activity.clone()

@@ -1,20 +1,19 @@
-//! Disk threads beside the journal: one writes the node's own snapshots, one writes received snapshots, and one reads snapshots
-//! and evicted entries.
+//! Disk threads beside the journal: one writes the node's own snapshots, one writes received snapshots, and one reads evicted
+//! entries and pieces of snapshots.
 
 use std::io;
 use std::sync::mpsc;
 use std::thread;
 
 use raft_core::journal::{DiskOp, ReceiveJob, SnapshotWriteError, WrittenSnapshot};
-use raft_core::replica::{LoadJob, LoadOutcome, RestoreJob, RestoredState, SnapshotJob, StateMachine};
-use raft_core::snapshot::SourceError;
+use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob, StateMachine};
 use tokio::sync::mpsc as answers;
 
 use super::files::{DataFiles, DataReader};
 use super::{Activity, describe, perform_one};
 
 /// The result of a job.
-pub(crate) enum JobDone<S: StateMachine> {
+pub(crate) enum JobDone {
     /// A snapshot is complete and synced.
     Written(WrittenSnapshot),
     /// The disk has no room for a snapshot of so many bytes. It has left no file.
@@ -28,8 +27,6 @@ pub(crate) enum JobDone<S: StateMachine> {
     /// There is no room for a received snapshot. Contains the failed operation as text, and how many operations succeeded before
     /// it.
     NoRoom(String, usize),
-    /// A snapshot was read, or reading it failed.
-    Restored(Box<RestoreJob>, Result<Box<RestoredState<S>>, SourceError>),
     /// Evicted entries or a piece of a snapshot were read.
     Loaded(LoadOutcome),
     /// A thread panicked, most likely in the state machine.
@@ -37,9 +34,9 @@ pub(crate) enum JobDone<S: StateMachine> {
 }
 
 /// Reports a thread that panics. Without this the event loop would not notice, since the other threads keep the channel open.
-struct Alarm<S: StateMachine>(answers::UnboundedSender<JobDone<S>>);
+struct Alarm(answers::UnboundedSender<JobDone>);
 
-impl<S: StateMachine> Drop for Alarm<S> {
+impl Drop for Alarm {
     fn drop(&mut self) {
         if thread::panicking() {
             // This fails only after the node has stopped.
@@ -48,18 +45,12 @@ impl<S: StateMachine> Drop for Alarm<S> {
     }
 }
 
-/// A job of the reading thread.
-enum Read {
-    Restore(Box<RestoreJob>),
-    Load(Box<LoadJob>),
-}
-
 /// The event loop's end of these threads. The replica limits how many jobs are open.
 pub(crate) struct Jobs<S: StateMachine> {
     snapshots: mpsc::Sender<SnapshotJob<S::Image>>,
     incoming: mpsc::Sender<ReceiveJob>,
-    reads: mpsc::Sender<Read>,
-    done: answers::UnboundedReceiver<JobDone<S>>,
+    reads: mpsc::Sender<LoadJob>,
+    done: answers::UnboundedReceiver<JobDone>,
     activities: [Activity; 3],
 }
 
@@ -94,7 +85,7 @@ where
         thread::Builder::new().name(String::from("raft-incoming")).spawn(move || {
             let _alarm = Alarm(received.clone());
             while let Ok(job) = to_receive.recv() {
-                let done = receive::<S>(&mut incoming_files, &job);
+                let done = receive(&mut incoming_files, &job);
                 incoming_files.close_synced();
                 if received.send(done).is_err() {
                     break;
@@ -106,7 +97,7 @@ where
         thread::Builder::new().name(String::from("raft-reads")).spawn(move || {
             let _alarm = Alarm(outbox.clone());
             while let Ok(job) = to_read.recv() {
-                if outbox.send(read(&reader, job)).is_err() {
+                if outbox.send(load(&reader, &job)).is_err() {
                     return;
                 }
             }
@@ -121,7 +112,7 @@ impl<S: StateMachine> Jobs<S> {
         self.activities.clone()
     }
 
-    /// Writes a snapshot. This method and the next three do nothing if the thread has ended, since the node is stopping then.
+    /// Writes a snapshot. This method and the next two do nothing if the thread has ended, since the node is stopping then.
     pub(crate) fn write(&self, job: SnapshotJob<S::Image>) {
         let _ = self.snapshots.send(job);
     }
@@ -131,23 +122,18 @@ impl<S: StateMachine> Jobs<S> {
         let _ = self.incoming.send(job);
     }
 
-    /// Reads a snapshot into a new state.
-    pub(crate) fn restore(&self, job: RestoreJob) {
-        let _ = self.reads.send(Read::Restore(Box::new(job)));
-    }
-
     /// Reads evicted entries or a piece of a snapshot.
     pub(crate) fn load(&self, job: LoadJob) {
-        let _ = self.reads.send(Read::Load(Box::new(job)));
+        let _ = self.reads.send(job);
     }
 
     /// Waits for the next result. None after all threads have ended. Cancel safe.
-    pub(crate) async fn next(&mut self) -> Option<JobDone<S>> {
+    pub(crate) async fn next(&mut self) -> Option<JobDone> {
         self.done.recv().await
     }
 
     /// The next result, if there is one.
-    pub(crate) fn try_next(&mut self) -> Option<JobDone<S>> {
+    pub(crate) fn try_next(&mut self) -> Option<JobDone> {
         self.done.try_recv().ok()
     }
 
@@ -165,11 +151,7 @@ enum Unwritten {
     Failed(String),
 }
 
-fn write<S: StateMachine>(
-    files: &mut DataFiles,
-    job: &SnapshotJob<S::Image>,
-    spare_bytes: u64,
-) -> JobDone<S> {
+fn write<S: StateMachine>(files: &mut DataFiles, job: &SnapshotJob<S::Image>, spare_bytes: u64) -> JobDone {
     let (mut name, mut length) = (String::new(), 0);
     let written = job.write(&mut |op| {
         if let DiskOp::Create { file, bytes } = &op {
@@ -197,7 +179,7 @@ fn write<S: StateMachine>(
     }
 }
 
-fn receive<S: StateMachine>(files: &mut DataFiles, job: &ReceiveJob) -> JobDone<S> {
+fn receive(files: &mut DataFiles, job: &ReceiveJob) -> JobDone {
     for (performed, op) in job.ops.iter().enumerate() {
         match files.perform_if_room(op) {
             Ok(true) => {}
@@ -208,13 +190,6 @@ fn receive<S: StateMachine>(files: &mut DataFiles, job: &ReceiveJob) -> JobDone<
     JobDone::Received
 }
 
-fn read<S: StateMachine>(reader: &DataReader, job: Read) -> JobDone<S> {
-    let mut bytes = |file: &str, offset, count| reader.bytes(file, offset, count);
-    match job {
-        Read::Restore(job) => {
-            let restored = job.read(&mut bytes).map(Box::new);
-            JobDone::Restored(job, restored)
-        }
-        Read::Load(job) => JobDone::Loaded(job.run(&mut bytes)),
-    }
+fn load(reader: &DataReader, job: &LoadJob) -> JobDone {
+    JobDone::Loaded(job.run(&mut |file: &str, offset, count| reader.bytes(file, offset, count)))
 }

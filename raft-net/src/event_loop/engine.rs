@@ -1,6 +1,7 @@
 //! The part of the event loop that never waits: events go in, replies and datagrams come out.
 
 mod amendments;
+mod applying;
 mod members;
 mod publishing;
 mod room;
@@ -308,13 +309,6 @@ impl<S: StateMachine> Engine<S> {
                 let ticket = self.replica.query(now, query);
                 self.waiters.insert(ticket, Waiter::Query(reply));
             }
-            // The receivers of these answers may be dropped.
-            Request::QueryStale { query, reply } => drop(reply.send(Ok(self.replica.state().query(query)))),
-            Request::Inspect { query, reply } => {
-                let answer = self.replica.state().query(query);
-                self.publish(now);
-                let _ = reply.send((answer, self.status.borrow().clone()));
-            }
             Request::ChangeMembership { edit, reply } => {
                 self.begin_change(now, edit(self.replica.raft().configuration()), Asker::Handle(reply));
             }
@@ -344,7 +338,8 @@ impl<S: StateMachine> Engine<S> {
                 let entries = self.replica.raft().entries(from.max(Index(1)));
                 drop(reply.send(entries.take(limit.min(LOG_LINES_MAX)).map(LogLine::of).collect()));
             }
-            Request::Shutdown => {}
+            // The event loop handles these.
+            Request::Stale(_) | Request::Shutdown => {}
         }
     }
 
@@ -374,7 +369,7 @@ impl<S: StateMachine> Engine<S> {
     }
 
     /// Handles the end of a job of the snapshot and read threads.
-    pub(super) fn handle_job(&mut self, done: JobDone<S>) {
+    pub(super) fn handle_job(&mut self, done: JobDone) {
         self.is_published = false;
         let now = self.clock.now();
         match done {
@@ -394,9 +389,6 @@ impl<S: StateMachine> Engine<S> {
                 self.replica.handle_no_room(now, performed);
             }
             JobDone::Unwritable(what) => self.replica.handle_snapshot_failed(now, &what),
-            JobDone::Restored(job, restored) => {
-                self.replica.handle_restored(now, &job, restored.map(|restored| *restored));
-            }
             JobDone::Loaded(outcome) => self.replica.handle_loaded(now, outcome),
             JobDone::Died => {
                 self.stopped.get_or_insert(StopReason::Broken);
@@ -460,7 +452,9 @@ impl<S: StateMachine> Engine<S> {
                     jobs.write(job);
                 }
                 ReplicaAction::Receive(job) => jobs.receive(job),
-                ReplicaAction::RestoreSnapshot(job) => jobs.restore(job),
+                ReplicaAction::RestoreSnapshot(_) => {
+                    unreachable!("the applier of a detached replica restores")
+                }
                 ReplicaAction::Load(job) => jobs.load(job),
                 ReplicaAction::Reply(ticket, outcome) => self.reply(ticket, outcome),
                 ReplicaAction::ChangeEnded(id, outcome) => self.end_change(id, outcome),

@@ -6,12 +6,13 @@ use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest, StateMac
 use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Refused, Target};
 use tokio::sync::{mpsc, oneshot};
 
+use super::applying::Stale;
 use crate::directory::FoundingRecord;
 use crate::error::{ChangeError, ProposeError, QueryError};
 use crate::members::{Amendment, Progress};
 use crate::node::FeatureLevels;
 use crate::secure::Connection;
-use crate::status::{LogLine, NodeStatus};
+use crate::status::LogLine;
 
 /// The channel for an answer. Its receiver may be dropped by then, which is not an error.
 type Reply<T> = oneshot::Sender<T>;
@@ -37,14 +38,7 @@ pub(crate) enum Request<S: StateMachine> {
         query: S::Query,
         reply: Reply<Result<S::Answer, QueryError>>,
     },
-    QueryStale {
-        query: S::Query,
-        reply: Reply<Result<S::Answer, QueryError>>,
-    },
-    Inspect {
-        query: S::Query,
-        reply: Reply<(S::Answer, NodeStatus)>,
-    },
+    Stale(Stale<S>),
     ChangeMembership {
         edit: Edit,
         reply: Reply<Result<ChangeOutcome, ChangeError>>,
@@ -112,7 +106,7 @@ impl<S: StateMachine> Request<S> {
             Request::Propose { reply, .. } => drop(reply.send(Err(ProposeError::Stopped))),
             Request::Open { reply } => drop(reply.send(Err(ProposeError::Stopped))),
             Request::Close { reply, .. } => drop(reply.send(Err(ProposeError::Stopped))),
-            Request::Query { reply, .. } | Request::QueryStale { reply, .. } => {
+            Request::Query { reply, .. } => {
                 drop(reply.send(Err(QueryError::Stopped)));
             }
             Request::ChangeMembership { reply, .. } | Request::ChangeFeatureLevel { reply, .. } => {
@@ -126,7 +120,7 @@ impl<S: StateMachine> Request<S> {
             | Request::Advice { .. }
             | Request::Ignore { .. }
             | Request::SetAddress { .. }
-            | Request::Inspect { .. }
+            | Request::Stale(_)
             | Request::Publish { .. }
             | Request::Connections { .. }
             | Request::Dropped { .. }

@@ -1,7 +1,7 @@
 //! The state machine of a recorded node, with a note of each command that it applies.
 
 use raft_core::Index;
-use raft_core::replica::{Format, StateMachine};
+use raft_core::replica::{Format, Now, StateMachine, Time};
 use raft_core::snapshot::{Sink, Source, SourceError};
 
 /// Wraps a state machine. It has no queries, because a recording has none.
@@ -44,6 +44,18 @@ impl<S: StateMachine> StateMachine for Watched<S> {
 
     fn restore(input: &mut dyn Source) -> Result<Watched<S>, SourceError> {
         Ok(Watched { inner: S::restore(input)?, applied: Vec::new() })
+    }
+
+    fn time(&self) -> Option<Time> {
+        self.inner.time()
+    }
+
+    fn advance(&mut self, now: Now) {
+        self.inner.advance(now);
+    }
+
+    fn wake_at(&self) -> Option<Time> {
+        self.inner.wake_at()
     }
 
     fn digest(&self) -> Option<u64> {

@@ -141,7 +141,8 @@ impl SnapshotSource<'_> {
         self.digest.update(&self.buffer);
         self.taken = 0;
         self.next += length;
-        Ok(())
+        // A reader that acts on the last bytes has the whole content checked.
+        if self.next == self.plan.snapshot.length { self.check() } else { Ok(()) }
     }
 
     /// Reads the rest, and checks the whole content against the digest.
@@ -152,6 +153,10 @@ impl SnapshotSource<'_> {
         while self.next < self.plan.snapshot.length {
             self.fill()?;
         }
+        self.check()
+    }
+
+    fn check(&self) -> Result<(), SourceError> {
         if self.digest.digest() == self.plan.snapshot.digest {
             return Ok(());
         }

@@ -28,7 +28,8 @@ pub enum Event<'a> {
     BatchDone,
     /// `handle_receive_done`
     ReceiveDone,
-    /// `handle_no_room`, after so many operations. With `u64::MAX`: `handle_snapshot_put_off`.
+    /// `handle_no_room`, after so many operations. With `u64::MAX`: `handle_snapshot_put_off`. The numbers below that
+    /// stand for [further](Event::further) calls.
     NoRoom(u64),
     /// `handle_disk_failed`
     DiskFailed,
@@ -83,6 +84,44 @@ pub enum Event<'a> {
     },
     /// No call: the state after the last poll.
     Checkpoint(Checkpoint),
+}
+
+/// The calls of a [detached](crate::replica::Replica::detached) replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Further {
+    /// `poll_work`, which gave a work.
+    Work,
+    /// `handle_worked`, with how often the host let the work go on. For a work that reads a snapshot, there is [`Event::Restored`].
+    Worked(u32),
+    /// `handle_applier_failed`
+    ApplierFailed,
+}
+
+/// Further calls are [`Event::NoRoom`] with this number and above.
+const FURTHER: u64 = 1 << 63;
+
+impl Event<'_> {
+    /// The call that this event stands for, if it has no variant of its own.
+    #[must_use]
+    pub fn further(&self) -> Option<Further> {
+        let Event::NoRoom(number) = self else { return None };
+        match number.checked_sub(FURTHER)? {
+            0 => Some(Further::Work),
+            1 => Some(Further::ApplierFailed),
+            steps => u32::try_from(steps - 2).ok().map(Further::Worked),
+        }
+    }
+}
+
+impl From<Further> for Event<'_> {
+    fn from(further: Further) -> Self {
+        Event::NoRoom(match further {
+            Further::Work => FURTHER,
+            Further::ApplierFailed => FURTHER + 1,
+            Further::Worked(steps) => FURTHER + 2 + u64::from(steps),
+        })
+    }
 }
 
 /// The visible state of a replica.

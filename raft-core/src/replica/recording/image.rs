@@ -7,12 +7,14 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::journal::Journal;
 use crate::raft::Raft;
+use crate::replica::applier::{Applier, Glance};
+use crate::replica::detached::Backlog;
 use crate::replica::digests::Digests;
 use crate::replica::forward::dedup::ForwardDedup;
-use crate::replica::sessions::Sessions;
-use crate::replica::snapshots::RestoredState;
-use crate::replica::snapshots::TooLong;
+use crate::replica::snapshots::{Form, RestoredState, TooLong};
+use crate::replica::store::Owner;
 use crate::replica::tickets::Tickets;
+use crate::replica::time::Stamps;
 use crate::replica::{Replica, ReplicaConfig, StateMachine};
 use crate::types::{Index, Instant, LogId, Term};
 
@@ -20,6 +22,9 @@ use crate::types::{Index, Instant, LogId, Term};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Image {
     config: ReplicaConfig,
+    backlog: Option<Backlog>,
+    glance: Glance,
+    stamps: Stamps,
     raft: Raft,
     journal: Journal,
     tickets: Tickets<()>,
@@ -32,21 +37,31 @@ pub(super) struct Image {
     term: Term,
     unseen_through: Index,
     restoring: Option<LogId>,
-    snapshotting: bool,
+    snapshotting: Option<Form>,
     snapshot_wanted: bool,
-    is_snapshot_put_off: bool,
+    put_off: Option<Form>,
     refused: Option<TooLong>,
     is_damaged: bool,
 }
 
 impl Image {
-    /// The image of a replica. None if it has stopped, if there are actions to poll, or while a snapshot comes in.
+    /// A replica has no image once it has stopped, with actions to poll or a work under way, and while a snapshot comes in.
+    pub(super) fn is_possible<S: StateMachine>(replica: &Replica<S>) -> bool {
+        let rests =
+            replica.backlog.as_ref().is_none_or(|backlog| !backlog.is_out && backlog.restore.is_none());
+        replica.stopped.is_none() && replica.out.is_empty() && replica.raft.fits_image() && rests
+    }
+
+    /// The image of a replica, if it has one.
     pub(super) fn of<S: StateMachine>(replica: &Replica<S>) -> Option<Image> {
-        if replica.stopped.is_some() || !replica.out.is_empty() || !replica.raft.fits_image() {
+        if !Image::is_possible(replica) {
             return None;
         }
         Some(Image {
             config: replica.config.clone(),
+            backlog: replica.backlog.clone(),
+            glance: replica.glance,
+            stamps: replica.stamps.clone(),
             raft: replica.raft.clone(),
             journal: replica.journal.clone(),
             tickets: replica.tickets.without_queries(),
@@ -61,7 +76,7 @@ impl Image {
             restoring: replica.restoring,
             snapshotting: replica.snapshotting,
             snapshot_wanted: replica.snapshot_wanted,
-            is_snapshot_put_off: replica.is_snapshot_put_off,
+            put_off: replica.put_off,
             refused: replica.refused,
             is_damaged: replica.is_damaged,
         })
@@ -77,21 +92,25 @@ impl Image {
         (self.config.sessions_max, self.config.session_bytes_max)
     }
 
-    /// The replica of the image, with its state.
+    /// The replica of the image, with its state. It keeps its applier even if it was detached.
     pub(super) fn into_replica<S: StateMachine<Query = ()>>(self, content: RestoredState<S>) -> Replica<S> {
-        let RestoredState { state, sessions } = content;
-        let sessions: Sessions = sessions;
+        let owner = Owner { cluster: self.raft.identity().cluster, member: self.raft.identity().member };
+        let last = LogId { index: self.applied, ..LogId::default() };
         Replica {
             config: self.config,
-            state,
+            applier: Some(Applier::new(content, last, owner)),
+            backlog: self.backlog,
+            glance: self.glance,
+            stamps: self.stamps,
             raft: self.raft,
             journal: self.journal,
-            sessions,
             tickets: self.tickets,
             dedup: self.dedup,
             digests: self.digests,
             out: VecDeque::new(),
             applied: self.applied,
+            resumes_at: LogId::default(),
+            misfit: None,
             reading: self.reading,
             now: self.now,
             first_led: self.first_led,
@@ -100,7 +119,7 @@ impl Image {
             restoring: self.restoring,
             snapshotting: self.snapshotting,
             snapshot_wanted: self.snapshot_wanted,
-            is_snapshot_put_off: self.is_snapshot_put_off,
+            put_off: self.put_off,
             refused: self.refused,
             is_damaged: self.is_damaged,
             stopped: None,

@@ -2,14 +2,16 @@
 
 use core::fmt;
 
-use super::event::{Checkpoint, Event};
+use super::event::{Checkpoint, Event, Further};
 use super::image::Image;
 use super::outputs::Outputs;
 use crate::action::Status;
 use crate::error::{Refused, Violation};
-use crate::journal::WrittenSnapshot;
 use crate::journal::read::HardStateImage;
-use crate::replica::{ActionOf, LoadOutcome, Replica, RestoredState, StateMachine};
+use crate::journal::{ReadFailed, WrittenSnapshot};
+use crate::replica::store::StoreError;
+use crate::replica::work::{Done, Look};
+use crate::replica::{ActionOf, LoadOutcome, Replica, RestoredState, StateMachine, Work, Worked};
 use crate::snapshot::SourceError;
 use crate::types::{Index, Instant, LogId};
 
@@ -17,6 +19,8 @@ use crate::types::{Index, Instant, LogId};
 pub struct Player<S: StateMachine> {
     replica: Replica<S>,
     outputs: Outputs,
+    /// The work that the applier of a detached replica has. It is done when its result is due.
+    work: Option<Work<S>>,
 }
 
 /// The disk of a recorded node.
@@ -38,7 +42,7 @@ impl<S: StateMachine> fmt::Debug for Player<S> {
 
 impl<S: StateMachine<Query = ()>> Player<S> {
     pub(super) fn new(replica: Replica<S>) -> Player<S> {
-        Player { replica, outputs: Outputs::default() }
+        Player { replica, outputs: Outputs::default(), work: None }
     }
 
     /// Makes the call of an event. `restored` is the state that came with it. Polls and checkpoints are left to the caller.
@@ -51,6 +55,10 @@ impl<S: StateMachine<Query = ()>> Player<S> {
         event: Event<'_>,
         restored: Option<RestoredState<S>>,
     ) -> Result<(), Violation> {
+        if let Some(further) = event.further() {
+            self.tell_further(now, further);
+            return Ok(());
+        }
         let replica = &mut self.replica;
         match event {
             Event::Message(envelope) => return replica.handle_message(now, envelope.into_owned()),
@@ -79,7 +87,10 @@ impl<S: StateMachine<Query = ()>> Player<S> {
             Event::Restored(last, what) => {
                 let what = what.unwrap_or("the recording lacks it".into());
                 let result = restored.ok_or_else(|| SourceError { what: what.into_owned() });
-                replica.take_restored(now, last, result);
+                match self.work.take() {
+                    Some(work) => replay_restore(replica, now, (&work, last), result),
+                    None => replica.take_restored(now, last, result),
+                }
             }
             Event::Loaded(request, loaded) => {
                 let (request, loaded) = (request.into_owned(), loaded.into_owned());
@@ -95,6 +106,26 @@ impl<S: StateMachine<Query = ()>> Player<S> {
             Event::Polled { .. } | Event::Checkpoint(_) => {}
         }
         Ok(())
+    }
+
+    fn tell_further(&mut self, now: Instant, further: Further) {
+        let mut run = |mut steps: u32| {
+            let mut is_time_up = || steps.checked_sub(1).map(|left| steps = left).is_none();
+            let mut read = |_: &str, _, _| Err(ReadFailed::Missing);
+            self.work.take().map(|work| self.replica.applier_mut().run(work, &mut read, &mut is_time_up))
+        };
+        match further {
+            Further::Work => self.work = self.replica.poll_work().or(self.work.take()),
+            Further::Worked(steps) => {
+                if let Some(worked) = run(steps) {
+                    self.replica.handle_worked(now, worked);
+                }
+            }
+            Further::ApplierFailed => {
+                drop(run(u32::MAX));
+                self.replica.handle_applier_failed(now, StoreError::new("so the recording says"));
+            }
+        }
     }
 
     /// See [`Replica::poll_action`].
@@ -114,7 +145,7 @@ impl<S: StateMachine<Query = ()>> Player<S> {
 
     /// The checkpoint of this moment.
     pub fn checkpoint(&mut self) -> Checkpoint {
-        self.replica.checkpoint(self.outputs.digest())
+        self.replica.checkpoint(self.replica.applier().see(Look::Digest).digests, self.outputs.digest())
     }
 
     /// What the disk has, for an oracle that follows it from here on. Call it before the first event. None if that can't be told.
@@ -146,8 +177,22 @@ impl<S: StateMachine<Query = ()>> Player<S> {
     }
 }
 
+/// Ends the work that reads a snapshot, with the state that the recording has.
+fn replay_restore<S: StateMachine>(
+    replica: &mut Replica<S>,
+    now: Instant,
+    (work, last): (&Work<S>, LogId),
+    result: Result<RestoredState<S>, SourceError>,
+) {
+    let applier = replica.applier_mut();
+    let result = result.map(|content| applier.replace(last, content));
+    let done = Done::Restored(last, result.map(|()| applier.digest(work.rules).ok().flatten()));
+    let worked = Worked { done, failure: None, glance: applier.whole_glance(), steps: 0, seen: None };
+    replica.handle_worked(now, worked);
+}
+
 impl<S: StateMachine> Replica<S> {
-    pub(super) fn checkpoint(&self, actions: u64) -> Checkpoint {
+    pub(super) fn checkpoint(&self, (state, sessions): (Option<u64>, u64), actions: u64) -> Checkpoint {
         let Status { role, term, vote, last, durable, commit, .. } = self.status();
         Checkpoint {
             role,
@@ -157,8 +202,8 @@ impl<S: StateMachine> Replica<S> {
             durable,
             commit,
             applied: self.applied,
-            state: self.state.digest(),
-            sessions: self.sessions.digest(),
+            state,
+            sessions,
             actions,
         }
     }

@@ -12,6 +12,7 @@ use super::part::{Content, Part, State};
 use super::{Head, frame};
 use crate::encode;
 use crate::replica::sessions::Sessions;
+use crate::replica::work::{Look, Seen};
 use crate::replica::{ActionOf, Replica, StateMachine};
 use crate::types::{Instant, Span};
 
@@ -30,6 +31,10 @@ pub type Tape<I> = Box<dyn FnMut(Part<I>) -> bool + Send>;
 pub struct Recorder<S: StateMachine> {
     pub(super) replica: Replica<S>,
     pub(super) recording: Option<Recording<S::Image>>,
+    /// The state of a detached replica, until its next work.
+    pub(super) seen: Option<Seen<S::Image>>,
+    /// The applier has a work of the recorder's own.
+    pub(super) is_looking: bool,
 }
 
 pub(super) struct Recording<I> {
@@ -48,6 +53,8 @@ pub(super) struct Recording<I> {
     is_over: bool,
     handed_over: Instant,
     checked: Instant,
+    /// What is to be seen of the state of a detached replica.
+    pub(super) look: Option<Look>,
 }
 
 impl<S: StateMachine> fmt::Debug for Recorder<S> {
@@ -68,11 +75,18 @@ impl<S: StateMachine> Recorder<S> {
     /// A replica that is not recorded.
     #[must_use]
     pub fn new(replica: Replica<S>) -> Recorder<S> {
-        Recorder { replica, recording: None }
+        Recorder { replica, recording: None, seen: None, is_looking: false }
     }
 
     /// Begins a recording. Call it right after [`Replica::new`], or after a poll that found no action. `head.number` is set here.
+    ///
+    /// # Panics
+    /// If the replica is detached: call [`record_detached`](Recorder::record_detached).
     pub fn record(&mut self, head: Head, tape: Tape<S::Image>) {
+        assert!(
+            self.replica.applier.is_some() || self.seen.is_some(),
+            "a detached replica needs `record_detached`"
+        );
         let now = self.replica.reading;
         self.recording = Some(Recording {
             tape,
@@ -85,22 +99,34 @@ impl<S: StateMachine> Recorder<S> {
             is_over: false,
             handed_over: now,
             checked: now,
+            look: None,
         });
         self.begin_anew();
     }
 
     /// Ends the present recording and begins the next one, whose first event follows the last one of this one. Call it after a poll that
-    /// found no action. Returns false if it must wait: while a snapshot comes in, there is no image.
+    /// found no action. Returns false if it must wait: while a snapshot comes in, there is no image. A detached replica waits for its applier,
+    /// too: call this again before each `poll_work`.
     pub fn begin_anew(&mut self) -> bool {
         let Some(recording) = &mut self.recording else { return false };
+        recording.look = Some(Look::State);
+        if !Image::is_possible(&self.replica) {
+            return false;
+        }
+        let here = self.replica.applier.as_ref().map(|applier| applier.see(Look::State));
+        let Some(Seen { digests, frozen: Some((sessions, frozen)) }) = here.or_else(|| self.seen.take())
+        else {
+            return false;
+        };
         let Some(image) = Image::of(&self.replica) else { return false };
+        recording.look = None;
         if recording.head.number > 0 {
-            recording.check(&self.replica);
+            recording.check(&self.replica, digests);
             recording.hand_over();
         }
         recording.head.number += 1;
         recording.outputs = Outputs::default();
-        let state = freeze(&self.replica.state, &self.replica.sessions);
+        let state = State { sessions, image: frozen, write: S::write };
         recording.hand_out(Content::Start(Box::new((recording.head.clone(), image, state))));
         true
     }
@@ -134,11 +160,8 @@ impl<S: StateMachine> Recorder<S> {
 
     pub(super) fn note<'a>(&mut self, now: Instant, event: impl FnOnce() -> Event<'a>) {
         if let Some(recording) = &mut self.recording {
-            if recording.polled > 0 {
-                recording.end_poll(false);
-            }
             recording.is_told = true;
-            recording.add(now, &event());
+            recording.add_call(now, &event());
         }
     }
 
@@ -149,7 +172,11 @@ impl<S: StateMachine> Recorder<S> {
         recording.is_told = false;
         recording.end_poll(true);
         if now.since(recording.checked) >= CHECKPOINT_EVERY {
-            recording.check(&self.replica);
+            let here = self.replica.applier.as_ref().map(|applier| applier.see(Look::Digest).digests);
+            match here.or(self.seen.as_ref().map(|seen| seen.digests)) {
+                Some(digests) => recording.check(&self.replica, digests),
+                None => recording.look = recording.look.or(Some(Look::Digest)),
+            }
         }
         if recording.events.len() >= EVENTS_BYTES || now.since(recording.handed_over) >= HAND_OVER_EVERY {
             recording.hand_over();
@@ -165,6 +192,13 @@ pub(super) fn freeze<S: StateMachine>(state: &S, sessions: &Sessions) -> State<S
 }
 
 impl<I> Recording<I> {
+    pub(super) fn add_call(&mut self, now: Instant, event: &Event<'_>) {
+        if self.polled > 0 {
+            self.end_poll(false);
+        }
+        self.add(now, event);
+    }
+
     fn add(&mut self, now: Instant, event: &Event<'_>) {
         if self.events.is_empty() {
             self.events = frame::body();
@@ -182,9 +216,10 @@ impl<I> Recording<I> {
         self.add(self.now, &Event::Polled { actions, is_all, digest });
     }
 
-    fn check<S: StateMachine>(&mut self, replica: &Replica<S>) {
+    fn check<S: StateMachine>(&mut self, replica: &Replica<S>, digests: (Option<u64>, u64)) {
         self.checked = self.now;
-        let checkpoint = replica.checkpoint(self.outputs.digest());
+        self.look.take_if(|look| *look == Look::Digest);
+        let checkpoint = replica.checkpoint(digests, self.outputs.digest());
         self.add(self.now, &Event::Checkpoint(checkpoint));
     }
 

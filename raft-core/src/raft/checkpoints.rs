@@ -1,0 +1,93 @@
+//! A state that is durable by itself needs no copy in a snapshot. Its snapshots are *checkpoints*: they have no content, and only
+//! allow to cut the log. A checkpoint is never sent. A follower that needs a snapshot waits until the host has made a whole one, which
+//! may end at the same entry.
+
+use super::applying::Applying;
+use super::leader::Leader;
+use super::progress::{Fetched, Mode, Progress};
+use super::role::Role;
+use super::sending::is_silent;
+use super::{Node, Raft};
+use crate::snapshot::SnapshotMeta;
+use crate::types::Index;
+
+impl Raft {
+    /// From now on, a snapshot without content is a checkpoint.
+    pub(crate) fn use_checkpoints(&mut self) {
+        self.node.uses_checkpoints = true;
+    }
+
+    pub(crate) fn uses_checkpoints(&self) -> bool {
+        self.node.uses_checkpoints
+    }
+
+    /// Whether the current snapshot is a checkpoint.
+    pub(crate) fn has_checkpoint(&self) -> bool {
+        self.node.has_checkpoint()
+    }
+
+    /// At a start: the state has all that the snapshot covers, so entries are handed out from there on.
+    pub(crate) fn skip_restoring(&mut self) {
+        self.node.applying = Applying::after(self.snapshot_last().index);
+    }
+
+    /// Whether a follower needs the current snapshot, although it may be silent. A checkpoint would cost another copy of the state,
+    /// and all that the follower has received.
+    pub(crate) fn is_snapshot_awaited(&self) -> bool {
+        let (Role::Leader(leader), node) = (&self.role, &self.node) else { return false };
+        let receives = |peer: &Progress| matches!(peer.mode, Mode::Snapshot(_));
+        !node.has_checkpoint()
+            && node.applying.bytes_since_snapshot <= node.pinned_bytes_max()
+            && (leader.receivers().any(receives)
+                || leader.peers.iter().any(|(_, peer)| node.lacks_entries_for(peer)))
+    }
+}
+
+impl Node {
+    pub(super) fn is_checkpoint(&self, snapshot: &SnapshotMeta) -> bool {
+        self.uses_checkpoints && snapshot.length == 0
+    }
+
+    pub(super) fn has_checkpoint(&self) -> bool {
+        self.snapshot.as_deref().is_some_and(|snapshot| self.is_checkpoint(snapshot))
+    }
+
+    /// Whether a snapshot is the current one in the other form.
+    pub(super) fn is_other_form(&self, snapshot: &SnapshotMeta) -> bool {
+        self.snapshot.as_deref().is_some_and(|current| current.last == snapshot.last)
+            && self.is_checkpoint(snapshot) != self.has_checkpoint()
+            && !self.applying.is_replaced()
+    }
+
+    /// How long the log after a pinned snapshot may grow. After a copy of a state on disk, it may be as long as the copy.
+    pub(super) fn pinned_bytes_max(&self) -> u64 {
+        let copy =
+            self.snapshot.as_ref().filter(|_| self.uses_checkpoints).map_or(0, |snapshot| snapshot.length);
+        self.config.pinned_bytes_max.max(copy)
+    }
+
+    fn lacks_entries_for(&self, peer: &Progress) -> bool {
+        peer.wants(&self.config, self.log.last().index)
+            .is_some_and(|want| want.first <= self.log.base().index)
+    }
+}
+
+impl Leader {
+    /// The index of the current checkpoint, if a follower waits for a whole snapshot in its place.
+    pub(super) fn whole_wanted(&self, node: &Node) -> Option<Index> {
+        let checkpoint = node.snapshot.as_deref().filter(|snapshot| node.is_checkpoint(snapshot))?;
+        let waits =
+            |peer: &Progress| !peer.is_starting && !is_silent(node, peer) && node.lacks_entries_for(peer);
+        self.peers.iter().any(|(_, peer)| waits(peer)).then_some(checkpoint.last.index)
+    }
+
+    /// A checkpoint replaces the snapshot that followers may be receiving.
+    pub(super) fn end_transfers(&mut self) {
+        let requesters = self.requesters.iter_mut().map(|requester| &mut requester.progress);
+        for peer in self.peers.iter_mut().map(|(_, peer)| peer).chain(requesters) {
+            if matches!(peer.mode, Mode::Snapshot(_)) {
+                (peer.mode, peer.fetched) = (Mode::Probe { sent: None }, Fetched::Nothing);
+            }
+        }
+    }
+}

@@ -1,0 +1,287 @@
+//! The state machine with its sessions. It knows nothing of Raft, so it can be on another thread than its replica.
+
+use alloc::format;
+use core::fmt::Display;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::command::{Origin, ReplicaCommand};
+use super::sessions::{Claim, Sessions};
+use super::snapshots::RestoredState;
+use super::store::{Mark, Owner, StoreError};
+use super::time::split_stamp;
+use super::{Now, Outcome, OutcomeOf, ReplicaConfig, SessionRequest, StateMachine, StopReason};
+use crate::entry::{Entry, Payload};
+use crate::message::StateDigest;
+use crate::snapshot::Source;
+use crate::types::{FeatureLevel, Index, LogId, Span};
+
+/// What a session adds to a snapshot beside its responses, at most.
+const SESSION_BYTES: u64 = 64;
+
+/// The state machine and the sessions of a [detached](super::Replica::detached) replica. It [runs](Applier::run) the replica's work.
+#[derive(Clone, Debug)]
+pub struct Applier<S> {
+    pub(super) state: S,
+    pub(super) sessions: Sessions,
+    /// The last entry of the state.
+    pub(super) last: LogId,
+    owner: Owner,
+    /// The store has entries of a batch that is not committed. After an error it stays so.
+    is_in_batch: bool,
+}
+
+/// The settings that applying depends on.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Rules {
+    feature_level: FeatureLevel,
+    digest_every: u64,
+}
+
+impl Rules {
+    pub(super) fn of(config: &ReplicaConfig) -> Rules {
+        Rules { feature_level: config.raft.feature_level, digest_every: config.digest_every }
+    }
+}
+
+/// For the client, if an entry has one: the origin of a forwarded command, and the outcome. A new session has the id that the log
+/// gives it.
+type Decided<R, A> = Option<(Option<Origin>, Outcome<R, A>)>;
+
+/// An entry was applied.
+#[derive(Clone, Debug)]
+pub(super) struct Applied<R, A> {
+    pub(super) id: LogId,
+    /// It has a command or a stamp.
+    pub(super) is_command: bool,
+    pub(super) outcome: Decided<R, A>,
+    pub(super) digest: Option<StateDigest>,
+}
+
+/// What a replica knows of the state without asking it.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Glance {
+    pub(super) is_timed: bool,
+    /// How long after its time the state wants to be woken.
+    pub(super) wake_in: Option<Span>,
+    /// About how long a snapshot would be.
+    pub(super) snapshot_bytes: Option<u64>,
+}
+
+impl<S: StateMachine> Applier<S> {
+    pub(super) fn new(content: RestoredState<S>, last: LogId, owner: Owner) -> Applier<S> {
+        Applier { state: content.state, sessions: content.sessions, last, owner, is_in_batch: false }
+    }
+
+    /// The state, as applied so far.
+    #[must_use]
+    pub fn state(&self) -> &S {
+        &self.state
+    }
+
+    /// The state, for methods that need `&mut`. A change that is not made by a log entry breaks all guarantees.
+    #[must_use]
+    pub fn state_mut(&mut self) -> &mut S {
+        &mut self.state
+    }
+
+    /// The session table, as applied so far.
+    #[must_use]
+    pub fn sessions(&self) -> &Sessions {
+        &self.sessions
+    }
+
+    /// The state and the sessions are applied through this index.
+    #[must_use]
+    pub fn applied(&self) -> Index {
+        self.last.index
+    }
+
+    /// A stale read: answers a query from the state as it is.
+    ///
+    /// # Errors
+    /// The store fails, or has failed before. Call [`Replica::handle_applier_failed`](super::Replica::handle_applier_failed).
+    pub fn query(&mut self, query: S::Query) -> Result<S::Answer, StoreError> {
+        self.check_whole()?;
+        match self.state.store() {
+            Some(store) => store.query(query),
+            None => Ok(self.state.query(query)),
+        }
+    }
+
+    /// Makes a state on disk durable. Call it before a shutdown: then the next start applies nothing again.
+    ///
+    /// # Errors
+    /// The store fails, or has failed before.
+    pub fn sync(&mut self) -> Result<(), StoreError> {
+        self.check_whole()?;
+        self.is_in_batch = true; // A second sync would prove nothing.
+        self.state.store().map_or(Ok(()), |store| store.sync())?;
+        self.is_in_batch = false;
+        Ok(())
+    }
+
+    fn check_whole(&self) -> Result<(), StoreError> {
+        if self.is_in_batch { Err(StoreError::new("it has failed before")) } else { Ok(()) }
+    }
+
+    pub(super) fn freeze(&mut self) -> Result<S::Image, StoreError> {
+        match self.state.store() {
+            Some(store) => store.freeze(),
+            None => Ok(self.state.freeze()),
+        }
+    }
+
+    /// Applies the next entry. If this version does not understand it, no part of it is applied. So every member of this version
+    /// stops at the same entry, in the same state.
+    pub(super) fn apply(
+        &mut self,
+        entry: &Entry,
+        rules: Rules,
+    ) -> Result<Applied<S::Response, S::Answer>, StopReason> {
+        assert!(entry.index == self.last.index.next(), "the core hands out entries in order, once");
+        self.is_in_batch = self.state.store().is_some();
+        let (is_command, outcome) = match &entry.payload {
+            Payload::Noop | Payload::Configuration(_) => (false, None),
+            Payload::Command(bytes) => (true, self.apply_bytes(entry.id(), bytes, rules)?),
+        };
+        self.last = entry.id();
+        Ok(Applied { id: self.last, is_command, outcome, digest: self.digest(rules)? })
+    }
+
+    fn apply_bytes(
+        &mut self,
+        at: LogId,
+        bytes: &[u8],
+        rules: Rules,
+    ) -> Result<Decided<S::Response, S::Answer>, StopReason> {
+        let undecodable = |error: &dyn Display| StopReason::Undecodable { at, what: format!("{error}") };
+        let (stamp, bytes) = split_stamp(bytes).map_err(|error| undecodable(&error))?;
+        if stamp.is_some() && bytes.is_empty() {
+            return self.advance(at.index, stamp).map(|()| None);
+        }
+        let command = ReplicaCommand::decode(bytes).map_err(|error| undecodable(&error))?;
+        if command.feature_level() > rules.feature_level {
+            return Err(undecodable(&format_args!("it needs feature level {}", command.feature_level().0)));
+        }
+        let outcome = match command {
+            ReplicaCommand::Open { .. } => {
+                self.advance(at.index, stamp)?;
+                Outcome::Opened(self.sessions.open(at.index))
+            }
+            ReplicaCommand::Close { session, .. } => {
+                self.advance(at.index, stamp)?;
+                self.sessions.close(session);
+                Outcome::Closed
+            }
+            ReplicaCommand::Command { session, body, .. } => {
+                let command = S::COMMANDS.decode(body).map_err(|error| undecodable(&error))?;
+                self.advance(at.index, stamp)?;
+                match session {
+                    None => Outcome::Done(self.execute(at.index, command)?),
+                    Some(request) => self.execute_once(at, request, command)?,
+                }
+            }
+        };
+        Ok(Some((command.origin(), outcome)))
+    }
+
+    fn advance(&mut self, index: Index, stamp: Option<Span>) -> Result<(), StopReason> {
+        let Some(now) = Now::of(&self.state, index, stamp) else { return Ok(()) };
+        match self.state.store() {
+            Some(store) => store.advance(now)?,
+            None => self.state.advance(now),
+        }
+        Ok(())
+    }
+
+    fn execute(&mut self, index: Index, command: S::Command) -> Result<S::Response, StopReason> {
+        match self.state.store() {
+            Some(store) => Ok(store.apply(index, command)?),
+            None => Ok(self.state.apply(index, command)),
+        }
+    }
+
+    /// Applies a session's command unless it was applied before (thesis §6.3).
+    fn execute_once(
+        &mut self,
+        at: LogId,
+        request: SessionRequest,
+        command: S::Command,
+    ) -> Result<OutcomeOf<S>, StopReason> {
+        let broken = |error: &dyn Display| StopReason::Response { at, what: format!("{error}") };
+        match self.sessions.claim(at.index, request) {
+            Claim::Fresh => {
+                let response = self.execute(at.index, command)?;
+                let bytes = S::RESPONSES.encode(&response).map_err(|error| broken(&error))?;
+                self.sessions.record(request, Bytes::from(bytes));
+                Ok(Outcome::Done(response))
+            }
+            Claim::Duplicate(bytes) => {
+                Ok(Outcome::Done(S::RESPONSES.decode(&bytes).map_err(|error| broken(&error))?))
+            }
+            Claim::Expired => Ok(Outcome::Expired),
+        }
+    }
+
+    /// Ends the store's batch, if one is open.
+    pub(super) fn commit(&mut self) -> Result<(), StoreError> {
+        if let Some(store) = self.state.store().filter(|_| self.is_in_batch) {
+            store.commit(&Mark::new(self.owner, self.last, self.sessions.take_changes()))?;
+        }
+        self.is_in_batch = false;
+        Ok(())
+    }
+
+    /// Replaces a state on disk by the rest of a snapshot.
+    pub(super) fn install(
+        &mut self,
+        last: LogId,
+        mut sessions: Sessions,
+        input: &mut dyn Source,
+    ) -> Result<(), StoreError> {
+        sessions.follow_changes(true);
+        let mark = Mark::new(self.owner, last, sessions.take_changes());
+        self.state.store().map_or(Ok(()), |store| store.install(input, &mark))?;
+        (self.sessions, self.last) = (sessions, last);
+        Ok(())
+    }
+
+    /// Replaces a state in memory.
+    pub(super) fn replace(&mut self, last: LogId, content: RestoredState<S>) {
+        *self = Applier::new(content, last, self.owner);
+    }
+
+    /// The digest of the state, if one is due after its last entry.
+    pub(super) fn digest(&mut self, rules: Rules) -> Result<Option<StateDigest>, StoreError> {
+        // No index is a multiple of 0, which turns the digests off.
+        if !self.last.index.0.is_multiple_of(rules.digest_every) {
+            return Ok(None);
+        }
+        self.commit()?;
+        Ok(self.state.digest().map(|state| StateDigest {
+            last: self.last,
+            state,
+            sessions: self.sessions.digest(),
+        }))
+    }
+
+    /// All of a glance but the length of a snapshot.
+    pub(super) fn glance(&self) -> Glance {
+        let Some(time) = self.state.time() else { return Glance::default() };
+        let wake_in = self.state.wake_at().map(|at| Span(at.as_micros().saturating_sub(time.as_micros())));
+        Glance { is_timed: true, wake_in, snapshot_bytes: None }
+    }
+
+    pub(super) fn snapshot_bytes(&self) -> Option<u64> {
+        let sessions = self.sessions.bytes() + SESSION_BYTES * self.sessions.count() as u64;
+        self.state.snapshot_bytes().map(|state| state.saturating_add(sessions))
+    }
+}
+
+impl From<StoreError> for StopReason {
+    fn from(error: StoreError) -> StopReason {
+        StopReason::Snapshot { what: format!("the store has failed: {error}") }
+    }
+}

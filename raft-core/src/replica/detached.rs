@@ -1,0 +1,256 @@
+//! A replica whose state machine runs elsewhere. It hands out one work at a time, and never waits for it.
+//!
+//! ```text
+//! core ── entries ──> backlog ── poll_work ──> Applier::run ── handle_worked ──> replies, digests, snapshots
+//! ```
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::applier::{Applied, Applier, Rules};
+use super::store::{Misfit, StoreError};
+use super::work::{Done, Task, Work, Worked};
+use super::{Outcome, Replica, ReplicaConfig, RestoreJob, StateMachine, StopReason, Ticket};
+use crate::entry::Entry;
+use crate::error::{Limit, Refused, RestoreError};
+use crate::journal::Journal;
+use crate::types::{Instant, Span};
+use crate::write::Restored;
+
+/// The most entries in one work, and the most queries.
+const WORK_MAX: usize = 1_024;
+
+/// Why a detached replica does not start.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum DetachError {
+    /// As for [`Replica::new`].
+    Restore(RestoreError),
+    /// The state on disk does not fit the log, and can't be repaired.
+    Misfit(Misfit),
+}
+
+impl fmt::Display for DetachError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            DetachError::Restore(error) => error.fmt(f),
+            DetachError::Misfit(misfit) => misfit.fmt(f),
+        }
+    }
+}
+
+impl core::error::Error for DetachError {}
+
+/// What waits for the applier.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Backlog {
+    /// Handed out by the core, and not applied: at most `apply_bytes_max`.
+    entries: VecDeque<Entry>,
+    pub(super) bytes: u64,
+    /// It follows the entries. There is no image of a replica meanwhile.
+    #[serde(skip)]
+    pub(super) restore: Option<Box<RestoreJob>>,
+    /// The applier has a work.
+    pub(super) is_out: bool,
+    /// Since when the applier has had no rest, and how many entries it has applied in that time.
+    busy: Option<(Instant, u64)>,
+}
+
+impl Backlog {
+    fn pop(&mut self) -> Option<Entry> {
+        self.entries.pop_front().inspect(|entry| self.bytes -= entry.size())
+    }
+}
+
+impl<S: StateMachine> Replica<S> {
+    /// As [`new`](Replica::new), but the replica never calls the state machine. So heartbeats, votes and appends do not wait for it.
+    /// A state [on disk](super::store) needs such a replica, which opens its store here.
+    ///
+    /// The host keeps the applier, on any thread. After the actions, it takes [`poll_work`](Replica::poll_work) to
+    /// [`Applier::run`], and the result to [`handle_worked`](Replica::handle_worked). There is no `RestoreSnapshot` action, and the
+    /// applier has `state`, `state_mut` and `sessions`.
+    ///
+    /// # Errors
+    /// [`DetachError`].
+    pub fn detached(
+        config: ReplicaConfig,
+        journal: Journal,
+        disk: Restored,
+        state: S,
+        now: Instant,
+        seed: u64,
+    ) -> Result<(Replica<S>, Applier<S>), DetachError> {
+        let (mut replica, mut applier) =
+            Replica::with_applier(config, journal, disk, state, now, seed).map_err(DetachError::Restore)?;
+        replica.backlog = Some(Backlog::default());
+        if let Some(store) = applier.state.store() {
+            let opened = store.open().map_err(Misfit::Failed).and_then(|stored| replica.take_store(&stored));
+            (applier.last, applier.sessions) = opened.map_err(DetachError::Misfit)?;
+        }
+        replica.glance = applier.whole_glance();
+        Ok((replica, applier))
+    }
+
+    /// The next work for the applier, unless it has one. Call it whenever all actions are polled. It causes no action.
+    #[must_use]
+    pub fn poll_work(&mut self) -> Option<Work<S>> {
+        if self.stopped.is_some() || self.backlog.as_ref()?.is_out {
+            return None;
+        }
+        let task = self.next_task();
+        let backlog = self.backlog.as_mut()?;
+        backlog.is_out = task.is_some();
+        backlog.busy = task.as_ref().map(|_| backlog.busy.unwrap_or((self.now, 0)));
+        Some(Work { task: task?, rules: Rules::of(&self.config), look: None })
+    }
+
+    fn next_task(&mut self) -> Option<Task<S::Query>> {
+        if let Some(due) = self.take_due_snapshot() {
+            return Some(Task::Freeze(Box::new(due)));
+        }
+        let backlog = self.backlog.as_mut()?;
+        let entries: Vec<Entry> = backlog.entries.iter().take(WORK_MAX).cloned().collect();
+        if entries.is_empty()
+            && let Some(job) = backlog.restore.take()
+        {
+            return Some(Task::Restore(job));
+        }
+        let reaches = entries.last().map_or(self.applied, |entry| entry.index);
+        let queries = if self.is_damaged { Vec::new() } else { self.tickets.copy_ready(reaches, WORK_MAX) };
+        (!entries.is_empty() || !queries.is_empty()).then_some(Task::Apply { entries, queries })
+    }
+
+    /// Takes the result of the last work.
+    ///
+    /// # Panics
+    /// If it is not that.
+    pub fn handle_worked(&mut self, now: Instant, worked: Worked<S>) {
+        let backlog = self.backlog.as_mut().filter(|backlog| backlog.is_out);
+        backlog.expect("each work has one result").is_out = false;
+        if self.stopped.is_some() {
+            return;
+        }
+        self.advance(now);
+        self.glance = worked.glance;
+        let taken = match worked.done {
+            Done::Applied { entries, answers } => self.take_applied(entries, answers),
+            Done::Frozen(due, content) => {
+                self.take_frozen(*due, content.map(|content| *content));
+                Ok(())
+            }
+            Done::Restored(last, result) => {
+                self.backlog.iter_mut().for_each(|backlog| backlog.busy = None);
+                self.take_installed(last, result)
+            }
+            Done::Nothing => Ok(()),
+        };
+        match taken.err().or(worked.failure) {
+            Some(reason) => self.stop(reason),
+            None => self.drop_backlog_if_damaged(),
+        }
+    }
+
+    /// The applier has panicked, or its store has failed outside of a work. The node stops.
+    pub fn handle_applier_failed(&mut self, now: Instant, error: StoreError) {
+        self.advance(now);
+        self.stop(error.into());
+    }
+
+    fn take_applied(
+        &mut self,
+        entries: Vec<Applied<S::Response, S::Answer>>,
+        answers: Vec<(Ticket, S::Answer)>,
+    ) -> Result<(), StopReason> {
+        self.note_pace(entries.len() as u64);
+        for mut applied in entries {
+            let next = self.backlog.as_mut().and_then(Backlog::pop);
+            assert!(next.is_some_and(|next| next.id() == applied.id), "the result is of the last work");
+            if self.is_damaged {
+                applied.digest = None;
+                applied.outcome.iter_mut().for_each(|(_, outcome)| *outcome = Outcome::Unknown);
+            }
+            self.note_applied(applied)?;
+        }
+        self.raft.handle_applied(self.applied);
+        for (ticket, answer) in answers {
+            // Its time may be over.
+            if let Some(basis) = self.tickets.basis_of(ticket).filter(|_| !self.is_damaged) {
+                self.end(ticket, Outcome::Answer(answer, basis));
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes entries from the core. A store has those through `resumes_at` already.
+    pub(super) fn queue(&mut self, entries: &[Entry]) {
+        let (known, new) =
+            entries.split_at(entries.partition_point(|entry| entry.index <= self.resumes_at.index));
+        if let Some(last) = known.last() {
+            if last.index == self.resumes_at.index && last.id() != self.resumes_at {
+                return self.stop(StopReason::Contradicted { ours: self.resumes_at, theirs: last.id() });
+            }
+            self.applied = last.index;
+            self.raft.handle_applied(self.applied);
+        }
+        if let Some(backlog) = &mut self.backlog {
+            backlog.bytes += new.iter().map(Entry::size).sum::<u64>();
+            backlog.entries.extend(new.iter().cloned());
+        }
+    }
+
+    /// A damaged state applies nothing. The snapshot that replaces it covers the entries that wait.
+    pub(super) fn drop_backlog_if_damaged(&mut self) {
+        while self.is_damaged
+            && let Some(entry) =
+                self.backlog.as_mut().filter(|backlog| !backlog.is_out).and_then(Backlog::pop)
+        {
+            if let Some(ticket) = self.tickets.by_log(entry.id()) {
+                self.end(ticket, Outcome::Unknown);
+            }
+            self.raft.handle_applied(entry.index);
+        }
+    }
+
+    /// The longest wait for the state machine that a new command is expected to have.
+    fn wait_max(&self) -> Span {
+        Span(self.config.raft.proposal_timeout.0 / 2)
+    }
+
+    /// Counts applied entries. The older half of a long busy time is forgotten, so the pace is that of the last seconds.
+    fn note_pace(&mut self, entries: u64) {
+        let (now, most) = (self.now, self.wait_max());
+        let Some((since, count)) = self.backlog.as_mut().and_then(|backlog| backlog.busy.as_mut()) else {
+            return;
+        };
+        *count += entries;
+        if now.since(*since) > most && *count > 1 {
+            (*since, *count) = (since.plus(Span(now.since(*since).0 / 2)), *count / 2);
+        }
+    }
+
+    /// About how long a new command would wait for the state machine, at its present pace. It is zero until the state machine has had
+    /// no rest for an eighth of `proposal_timeout`, so that a short stall refuses nothing.
+    ///
+    /// Above half of `proposal_timeout`, commands are refused with [`Limit::Proposals`].
+    #[must_use]
+    pub fn apply_wait(&self) -> Span {
+        let Some((since, count)) = self.backlog.as_ref().and_then(|backlog| backlog.busy) else {
+            return Span(0);
+        };
+        let (busy, waiting) =
+            (self.now.since(since).0, self.raft.last_index().0.saturating_sub(self.applied.0));
+        if busy < self.wait_max().0 / 4 {
+            return Span(0);
+        }
+        Span(busy.saturating_mul(waiting).checked_div(count).unwrap_or(busy))
+    }
+
+    /// Back-pressure: whether the state machine keeps up.
+    pub(super) fn check_pace(&self) -> Result<(), Refused> {
+        if self.apply_wait() > self.wait_max() { Err(Refused::Busy(Limit::Proposals)) } else { Ok(()) }
+    }
+}

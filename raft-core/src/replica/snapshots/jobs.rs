@@ -1,0 +1,192 @@
+//! The jobs that write and read snapshots, and what the content of one is.
+//!
+//! ```text
+//! content = length of the session table (8 bytes, little-endian), session table, the state machine's own bytes
+//!         | nothing, in a checkpoint
+//! ```
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec;
+use core::cell::Cell;
+use core::fmt;
+
+use crate::journal::{
+    DiskOp, LoadPlan, ReadBytes, RestorePlan, SnapshotPlan, SnapshotWriteError, WrittenSnapshot,
+};
+use crate::load::{LoadRequest, Loaded};
+use crate::membership::Configuration;
+use crate::replica::StateMachine;
+use crate::replica::sessions::Sessions;
+use crate::replica::store::StoreError;
+use crate::snapshot::{Sink, Source, SourceError};
+use crate::types::LogId;
+
+/// A snapshot to write, on any thread. Pass the result to `handle_snapshot_written`.
+#[derive(Clone)]
+pub struct SnapshotJob<I> {
+    pub(super) plan: SnapshotPlan,
+    pub(super) last: LogId,
+    pub(super) configuration: Configuration,
+    /// None in a checkpoint.
+    pub(super) content: Option<(Sessions, I)>,
+    pub(super) write: fn(&I, &mut dyn Sink) -> Result<(), StoreError>,
+}
+
+impl<I> fmt::Debug for SnapshotJob<I> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "snapshot of {}", self.last)
+    }
+}
+
+impl<I> SnapshotJob<I> {
+    /// The last entry that it covers.
+    #[must_use]
+    pub fn last(&self) -> LogId {
+        self.last
+    }
+
+    /// Writes and syncs the file. `perform` does one operation on the data directory, as for a batch. Nothing else writes to
+    /// this file, so the operations may run in parallel with the batches.
+    ///
+    /// # Errors
+    /// `perform` failed: call `handle_disk_failed`, or `handle_snapshot_put_off` if there was only no room. Or the state machine failed, or wrote different bytes the second time: call
+    /// `handle_snapshot_failed`.
+    pub fn write<E>(
+        &self,
+        perform: &mut dyn FnMut(DiskOp) -> Result<(), E>,
+    ) -> Result<WrittenSnapshot, SnapshotWriteError<E>> {
+        let failed = Cell::new(None);
+        let content = |out: &mut dyn Sink| {
+            let Some((sessions, image)) = &self.content else { return };
+            write_content(
+                sessions,
+                &|out| failed.set(failed.take().or_else(|| (self.write)(image, out).err())),
+                out,
+            );
+        };
+        let written = self.plan.write(self.last, &self.configuration, &content, perform);
+        failed.take().map_or(written, |error| Err(SnapshotWriteError::Content(error.to_string())))
+    }
+}
+
+/// Writes the content of a snapshot.
+pub(in crate::replica) fn write_content(
+    sessions: &Sessions,
+    state: &dyn Fn(&mut dyn Sink),
+    out: &mut dyn Sink,
+) {
+    let sessions = sessions.encode();
+    out.write(&(sessions.len() as u64).to_le_bytes());
+    out.write(&sessions);
+    state(out);
+}
+
+/// Reads the content of a snapshot with so many bytes.
+pub(in crate::replica) fn read_content<S: StateMachine>(
+    source: &mut dyn Source,
+    bytes: u64,
+    limits: (usize, u64),
+) -> Result<RestoredState<S>, SourceError> {
+    let sessions = read_sessions(source, bytes, limits)?;
+    Ok(RestoredState { state: S::restore(source)?, sessions })
+}
+
+/// Reads the beginning of such a content.
+pub(in crate::replica) fn read_sessions(
+    source: &mut dyn Source,
+    bytes: u64,
+    (sessions_max, session_bytes_max): (usize, u64),
+) -> Result<Sessions, SourceError> {
+    if bytes == 0 {
+        let what = "it is a checkpoint: the state is in a store on disk, and only that state machine can go on from it";
+        return Err(SourceError { what: String::from(what) });
+    }
+    let mut length = [0; 8];
+    read_exactly(source, &mut length)?;
+    let length = u64::from_le_bytes(length);
+    if length > bytes {
+        return Err(SourceError { what: format!("a session table of {length} bytes") });
+    }
+    let mut table = vec![0; length as usize];
+    read_exactly(source, &mut table)?;
+    Sessions::decode(&table, sessions_max, session_bytes_max)
+        .ok_or_else(|| SourceError { what: String::from("the session table can't be read") })
+}
+
+/// A snapshot to read into a state machine, on any thread. Pass the result to `handle_restored`.
+#[derive(Clone, Debug)]
+pub struct RestoreJob {
+    pub(in crate::replica) plan: RestorePlan,
+    pub(in crate::replica) last: LogId,
+    pub(in crate::replica) sessions_max: usize,
+    pub(in crate::replica) session_bytes_max: u64,
+}
+
+/// The state and the sessions that a snapshot contains.
+#[derive(Clone, Debug)]
+pub struct RestoredState<S> {
+    pub(in crate::replica) state: S,
+    pub(in crate::replica) sessions: Sessions,
+}
+
+impl RestoreJob {
+    pub(in crate::replica) fn limits(&self) -> (usize, u64) {
+        (self.sessions_max, self.session_bytes_max)
+    }
+
+    /// Reads the snapshot. `read` returns the requested number of bytes of a file in the data directory, from an offset on.
+    ///
+    /// # Errors
+    /// The file can't be read, differs from the file that was written, or is refused by the state machine's `restore`.
+    pub fn read<S: StateMachine>(&self, read: &mut ReadBytes<'_>) -> Result<RestoredState<S>, SourceError> {
+        let mut source = self.plan.open(read);
+        let restored = read_content(&mut source, self.plan.snapshot().length, self.limits())?;
+        source.finish()?;
+        Ok(restored)
+    }
+}
+
+fn read_exactly(source: &mut dyn Source, buffer: &mut [u8]) -> Result<(), SourceError> {
+    if source.read(buffer)? == buffer.len() {
+        Ok(())
+    } else {
+        Err(SourceError { what: String::from("it ends too early") })
+    }
+}
+
+/// A part of the log or of a snapshot to read back, on any thread. Pass the result to `handle_loaded`.
+#[derive(Clone, Debug)]
+pub struct LoadJob {
+    pub(in crate::replica) request: LoadRequest,
+    pub(in crate::replica) plan: LoadPlan,
+}
+
+/// The result of a [`LoadJob`].
+#[derive(Clone, Debug)]
+pub struct LoadOutcome {
+    pub(in crate::replica) request: LoadRequest,
+    pub(in crate::replica) loaded: Loaded,
+}
+
+impl LoadJob {
+    /// What is to be read.
+    #[must_use]
+    pub fn request(&self) -> &LoadRequest {
+        &self.request
+    }
+
+    /// Reads the data. `read` returns the requested number of bytes of a file in the data directory, from an offset on.
+    #[must_use]
+    pub fn run(&self, read: &mut ReadBytes<'_>) -> LoadOutcome {
+        LoadOutcome { request: self.request.clone(), loaded: self.plan.run(read) }
+    }
+}
+
+impl LoadOutcome {
+    /// The data, or the reason why there is none.
+    #[must_use]
+    pub fn loaded(&self) -> &Loaded {
+        &self.loaded
+    }
+}

@@ -1,0 +1,130 @@
+//! Compares a store with the log at a start: the replica goes on from it, repairs it, or refuses it.
+
+use alloc::string::{String, ToString};
+use core::fmt;
+
+use super::{Owner, StoreError, Stored};
+use crate::replica::sessions::Sessions;
+use crate::replica::{Replica, StateMachine};
+use crate::types::{ClusterId, Index, LogId, Member};
+
+/// Why a replica can't go on from the state in its store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Misfit {
+    /// The store failed to open.
+    Failed(StoreError),
+    /// The notes of the store can't be read, or do not belong to its index.
+    Unreadable(String),
+    /// The state is that of another member or cluster.
+    #[non_exhaustive]
+    Foreign {
+        /// Its cluster.
+        cluster: ClusterId,
+        /// Its member.
+        member: Member,
+    },
+    /// The state has an entry that the log lacks: the log was damaged, or set back.
+    #[non_exhaustive]
+    Ahead {
+        /// The last entry of the state.
+        state: LogId,
+        /// The last entry of the log.
+        log: LogId,
+    },
+    /// The state lacks entries that the log has discarded: the store was lost or set back, or has not kept what it had synced.
+    #[non_exhaustive]
+    Behind {
+        /// The last entry of the state.
+        state: Index,
+        /// The store was synced through this entry.
+        checkpoint: Index,
+    },
+}
+
+impl fmt::Display for Misfit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Misfit::Failed(error) => write!(f, "the store can't be opened: {error}"),
+            Misfit::Unreadable(what) => write!(
+                f,
+                "the store's notes can't be read ({what}): it must keep each mark atomically with its batch; use the version and the \
+                 session limits that wrote it, or remove the store, so that the other members send a state"
+            ),
+            Misfit::Foreign { cluster, member } => write!(
+                f,
+                "the store holds the state of {member} in cluster {cluster}, and the data directory is that of another; give each \
+                 member its own store, and a new data directory a new one"
+            ),
+            Misfit::Ahead { state, log } => write!(
+                f,
+                "the state is ahead of the log: it has the entry {state}, which the log (to {log}) lacks; if no other member can \
+                 repair it, restore store and data directory from one backup"
+            ),
+            Misfit::Behind { state, checkpoint } => write!(
+                f,
+                "the state is behind the log: it ends at index {state}, and was synced through {checkpoint}; if no other member can \
+                 repair it, restore store and data directory from one backup"
+            ),
+        }
+    }
+}
+
+impl core::error::Error for Misfit {}
+
+impl<S: StateMachine> Replica<S> {
+    /// Why the state on disk is being replaced, if it did not fit the log at the start. Tell the operator.
+    #[must_use]
+    pub fn misfit(&self) -> Option<&Misfit> {
+        self.misfit.as_ref()
+    }
+
+    /// Takes what a store has said at its opening. Returns the last entry of its state, and its sessions.
+    pub(in crate::replica) fn take_store(&mut self, stored: &Stored) -> Result<(LogId, Sessions), Misfit> {
+        let (owner, last) =
+            stored.head().map_err(Misfit::Unreadable)?.unwrap_or((self.owner(), LogId::default()));
+        if owner != self.owner() {
+            return Err(Misfit::Foreign { cluster: owner.cluster, member: owner.member });
+        }
+        let sessions =
+            Sessions::from_notes(stored.others(), self.config.sessions_max, self.config.session_bytes_max)
+                .ok_or_else(|| {
+                    Misfit::Unreadable("its session table is damaged, or above the limits".to_string())
+                })?;
+        self.raft.use_checkpoints();
+        let covered = self.raft.snapshot_last();
+        let misfit = if last.index < covered.index {
+            Misfit::Behind { state: last.index, checkpoint: covered.index }
+        } else if self.raft.id_at(last.index) != Some(last) {
+            Misfit::Ahead { state: last, log: self.raft.status().last }
+        } else {
+            self.pass_snapshot_over();
+            self.resumes_at = last;
+            return Ok((last, sessions));
+        };
+        let is_whole = covered.index > Index(0) && !self.raft.has_checkpoint();
+        if is_whole && last.index < covered.index {
+            return Ok((last, sessions)); // The process ended before the store had installed the snapshot.
+        }
+        if self.raft.is_sole_voter() {
+            return Err(misfit);
+        }
+        if !is_whole {
+            self.pass_snapshot_over();
+        }
+        self.request_snapshot(self.reading).map_err(|_| misfit.clone())?;
+        self.misfit = Some(misfit);
+        Ok((last, sessions))
+    }
+
+    /// The snapshot on the disk is not read.
+    fn pass_snapshot_over(&mut self) {
+        self.raft.skip_restoring();
+        self.applied = self.raft.snapshot_last().index;
+    }
+
+    pub(in crate::replica) fn owner(&self) -> Owner {
+        let identity = self.raft.identity();
+        Owner { cluster: identity.cluster, member: identity.member }
+    }
+}
