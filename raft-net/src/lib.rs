@@ -102,3 +102,5 @@ pub use raft_core::{
     Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Limit, Member, MembershipRefused, NodeId,
     Refused, RoleName, Span, Target, Term, snapshot,
 };
+#[cfg(feature = "redb")]
+pub use raft_redb;

@@ -1,0 +1,72 @@
+//! Opens the file of a database, and creates it so that no crash leaves half of one.
+
+use std::fs::{self, File};
+use std::path::Path;
+
+use raft_core::replica::store::StoreError;
+use redb::backends::FileBackend;
+use redb::{Builder, Database, StorageBackend};
+
+use crate::adapter::Redb;
+use crate::machine::RedbMachine;
+
+/// redb's own default is 1 GiB. The cache of the operating system is below this one.
+const CACHE_BYTES: usize = 64 << 20;
+
+impl<T: RedbMachine> Redb<T> {
+    /// Opens the database in this file, or creates it, with a cache of 64 MiB. Each member needs a file of its own.
+    ///
+    /// # Errors
+    /// The directory does not exist, or the file is in use, can't be read or is no database of redb.
+    pub fn open(path: impl AsRef<Path>, machine: T) -> Result<Redb<T>, StoreError> {
+        Redb::open_with_cache(path, CACHE_BYTES, machine)
+    }
+
+    /// As [`open`](Redb::open), with a cache of so many bytes.
+    ///
+    /// # Errors
+    /// Those of `open`.
+    pub fn open_with_cache(
+        path: impl AsRef<Path>,
+        cache_bytes: usize,
+        machine: T,
+    ) -> Result<Redb<T>, StoreError> {
+        let path = path.as_ref();
+        let mut builder = Builder::new();
+        // Later versions of redb read only this format.
+        builder.set_cache_size(cache_bytes).create_with_file_format_v3(true);
+        let database = open_or_create(&builder, path).map_err(|error| {
+            StoreError::new(format_args!(
+                "can't open the store {}: {error}; it must be a file of redb that no other node uses, or a new name in an existing \
+                 directory",
+                path.display()
+            ))
+        })?;
+        Ok(Redb::new(database, machine))
+    }
+}
+
+fn open_or_create(builder: &Builder, path: &Path) -> Result<Database, StoreError> {
+    let database = if path.try_exists()? { builder.open(path)? } else { create(builder, path)? };
+    // Also for a file that exists: the process that renamed it may have ended before this sync.
+    if cfg!(unix) {
+        let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        File::open(directory.unwrap_or(Path::new(".")))?.sync_all()?;
+    }
+    Ok(database)
+}
+
+/// redb refuses a file whose creation was interrupted. So the file gets its name only after redb has synced it.
+fn create(builder: &Builder, path: &Path) -> Result<Database, StoreError> {
+    let mut unfinished = path.as_os_str().to_owned();
+    unfinished.push(".new");
+    let file = File::options().read(true).write(true).create(true).truncate(false).open(&unfinished)?;
+    let locked = FileBackend::new(file)?;
+    if path.try_exists()? {
+        return Err(StoreError::new("another process has just created it"));
+    }
+    locked.set_len(0)?;
+    let database = builder.create_with_backend(locked)?;
+    fs::rename(&unfinished, path)?;
+    Ok(database)
+}
