@@ -269,12 +269,25 @@ pub struct Draw<'a> {
     stream: Stream,
     /// Decisions so far.
     drawn: u64,
+    now: u64,
 }
 
 impl<'a> Draw<'a> {
     /// Decisions from this stream.
     pub(crate) fn new(choices: &'a mut Choices, stream: Stream) -> Draw<'a> {
-        Draw { choices, stream, drawn: 0 }
+        Draw { choices, stream, drawn: 0, now: 0 }
+    }
+
+    /// The same, at a virtual time.
+    pub(crate) fn at(self, now: u64) -> Draw<'a> {
+        Draw { now, ..self }
+    }
+
+    /// The virtual time since the run began. It is the true time, whatever the clocks of the nodes show, and that of the stamps in
+    /// an [`Operation`](crate::Operation).
+    #[must_use]
+    pub fn now(&self) -> std::time::Duration {
+        std::time::Duration::from_micros(self.now)
     }
 
     /// One of 0 up to below `count`, which must not be 0.

@@ -108,6 +108,7 @@ impl Scene<'_> {
             && (*catch_up_bytes, *steady, *steady_reads, *apply_time) == (0, 0, 0, 0)
             && self.env.deployment.disk_bytes.is_none()
             && !self.env.deployment.has_flaky_disks
+            && !self.env.deployment.has_failing_stores
     }
 
     /// Whether the operator does more than the schedule says.

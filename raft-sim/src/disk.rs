@@ -113,6 +113,44 @@ impl VirtualDisk {
         Ok(())
     }
 
+    /// Writes any bytes at any offset.
+    pub(crate) fn write_bytes(&mut self, name: &str, start: usize, bytes: &[u8]) -> Result<(), DiskError> {
+        let (file, end) = (self.file_mut(name)?, start + bytes.len());
+        let cache = Arc::make_mut(&mut file.cache);
+        cache.resize(cache.len().max(end), 0);
+        cache[start..end].copy_from_slice(bytes);
+        file.dirty.extend((start / SECTOR) as u32..end.div_ceil(SECTOR) as u32);
+        Ok(())
+    }
+
+    /// Cuts a file, or fills it with zeros. The medium follows in [`settle_length`](VirtualDisk::settle_length).
+    pub(crate) fn set_len(&mut self, name: &str, length: usize) -> Result<(), DiskError> {
+        let file = self.file_mut(name)?;
+        if length < file.cache.len() {
+            // If the file grows again, these sectors are zeros.
+            file.dirty.extend((length / SECTOR) as u32..file.medium.len().div_ceil(SECTOR) as u32);
+        }
+        Arc::make_mut(&mut file.cache).resize(length, 0);
+        Ok(())
+    }
+
+    /// The length of a file reaches the medium.
+    pub(crate) fn settle_length(&mut self, name: &str) -> Result<(), DiskError> {
+        let file = self.file_mut(name)?;
+        if file.medium.len() != file.cache.len() {
+            Arc::make_mut(&mut file.medium).resize(file.cache.len(), 0);
+        }
+        Ok(())
+    }
+
+    /// Gives a file another name, replacing one of that name.
+    pub(crate) fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
+        let file = self.names.remove(from).ok_or(DiskError::NoSuchFile)?;
+        self.names.insert(to.to_owned(), file);
+        self.collect();
+        Ok(())
+    }
+
     /// Makes a file's bytes durable (fdatasync).
     ///
     /// # Errors
@@ -178,6 +216,11 @@ impl VirtualDisk {
                 }
             }
         }
+        // A file has one name, also if only a half of its renaming has reached the medium.
+        let mut named = BTreeSet::new();
+        let twice = |file: &u32| self.durable_names.values().filter(|other| *other == file).count() > 1;
+        named.extend(self.durable_names.values().copied().filter(twice));
+        self.durable_names.retain(|name, file| !named.contains(file) || self.names.get(name) == Some(file));
         self.names.clone_from(&self.durable_names);
         self.collect();
         for file in self.files.values_mut() {
@@ -220,8 +263,9 @@ impl VirtualDisk {
         let Ok(file) = self.file_mut(name) else { return false };
         let Some(sector) = file.dirty.first().copied() else { return false };
         let (start, end) = (sector as usize * SECTOR, (sector as usize + 1) * SECTOR);
-        let differs =
-            |range: Range<usize>| file.medium.get(range.clone()).is_some_and(|old| *old != file.cache[range]);
+        let differs = |range: Range<usize>| {
+            file.medium.get(range.clone()).zip(file.cache.get(range)).is_some_and(|(old, new)| old != new)
+        };
         if !differs(start..start + bytes) || !differs(start + bytes..end) {
             return false;
         }
@@ -292,7 +336,10 @@ impl VirtualDisk {
 impl File {
     fn settle(&mut self, sector: u32) {
         let start = sector as usize * SECTOR;
-        let range = start..start + SECTOR;
+        let range = start..self.cache.len().min(start + SECTOR);
+        if range.is_empty() {
+            return; // The file was cut.
+        }
         let medium = Arc::make_mut(&mut self.medium);
         // If an earlier sector was lost, it reads as zeros.
         medium.resize(medium.len().max(range.end), 0);

@@ -14,7 +14,7 @@ use crate::failure::Failure;
 use crate::machine::Machine;
 use crate::workload::{self, Answer, Ask, At, OperationHandle, Witnessed, Workload};
 
-pub(crate) use replica::{Action, AnyReplica, Frozen, Program};
+pub(crate) use replica::{Action, AnyReplica, Frozen, Home, Program};
 
 /// A command, a query, a response or an answer of some state machine.
 #[derive(Clone)]
@@ -59,14 +59,24 @@ pub(crate) struct Desk<S: Machine> {
     pub(crate) answers: Slot<S::Answer>,
     /// The empty state machine, with which each process begins.
     prototype: S,
+    has_store: bool,
     /// By node: its state while the workload looks at it, and otherwise an empty one that stands in for it meanwhile.
     states: RefCell<Vec<S>>,
 }
 
 impl<S: Machine> Desk<S> {
-    pub(crate) fn new(prototype: S) -> Rc<Desk<S>> {
+    pub(crate) fn new(mut prototype: S) -> Rc<Desk<S>> {
+        let has_store = prototype.store().is_some();
         let (commands, queries, responses, answers) = (Slot::new(), Slot::new(), Slot::new(), Slot::new());
-        Rc::new(Desk { commands, queries, responses, answers, prototype, states: RefCell::default() })
+        Rc::new(Desk {
+            commands,
+            queries,
+            responses,
+            answers,
+            prototype,
+            has_store,
+            states: RefCell::default(),
+        })
     }
 
     /// The clients' side of the run.

@@ -50,6 +50,9 @@ exemptions! {
     LongCommand "long-command" 40
         "A command is longer than the queue of a link, and hosts send a message at once. It must still get through. But it needs a try \
          for each time that it fills the queue, more on a lossy link, and the bounds of time and of dropped bytes grow with that.",
+    LostState "lost-state" 30
+        "A state on disk is lost, or is ahead of a log that was damaged, and no voter in reach has a state to send. No progress is \
+         demanded. The only voter must refuse to start, and the run ends there.",
     RefusedFounding "refused-founding" 40
         "No snapshot has room for the founding configuration. The first node must refuse to start, and the run ends there.",
 }

@@ -71,6 +71,7 @@ mod rules;
 pub mod run;
 pub mod schedule;
 pub mod shrink;
+pub mod store;
 pub mod story;
 pub mod subject;
 pub mod swarm;
@@ -84,7 +85,7 @@ mod world;
 
 pub use choices::Draw;
 pub use machine::Machine;
-pub use raft_core::replica::{Plain, PlainMachine};
+pub use raft_core::replica::{Now, Plain, PlainMachine, Time};
 pub use swarm::plan::Plan;
 pub use user::{Check, Clients, Drawn, Faults, Hunt, Mixed, Operation, Summary};
 pub use workload::{Answer, Ask};

@@ -1,14 +1,19 @@
 //! The state machine under test, with a record of the applied commands for the oracles.
 
+pub(crate) mod model;
+mod on_disk;
+
 use std::fmt::Debug;
 
 use bytes::Bytes;
 use raft_core::Index;
-use raft_core::replica::StateMachine;
+use raft_core::replica::store::{Store, StoreError};
+use raft_core::replica::{Now, StateMachine, Time};
 use raft_core::snapshot::{Sink, Source, SourceError};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use self::model::Model;
 use crate::swarm::STATE_BYTES_MAX;
 
 /// A state machine that can be simulated: it can be cloned, its commands and answers can be printed, and its answers can be compared.
@@ -85,6 +90,8 @@ pub(crate) struct Observations {
     difference: u64,
     /// The oracles get the digest after each entry whose index is a multiple of this. 0 counts as 1.
     digest_every: u64,
+    /// The simulator's store, if the state is in it.
+    pub(crate) model: Option<Box<Model>>,
 }
 
 impl Observations {
@@ -103,6 +110,11 @@ impl Observations {
         self.difference = difference;
     }
 
+    /// The memory is lost, and the store is not.
+    pub(crate) fn forget(&mut self) {
+        *self = Observations { model: self.model.take(), ..Observations::default() };
+    }
+
     /// Whether the digest is wrong.
     pub(crate) fn differs(&self) -> bool {
         self.difference != 0
@@ -111,6 +123,34 @@ impl Observations {
     /// The commands that were applied since the last call.
     pub(crate) fn take_applied(&mut self) -> Vec<Applied> {
         std::mem::take(&mut self.applied)
+    }
+
+    /// A command is about to be applied.
+    fn begin<C: Serialize>(&mut self, index: Index, padded: &Padded<C>) -> Applied {
+        let bytes = postcard::to_extend(padded, Vec::with_capacity(64)).unwrap_or_default();
+        self.ballast = padded.padding.clone();
+        let (attempt, padding_bytes, differs) = (padded.attempt, self.ballast.len() as u64, self.differs());
+        Applied {
+            index,
+            command: xxh3_64(&bytes),
+            state: None,
+            attempt,
+            padding_bytes,
+            response_bytes: 0,
+            differs,
+        }
+    }
+
+    fn end(&mut self, applied: Applied, response: &impl Serialize) {
+        let response_bytes = postcard::to_allocvec(response).map_or(0, |bytes| bytes.len() as u64);
+        self.applied.push(Applied { response_bytes, ..applied });
+    }
+}
+
+impl<S: StateMachine> Observed<S> {
+    fn with_ballast(&self, image: S::Image) -> ImageOf<S> {
+        let Observations { filler, ballast, difference, .. } = &self.observations;
+        (image, if filler.len() > ballast.len() { filler } else { ballast }.clone(), *difference)
     }
 }
 
@@ -122,22 +162,13 @@ impl<S: StateMachine> StateMachine for Observed<S> {
     type Image = ImageOf<S>;
 
     fn apply(&mut self, index: Index, padded: Padded<S::Command>) -> S::Response {
-        let bytes = postcard::to_extend(&padded, Vec::with_capacity(64)).unwrap_or_default();
-        self.observations.ballast = padded.padding;
+        let applied = self.observations.begin(index, &padded);
         let response = self.inner.apply(index, padded.command);
-        let is_due = index.0.is_multiple_of(self.observations.digest_every.max(1));
+        // The time changes a state between two commands, and the oracles take a digest to hold until the next one.
+        let is_due =
+            index.0.is_multiple_of(self.observations.digest_every.max(1)) && self.inner.time().is_none();
         let state = if is_due { self.inner.digest() } else { None };
-        let (attempt, padding_bytes) = (padded.attempt, self.observations.ballast.len() as u64);
-        let response_bytes = postcard::to_allocvec(&response).map_or(0, |bytes| bytes.len() as u64);
-        self.observations.applied.push(Applied {
-            index,
-            command: xxh3_64(&bytes),
-            state,
-            attempt,
-            padding_bytes,
-            response_bytes,
-            differs: self.observations.differs(),
-        });
+        self.observations.end(Applied { state, ..applied }, &response);
         response
     }
 
@@ -146,38 +177,86 @@ impl<S: StateMachine> StateMachine for Observed<S> {
     }
 
     fn freeze(&self) -> ImageOf<S> {
-        let ballast = if self.observations.filler.len() > self.observations.ballast.len() {
-            &self.observations.filler
-        } else {
-            &self.observations.ballast
-        };
-        (self.inner.freeze(), ballast.clone(), self.observations.difference)
+        self.with_ballast(self.inner.freeze())
     }
 
-    fn write((image, ballast, difference): &ImageOf<S>, out: &mut dyn Sink) {
+    fn write(image: &ImageOf<S>, out: &mut dyn Sink) {
+        Observed::<S>::try_write(image, out).expect("the state can be read");
+    }
+
+    fn try_write((image, ballast, difference): &ImageOf<S>, out: &mut dyn Sink) -> Result<(), StoreError> {
         out.write(&difference.to_le_bytes());
         out.write(&(ballast.len() as u32).to_le_bytes());
         out.write(ballast);
-        S::write(image, out);
+        S::try_write(image, out)
     }
 
     fn restore(input: &mut dyn Source) -> Result<Observed<S>, SourceError> {
-        let (mut difference, mut length) = ([0; 8], [0; 4]);
-        read_exactly(input, &mut difference)?;
-        read_exactly(input, &mut length)?;
-        let length = u32::from_le_bytes(length);
-        if u64::from(length) > STATE_BYTES_MAX {
-            return Err(SourceError { what: format!("{length} bytes of ballast") });
-        }
-        let mut ballast = vec![0; length as usize];
-        read_exactly(input, &mut ballast)?;
-        let inner = S::restore(input)?;
-        let (ballast, difference) = (ballast.into(), u64::from_le_bytes(difference));
-        Ok(Observed { inner, observations: Observations { ballast, difference, ..Observations::default() } })
+        let (ballast, difference) = read_head(input)?;
+        let observations = Observations { ballast, difference, ..Observations::default() };
+        Ok(Observed { inner: S::restore(input)?, observations })
     }
 
     fn digest(&self) -> Option<u64> {
         self.inner.digest().map(|digest| digest ^ self.observations.difference)
+    }
+
+    fn time(&self) -> Option<Time> {
+        self.inner.time()
+    }
+
+    fn advance(&mut self, now: Now) {
+        self.inner.advance(now);
+    }
+
+    fn wake_at(&self) -> Option<Time> {
+        self.inner.wake_at()
+    }
+
+    fn store(&mut self) -> Option<&mut dyn Store<Self>> {
+        if self.observations.model.is_some() || self.inner.store().is_some() { Some(self) } else { None }
+    }
+}
+
+/// The ballast and the difference of a snapshot.
+fn read_head(input: &mut dyn Source) -> Result<(Bytes, u64), SourceError> {
+    let (mut difference, mut length) = ([0; 8], [0; 4]);
+    read_exactly(input, &mut difference)?;
+    read_exactly(input, &mut length)?;
+    let length = u32::from_le_bytes(length);
+    if u64::from(length) > STATE_BYTES_MAX {
+        return Err(SourceError { what: format!("{length} bytes of ballast") });
+    }
+    let mut ballast = vec![0; length as usize];
+    read_exactly(input, &mut ballast)?;
+    Ok((ballast.into(), u64::from_le_bytes(difference)))
+}
+
+/// What a state writes into its snapshot.
+pub(crate) fn snapshot_of<S: StateMachine>(machine: &S) -> Vec<u8> {
+    let mut bytes = Written(Vec::new());
+    S::write(&machine.freeze(), &mut bytes);
+    bytes.0
+}
+
+/// The bytes of a snapshot so far.
+pub(crate) struct Written(pub(crate) Vec<u8>);
+
+impl Sink for Written {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+}
+
+/// The rest of the bytes of a snapshot.
+pub(crate) struct Unread<'a>(pub(crate) &'a [u8]);
+
+impl Source for Unread<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
+        let (now, rest) = self.0.split_at(buffer.len().min(self.0.len()));
+        buffer[..now.len()].copy_from_slice(now);
+        self.0 = rest;
+        Ok(now.len())
     }
 }
 

@@ -65,6 +65,7 @@ rules! {
     promises: replica::promises::Promises,
     long_snapshots: progress::long_snapshots::LongSnapshots,
     reserve: replica::reserve::Reserve,
+    stores: replica::stores::Stores,
     memory: progress::memory::MemoryUse,
     handover: progress::handover::Handovers,
     timers: progress::timers::Timers,

@@ -42,6 +42,8 @@ pub(crate) struct Wishes {
     pub(crate) mode: Option<Mode>,
     /// The run is one of a [`Check`](crate::Check), with the user's own state machine.
     pub(crate) is_users: bool,
+    /// The user's state is on disk.
+    pub(crate) has_store: bool,
 }
 
 /// Draws the setup of a seed. [`Plan::of_seed`] has its additions too.

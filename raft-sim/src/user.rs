@@ -5,11 +5,13 @@
 //! sizes.rs      how long commands and states are      replay.rs            is the state machine one?
 //! failed.rs     what a failed check says              order.rs             are the answers linearizable?
 //! process.rs    runs a seed in a new process          leaks.rs             does a run depend on its seed alone?
+//!                                                     history.rs           does a store come back as it says?
 //! ```
 
 mod calls;
 mod clients;
 mod failed;
+mod history;
 mod hunt;
 mod kit;
 mod leaks;
@@ -28,12 +30,13 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use raft_core::replica::{Plain, PlainMachine};
+use raft_core::replica::{Plain, PlainMachine, StateMachine};
 
 use crate::choices::{Choices, Draw};
 use crate::failure::FailureKind;
 use crate::machine::Machine;
 use crate::run::{FailureReport, RunOptions, RunReport, run_with};
+use crate::store::{Disk, DiskMachine, Simulated, StoreError};
 use crate::swarm::plan::Plan;
 use crate::swarm::{Mode, Setup, Wishes, draw_as};
 use crate::why::{self, Moment, Why};
@@ -56,6 +59,7 @@ use watched::Watched;
 /// | [`new`](Check::new) | any [`StateMachine`](raft_core::replica::StateMachine), and clients that draw their operations |
 /// | [`mixed`](Check::mixed) | the same, with as many commands as queries |
 /// | [`with_clients`](Check::with_clients) | the same, and [`Clients`] of your own |
+/// | [`on_disk`](Check::on_disk) | a [`DiskMachine`] on the virtual disk |
 ///
 /// Without further rules, a check finds: answers that are not linearizable, an `apply` that is not deterministic, replicas that differ, a
 /// snapshot that lacks a part of the state, state that leaks from run to run, and panics. The state machine itself says what the right
@@ -185,6 +189,27 @@ where
     }
 }
 
+impl<M: DiskMachine> Check<Simulated<M>, ()>
+where
+    Simulated<M>: Machine,
+{
+    /// Takes a function that opens a store on a [`Disk`], which is empty at first; and two closures, as [`mixed`](Check::mixed) does.
+    ///
+    /// Processes end at any operation of the store, the power fails, writes are torn, and the disk fails or is full. A store that
+    /// comes back must have all that it has synced, and the state of the index that it names.
+    pub fn on_disk<F, G>(
+        open: impl Fn(&Disk) -> Result<M, StoreError> + Send + Sync + 'static,
+        command: F,
+        query: G,
+    ) -> Check<Simulated<M>, Mixed<F, G>>
+    where
+        F: FnMut(&mut Draw<'_>) -> <Simulated<M> as StateMachine>::Command + Clone + Send,
+        G: FnMut(&mut Draw<'_>) -> <Simulated<M> as StateMachine>::Query + Clone + Send,
+    {
+        Check::mixed(Simulated::new(open), command, query)
+    }
+}
+
 impl<S: Machine> Check<S, ()> {
     /// Takes the empty state machine, and two closures: for the next command, and for the next query. Clients send as many of the one as of
     /// the other.
@@ -199,8 +224,8 @@ impl<S: Machine> Check<S, ()> {
 
 impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// Takes the empty state machine, and a model of its clients.
-    pub fn with_clients(prototype: S, clients: C) -> Check<S, C> {
-        let wishes = Wishes { is_users: true, ..Wishes::default() };
+    pub fn with_clients(mut prototype: S, clients: C) -> Check<S, C> {
+        let wishes = Wishes { is_users: true, has_store: prototype.store().is_some(), ..Wishes::default() };
         Check { prototype, clients, rules: Rules::none(), seeds: 0..20, wishes }
     }
 
@@ -323,11 +348,13 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         Kit::new(self.prototype.clone(), self.clients.clone(), self.rules.clone(), setup.scale)
     }
 
-    /// When a run was lost. Code that is not deterministic has no such event. One thread does all: the user's commands need not be `Send`.
+    /// When a run was lost. Code that is not deterministic has no such event, and a world with open stores can't be copied. One thread does all: the user's commands need not be `Send`.
     fn why(&self, report: &RunReport, is_over: &dyn Fn() -> bool) -> Option<Why> {
         const FUTURES: u64 = 32;
-        let failure =
-            report.failure.as_ref().filter(|failure| failure.kind != FailureKind::Nondeterminism)?;
+        let failure = report
+            .failure
+            .as_ref()
+            .filter(|failure| failure.kind != FailureKind::Nondeterminism && !self.wishes.has_store)?;
         let first = Moment::first(
             &report.plan(),
             failure.life,

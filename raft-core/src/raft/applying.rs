@@ -123,6 +123,12 @@ impl Applying {
         bytes_max.checked_sub(queued).filter(|room| *room > 0)
     }
 
+    /// Bytes of entries since the current snapshot that the host has confirmed.
+    pub(super) fn applied_bytes(&self) -> u64 {
+        let queued = self.room(u64::MAX).map_or(0, |room| u64::MAX - room);
+        self.bytes_since_snapshot.saturating_sub(queued)
+    }
+
     /// Notes entries that are handed out.
     fn note_batch(&mut self, last: Index, bytes: u64) {
         if let Phase::Entries { unconfirmed, .. } = &mut self.phase {

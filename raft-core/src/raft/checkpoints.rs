@@ -37,7 +37,7 @@ impl Raft {
         let (Role::Leader(leader), node) = (&self.role, &self.node) else { return false };
         let receives = |peer: &Progress| matches!(peer.mode, Mode::Snapshot(_));
         !node.has_checkpoint()
-            && node.applying.bytes_since_snapshot <= node.pinned_bytes_max()
+            && node.applying.applied_bytes() <= node.pinned_bytes_max()
             && (leader.receivers().any(receives)
                 || leader.peers.iter().any(|(_, peer)| node.lacks_entries_for(peer)))
     }

@@ -25,7 +25,7 @@ impl Raft {
     #[must_use]
     pub fn is_snapshot_pinned(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        self.node.applying.bytes_since_snapshot <= self.node.pinned_bytes_max()
+        self.node.applying.applied_bytes() <= self.node.pinned_bytes_max()
             && leader.receivers().any(|peer| peer.pins(&self.node, self.snapshot_last()))
     }
 

@@ -79,6 +79,14 @@ pub(super) enum Done<R, A, I> {
     Nothing,
 }
 
+impl<S: StateMachine> Work<S> {
+    /// Whether it reads a snapshot. No other work reads the data directory.
+    #[must_use]
+    pub fn is_restore(&self) -> bool {
+        matches!(self.task, Task::Restore(_))
+    }
+}
+
 impl<S: StateMachine> fmt::Debug for Work<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.task {

@@ -85,7 +85,7 @@ impl<'s> Turn<'_, 's> {
         if !one.sessionless && one.session.is_none() {
             return self.open_session(client);
         }
-        let mut draw = Draw::new(&mut self.env.choices, one.stream);
+        let mut draw = Draw::new(&mut self.env.choices, one.stream).at(self.env.now);
         if let Some(session) = one.session.filter(|_| draw.below(CLOSES) == CLOSES - 1) {
             self.clients.all[client].doing = Doing::Closing;
             return self.ask_node(client, Body::Close(session));
@@ -97,7 +97,7 @@ impl<'s> Turn<'_, 's> {
     fn next_closing(&mut self, client: usize) {
         let clients = self.clients.all.len() as u32;
         let one = &self.clients.all[client];
-        let mut draw = Draw::new(&mut self.env.choices, one.stream);
+        let mut draw = Draw::new(&mut self.env.choices, one.stream).at(self.env.now);
         match self.clients.workload.closing(&mut draw, client as u32, clients, one.closing) {
             Some(ask) => self.begin(client, ask, true),
             None => self.clients.all[client].finished = true,

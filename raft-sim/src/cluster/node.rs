@@ -10,6 +10,7 @@ use raft_core::{ClusterId, Configuration, Epoch, Identity, Index, Member, RoleCh
 use crate::disk::VirtualDisk;
 use crate::disk_ops;
 use crate::erased::AnyReplica;
+use crate::store::{Disk, Remains};
 use crate::swarm::Setup;
 
 /// One node.
@@ -34,6 +35,15 @@ pub(crate) struct Node<'s> {
     pub(crate) repeats_boots: bool,
     /// The node was started before.
     pub(crate) started: bool,
+    /// Its state on disk, and the disk of a user's store while a process has it.
+    pub(crate) store: Remains,
+    pub(crate) store_disk: Option<Disk>,
+    /// A fault has taken its store, and no snapshot was installed since.
+    pub(crate) has_lost_store: bool,
+    /// A fault has taken a part of its log at some time, which its store may still have.
+    pub(crate) has_lost_log: bool,
+    /// It needs a state of another member: the end of its snapshot.
+    pub(crate) lacks_state: Option<Index>,
 }
 
 /// The process of a node.
@@ -86,6 +96,12 @@ pub(crate) struct Running<'s> {
     pub(crate) put_off: Option<u64>,
     /// Its clock was set back.
     pub(crate) lost_time: bool,
+    /// The work of its applier: when it ends, and whether it reads a snapshot.
+    pub(crate) work: Option<(u64, bool)>,
+    /// The index of its state when the workload last looked at it.
+    pub(crate) shown: Index,
+    /// Since when its applier has had no rest.
+    pub(crate) busy_since: Option<u64>,
 }
 
 /// A snapshot that is being written: the disk operations, and the resulting snapshot.
@@ -126,6 +142,11 @@ impl<'s> Node<'s> {
             was_set_back: false,
             repeats_boots: false,
             started: false,
+            store: Remains::default(),
+            store_disk: None,
+            has_lost_store: false,
+            has_lost_log: false,
+            lacks_state: None,
         }
     }
 

@@ -79,6 +79,8 @@ pub(crate) enum Event {
     Reads,
     /// An operation of a job of a subject ends.
     JobDone { node: u8, generation: u32, job: u32 },
+    /// The applier of a process ends its work.
+    WorkDone { node: u8, generation: u32 },
 }
 
 impl Event {
@@ -103,6 +105,7 @@ impl Event {
             | Event::Further { .. }
             | Event::Load { .. }
             | Event::Reads
+            | Event::WorkDone { .. }
             | Event::Compact { .. } => None,
         }
     }
@@ -129,6 +132,7 @@ impl Event {
             Event::Load { round } => (17, round.into()),
             Event::Reads => (18, 0),
             Event::JobDone { node, .. } => (19, node.into()),
+            Event::WorkDone { node, .. } => (20, node.into()),
         }
     }
 }

@@ -7,17 +7,20 @@ use std::rc::Rc;
 use raft_core::journal::{Batch, Directory, DiskOp, Journal, ReceiveJob, WrittenSnapshot};
 use raft_core::message::{Envelope, StateDigest};
 use raft_core::replica::sessions::Sessions;
+use raft_core::replica::store::Misfit;
 use raft_core::replica::{
-    LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction, ReplicaConfig, RestoreJob, SessionId,
-    SessionRequest, SnapshotJob, StopReason, Ticket,
+    Applier, DetachError, LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction, ReplicaConfig, RestoreJob,
+    SessionId, SessionRequest, SnapshotJob, StopReason, Ticket, Work, Worked,
 };
 use raft_core::{
     Advice, ChangeId, ChangeOutcome, Config, ConfigError, FeatureLevel, Index, Instant, LogId, Member,
-    NodeId, Raft, Refused, RestoreError, Restored, RoleChange, Status, Target, Violation,
+    NodeId, Raft, Refused, Restored, RoleChange, Span, Status, Target, Violation,
 };
 
 use super::{Typed, Value};
+use crate::machine::model::Model;
 use crate::machine::{Machine, Observations, Observed, Padded};
+use crate::store::Disk;
 
 /// Starts replicas with the empty state machine.
 pub(crate) trait Program {
@@ -27,9 +30,41 @@ pub(crate) trait Program {
         disk: (Journal, Restored),
         now: Instant,
         seed: u64,
-    ) -> Result<Box<dyn AnyReplica + 's>, RestoreError>
+        home: Home,
+    ) -> Result<Box<dyn AnyReplica + 's>, DetachError>
     where
         Self: 's;
+    /// Whether the state machine has a store of its own.
+    fn has_store(&self) -> bool;
+}
+
+/// Where the state of a process is. All but the first are detached.
+pub(crate) enum Home {
+    Replica,
+    Applier,
+    Model(Model),
+    /// In the state machine's own store.
+    Files(Disk),
+}
+
+/// A replica, and what its host keeps beside it.
+#[derive(Clone, Debug)]
+struct Hosted<S: Machine> {
+    replica: Replica<Observed<S>>,
+    applier: Option<Applier<Observed<S>>>,
+    work: Option<Work<Observed<S>>>,
+    worked: Option<Worked<Observed<S>>>,
+    has_store: bool,
+}
+
+impl<S: Machine> Hosted<S> {
+    fn state(&self) -> &Observed<S> {
+        self.applier.as_ref().map_or_else(|| self.replica.state(), Applier::state)
+    }
+
+    fn state_mut(&mut self) -> &mut Observed<S> {
+        self.applier.as_mut().map_or_else(|| self.replica.state_mut(), Applier::state_mut)
+    }
 }
 
 /// A [`ReplicaAction`] of any state machine.
@@ -64,9 +99,9 @@ macro_rules! any_replica {
             $(fn $verb(&mut self $(, $argument: $type)*) $(-> $result)?;)*
         }
 
-        impl<S: Machine> Untyped for Typed<S, Replica<Observed<S>>> {
-            $(fn $get(&self $(, $key: $key_type)*) -> $got { self.inner.$get($($key),*) })*
-            $(fn $verb(&mut self $(, $argument: $type)*) $(-> $result)? { self.inner.$verb($($argument),*) })*
+        impl<S: Machine> Untyped for Typed<S, Hosted<S>> {
+            $(fn $get(&self $(, $key: $key_type)*) -> $got { self.inner.replica.$get($($key),*) })*
+            $(fn $verb(&mut self $(, $argument: $type)*) $(-> $result)? { self.inner.replica.$verb($($argument),*) })*
         }
     };
 }
@@ -77,7 +112,8 @@ any_replica! {
         fn status(&self) -> Status;
         fn applied(&self) -> Index;
         fn next_tick(&self) -> Option<Instant>;
-        fn sessions(&self) -> &Sessions;
+        fn apply_wait(&self) -> Span;
+        fn misfit(&self) -> Option<&Misfit>;
         fn stopped(&self) -> Option<&StopReason>;
         fn advice(&self) -> Option<Advice>;
         fn pending(&self) -> Vec<Ticket>;
@@ -129,11 +165,22 @@ pub(crate) trait AnyReplica: Untyped + Debug {
     fn query(&mut self, now: Instant, query: &Value<'_>) -> Ticket;
     /// Reads a snapshot, and hands the result to the replica. Returns whether it could be read.
     fn restore(&mut self, now: Instant, job: &RestoreJob, disk: &dyn Directory) -> bool;
+    /// Takes the next work for the applier, if there is one. Returns whether it reads a snapshot.
+    fn begin_work(&mut self) -> Option<bool>;
+    /// The applier does that work, unless it has done so. Its time is up after so many steps.
+    fn run_work(&mut self, disk: &dyn Directory, steps: u64);
+    /// The replica gets the result.
+    fn end_work(&mut self, now: Instant);
+    fn sessions(&self) -> &Sessions;
+    /// The index of the state itself, which may be ahead of what its replica knows.
+    fn state_index(&self) -> Index;
+    fn is_on_disk(&self) -> bool;
+    fn is_timed(&self) -> bool;
     fn observations(&self) -> &Observations;
     fn observations_mut(&mut self) -> &mut Observations;
     /// The digest of the state, as an oracle sees it.
     fn true_digest(&self) -> Option<u64>;
-    /// The state is the empty one from now on.
+    /// The state is the empty one from now on, unless it is in a store of the user's.
     fn lose_data(&mut self);
     /// Exchanges the state with the one that the desk has for this node.
     fn swap_with_desk(&mut self, node: usize);
@@ -146,17 +193,39 @@ impl<S: Machine> Program for Typed<S, ()> {
         (journal, restored): (Journal, Restored),
         now: Instant,
         seed: u64,
-    ) -> Result<Box<dyn AnyReplica + 's>, RestoreError>
+        home: Home,
+    ) -> Result<Box<dyn AnyReplica + 's>, DetachError>
     where
         Self: 's,
     {
-        let state = Observed { inner: self.desk.prototype.clone(), observations: Observations::default() };
-        let inner = Replica::new(config, journal, restored, state, now, seed)?;
+        let mut state =
+            Observed { inner: self.desk.prototype.clone(), observations: Observations::default() };
+        let (is_detached, disk) = match home {
+            Home::Replica => (false, None),
+            Home::Applier => (true, None),
+            Home::Model(model) => {
+                state.observations.model = Some(Box::new(model));
+                (true, None)
+            }
+            Home::Files(disk) => (true, Some(disk)),
+        };
+        let has_store = disk.is_some();
+        let (replica, applier) = if is_detached {
+            let detach = || Replica::detached(config, journal, restored, state, now, seed);
+            disk.unwrap_or_default().lend(detach).map(|(replica, applier)| (replica, Some(applier)))?
+        } else {
+            (Replica::new(config, journal, restored, state, now, seed).map_err(DetachError::Restore)?, None)
+        };
+        let inner = Hosted { replica, applier, work: None, worked: None, has_store };
         Ok(Box::new(Typed { inner, desk: Rc::clone(&self.desk) }))
+    }
+
+    fn has_store(&self) -> bool {
+        self.desk.has_store
     }
 }
 
-impl<S: Machine> AnyReplica for Typed<S, Replica<Observed<S>>> {
+impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
     fn fork<'s>(&self) -> Box<dyn AnyReplica + 's>
     where
         Self: 's,
@@ -178,7 +247,7 @@ impl<S: Machine> AnyReplica for Typed<S, Replica<Observed<S>>> {
             Outcome::Refused(why) => Outcome::Refused(why),
             Outcome::Expired => Outcome::Expired,
         };
-        Some(match self.inner.poll_action()? {
+        Some(match self.inner.replica.poll_action()? {
             ReplicaAction::Send(envelope) => Action::Send(envelope),
             ReplicaAction::Disk(batch) => Action::Disk(batch),
             ReplicaAction::Receive(job) => Action::Receive(job),
@@ -198,7 +267,7 @@ impl<S: Machine> AnyReplica for Typed<S, Replica<Observed<S>>> {
         command: Padded<Value<'_>>,
     ) -> Ticket {
         let Padded { command, attempt, padding } = command;
-        self.inner.propose(
+        self.inner.replica.propose(
             now,
             request,
             Padded { command: self.desk.commands.content(&command), attempt, padding },
@@ -206,14 +275,51 @@ impl<S: Machine> AnyReplica for Typed<S, Replica<Observed<S>>> {
     }
 
     fn query(&mut self, now: Instant, query: &Value<'_>) -> Ticket {
-        self.inner.query(now, self.desk.queries.content(query))
+        self.inner.replica.query(now, self.desk.queries.content(query))
     }
 
     fn restore(&mut self, now: Instant, job: &RestoreJob, disk: &dyn Directory) -> bool {
         let restored = job.read(&mut |file, offset, bytes| disk.read(file, offset, bytes));
         let is_whole = restored.is_ok();
-        self.inner.handle_restored(now, job, restored);
+        self.inner.replica.handle_restored(now, job, restored);
         is_whole
+    }
+
+    fn begin_work(&mut self) -> Option<bool> {
+        self.inner.work = Some(self.inner.replica.poll_work()?);
+        self.inner.work.as_ref().map(Work::is_restore)
+    }
+
+    fn run_work(&mut self, disk: &dyn Directory, mut steps: u64) {
+        let Some((applier, work)) = self.inner.applier.as_mut().zip(self.inner.work.take()) else { return };
+        let mut is_time_up = || steps.checked_sub(1).map(|left| steps = left).is_none();
+        self.inner.worked = Some(applier.run(
+            work,
+            &mut |file, offset, bytes| disk.read(file, offset, bytes),
+            &mut is_time_up,
+        ));
+    }
+
+    fn end_work(&mut self, now: Instant) {
+        if let Some(worked) = self.inner.worked.take() {
+            self.inner.replica.handle_worked(now, worked);
+        }
+    }
+
+    fn sessions(&self) -> &Sessions {
+        self.inner.applier.as_ref().map_or_else(|| self.inner.replica.sessions(), Applier::sessions)
+    }
+
+    fn state_index(&self) -> Index {
+        self.inner.applier.as_ref().map_or(self.inner.replica.applied(), Applier::applied)
+    }
+
+    fn is_timed(&self) -> bool {
+        self.inner.state().inner.time().is_some()
+    }
+
+    fn is_on_disk(&self) -> bool {
+        self.inner.has_store || self.observations().model.is_some()
     }
 
     fn observations(&self) -> &Observations {
@@ -229,7 +335,9 @@ impl<S: Machine> AnyReplica for Typed<S, Replica<Observed<S>>> {
     }
 
     fn lose_data(&mut self) {
-        self.inner.state_mut().inner = self.desk.prototype.clone();
+        if !self.inner.has_store {
+            self.inner.state_mut().inner = self.desk.prototype.clone();
+        }
     }
 
     fn swap_with_desk(&mut self, node: usize) {
@@ -262,7 +370,7 @@ impl Clone for Box<dyn AnyReplica + '_> {
     }
 }
 
-impl<S: Machine> Debug for Typed<S, Replica<Observed<S>>> {
+impl<S: Machine> Debug for Typed<S, Hosted<S>> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.inner.fmt(f)
     }

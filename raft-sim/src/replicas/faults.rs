@@ -18,6 +18,7 @@ pub(super) mod laggard;
 pub(super) mod late_news;
 pub(super) mod load;
 pub(super) mod lost_handover;
+mod lost_store;
 pub(super) mod old_answers;
 pub(super) mod operator;
 pub(super) mod overtake;
@@ -116,6 +117,7 @@ impl<'s> Hooks<'s> for Faults<'s> {
         rot::handle(host, cue)?;
         state_damage::handle(host, cue)?;
         wipe::handle(host, cue)?;
+        lost_store::handle(host, cue)?;
         flaky::handle(host, cue)?;
         versions::handle(host, cue)?;
         Ok(())

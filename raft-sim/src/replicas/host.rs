@@ -3,6 +3,7 @@
 //! Architecture Invariant: only this folder can write the cluster, the oracles and the rules. It names no fault and no stage.
 
 mod actions;
+mod applying;
 mod configurations;
 mod damage;
 mod datagrams;
@@ -21,6 +22,7 @@ mod room;
 mod settings;
 mod snapshots;
 mod stops;
+mod stores;
 
 use std::rc::Rc;
 
@@ -279,6 +281,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Event::ReadDone { node, generation, read } => {
                 self.read_done(node.into(), generation, read, event)
             }
+            Event::WorkDone { node, generation } => self.work_done(node.into(), generation, event),
             Event::Tick { node, generation } => self.tick(node.into(), generation, event),
             Event::FaultGoesOn { .. } | Event::Further { .. } | Event::Compact { .. } => {
                 self.env.count_event(event, 0);

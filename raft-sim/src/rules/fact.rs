@@ -36,6 +36,8 @@ pub(crate) enum Fact<'a> {
     Recovered { node: usize, restored: &'a Restored },
     /// A process runs. All that was known of the one before is void.
     Started { node: usize, config: &'a Config },
+    /// Its store has the state through this index. Its snapshot is this checkpoint, unless it has content.
+    Opened { node: usize, index: Index, checkpoint: Option<Index> },
     /// A message of a present member of the cluster reaches a process, which has not handled it yet.
     Arrives { from: usize, node: usize, envelope: &'a Envelope },
     /// A process has handled any message. Its actions are not performed yet.
@@ -47,7 +49,7 @@ pub(crate) enum Fact<'a> {
     /// The same, of a node that runs on an old copy of its disk. The oracles have not seen it yet.
     SentAfterRollback { node: usize, message: &'a Message },
     /// A process has accepted the request of a client.
-    Asked { node: usize, ticket: Ticket, timeout: Span },
+    Asked { node: usize, ticket: Ticket, timeout: Span, is_query: bool },
     /// A process ends a request, which is still among its open ones.
     Replied { node: usize, ticket: Ticket, outcome: &'a OutcomeOf<'a> },
     /// The outcome of a request leaves for a client that waits for it.
@@ -197,6 +199,7 @@ impl Fact<'_> {
             | Fact::Stopped { node, .. }
             | Fact::StoppedAtRead { node, .. }
             | Fact::Started { node, .. }
+            | Fact::Opened { node, .. }
             | Fact::Arrives { node, .. }
             | Fact::Took { node, .. }
             | Fact::Handled { node }

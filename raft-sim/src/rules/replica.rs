@@ -14,4 +14,5 @@ pub(crate) mod reserve;
 pub(crate) mod set_back;
 pub(crate) mod stalls;
 pub(crate) mod step_down;
+pub(crate) mod stores;
 pub(crate) mod versions;

@@ -252,6 +252,12 @@ pub const RULES: &[Rule] = &[
     rule("disk-use", "Room on the disk wasted",
         "A node uses no more room than its state and settings explain, and unfinished files never keep it from starting.",
         OWN, "rules/progress/room.rs"),
+    rule("store-durable", "A store lacks what it had synced",
+        "The log is cut only behind what the store of a state on disk has made durable.", OWN, "rules/replica/stores.rs"),
+    rule("store-atomic", "A store's state is not that of its index",
+        "A store comes back with the state to which the log leads through the index that it names.", OWN, "user/history.rs"),
+    rule("time", "Replicated time lost",
+        "A state machine keeps the time of its last entry, so the time never goes back.", OWN, "user/history.rs"),
     rule("facts", "Subject reports too little",
         "A subject reports the facts that its capabilities need.", OWN, "subject/closing.rs"),
 ];

@@ -44,6 +44,16 @@ pub(crate) struct Deployment {
     pub(crate) steady_reads: u64,
     /// During the chaos, a state machine takes so long for a command.
     pub(crate) apply_time: u64,
+    /// State machines run beside their replicas.
+    pub(crate) is_detached: bool,
+    /// During the chaos, a work of such a state machine takes up to so long.
+    pub(crate) work_time: u64,
+    /// States are on disk, in the simulator's own store.
+    pub(crate) is_on_disk: bool,
+    /// During the chaos, operations of stores fail, and processes end in them.
+    pub(crate) has_failing_stores: bool,
+    /// The nodes that may lose their stores.
+    pub(crate) loses_stores: u16,
     /// The size of each disk, until the operator enlarges it. None: there is no limit.
     pub(crate) disk_bytes: Option<u64>,
     /// Operations on a directory fail, sectors are written half, and identities decay.
@@ -101,6 +111,7 @@ impl Deployment {
             (self.steady <= SPAN_MAX, "deployment.steady", span),
             (self.steady_reads <= SPAN_MAX, "deployment.steady_reads", span),
             (self.apply_time <= SPAN_MAX, "deployment.apply_time", span),
+            (self.work_time <= SPAN_MAX, "deployment.work_time", span),
             (self.disk_bytes != Some(0), "deployment.disk_bytes", "must be above zero"),
             (last <= SPAN_MAX, "deployment.faults", span),
             (self.faults.len() <= 1_000, "deployment.faults", "must be at most 1,000"),
@@ -171,6 +182,11 @@ impl Deployment {
             ),
             ("steady queries".to_owned(), Deployment { steady_reads: 0, ..same() }),
             ("a slow state machine".to_owned(), Deployment { apply_time: 0, ..same() }),
+            ("detached state machines".to_owned(), Deployment { is_detached: false, ..same() }),
+            ("slow work".to_owned(), Deployment { work_time: 0, ..same() }),
+            ("states on disk".to_owned(), Deployment { is_on_disk: false, ..same() }),
+            ("failing stores".to_owned(), Deployment { has_failing_stores: false, ..same() }),
+            ("lost stores".to_owned(), Deployment { loses_stores: 0, ..same() }),
             ("small disks".to_owned(), Deployment { disk_bytes: None, ..same() }),
             ("flaky disks".to_owned(), Deployment { has_flaky_disks: false, ..same() }),
             ("snapshots that are put off".to_owned(), Deployment { puts_off_snapshots: false, ..same() }),

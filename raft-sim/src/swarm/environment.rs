@@ -16,6 +16,9 @@ use crate::schedule::{Fault, FaultKind, Target};
 /// The longest round trip, in microseconds: between continents.
 const ROUND_TRIP_MAX: u64 = 300_000;
 
+/// In each of these seeds, the state machines run beside their replicas.
+const ALL_DETACHED: std::ops::Range<u64> = 7_000_000_000..8_000_000_000;
+
 /// Where the environment of a seed comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
@@ -66,6 +69,8 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     if origin == Origin::Defaults && !wishes.is_users {
         draw_sizes(setup, &mut deployment, d);
     }
+    let stream = d.stream("environment", 4, 0);
+    draw_applier(setup, &mut deployment, &mut d.of(stream), wishes);
     if setup.mode == Mode::Control {
         return deployment;
     }
@@ -206,6 +211,25 @@ fn draw_sizes(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) 
     }
 }
 
+/// A quarter of the state machines run beside their replicas, and half of those are on disk. A user's state is where the user has it.
+fn draw_applier(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>, wishes: &Wishes) {
+    if !one_in(d, 4) && !wishes.has_store && !ALL_DETACHED.contains(&setup.seed) {
+        return;
+    }
+    let timeout = setup.settings.election_timeout;
+    deployment.is_detached = !wishes.has_store;
+    deployment.work_time = match d.below(4) {
+        0 => 0,
+        1 => d.log_uniform(1, timeout),
+        _ => d.between(timeout, 6 * timeout),
+    };
+    deployment.is_on_disk = !wishes.is_users && one_in(d, 2);
+    if (deployment.is_on_disk || wishes.has_store) && setup.mode != Mode::Control {
+        deployment.has_failing_stores = one_in(d, 2) || setup.mode == Mode::Everything;
+        deployment.loses_stores = if one_in(d, 2) { 1 << d.below(setup.nodes().into()) } else { 0 };
+    }
+}
+
 /// Disks and state machines that are not what they should be, and readers that do not wait.
 fn draw_machines(
     setup: &mut Setup,
@@ -218,6 +242,9 @@ fn draw_machines(
     deployment.disk_bytes = one_in(d, 6).then(|| d.log_uniform(64 << 10, 2 << 20));
     deployment.puts_off_snapshots = deployment.disk_bytes.is_some_and(|bytes| bytes % 2 == 1);
     deployment.apply_time = if one_in(d, 12) { d.log_uniform(10, 10_000) } else { 0 };
+    if deployment.is_detached || wishes.has_store {
+        deployment.apply_time = 0;
+    }
     if wishes.is_users {
         return;
     }

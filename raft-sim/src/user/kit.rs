@@ -9,10 +9,11 @@ use serde::de::DeserializeOwned;
 
 use super::calls::{call, take_panicked};
 use super::clients::{Clients, Operation};
+use super::history::Log;
 use super::order::{Itself, Specified, check_order};
 use super::panics::place;
 use super::replay::{replay, short};
-use super::watched::{Numbered, Step, Watched};
+use super::watched::{Numbered, Seen, Step, Watched};
 use crate::check::{Outcome, ProcessId, Stamp};
 use crate::choices::Draw;
 use crate::failure::panic_message;
@@ -23,12 +24,14 @@ use crate::workload::{Answer, AnswerOf, Ask, AskOf, At, OperationHandle, Witness
 /// How many different queries are asked again when a log is replayed.
 const QUERIES: usize = 8;
 
+/// A copy of a store takes long, so a replay makes so many times fewer.
+const STORE_STRIDE: usize = 64;
+
 /// A rule about the states of all replicas.
 pub(super) type Invariant<S> = Arc<dyn Fn(&[&S]) -> bool + Send + Sync>;
 
 /// Checks what clients saw against a specification.
-pub(super) type Specification<S> =
-    Arc<dyn Fn(&[Operation<S>], &[Step<S>]) -> Result<(), String> + Send + Sync>;
+pub(super) type Specification<S> = Arc<dyn Fn(&[Operation<S>], &Log<S>) -> Result<(), String> + Send + Sync>;
 
 /// The rules of the user, by name.
 pub(super) struct Rules<S: Machine> {
@@ -71,8 +74,7 @@ pub(super) struct Kit<S: Machine, C> {
     /// By operation: its client.
     callers: Vec<u32>,
     operations: Vec<Operation<S>>,
-    /// The commands in the order in which they took effect.
-    log: Vec<Step<S>>,
+    log: Log<S>,
 }
 
 impl<S: Machine, C: Clients<S>> Kit<S, C> {
@@ -85,7 +87,7 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
             asking: 0,
             callers: Vec::new(),
             operations: Vec::new(),
-            log: Vec::new(),
+            log: Log::new(),
         }
     }
 
@@ -102,13 +104,6 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
         let place = operation as usize;
         self.operations[place].outcome = outcome;
         call("Clients::ended", || self.clients.ended(self.callers[place], &self.operations[place]));
-    }
-
-    /// Adds a step to the log, unless another replica was first.
-    fn note(&mut self, step: &Step<S>) {
-        if self.log.last().is_none_or(|last| last.index < step.index) {
-            self.log.push(Step { state: None, ..step.clone() });
-        }
     }
 
     fn check_invariants(&self, node: usize, states: &[&S], step: &Step<S>) -> Result<(), Failure> {
@@ -150,7 +145,25 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
                 break;
             }
         }
-        replay(&self.prototype, &self.log, &queries, self.scale as usize)
+        let stride = self.scale as usize * if self.has_store() { STORE_STRIDE } else { 1 };
+        replay(&self.prototype, &self.log.steps, &queries, stride)?;
+        self.log.check_stores(&self.prototype)
+    }
+
+    fn has_store(&self) -> bool {
+        self.prototype.clone().store().is_some()
+    }
+
+    /// The states of stores can't be copied after each command. So their invariants are checked on one store that applies the log.
+    fn check_invariants_alone(&self) -> Result<(), Failure> {
+        if self.rules.invariants.is_empty() || !self.has_store() {
+            return Ok(());
+        }
+        let mut alone = self.prototype.clone();
+        self.log.steps.iter().try_for_each(|step| {
+            step.take(&mut alone);
+            self.check_invariants(0, &[&alone], step)
+        })
     }
 }
 
@@ -208,17 +221,17 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
         let (mut steps, mut machines, mut own) = (Vec::new(), Vec::new(), 0);
         for (number, state) in states {
             if number == node {
-                (steps, own) = (state.take_steps(has_invariants), machines.len());
+                (steps, own) = (state.take_seen(has_invariants), machines.len());
             }
             machines.push(&*state);
         }
-        steps.iter().for_each(|step| self.note(step));
+        steps.iter().try_for_each(|seen| self.log.note(node, seen))?;
         if !has_invariants {
             return Ok(());
         }
         let mut machines: Vec<&S> = machines.into_iter().map(Watched::machine).collect();
-        for step in &steps {
-            if let Some(state) = &step.state {
+        for seen in &steps {
+            if let Seen::Command(step @ Step { state: Some(state), .. }) = seen {
                 machines[own] = state;
                 self.check_invariants(node, &machines, step)?;
             }
@@ -249,6 +262,7 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
             return Err(Failure::new(FailureKind::Gate, "vacuity", what));
         }
         self.replay()?;
+        self.check_invariants_alone()?;
         let wrong =
             |oracle: &'static str| move |what| Failure::new(FailureKind::Linearizability, oracle, what);
         let itself = Itself(self.prototype.clone());

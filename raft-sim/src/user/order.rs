@@ -10,9 +10,10 @@
 //! also the right question for a specification: if the object fails in the order of the log, it fails too when one client sends the same
 //! commands alone, one after the other.
 
-use raft_core::replica::StateMachine;
+use raft_core::replica::{Now, StateMachine};
 
 use super::clients::Operation;
+use super::history::Log;
 use super::watched::Step;
 use crate::check::{Outcome, Stamp};
 use crate::machine::Machine;
@@ -25,6 +26,9 @@ pub(crate) trait Sequential<S: Machine> {
     /// # Errors
     /// The answer is wrong; why, in words.
     fn apply(&mut self, step: &Step<S>, answer: Option<&S::Response>) -> Result<(), String>;
+
+    /// Takes the time of an entry.
+    fn advance(&mut self, _now: Now) {}
 
     /// Checks the answer to a query in the present state.
     ///
@@ -44,6 +48,10 @@ impl<S: Machine> Sequential<S> for Itself<S> {
         } else {
             Err(format!("the right answer is {due:?}"))
         }
+    }
+
+    fn advance(&mut self, now: Now) {
+        self.0.advance(now);
     }
 
     fn query(&self, query: &S::Query, answer: &S::Answer) -> Result<(), String> {
@@ -94,15 +102,15 @@ struct Read<'a, S: StateMachine> {
 ///
 /// # Errors
 /// The operation that does not fit, in words.
-pub(crate) fn check_order<S: Machine>(
+pub(super) fn check_order<S: Machine>(
     operations: &[Operation<S>],
-    log: &[Step<S>],
+    Log { steps: log, after, .. }: &Log<S>,
     object: impl Sequential<S>,
 ) -> Result<(), String> {
     let places = places(operations, log)?;
     check_clock(operations, log)?;
     let mut reads = reads(operations, &places, log.len());
-    run(operations, log, object, &mut reads)?;
+    run(operations, (log, after), object, &mut reads)?;
     place_reads(&reads)
 }
 
@@ -196,7 +204,7 @@ fn reads<'a, S: Machine>(operations: &'a [Operation<S>], places: &[usize], end: 
 /// Runs the object once through the log, checks the answers to the commands, and notes where each query fits.
 fn run<S: Machine>(
     operations: &[Operation<S>],
-    log: &[Step<S>],
+    (log, after): (&[Step<S>], &[Now]),
     mut object: impl Sequential<S>,
     reads: &mut [Read<'_, S>],
 ) -> Result<(), String> {
@@ -220,11 +228,18 @@ fn run<S: Machine>(
             next += 1;
         }
         open.retain(|read| reads[*read].last >= position);
-        for read in &open {
-            let read = &mut reads[*read];
-            match object.query(read.query, read.answer) {
-                Ok(()) => read.fits.push(position),
-                Err(due) => read.due = due,
+        // The time may move the state between two commands. That of the next command's own entry comes with the command.
+        let next = log.get(position);
+        let times = next.map_or(after, |next| &next.before).iter().copied().map(Some);
+        for now in [None].into_iter().chain(times) {
+            now.into_iter().for_each(|now| object.advance(now));
+            for read in open.iter().filter(|_| now.zip(next).is_none_or(|(now, next)| now.index < next.index))
+            {
+                let read = &mut reads[*read];
+                match object.query(read.query, read.answer) {
+                    Ok(()) => read.fits.push(position),
+                    Err(due) => read.due = due,
+                }
             }
         }
     }

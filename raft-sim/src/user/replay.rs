@@ -3,15 +3,16 @@
 //! Two fresh replicas apply the same commands side by side, and further ones go on from snapshots of them. All must answer the same, and
 //! have the same state after each command.
 
-use std::fmt::Debug;
+use std::fmt::{Debug, Display};
 
-use raft_core::replica::StateMachine;
-use raft_core::snapshot::{Source, SourceError};
+use raft_core::Index;
+use raft_core::replica::Time;
+use raft_core::replica::store::Mark;
 
 use super::calls::call;
 use super::watched::{Step, digest_of, snapshot_of};
 use crate::failure::{Failure, FailureKind};
-use crate::machine::Machine;
+use crate::machine::{Machine, Unread};
 
 /// The name of the failure if two replicas do not answer the same.
 const DETERMINISM: &str = "deterministic-apply";
@@ -33,10 +34,10 @@ pub(crate) fn replay<S: Machine>(
 ) -> Result<(), Failure> {
     let (mut one, mut other) = (prototype.clone(), prototype.clone());
     // One is restored again and again. Another one goes on for long, in case that the first commands after a snapshot hide a difference.
-    let (mut fresh, mut old) = (restored(&one)?, restored(&one)?);
+    let (mut fresh, mut old) = (restored(prototype, &one)?, restored(prototype, &one)?);
     for (place, step) in (1usize..).zip(log) {
         let is_due = place.is_multiple_of(stride) || place == log.len();
-        let apply = |machine: &mut S| call("apply", || machine.apply(step.index, step.command.clone()));
+        let apply = |machine: &mut S| step.take(machine);
         let (response, again) = (apply(&mut one), apply(&mut other));
         let digest = is_due.then(|| digest_of(&one));
         let different_state =
@@ -44,6 +45,9 @@ pub(crate) fn replay<S: Machine>(
         let differs = difference(&response, &again)
             .or_else(|| difference(&response, &step.response))
             .or_else(|| different_state(&other));
+        if let Some(now) = step.before.last().filter(|now| one.time() != Some(now.time)) {
+            return Err(forgotten_time(&one, now.time));
+        }
         if let Some(differs) = differs {
             return Err(undetermined(prototype, step, &differs));
         }
@@ -64,10 +68,13 @@ pub(crate) fn replay<S: Machine>(
             }
         }
         if is_due {
-            fresh = restored(&one)?;
+            fresh = restored(prototype, &one)?;
+            if let Some(time) = one.time().filter(|time| fresh.time() != Some(*time)) {
+                return Err(forgotten_time(&fresh, time));
+            }
         }
         if place.is_power_of_two() {
-            old = restored(&one)?;
+            old = restored(prototype, &one)?;
         }
     }
     Ok(())
@@ -78,7 +85,7 @@ fn is_determined<S: Machine>(prototype: &S, log: &[Step<S>]) -> bool {
     const TIMES: usize = 32;
     let run = || {
         let mut machine = prototype.clone();
-        let answers = log.iter().map(|step| machine.apply(step.index, step.command.clone()));
+        let answers = log.iter().map(|step| step.take(&mut machine));
         (answers.collect::<Vec<_>>(), snapshot_of(&machine))
     };
     let first = run();
@@ -111,11 +118,19 @@ pub(crate) fn short(value: &impl Debug) -> String {
     }
 }
 
+fn forgotten_time<S: Machine>(machine: &S, due: Time) -> Failure {
+    let what = format!(
+        "`time` must return that of the last `advance`, also after a snapshot: it is {:?}, and not {due:?}",
+        machine.time()
+    );
+    Failure::new(FailureKind::Invariant, "time", what)
+}
+
 /// Two replicas that applied the same commands differ.
 fn undetermined<S: Machine>(prototype: &S, step: &Step<S>, differs: &str) -> Failure {
     let (one, mut other) = (prototype.clone(), prototype.clone());
     let before = snapshot_of(&one);
-    other.apply(step.index, step.command.clone());
+    step.take(&mut other);
     if snapshot_of(&one) != before {
         let what = format!(
             "a clone of the state machine changes when the original applies the command {:?}: they share memory, through an Arc, an Rc or a static. \
@@ -154,24 +169,19 @@ fn unrestored<S: Machine>(one: &S, copy: &S, differs: &str) -> Failure {
 }
 
 /// The state that a snapshot of this one gives back.
-fn restored<S: StateMachine>(machine: &S) -> Result<S, Failure> {
-    let bytes = snapshot_of(machine);
-    call("restore", || S::restore(&mut Bytes { bytes: &bytes })).map_err(|error| {
-        let what = format!("`restore` refuses what `write` wrote: {error}");
-        Failure::new(FailureKind::Invariant, SNAPSHOT, what)
-    })
-}
-
-struct Bytes<'a> {
-    bytes: &'a [u8],
-}
-
-impl Source for Bytes<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
-        let count = buffer.len().min(self.bytes.len());
-        let (now, rest) = self.bytes.split_at(count);
-        buffer[..count].copy_from_slice(now);
-        self.bytes = rest;
-        Ok(count)
-    }
+fn restored<S: Machine>(prototype: &S, machine: &S) -> Result<S, Failure> {
+    let (bytes, mut copy) = (snapshot_of(machine), prototype.clone());
+    let refused = |method: &str, error: &dyn Display| {
+        Failure::new(
+            FailureKind::Invariant,
+            SNAPSHOT,
+            format!("`{method}` refuses what `write` wrote: {error}"),
+        )
+    };
+    let Some(store) = copy.store() else {
+        return call("restore", || S::restore(&mut Unread(&bytes)))
+            .map_err(|error| refused("restore", &error));
+    };
+    let installed = call("install", || store.install(&mut Unread(&bytes), &Mark::at(Index(0))));
+    installed.map(|()| copy).map_err(|error| refused("install", &error))
 }

@@ -1,6 +1,7 @@
 //! How long the user's commands and states are. A short rehearsal without a cluster tells.
 
 use raft_core::Index;
+use raft_core::replica::Now;
 use serde::Serialize;
 
 use super::clients::{Clients, Operation};
@@ -27,6 +28,9 @@ pub(super) fn scale_for<S: Machine, C: Clients<S>>(mut machine: S, mut clients: 
         let ask = clients.next(&mut draw, 0);
         let answer = match &ask {
             Ask::Command(command) => {
+                if let Some(time) = machine.time() {
+                    machine.advance(Now::new(Index(number), time));
+                }
                 let response = machine.apply(Index(number), command.clone());
                 longest = longest.max(length(command)).max(length(&response));
                 Answer::Response(response)

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 78] = [
+const ORACLES: [&str; 79] = [
     "advice",
     "membership-change",
     "outcome",
@@ -92,6 +92,7 @@ const ORACLES: [&str; 78] = [
     "standstill",
     "step-down",
     "stopped",
+    "store-durable",
     "throughput",
     // The leader of the healed core can't hand over.
     "transfer",

@@ -40,10 +40,13 @@ fn diverge(host: &mut Host<'_, '_>, target: Target, number: u64) {
     }
 }
 
-/// The operator removes the snapshots of a node that has stopped a second time.
+/// The operator removes the snapshots of a node that has stopped a second time, and its store.
 fn remove_snapshots(host: &mut Host<'_, '_>, node: usize) {
     if !std::mem::replace(&mut host.faults.divergence.has_differed[node], true) {
         return;
+    }
+    if host.env.deployment.is_on_disk {
+        host.lose_store(node);
     }
     let disk = &mut host.env.machines[node].disk;
     let snapshots: Vec<String> =

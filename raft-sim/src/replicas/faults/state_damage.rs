@@ -38,7 +38,7 @@ pub(super) fn damage_one_state(host: &mut Host<'_, '_>, node: usize, down: u64) 
     }
     let is_second =
         host.cluster().nodes.iter().filter_map(Node::running).any(|running| running.replica.is_damaged());
-    let Some(answer) = host.lose_state(node) else { return Ok(()) };
+    let Some(answer) = host.lose_state(node)? else { return Ok(()) };
     match answer {
         Ok(()) => {
             host.env.counts.add(Effect::StatesDamaged);

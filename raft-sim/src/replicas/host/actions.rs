@@ -8,7 +8,7 @@ use super::{Cue, Hooks, Host};
 use crate::cluster::node::{Job, Node, Reading};
 use crate::counts::{Effect, Tally};
 use crate::env::{Crash, Event};
-use crate::erased::{Action, show_states};
+use crate::erased::Action;
 use crate::failure::{Act, Breach, blame};
 use crate::marks::{Mark, Situation};
 use crate::rules::fact::Fact;
@@ -51,6 +51,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         self.cluster.oracles.check_paper(node).map_err(blame(node, || Act::new("handled")))?;
         self.note_stop(node)?;
+        self.begin_work(node);
         self.check(Fact::Drained { node })?;
         self.note_configurations(node)?;
         self.note_repair(node);
@@ -90,14 +91,16 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         Ok(())
     }
 
-    fn report_applied(&mut self, node: usize) -> Result<(), Breach> {
+    pub(super) fn report_applied(&mut self, node: usize) -> Result<(), Breach> {
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         let applied = running.replica.observations_mut().take_applied();
         self.env.counts.add_many(Effect::Applied, applied.len() as u64);
-        if !applied.is_empty() {
-            let running = self.cluster.nodes.iter_mut().enumerate();
-            let replicas = running.filter_map(|(node, one)| Some((node, &mut one.running_mut()?.replica)));
-            show_states(&mut *self.clients.workload, node, replicas)?;
+        // An entry without a command may have moved the time.
+        let index = running.replica.state_index();
+        if !applied.is_empty()
+            || (std::mem::replace(&mut running.shown, index) != index && running.replica.is_timed())
+        {
+            self.show_states(node)?;
         }
         for one in applied {
             self.env.fingerprint.add(one.command ^ one.index.0);

@@ -5,18 +5,18 @@ use raft_core::journal::{OnDamage, Recovery};
 
 use super::records::decided;
 use super::{Hooks, Host};
+use crate::cluster::node::Running;
 use crate::counts::{Effect, Tally};
 use crate::disk::VirtualDisk;
 use crate::env::Event;
 use crate::failure::Breach;
-use crate::machine::Observations;
 use crate::rules::fact::Fact;
 
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// The disk of a node is damaged, and its process is about to end.
     pub(in crate::replicas) fn note_damage(&mut self, node: usize, effect: Effect, how: &str) {
         self.env.counts.tally_many(Tally::SecondDamages, self.cluster.nodes[node].damaged.into());
-        self.cluster.nodes[node].damaged = true;
+        (self.cluster.nodes[node].damaged, self.cluster.nodes[node].has_lost_log) = (true, true);
         self.note_quorum();
         self.env.counts.add(effect);
         self.cluster.oracles.rotted(node);
@@ -55,14 +55,22 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// The state of a node is lost, and its host asks for that of the leader. None if the node does not run.
-    pub(in crate::replicas) fn lose_state(&mut self, node: usize) -> Option<Result<(), Refused>> {
+    pub(in crate::replicas) fn lose_state(
+        &mut self,
+        node: usize,
+    ) -> Result<Option<Result<(), Refused>>, Breach> {
+        // The applier is done before, and the replica hears of that afterwards.
+        let applies = |running: &Running<'_>| running.work.is_some_and(|(_, is_restore)| !is_restore);
+        if self.cluster.nodes[node].running().is_some_and(applies) && !self.program.has_store() {
+            self.run_work(node)?;
+        }
         let now = self.scene().reading(node);
-        let replica = &mut self.cluster.nodes[node].running_mut()?.replica;
-        *replica.observations_mut() = Observations::default();
+        let Some(Running { replica, .. }) = self.cluster.nodes[node].running_mut() else { return Ok(None) };
+        replica.observations_mut().forget();
         replica.lose_data();
         let answer = replica.request_snapshot(now);
         self.env.trace(Some(node), "state damaged, and a snapshot wanted", || decided(&answer));
-        Some(answer)
+        Ok(Some(answer))
     }
 
     /// A host reads its clock now, whether or not a tick is due.

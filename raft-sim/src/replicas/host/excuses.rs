@@ -106,6 +106,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             && !self.scene().can_elect_among(self.scene().reachable())
         {
             Some(Exemption::QuorumLost)
+        } else if is_stuck && self.is_state_lost() {
+            Some(Exemption::LostState)
         } else if (is_of_progress && self.excuses.is_advised)
             || (failure.oracle == "priority" && self.may_lose_elections())
         {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::journal::{OnDamage, Recovery, RecoveryReport};
+use raft_core::replica::DetachError;
 use raft_core::wire::{Decoder, Encoder};
 use raft_core::{Configuration, Incarnation, Index, Member, RestoreError};
 
@@ -36,6 +37,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.interrupt_op(node);
         self.interrupt_writing(node);
         self.interrupt_receiving(node);
+        self.close_store(node, power);
         if power {
             self.cue(Cue::PowerFails { node })?;
         }
@@ -177,12 +179,20 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let of_core = config.raft.clone();
         // Each start has a seed of its own: two of them may have the same boot number.
         let seed = self.env.setup.seed ^ u64::from(self.env.machines[node].generation) << 32;
-        let replica = match self.program.start(config, (journal, restored), now, seed) {
-            Err(RestoreError::OldVersion { .. }) if self.is_too_old(node)? => {
+        let (is_whole, home) =
+            (restored.snapshot().is_some_and(|snapshot| snapshot.length > 0), self.home(node));
+        let replica = match self.program.start(config, (journal, restored), now, seed, home) {
+            Err(error @ DetachError::Misfit(_)) => {
+                self.note_refused_store(node, &error)?;
                 self.start_again(node);
                 return Ok(());
             }
-            Err(error @ RestoreError::Config(_))
+            Err(DetachError::Restore(RestoreError::OldVersion { .. })) if self.is_too_old(node)? => {
+                self.close_store(node, false);
+                self.start_again(node);
+                return Ok(());
+            }
+            Err(error @ DetachError::Restore(RestoreError::Config(_)))
                 if self.env.deployment.may_overfill(self.cluster.nodes.len() as u64) =>
             {
                 self.excuse_all(Exemption::RefusedFounding);
@@ -213,13 +223,16 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             started_from,
             put_off: None,
             lost_time: false,
+            work: None,
+            shown: Index(0),
+            busy_since: None,
         }));
         self.note(Fact::Started { node, config: &of_core });
         self.cue(Cue::Started { node })?;
         self.prepare_state(node);
         self.note_restored(node);
         self.tell_room(node);
-        Ok(())
+        self.note_opened(node, (started_from, is_whole))
     }
 
     /// The process of a node ended before it could run.
@@ -249,6 +262,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             (self.cluster.epochs[self.cluster.epochs.len() - 1], &mut self.cluster.nodes[node]);
         self.env.machines[node].disk = initialised(&self.env.setup, epoch, member, &Configuration::default());
         one.forget_damage();
+        (one.store, one.has_lost_store, one.has_lost_log, one.lacks_state) = Default::default();
         self.rollbacks.end(node);
     }
 

@@ -60,7 +60,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             }
         };
         running.tickets.insert(ticket, request.asker);
-        self.note(Fact::Asked { node, ticket, timeout });
+        self.note(Fact::Asked { node, ticket, timeout, is_query });
         self.drain(node)
     }
 

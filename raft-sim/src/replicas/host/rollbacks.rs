@@ -93,6 +93,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             }
         }
         (one.damaged, one.was_set_back, one.repeats_boots) = (true, true, true);
+        one.has_lost_log = true;
         let is_cloned = matches!(old, OldDisk::Cloned(_));
         self.rollbacks.nodes[node] = Some(SetBack { is_cloned, ..SetBack::default() });
         self.note_quorum();

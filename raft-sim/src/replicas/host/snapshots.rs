@@ -25,6 +25,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         let replica = &running.replica;
         let digests = (replica.true_digest(), replica.sessions().digest());
+        self.env
+            .counts
+            .tally_many(Tally::StatesCopied, (replica.is_on_disk() && written.meta().length > 0).into());
         let (last, differs) = (job.last(), replica.observations().differs());
         running.writing = Some(Writing { job: Job { ops, next: 0 }, written });
         self.cluster
@@ -163,7 +166,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let has_failed = match reading {
             Some((_, Reading::Restore(job))) => {
                 self.note(Fact::Restores { node });
-                self.restore(node, &job)?
+                self.restore(node, Some(&job))?
             }
             Some((leadership, Reading::Load(job))) => {
                 let leads = |running: &&Running<'_>| running.leads;
@@ -189,14 +192,16 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.crash(node, Crash::Kill { down: None })
     }
 
-    /// Reads a snapshot into the state. Returns whether a read failed.
-    fn restore(&mut self, node: usize, job: &RestoreJob) -> Result<bool, Breach> {
+    /// Reads a snapshot into the state. Without a job, that is the work of the applier. Returns whether a read failed.
+    pub(super) fn restore(&mut self, node: usize, job: Option<&RestoreJob>) -> Result<bool, Breach> {
         let reads = self.env.reads_left(node);
         let now = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(false) };
         let disk = Unreadable::after(&self.env.machines[node].disk, reads);
         let (before, was_damaged) = (running.replica.applied(), running.replica.is_damaged());
-        let is_whole = running.replica.restore(now, job, &disk);
+        let is_whole = job.is_none_or(|job| running.replica.restore(now, job, &disk));
+        running.replica.run_work(&disk, 0);
+        running.replica.end_work(now);
         let has_failed = disk.has_failed();
         self.prepare_state(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(has_failed) };
@@ -214,6 +219,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             running.copied = (running.copied.0 + 1, applied);
         }
         self.env.counts.tally_many(Tally::WrongStatesCopied, is_wrong.into());
+        if replica.is_on_disk() {
+            let one = &mut self.cluster.nodes[node];
+            (one.has_lost_store, one.lacks_state) = (false, None);
+            self.show_states(node)?;
+        }
         self.note(Fact::Restored { node });
         self.env.counts.add(if before.0 == 0 { Effect::RestoredAtStart } else { Effect::RestoredRunning });
         self.cluster
@@ -268,7 +278,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         self.note(Fact::SnapshotAsked { node });
         self.drain(node)?;
-        if self.cluster.nodes[node].running().is_some_and(is_writing) {
+        if self.cluster.nodes[node]
+            .running()
+            .is_some_and(|running| is_writing(running) || running.work.is_some())
+        {
             self.env.counts.add(Effect::SnapshotsAsked);
         }
         Ok(())

@@ -61,7 +61,7 @@ impl Divergence {
                 }
             }
             Fact::Handled { node } => self.check_outvoted(scene, node)?,
-            Fact::Restored { node } => self.note_new_state(scene, node),
+            Fact::Restored { node } | Fact::Opened { node, .. } => self.note_new_state(scene, node),
             Fact::StoppedForDifference { node } if !scene.differs(node) => {
                 let what =
                     format!("n{} has the right state, and stops because others have a wrong one", node + 1);

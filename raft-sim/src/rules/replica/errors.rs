@@ -9,7 +9,7 @@ use crate::disk_ops::describe;
 use crate::failure::{Breach, FailureKind};
 
 /// A process does not start from what crashes have left.
-pub(crate) fn refused(node: usize, error: &RestoreError) -> Breach {
+pub(crate) fn refused(node: usize, error: &dyn Display) -> Breach {
     broken("recovery-refused", node, &format!(" can't start: {error}"))
 }
 

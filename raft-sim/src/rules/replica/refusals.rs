@@ -10,6 +10,7 @@ use raft_core::{Instant, Limit, MembershipRefused, Refused};
 
 use super::stalls::Stalls;
 use crate::cluster::{ByNode, Scene};
+use crate::counts::Tally;
 use crate::failure::{Breach, FailureKind};
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
@@ -20,8 +21,8 @@ const FORWARDS_MAX: u64 = 4_096;
 /// The open requests of clients.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Refusals {
-    /// When they must end, by the node's clock.
-    deadlines: ByNode<BTreeMap<Ticket, Instant>>,
+    /// When they must end, by the node's clock, and whether they are queries.
+    deadlines: ByNode<BTreeMap<Ticket, (Instant, bool)>>,
 }
 
 impl Refusals {
@@ -30,17 +31,24 @@ impl Refusals {
         &mut self,
         fact: Fact<'_>,
         scene: Scene<'_>,
-        _: &mut Notes<'_>,
+        notes: &mut Notes<'_>,
         stalls: &Stalls,
     ) -> Result<(), Breach> {
         match fact {
             Fact::Started { node, .. } | Fact::ClockSetBack { node } => self.deadlines[node].clear(),
-            Fact::Asked { node, ticket, timeout } => {
-                _ = self.deadlines[node].insert(ticket, scene.reading(node).plus(timeout))
+            Fact::Asked { node, ticket, timeout, is_query } => {
+                _ = self.deadlines[node].insert(ticket, (scene.reading(node).plus(timeout), is_query))
             }
             Fact::Replied { node, ticket, outcome } => {
                 if let Outcome::Refused(why) = outcome {
                     self.check_refusal(scene, stalls, node, ticket, why)?;
+                    let is_behind = scene.cluster.nodes[node]
+                        .running()
+                        .is_some_and(|running| running.replica.apply_wait().0 > 0);
+                    notes.tally_many(
+                        Tally::RefusedForPace,
+                        (is_behind && *why == Refused::Busy(Limit::Proposals)).into(),
+                    );
                 }
                 self.deadlines[node].remove(&ticket);
             }
@@ -76,7 +84,8 @@ impl Refusals {
             Refused::Busy(Limit::Tickets) => open > settings.tickets_max,
             // A leader also counts what the others ask of it.
             Refused::Busy(Limit::Reads) => leads || open > settings.reads_max,
-            Refused::Busy(Limit::Proposals | Limit::Handover) => leads,
+            Refused::Busy(Limit::Proposals) => leads || running.busy_since.is_some(),
+            Refused::Busy(Limit::Handover) => leads,
             Refused::Busy(Limit::UncommittedBytes) => leads && view.commit < view.last.index,
             Refused::Busy(Limit::UnsyncedBytes) => {
                 replica.raft().memory().unsynced >= settings.unsynced_bytes_max
@@ -91,7 +100,7 @@ impl Refusals {
             Refused::Busy(Limit::Forwards) => ticket.0 >= FORWARDS_MAX,
             Refused::Busy(Limit::OfLeader) => settings.forwarding,
             Refused::TimedOut => {
-                self.deadlines[node].get(&ticket).is_none_or(|end| *end <= scene.reading(node))
+                self.deadlines[node].get(&ticket).is_none_or(|(end, _)| *end <= scene.reading(node))
             }
             Refused::FeatureLevel(needed) => {
                 replica.raft().live_configurations().any(|live| live.feature_level < *needed)
@@ -112,7 +121,9 @@ impl Refusals {
     /// A node has no action left. It must want a tick by the deadline of each open request, since nothing else may happen until then.
     fn check_deadlines(&self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
         let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
-        let Some(deadline) = self.deadlines[node].values().min() else { return Ok(()) };
+        // A command that is committed waits for its response, however long the state machine takes.
+        let timed = self.deadlines[node].values().filter(|(_, is_query)| *is_query || running.work.is_none());
+        let Some(deadline) = timed.map(|(end, _)| end).min() else { return Ok(()) };
         let (now, tick) = (scene.reading(node), running.replica.next_tick());
         if tick.is_some_and(|tick| tick <= now.max(*deadline)) {
             return Ok(());

@@ -1,0 +1,277 @@
+//! The files of a store: a virtual disk with the operations of a file system, and the faults that strike them.
+
+use std::fmt;
+use std::io::{self, ErrorKind};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::disk::{DiskError, SECTOR, VirtualDisk};
+
+/// The longest file, so that a wrong offset is an error and takes no memory.
+const FILE_BYTES_MAX: u64 = 1 << 30;
+
+/// A directory on the virtual disk of one process. Clones are handles of the same one.
+///
+/// It behaves as POSIX allows. After a power loss, each sector of 512 bytes that was written since its file's last
+/// [`sync`](Disk::sync) is old or new, or in some runs half of each, and so is the file's length. Each name that has changed since
+/// the last [`sync_directory`](Disk::sync_directory) is old or new. A write that fails may have written a part.
+///
+/// After the end of its process, every operation fails and has no effect.
+#[derive(Clone, Default)]
+pub struct Disk(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    files: VirtualDisk,
+    fuse: Option<Fuse>,
+    /// The first mishap that has struck.
+    struck: Option<Mishap>,
+    is_full: bool,
+    is_over: bool,
+}
+
+/// What is to strike a disk.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Fuse {
+    /// So many operations that change something succeed before.
+    pub(crate) after: u64,
+    pub(crate) mishap: Mishap,
+    /// A write that it strikes gets as far as so many sectors, modulo its length.
+    pub(crate) sectors: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mishap {
+    /// The process ends in the operation.
+    Crash,
+    /// The one operation fails.
+    Error,
+    /// No file grows any more.
+    Full,
+}
+
+impl Disk {
+    /// Creates an empty file, in the place of one with this name.
+    ///
+    /// # Errors
+    /// This and all other methods: a fault has struck, the process has ended, or a file that is named does not exist.
+    pub fn create(&self, file: &str) -> io::Result<()> {
+        self.change(
+            |_| true,
+            |files| {
+                files.create(file, 0);
+                Ok(())
+            },
+        )
+    }
+
+    /// The names of all files, in order.
+    pub fn names(&self) -> io::Result<Vec<String>> {
+        Ok(self.alive()?.files.names().map(str::to_owned).collect())
+    }
+
+    /// The length of a file.
+    pub fn len(&self, file: &str) -> io::Result<u64> {
+        Ok(self.alive()?.files.read(file).ok_or(ErrorKind::NotFound)?.len() as u64)
+    }
+
+    /// So many bytes from an offset on, or fewer if the file ends before.
+    pub fn read(&self, file: &str, offset: u64, count: u64) -> io::Result<Vec<u8>> {
+        let state = self.alive()?;
+        let bytes = state.files.read(file).ok_or(ErrorKind::NotFound)?;
+        let at = |offset: u64| offset.min(bytes.len() as u64) as usize;
+        Ok(bytes[at(offset)..at(offset.saturating_add(count))].to_vec())
+    }
+
+    /// Writes bytes at any offset. The file grows if it must, to 1 GiB at most.
+    pub fn write(&self, file: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let end = offset.checked_add(bytes.len() as u64).filter(|end| *end <= FILE_BYTES_MAX);
+        let (end, length) = (end.ok_or(ErrorKind::FileTooLarge)?, self.len(file)?);
+        let mut state = self.alive()?;
+        let sectors = state.fuse.map_or(0, |fuse| fuse.sectors) as usize % (bytes.len() / SECTOR + 1);
+        let result = state.operate(end > length);
+        let is_full = result.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull);
+        let written = if result.is_ok() { bytes } else { &bytes[..sectors * SECTOR] };
+        if !is_full && !written.is_empty() {
+            state.files.write_bytes(file, offset as usize, written).map_err(missing)?;
+        }
+        result
+    }
+
+    /// Cuts a file, or fills it with zeros.
+    pub fn set_len(&self, file: &str, length: u64) -> io::Result<()> {
+        if length > FILE_BYTES_MAX {
+            return Err(ErrorKind::FileTooLarge.into());
+        }
+        let grows = |files: &VirtualDisk| files.read(file).is_some_and(|bytes| length > bytes.len() as u64);
+        self.change(grows, |files| files.set_len(file, length as usize))
+    }
+
+    /// Makes the bytes and the length of a file durable, but not its name. After a failure, a later sync still writes them.
+    pub fn sync(&self, file: &str) -> io::Result<()> {
+        self.change(|_| false, |files| files.settle_length(file).and_then(|()| files.sync(file)))
+    }
+
+    /// Gives a file another name, in the place of one with that name.
+    pub fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.change(|_| false, |files| files.rename(from, to))
+    }
+
+    /// Removes a file.
+    pub fn remove(&self, file: &str) -> io::Result<()> {
+        self.change(|_| false, |files| files.remove(file))
+    }
+
+    /// Makes all names durable.
+    pub fn sync_directory(&self) -> io::Result<()> {
+        self.change(
+            |_| false,
+            |files| {
+                files.sync_directory();
+                Ok(())
+            },
+        )
+    }
+
+    fn change(
+        &self,
+        grows: impl FnOnce(&VirtualDisk) -> bool,
+        perform: impl FnOnce(&mut VirtualDisk) -> Result<(), DiskError>,
+    ) -> io::Result<()> {
+        let mut state = self.alive()?;
+        let grows = grows(&state.files);
+        state.operate(grows)?;
+        perform(&mut state.files).map_err(missing)
+    }
+
+    fn alive(&self) -> io::Result<MutexGuard<'_, State>> {
+        let state = self.state();
+        if state.is_over { Err(io::Error::other("the process has ended")) } else { Ok(state) }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The simulator's end.
+impl Disk {
+    pub(crate) fn of_process(files: VirtualDisk, fuse: Option<Fuse>) -> Disk {
+        Disk(Arc::new(Mutex::new(State { files, fuse, ..State::default() })))
+    }
+
+    /// No fault strikes any more.
+    pub(crate) fn heal(&self) {
+        let mut state = self.state();
+        (state.fuse, state.is_full) = (None, false);
+    }
+
+    pub(crate) fn struck(&self) -> Option<Mishap> {
+        self.state().struck
+    }
+
+    /// The process ends. What its destructors do has no effect.
+    pub(crate) fn end(&self) -> VirtualDisk {
+        let mut state = self.state();
+        state.is_over = true;
+        std::mem::take(&mut state.files)
+    }
+}
+
+impl State {
+    fn operate(&mut self, grows: bool) -> io::Result<()> {
+        let mut mishap = self.fuse.take_if(|fuse| fuse.after == 0).map(|fuse| fuse.mishap);
+        self.fuse.iter_mut().for_each(|fuse| fuse.after -= 1);
+        self.is_full |= mishap.take_if(|mishap| *mishap == Mishap::Full).is_some();
+        let Some(mishap) = mishap.or((self.is_full && grows).then_some(Mishap::Full)) else { return Ok(()) };
+        self.struck.get_or_insert(mishap);
+        self.is_over = mishap == Mishap::Crash;
+        Err(if mishap == Mishap::Full {
+            ErrorKind::StorageFull.into()
+        } else {
+            io::Error::other("the disk has failed")
+        })
+    }
+}
+
+fn missing(_: DiskError) -> io::Error {
+    ErrorKind::NotFound.into()
+}
+
+impl fmt::Debug for Disk {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Disk")
+    }
+}
+
+/// The power of a store's disk fails. With `tear`, so many bytes of one unsynced sector in each file are new. Returns the sectors
+/// that are lost, and those that are torn.
+pub(crate) fn lose_power(
+    files: &mut VirtualDisk,
+    tear: Option<usize>,
+    survives: &mut dyn FnMut() -> bool,
+) -> (u64, u64) {
+    let mut torn = 0;
+    for file in files.names().map(str::to_owned).collect::<Vec<_>>() {
+        if survives() {
+            let _ = files.settle_length(&file); // It has that name.
+        }
+        torn += u64::from(tear.is_some_and(|bytes| files.tear(&file, bytes)));
+    }
+    (files.power_loss(survives).sectors, torn)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after_power_loss(disk: &Disk, survives: bool) -> Disk {
+        let mut files = disk.end();
+        lose_power(&mut files, None, &mut || survives);
+        Disk::of_process(files, None)
+    }
+
+    #[test]
+    fn only_what_was_synced_is_sure_to_survive() -> io::Result<()> {
+        for (survives, left) in [(false, b"one".as_slice()), (true, b"o\0\0\0two")] {
+            let disk = Disk::default();
+            disk.create("new")?;
+            disk.write("new", 0, b"one")?;
+            disk.sync("new")?;
+            disk.rename("new", "a")?;
+            disk.sync_directory()?;
+            disk.set_len("a", 1)?;
+            disk.write("a", 4, b"two")?;
+            disk.create("b")?;
+            let next = after_power_loss(&disk, survives);
+            assert_eq!(next.read("a", 0, u64::MAX)?, left);
+            assert_eq!(next.names()?.len(), 1 + usize::from(survives));
+            assert!(disk.write("a", 0, b"late").is_err(), "its process has ended");
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn each_mishap_strikes_in_its_own_way() -> io::Result<()> {
+        // The bytes of the write that is struck; whether a later write inside the file succeeds, and one at its end.
+        let cases = [
+            (Mishap::Crash, 512, false, false),
+            (Mishap::Error, 512, true, true),
+            (Mishap::Full, 0, true, false),
+        ];
+        for (mishap, written, overwrites, grows) in cases {
+            let disk = Disk::of_process(VirtualDisk::default(), Some(Fuse { after: 2, mishap, sectors: 1 }));
+            disk.create("a")?;
+            disk.write("a", 0, &[1])?;
+            assert!(disk.write("a", 1, &[2; 2_000]).is_err() && disk.struck() == Some(mishap));
+            assert_eq!(
+                (disk.write("a", 0, &[1]).is_ok(), disk.write("a", 9_000, &[3]).is_ok()),
+                (overwrites, grows)
+            );
+            assert_eq!(
+                disk.end().read("a").map(|bytes| bytes.iter().filter(|byte| **byte == 2).count()),
+                Some(written)
+            );
+        }
+        Ok(())
+    }
+}
