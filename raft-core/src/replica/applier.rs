@@ -65,7 +65,8 @@ pub(super) struct Glance {
     pub(super) is_timed: bool,
     /// How long after its time the state wants to be woken.
     pub(super) wake_in: Option<Span>,
-    /// About how long a snapshot would be.
+    /// About how long a snapshot would be. It is in no image, since a replay need not get the same estimate.
+    #[serde(skip)]
     pub(super) snapshot_bytes: Option<u64>,
 }
 
