@@ -265,4 +265,9 @@ impl Log {
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Entry> {
         self.cache.iter().map(|cached| &cached.entry)
     }
+
+    /// The entries in memory from an index on. Those before it cost no time.
+    pub(crate) fn iter_from(&self, from: Index) -> impl Iterator<Item = &Entry> {
+        self.cache.range(self.count_before(from)..).map(|cached| &cached.entry)
+    }
 }

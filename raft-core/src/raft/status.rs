@@ -130,6 +130,6 @@ impl Raft {
 
     /// The log's entries from an index on, as far as they are in memory, for people and tools.
     pub fn entries(&self, from: Index) -> impl Iterator<Item = &Entry> {
-        self.node.log.iter().skip_while(move |entry| entry.index < from)
+        self.node.log.iter_from(from)
     }
 }
