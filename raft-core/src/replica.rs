@@ -564,7 +564,8 @@ impl<S: StateMachine> Replica<S> {
 
     fn encode(&self, command: &ReplicaCommand<'_>) -> Result<Bytes, Refused> {
         let bytes = Bytes::from(command.encode().map_err(|_| Refused::Unencodable)?);
-        let (length, bytes_max) = (bytes.len() as u64, self.config.raft.command_bytes_max);
+        let (length, bytes_max) =
+            (bytes.len() as u64 + self.stamp_bytes(), self.config.raft.command_bytes_max);
         if length > bytes_max {
             return Err(Refused::TooLarge { bytes: length, bytes_max });
         }

@@ -23,6 +23,9 @@ use crate::types::{Index, Instant, LogId, Span, Term};
 /// The first byte of a stamp. No [`ReplicaCommand`](super::command::ReplicaCommand) begins with it.
 const STAMP: u8 = 127;
 
+/// The length of the longest stamp.
+const STAMP_BYTES_MAX: usize = 11;
+
 /// While a wake-up is pending, the leader stamps at least once in so many election timeouts. A restart loses no more time.
 const PROGRESS_TIMEOUTS: u64 = 32;
 
@@ -128,13 +131,18 @@ impl<S: StateMachine> Replica<S> {
             _ if self.has_applied_all_commands() => self.stamps.applied_at,
             _ => self.now,
         };
-        let mut bytes = Vec::with_capacity(command.len() + 11);
+        let mut bytes = Vec::with_capacity(command.len() + STAMP_BYTES_MAX);
         bytes.push(STAMP);
         crate::encode::append(&self.now.since(since), &mut bytes).expect("a number can be encoded");
         bytes.extend_from_slice(&command);
         let id = self.raft.propose(now, bytes.into())?;
         self.stamps.own = Some((term, self.now));
         Ok(id)
+    }
+
+    /// What a stamp counts towards `command_bytes_max`. With its real length, the same command would fit now and not later.
+    pub(super) fn stamp_bytes(&self) -> u64 {
+        if self.glance.is_timed { STAMP_BYTES_MAX as u64 } else { 0 }
     }
 
     fn has_applied_all_commands(&self) -> bool {
