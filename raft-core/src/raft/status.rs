@@ -128,6 +128,11 @@ impl Raft {
         self.node.configuration()
     }
 
+    /// The last index that may be applied now.
+    pub(crate) fn applicable(&self) -> Index {
+        self.node.applicable()
+    }
+
     /// The log's entries from an index on, as far as they are in memory, for people and tools.
     pub fn entries(&self, from: Index) -> impl Iterator<Item = &Entry> {
         self.node.log.iter_from(from)

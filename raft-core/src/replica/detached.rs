@@ -56,8 +56,22 @@ pub(super) struct Backlog {
     pub(super) restore: Option<Box<RestoreJob>>,
     /// The applier has a work.
     pub(super) is_out: bool,
-    /// Since when the applier has had no rest, and how many entries it has applied in that time.
-    busy: Option<(Instant, u64)>,
+    /// None while the applier has nothing to catch up on.
+    busy: Option<Busy>,
+    /// How many queries the last work had.
+    asked: usize,
+    /// The entries of the last work left too little time for its queries.
+    is_turn_of_queries: bool,
+}
+
+/// A time in which the applier has had no rest.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Busy {
+    since: Instant,
+    /// How many entries it has applied since then.
+    entries: u64,
+    /// When it got its last work.
+    work_began: Instant,
 }
 
 impl Backlog {
@@ -73,6 +87,39 @@ impl<S: StateMachine> Replica<S> {
     /// The host keeps the applier, on any thread. After the actions, it takes [`poll_work`](Replica::poll_work) to
     /// [`Applier::run`], and the result to [`handle_worked`](Replica::handle_worked). There is no `RestoreSnapshot` action, and the
     /// applier has `state`, `state_mut` and `sessions`.
+    ///
+    /// # Example
+    /// ```
+    /// use std::sync::mpsc::{self, Receiver, Sender};
+    /// use std::time::{Duration, Instant};
+    /// use raft_core::journal::Directory;
+    /// use raft_core::replica::{Applier, Replica, StateMachine, Work, Worked};
+    ///
+    /// /// The thread of the state machine.
+    /// fn serve<S: StateMachine>(mut applier: Applier<S>, files: impl Directory, works: Receiver<Work<S>>, done: Sender<Worked<S>>) {
+    ///     for work in works {
+    ///         let began = Instant::now();
+    ///         let mut read = |file: &str, offset, bytes| files.read(file, offset, bytes);
+    ///         let worked = applier.run(work, &mut read, &mut || began.elapsed() > Duration::from_millis(10));
+    ///         let _ = done.send(worked); // A real host wakes its event loop, too.
+    ///     }
+    /// }
+    ///
+    /// /// A round of the event loop, after its messages and ticks.
+    /// fn round<S: StateMachine>(replica: &mut Replica<S>, now: raft_core::Instant, works: &Sender<Work<S>>, done: &Receiver<Worked<S>>) {
+    ///     match done.try_recv() {
+    ///         Ok(worked) => replica.handle_worked(now, worked),
+    ///         Err(mpsc::TryRecvError::Empty) => {}
+    ///         Err(error) => replica.handle_applier_failed(now, raft_core::replica::store::StoreError::new(error)),
+    ///     }
+    ///     while let Some(action) = replica.poll_action() {
+    ///         // Send, write and reply, as for any replica.
+    ///     }
+    ///     if let Some(work) = replica.poll_work() {
+    ///         let _ = works.send(work); // If the thread has died, the next round finds that.
+    ///     }
+    /// }
+    /// ```
     ///
     /// # Errors
     /// [`DetachError`].
@@ -101,11 +148,13 @@ impl<S: StateMachine> Replica<S> {
         if self.stopped.is_some() || self.backlog.as_ref()?.is_out {
             return None;
         }
-        let task = self.next_task();
-        let backlog = self.backlog.as_mut()?;
-        backlog.is_out = task.is_some();
-        backlog.busy = task.as_ref().map(|_| backlog.busy.unwrap_or((self.now, 0)));
-        Some(Work { task: task?, rules: Rules::of(&self.config), look: None })
+        // A call that finds no work is in no recording, so it must change nothing.
+        let task = self.next_task()?;
+        let (backlog, now) = (self.backlog.as_mut()?, self.now);
+        backlog.is_out = true;
+        backlog.busy.get_or_insert(Busy { since: now, entries: 0, work_began: now }).work_began = now;
+        backlog.asked = if let Task::Apply { queries, .. } = &task { queries.len() } else { 0 };
+        Some(Work { task, rules: Rules::of(&self.config), look: None })
     }
 
     fn next_task(&mut self) -> Option<Task<S::Query>> {
@@ -113,6 +162,12 @@ impl<S: StateMachine> Replica<S> {
             return Some(Task::Freeze(Box::new(due)));
         }
         let backlog = self.backlog.as_mut()?;
+        if backlog.is_turn_of_queries && !self.is_damaged {
+            let queries = self.tickets.copy_ready(self.applied, WORK_MAX);
+            if !queries.is_empty() {
+                return Some(Task::Apply { entries: Vec::new(), queries });
+            }
+        }
         let entries: Vec<Entry> = backlog.entries.iter().take(WORK_MAX).cloned().collect();
         if entries.is_empty()
             && let Some(job) = backlog.restore.take()
@@ -143,7 +198,7 @@ impl<S: StateMachine> Replica<S> {
                 Ok(())
             }
             Done::Restored(last, result) => {
-                self.backlog.iter_mut().for_each(|backlog| backlog.busy = None);
+                self.note_rest();
                 self.take_installed(last, result)
             }
             Done::Nothing => Ok(()),
@@ -151,6 +206,9 @@ impl<S: StateMachine> Replica<S> {
         match taken.err().or(worked.failure) {
             Some(reason) => self.stop(reason),
             None => self.drop_backlog_if_damaged(),
+        }
+        if self.applied >= self.raft.applicable() {
+            self.note_rest();
         }
     }
 
@@ -166,6 +224,9 @@ impl<S: StateMachine> Replica<S> {
         answers: Vec<(Ticket, S::Answer)>,
     ) -> Result<(), StopReason> {
         self.note_pace(entries.len() as u64);
+        if let Some(backlog) = &mut self.backlog {
+            backlog.is_turn_of_queries = !entries.is_empty() && answers.len() < backlog.asked;
+        }
         for mut applied in entries {
             let next = self.backlog.as_mut().and_then(Backlog::pop);
             assert!(next.is_some_and(|next| next.id() == applied.id), "the result is of the last work");
@@ -204,10 +265,11 @@ impl<S: StateMachine> Replica<S> {
 
     /// A damaged state applies nothing. The snapshot that replaces it covers the entries that wait.
     pub(super) fn drop_backlog_if_damaged(&mut self) {
-        while self.is_damaged
-            && let Some(entry) =
-                self.backlog.as_mut().filter(|backlog| !backlog.is_out).and_then(Backlog::pop)
-        {
+        if !self.is_damaged || self.backlog.as_ref().is_none_or(|backlog| backlog.is_out) {
+            return;
+        }
+        self.note_rest();
+        while let Some(entry) = self.backlog.as_mut().and_then(Backlog::pop) {
             if let Some(ticket) = self.tickets.by_log(entry.id()) {
                 self.end(ticket, Outcome::Unknown);
             }
@@ -220,33 +282,36 @@ impl<S: StateMachine> Replica<S> {
         Span(self.config.raft.proposal_timeout.0 / 2)
     }
 
+    /// The applier has caught up, or the past tells nothing of its pace.
+    fn note_rest(&mut self) {
+        self.backlog.iter_mut().for_each(|backlog| backlog.busy = None);
+    }
+
     /// Counts applied entries. The older half of a long busy time is forgotten, so the pace is that of the last seconds.
     fn note_pace(&mut self, entries: u64) {
         let (now, most) = (self.now, self.wait_max());
-        let Some((since, count)) = self.backlog.as_mut().and_then(|backlog| backlog.busy.as_mut()) else {
-            return;
-        };
-        *count += entries;
-        if now.since(*since) > most && *count > 1 {
-            (*since, *count) = (since.plus(Span(now.since(*since).0 / 2)), *count / 2);
+        let Some(busy) = self.backlog.as_mut().and_then(|backlog| backlog.busy.as_mut()) else { return };
+        busy.entries += entries;
+        let took = now.since(busy.since);
+        if took > most && busy.entries > 1 {
+            (busy.since, busy.entries) = (busy.since.plus(Span(took.0 / 2)), busy.entries / 2);
         }
     }
 
-    /// About how long a new command would wait for the state machine, at its present pace. It is zero until the state machine has had
-    /// no rest for an eighth of `proposal_timeout`, so that a short stall refuses nothing.
+    /// About how long a new command would wait for the state machine, at its present pace; at least as long as the present work has
+    /// taken. It is zero until the state machine has had no rest for an eighth of `proposal_timeout`, so that a short stall refuses nothing.
     ///
     /// Above half of `proposal_timeout`, commands are refused with [`Limit::Proposals`].
     #[must_use]
     pub fn apply_wait(&self) -> Span {
-        let Some((since, count)) = self.backlog.as_ref().and_then(|backlog| backlog.busy) else {
-            return Span(0);
-        };
-        let (busy, waiting) =
-            (self.now.since(since).0, self.raft.last_index().0.saturating_sub(self.applied.0));
-        if busy < self.wait_max().0 / 4 {
+        let Some(Backlog { busy: Some(busy), .. }) = &self.backlog else { return Span(0) };
+        let took = self.now.since(busy.since).0;
+        if took < self.wait_max().0 / 4 {
             return Span(0);
         }
-        Span(busy.saturating_mul(waiting).checked_div(count).unwrap_or(busy))
+        let waiting = self.raft.last_index().0.saturating_sub(self.applied.0);
+        let by_pace = took.saturating_mul(waiting).checked_div(busy.entries).unwrap_or(took);
+        Span(by_pace).max(self.now.since(busy.work_began))
     }
 
     /// Back-pressure: whether the state machine keeps up.
