@@ -102,8 +102,6 @@ pub struct Replica<S: StateMachine> {
     out: VecDeque<ReplicaAction<S::Response, S::Answer, S::Image>>,
     /// The state and the session table contain all entries through this index.
     applied: Index,
-    /// The last entry that a state on disk had at the start. Those through it count as applied once they are known to be committed.
-    resumes_at: LogId,
     misfit: Option<Misfit>,
     /// The host's last reading of its clock.
     reading: Instant,
@@ -183,7 +181,6 @@ impl<S: StateMachine> Replica<S> {
             digests,
             out: VecDeque::new(),
             applied: Index(0),
-            resumes_at: LogId::default(),
             misfit: None,
             reading: now,
             now,

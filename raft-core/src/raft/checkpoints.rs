@@ -26,9 +26,11 @@ impl Raft {
         self.node.has_checkpoint()
     }
 
-    /// At a start: the state has all that the snapshot covers, so entries are handed out from there on.
-    pub(crate) fn skip_restoring(&mut self) {
-        self.node.applying = Applying::after(self.snapshot_last().index);
+    /// At a start: the state has the entries through this index, which the log holds. So they are committed, whatever the journal knows.
+    pub(crate) fn resume_after(&mut self, applied: Index) {
+        self.node.commit = self.node.commit.max(applied);
+        self.node.restored_commit = self.node.commit;
+        self.node.applying = Applying::after(applied);
     }
 
     /// Whether a follower needs the current snapshot, although it may be silent. A checkpoint would cost another copy of the state,

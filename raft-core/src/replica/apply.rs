@@ -12,8 +12,8 @@ use crate::types::{Index, LogId};
 impl<S: StateMachine> Replica<S> {
     /// Applies committed entries in order, or leaves that to a detached applier.
     pub(super) fn apply(&mut self, entries: &[Entry]) {
-        if self.backlog.is_some() {
-            return self.queue(entries);
+        if let Some(backlog) = &mut self.backlog {
+            return backlog.push(entries);
         }
         let rules = Rules::of(&self.config);
         for entry in entries {

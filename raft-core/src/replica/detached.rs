@@ -75,6 +75,11 @@ struct Busy {
 }
 
 impl Backlog {
+    pub(super) fn push(&mut self, entries: &[Entry]) {
+        self.bytes += entries.iter().map(Entry::size).sum::<u64>();
+        self.entries.extend(entries.iter().cloned());
+    }
+
     fn pop(&mut self) -> Option<Entry> {
         self.entries.pop_front().inspect(|entry| self.bytes -= entry.size())
     }
@@ -244,23 +249,6 @@ impl<S: StateMachine> Replica<S> {
             }
         }
         Ok(())
-    }
-
-    /// Takes entries from the core. A store has those through `resumes_at` already.
-    pub(super) fn queue(&mut self, entries: &[Entry]) {
-        let (known, new) =
-            entries.split_at(entries.partition_point(|entry| entry.index <= self.resumes_at.index));
-        if let Some(last) = known.last() {
-            if last.index == self.resumes_at.index && last.id() != self.resumes_at {
-                return self.stop(StopReason::Contradicted { ours: self.resumes_at, theirs: last.id() });
-            }
-            self.applied = last.index;
-            self.raft.handle_applied(self.applied);
-        }
-        if let Some(backlog) = &mut self.backlog {
-            backlog.bytes += new.iter().map(Entry::size).sum::<u64>();
-            backlog.entries.extend(new.iter().cloned());
-        }
     }
 
     /// A damaged state applies nothing. The snapshot that replaces it covers the entries that wait.

@@ -144,7 +144,7 @@ impl<S: StateMachine> Replica<S> {
             let is_wanted = self.snapshot_wanted || ((grown || is_requested) && !is_futile);
             return (is_wanted && is_new).then_some(Form::Any);
         }
-        if self.applied < current.max(self.resumes_at.index) {
+        if self.applied < current {
             return None;
         }
         if is_requested && !is_futile && self.put_off.is_none() {
@@ -263,7 +263,7 @@ impl<S: StateMachine> Replica<S> {
         self.digests.note_restored(last.index, self.is_damaged);
         self.restoring.take_if(|restoring| *restoring == last);
         (self.refused, self.misfit, self.is_damaged) = (None, None, false);
-        (self.resumes_at, self.stamps.applied_at) = (LogId::default(), self.now);
+        self.stamps.applied_at = self.now;
         self.applied = last.index;
         self.unseen_through = self.applied;
         for ticket in self.tickets.accepted_through(self.applied) {

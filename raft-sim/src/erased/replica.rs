@@ -172,7 +172,7 @@ pub(crate) trait AnyReplica: Untyped + Debug {
     /// The replica gets the result.
     fn end_work(&mut self, now: Instant);
     fn sessions(&self) -> &Sessions;
-    /// The index of the state itself, which may be ahead of what its replica knows.
+    /// The index of the state itself. Its replica learns of it when the work is over.
     fn state_index(&self) -> Index;
     fn is_on_disk(&self) -> bool;
     fn is_timed(&self) -> bool;

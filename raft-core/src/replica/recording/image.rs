@@ -109,7 +109,6 @@ impl Image {
             digests: self.digests,
             out: VecDeque::new(),
             applied: self.applied,
-            resumes_at: LogId::default(),
             misfit: None,
             reading: self.reading,
             now: self.now,

@@ -98,8 +98,9 @@ impl<S: StateMachine> Replica<S> {
         } else if self.raft.id_at(last.index) != Some(last) {
             Misfit::Ahead { state: last, log: self.raft.status().last }
         } else {
-            self.pass_snapshot_over();
-            self.resumes_at = last;
+            self.resume_after(last.index);
+            // Nobody has counted the entries since the checkpoint.
+            self.snapshot_wanted = last.index > covered.index;
             return Ok((last, sessions));
         };
         let is_whole = covered.index > Index(0) && !self.raft.has_checkpoint();
@@ -110,17 +111,17 @@ impl<S: StateMachine> Replica<S> {
             return Err(misfit);
         }
         if !is_whole {
-            self.pass_snapshot_over();
+            self.resume_after(covered.index);
         }
         self.request_snapshot(self.reading).map_err(|_| misfit.clone())?;
         self.misfit = Some(misfit);
         Ok((last, sessions))
     }
 
-    /// The snapshot on the disk is not read.
-    fn pass_snapshot_over(&mut self) {
-        self.raft.skip_restoring();
-        self.applied = self.raft.snapshot_last().index;
+    /// Neither the snapshot on the disk is read, nor the log through this index.
+    fn resume_after(&mut self, applied: Index) {
+        self.raft.resume_after(applied);
+        self.applied = applied;
     }
 
     pub(in crate::replica) fn owner(&self) -> Owner {

@@ -33,6 +33,9 @@ pub(in crate::replicas) fn found_on(
     let anew = found_anew(journal, &restored, host.env.choices.below(host.env.fault_stream, 1 << 32)).ok()?;
     perform_all(&anew.ops);
     host.env.machines[node].disk = disk;
+    if lacks_snapshots {
+        host.note_lost_log(node);
+    }
     host.note_epoch(anew.epoch);
     host.env.counts.add(Effect::FoundedAnew);
     host.env.trace(Some(node), "founded anew", || format!("epoch {}", anew.epoch.0));

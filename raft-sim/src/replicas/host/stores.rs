@@ -9,7 +9,7 @@ use crate::counts::Tally;
 use crate::env::Crash;
 use crate::erased::{Home, show_states};
 use crate::exemptions::Exemption;
-use crate::failure::{Act, Breach, Failure, blame};
+use crate::failure::{Act, Breach, blame};
 use crate::machine::model::Model;
 use crate::rules::fact::Fact;
 use crate::rules::replica::errors;
@@ -104,6 +104,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.env.trace(Some(node), "store", || "it is lost".to_owned());
     }
 
+    /// A fault has taken a part of a node's log, and not its store.
+    pub(in crate::replicas) fn note_lost_log(&mut self, node: usize) {
+        self.cluster.nodes[node].has_lost_log = true;
+    }
+
     /// A process does not start with its store. `Ok` if a fault explains that, and the node may try again.
     pub(super) fn note_refused_store(&mut self, node: usize, error: &DetachError) -> Result<(), Breach> {
         let one = &self.cluster.nodes[node];
@@ -145,11 +150,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return Ok(());
         }
         let opened = self.cluster.oracles.restored_as(node, index, digests);
-        let of_store = |failure: Failure| Failure {
-            what: format!("{}; its store has opened so", failure.what),
-            ..failure
-        };
-        opened.map_err(of_store).map_err(blame(node, || Act::new("restored").index(index.0)))
+        let of_store =
+            |breach: Breach| Breach { what: format!("{}; its store has opened so", breach.what), ..breach };
+        opened.map_err(blame(node, || Act::new("restored").index(index.0))).map_err(of_store)
     }
 
     /// Shows the states of all replicas that run to the workload, after this one has changed.
