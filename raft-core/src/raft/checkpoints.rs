@@ -31,6 +31,7 @@ impl Raft {
         self.node.commit = self.node.commit.max(applied);
         self.node.restored_commit = self.node.commit;
         self.node.applying = Applying::after(applied);
+        self.node.evict();
     }
 
     /// Whether a follower needs the current snapshot, although it may be silent. A checkpoint would cost another copy of the state,

@@ -177,13 +177,20 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         self.advance(now);
-        let bytes = written.meta().length;
-        let again_at =
-            self.raft.applied_since_snapshot().saturating_add(bytes.max(self.config.snapshot_after_bytes));
-        self.refused = (bytes > self.config.raft.snapshot_bytes_max).then_some(TooLong { bytes, again_at });
+        let (bytes, applied) = (written.meta().length, self.raft.applied_since_snapshot());
+        // A checkpoint tells nothing of the length of a copy.
+        if bytes > 0 {
+            let again_at = applied.saturating_add(bytes.max(self.config.snapshot_after_bytes));
+            self.refused =
+                (bytes > self.config.raft.snapshot_bytes_max).then_some(TooLong { bytes, again_at });
+        }
         // Refused if a newer snapshot came from the leader meanwhile, or if a follower still needs the current one.
         if self.raft.offer_snapshot(now, written.meta().clone()).is_ok() {
             self.journal.handle_snapshot_written(written);
+            let covered = applied.saturating_sub(self.raft.applied_since_snapshot());
+            self.refused
+                .iter_mut()
+                .for_each(|refused| refused.again_at = refused.again_at.saturating_sub(covered));
         } else {
             self.journal.handle_snapshot_refused(written);
         }

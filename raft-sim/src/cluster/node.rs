@@ -96,12 +96,10 @@ pub(crate) struct Running<'s> {
     pub(crate) put_off: Option<u64>,
     /// Its clock was set back.
     pub(crate) lost_time: bool,
-    /// The work of its applier: when it ends, and whether it reads a snapshot.
-    pub(crate) work: Option<(u64, bool)>,
+    /// If its applier has a work: whether that reads a snapshot.
+    pub(crate) work: Option<bool>,
     /// The index of its state when the workload last looked at it.
     pub(crate) shown: Index,
-    /// Since when its applier has had no rest.
-    pub(crate) busy_since: Option<u64>,
 }
 
 /// A snapshot that is being written: the disk operations, and the resulting snapshot.

@@ -174,6 +174,7 @@ pub(crate) trait AnyReplica: Untyped + Debug {
     fn sessions(&self) -> &Sessions;
     /// The index of the state itself. Its replica learns of it when the work is over.
     fn state_index(&self) -> Index;
+    fn is_detached(&self) -> bool;
     fn is_on_disk(&self) -> bool;
     fn is_timed(&self) -> bool;
     fn observations(&self) -> &Observations;
@@ -316,6 +317,10 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
 
     fn is_timed(&self) -> bool {
         self.inner.state().inner.time().is_some()
+    }
+
+    fn is_detached(&self) -> bool {
+        self.inner.applier.is_some()
     }
 
     fn is_on_disk(&self) -> bool {

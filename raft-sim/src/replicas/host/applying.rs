@@ -17,7 +17,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return;
         };
         let Some(is_restore) = running.replica.begin_work() else {
-            running.busy_since = None;
             return;
         };
         let (stream, most) = (self.env.machines[node].disk_stream, self.env.deployment.work_time);
@@ -31,8 +30,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 .tally_many(Tally::LongWorks, (takes > self.env.setup.settings.election_timeout).into());
         }
         let (at, generation) = (self.env.now + takes, self.env.machines[node].generation);
-        running.work = Some((at, is_restore));
-        running.busy_since.get_or_insert(self.env.now);
+        running.work = Some(is_restore);
         self.env.plan(at, Event::WorkDone { node: node as u8, generation });
     }
 
@@ -40,8 +38,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if self.env.machines[node].generation != generation || self.env.put_off(node, event).is_some() {
             return Ok(());
         }
-        let Some((_, is_restore)) =
-            self.cluster.nodes[node].running_mut().and_then(|running| running.work.take())
+        let Some(is_restore) = self.cluster.nodes[node].running_mut().and_then(|running| running.work.take())
         else {
             return Ok(());
         };

@@ -60,7 +60,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         node: usize,
     ) -> Result<Option<Result<(), Refused>>, Breach> {
         // The applier is done before, and the replica hears of that afterwards.
-        let applies = |running: &Running<'_>| running.work.is_some_and(|(_, is_restore)| !is_restore);
+        let applies = |running: &Running<'_>| running.work == Some(false);
         if self.cluster.nodes[node].running().is_some_and(applies) && !self.program.has_store() {
             self.run_work(node)?;
         }

@@ -225,7 +225,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             lost_time: false,
             work: None,
             shown: Index(0),
-            busy_since: None,
         }));
         self.note(Fact::Started { node, config: &of_core });
         self.cue(Cue::Started { node })?;

@@ -84,7 +84,9 @@ impl Refusals {
             Refused::Busy(Limit::Tickets) => open > settings.tickets_max,
             // A leader also counts what the others ask of it.
             Refused::Busy(Limit::Reads) => leads || open > settings.reads_max,
-            Refused::Busy(Limit::Proposals) => leads || running.busy_since.is_some(),
+            Refused::Busy(Limit::Proposals) => {
+                leads || running.work.is_some() || (replica.is_detached() && view.applied < view.commit)
+            }
             Refused::Busy(Limit::Handover) => leads,
             Refused::Busy(Limit::UncommittedBytes) => leads && view.commit < view.last.index,
             Refused::Busy(Limit::UnsyncedBytes) => {
