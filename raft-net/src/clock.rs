@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_core::Instant;
+use raft_core::{Instant, Span};
 
 /// Microseconds since the node's start.
 #[derive(Clone, Copy, Debug)]
@@ -28,4 +28,13 @@ impl Clock {
 
 pub(crate) fn micros(span: Duration) -> u64 {
     u64::try_from(span.as_micros()).unwrap_or(u64::MAX)
+}
+
+/// Whether a time has come. If so, the next one is set.
+pub(crate) fn is_due(at: &mut Instant, now: Instant, every: Span) -> bool {
+    let is_due = *at <= now;
+    if is_due {
+        *at = now.plus(every);
+    }
+    is_due
 }

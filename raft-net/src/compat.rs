@@ -48,7 +48,7 @@ where
     S::Query: Send,
     S::Answer: Send,
 {
-    Node::start_with(config, state, Some(translate)).await
+    Node::start_with(config, state, crate::transport::Noise, Some(translate)).await
 }
 
 /// As [`found_anew`](crate::directory::found_anew), and as [`start_translating`].

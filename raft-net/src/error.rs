@@ -25,7 +25,8 @@ pub enum StartError {
     Socket(UdpError),
     /// The keys or the table of peers can't work.
     Secure(SecureError),
-    /// The operating system refused to start a thread or to give random numbers.
+    /// The operating system refused to start a thread or to give random numbers. Or a [transport](crate::transport) other than
+    /// Noise could not be opened.
     System(String),
 }
 
@@ -295,7 +296,8 @@ pub enum StopReason {
     DiskStalled(Duration),
     /// The replica stopped itself.
     Replica(raft_core::replica::StopReason),
-    /// The event loop or a disk thread panicked: a bug in this crate or in the state machine.
+    /// The event loop or a disk thread panicked: a bug in this crate or in the state machine. Or the transport has failed
+    /// for good.
     Broken,
 }
 

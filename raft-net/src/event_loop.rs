@@ -2,7 +2,7 @@
 //! cause.
 //!
 //! ```text
-//! wait for one event -> handle the others that are there -> drain the replica -> hand datagrams to the socket -> (again)
+//! wait for one event -> handle the others that are there -> drain the replica -> flush the transport -> (again)
 //! ```
 //!
 //! All events of one round share one batch and few messages, since the core builds them when it is polled.
@@ -10,17 +10,17 @@
 mod advising;
 mod applying;
 mod engine;
-mod handshakes;
+mod network;
 mod peers;
 mod receiving;
 mod request;
 mod room;
-mod sending;
 mod violations;
 mod votes;
 mod watchdog;
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -28,9 +28,8 @@ use raft_core::compat::Translate;
 use raft_core::journal::{Journal, RecoveryReport};
 use raft_core::replica::{Applier, DetachError, Replica, ReplicaConfig, StateMachine};
 use raft_core::wire::{Decoder, Encoder, WireConfig};
-use raft_core::{Boot, Epoch, Member, Restored};
+use raft_core::{Boot, Member, Restored};
 use tokio::sync::{mpsc, watch};
-use tokio::time::Instant;
 
 use crate::clock::Clock;
 use crate::config::{NodeConfig, RecordConfig};
@@ -40,14 +39,13 @@ use crate::directory::{self, Opened};
 use crate::disk::{self, Disk, Jobs};
 use crate::error::{StartError, StopReason};
 use crate::recording::Recording;
-use crate::secure::{Secure, SecureConfig, SessionLimits, Transmit};
 use crate::status::NodeStatus;
-use crate::udp::{BufferBytes, UdpTransport};
+use crate::transport::{Inbox, Opening, Transport};
 
 use applying::Applying;
 pub(crate) use applying::{Stale, StaleAsker};
 use engine::{Engine, Parts};
-use handshakes::Handshakes;
+use network::Network;
 use peers::Peers;
 pub(crate) use request::Request;
 use room::Room;
@@ -56,17 +54,14 @@ use watchdog::Watchdog;
 /// The most requests that are handled before their actions are performed.
 const EVENTS_MAX: usize = 256;
 
-/// The most datagrams sent in one burst. A message of a megabyte is a thousand datagrams, and most receivers' buffers have no
-/// room for so many.
-const BURST_MAX: usize = 256;
-
-/// The pause after a full burst, so that receivers can keep up.
+/// The pause after an error of the transport. A lasting error must not spin a core.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// Recovers the directory, opens the socket and starts the task. The status channel closes when the task ends.
+/// Recovers the directory, opens the transport and starts the task. The status channel closes when the task ends.
 pub(crate) async fn start<S>(
     config: NodeConfig,
     state: S,
+    transport: impl Transport,
     requests: mpsc::Receiver<Request<S>>,
     contacts: watch::Sender<BTreeMap<Member, Contact>>,
     translate: Option<Translate>,
@@ -100,28 +95,20 @@ where
     if let Some(member) = peers.unreachable() {
         return Err(StartError::NoAddress(member));
     }
-    let secure = SecureConfig {
-        own: identity.member,
+    let opening = Opening {
+        member: identity.member,
         boot,
         cluster: identity.cluster,
-        // Members of all epochs have sessions: those that come back from an earlier one learn that it is over.
-        epoch: Epoch(0),
+        listen: config.listen,
+        peers: table,
+        message_bytes_max: config.wire.message_bytes_max,
         key,
         secrets: config.secrets,
-        peers: table,
         datagram_bytes_max: config.wire.datagram_bytes_max,
-        limits: SessionLimits::default(),
+        socket_buffer_bytes: config.socket_buffer_bytes,
     };
-    let secure = Secure::with_jobs(secure, now).map_err(StartError::Secure)?;
-    let wire = WireConfig { datagram_bytes_max: secure.payload_bytes_max(), ..config.wire };
-    wire.validate().map_err(StartError::Config)?;
-    let bytes = config.socket_buffer_bytes;
-    let udp = UdpTransport::bind(config.listen, BufferBytes { send: bytes, receive: bytes })
-        .map_err(StartError::Socket)?;
-    let buffers = udp.buffers();
-    if buffers.are_clamped() {
-        tracing::warn!(%buffers, "the kernel grants less than was asked for; raise net.core.rmem_max and wmem_max");
-    }
+    let network = Network::open(transport, opening)?;
+    let wire = WireConfig { datagram_bytes_max: network.payload_bytes_max(), ..config.wire };
 
     let no_thread = |error| StartError::System(format!("no thread for the disk: {error}"));
     let (reserve_bytes, segment_bytes) = (config.disk.reserve_bytes, config.journal.segment_bytes);
@@ -133,13 +120,11 @@ where
     let disk = Disk::start(files).map_err(no_thread)?;
     let space =
         (reserve_bytes > 0).then(|| disk::room::watch(config.directory)).transpose().map_err(no_thread)?;
-    let handshakes = Handshakes::start()
-        .map_err(|error| StartError::System(format!("no thread for handshakes: {error}")))?;
     let (recording, replica) =
         Recording::start(config.record.map(|record| (record, build)), replica, &applier, clock);
     let parts = Parts {
         replica,
-        secure,
+        network,
         peers,
         known_level,
         voters_timeout,
@@ -156,18 +141,7 @@ where
     let span = tracing::info_span!("raft", node = identity.member.id.0);
     let applying = Applying::start(applier, restoring, span.clone())
         .map_err(|error| StartError::System(format!("no thread for the state machine: {error}")))?;
-    let event_loop = EventLoop {
-        engine,
-        recording,
-        requests,
-        disk,
-        jobs,
-        applying,
-        handshakes,
-        udp,
-        outbox: Vec::new(),
-        paused_until: None,
-    };
+    let event_loop = EventLoop { engine, recording, requests, disk, jobs, applying, inbox: Inbox::default() };
     tokio::spawn(tracing::Instrument::instrument(event_loop.run(), span));
     Ok(status)
 }
@@ -243,12 +217,8 @@ struct EventLoop<S: StateMachine> {
     disk: Disk,
     jobs: Jobs<S>,
     applying: Applying<S>,
-    handshakes: Handshakes,
-    udp: UdpTransport,
     /// Stored only to reuse its capacity.
-    outbox: Vec<Transmit>,
-    /// No datagram is sent before this time.
-    paused_until: Option<Instant>,
+    inbox: Inbox,
 }
 
 impl<S> EventLoop<S>
@@ -257,14 +227,14 @@ where
 {
     async fn run(mut self) {
         let reason = self.serve().await;
-        let EventLoop { mut engine, recording, mut requests, disk, jobs, applying, udp, .. } = self;
+        let EventLoop { mut engine, recording, mut requests, disk, jobs, applying, .. } = self;
         tracing::info!(%reason, "the node stops");
         // These requests arrived too late. They had no effect, and their callers get an error that says so.
         requests.close();
         while let Ok(request) = requests.try_recv() {
             request.refuse();
         }
-        drop(udp);
+        engine.close_network();
         engine.fail_waiters();
         // A thread may hang in a system call for ever. It still holds the directory's lock then.
         let timeout = engine.close_timeout(&reason);
@@ -299,20 +269,15 @@ where
             if shutting_down && self.engine.is_settled() {
                 return StopReason::Shutdown;
             }
-            while let Some(job) = self.engine.poll_handshake() {
-                self.handshakes.run(job);
-            }
-            self.flush(shutting_down);
+            self.engine.flush();
             if let Some(work) = self.engine.poll_work() {
                 self.applying.run(work);
             }
-            let wake = self.wake(shutting_down);
+            let wake = self.engine.next_wake();
             if timer.deadline() != wake {
                 timer.as_mut().reset(wake);
             }
 
-            let engine = &mut self.engine;
-            let mut handler = |from, datagram: &[u8]| engine.handle_datagram(from, datagram);
             tokio::select! {
                 biased;
                 answer = self.disk.answer() => match answer {
@@ -324,16 +289,14 @@ where
                     Some(done) => self.engine.handle_job(done),
                     None => return StopReason::Broken,
                 },
-                computed = self.handshakes.next() => match computed {
-                    Some((computed, took)) => self.engine.handle_handshake(computed, took),
-                    None => return StopReason::Broken,
-                },
-                received = self.udp.recv(&mut handler), if !shutting_down =>
-                {
+                received = poll_fn(|context| self.engine.poll_receive(context, &mut self.inbox)) => {
                     if let Err(error) = received {
-                        // This socket may be fine: the error may be an unreachable port of a peer, for example.
-                        self.engine.note_receive_failed(&error);
-                        // A lasting error must not spin a core.
+                        tracing::error!(%error, "the transport has failed");
+                        return StopReason::Broken;
+                    }
+                    let has_failed = self.inbox.error.is_some();
+                    self.engine.handle_inbox(&mut self.inbox);
+                    if has_failed {
                         tokio::time::sleep(PAUSE).await;
                     }
                 }
@@ -346,6 +309,7 @@ where
             shutting_down = self.take_waiting(shutting_down);
             self.engine.handle_time();
             if shutting_down {
+                self.engine.close_network();
                 self.engine.seal();
             }
         }
@@ -387,36 +351,6 @@ where
                 self.engine.handle_request(request);
                 false
             }
-        }
-    }
-
-    /// Hands datagrams to the kernel, one burst at a time. If the kernel has no room for a datagram, it is lost.
-    fn flush(&mut self, shutting_down: bool) {
-        if self.paused_until.is_some_and(|until| Instant::now() < until) {
-            return;
-        }
-        self.paused_until = None;
-        while self.outbox.len() < BURST_MAX {
-            let Some(transmit) = self.engine.poll_transmit() else { break };
-            self.outbox.push(transmit);
-        }
-        if self.outbox.is_empty() || shutting_down {
-            self.outbox.clear();
-            return;
-        }
-        let report = self.udp.try_send_all(&self.outbox);
-        self.engine.note_sent(&report);
-        if self.outbox.len() == BURST_MAX {
-            self.paused_until = Some(Instant::now() + PAUSE);
-        }
-        self.outbox.clear();
-    }
-
-    fn wake(&self, shutting_down: bool) -> Instant {
-        let next = self.engine.next_wake();
-        match self.paused_until {
-            Some(until) if !shutting_down => next.min(until),
-            Some(_) | None => next,
         }
     }
 }

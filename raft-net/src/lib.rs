@@ -5,7 +5,7 @@
 //! core.
 //!
 //! ```text
-//! handles --requests--> event loop --datagrams--> secure --sealed--> udp
+//! handles --requests--> event loop --payloads--> transport (by default: secure --sealed--> udp)
 //!                        |      ^
 //!                  batch v      | done
 //!                       journal thread --> files
@@ -14,9 +14,9 @@
 //! - [`directory`] creates and opens data directories; [`config`] has all settings of a node.
 //! - [`node`] is the handle. The event loop behind it is one task that owns all state but the state machine, which has a thread.
 //! - One thread performs the journal's batches. After its first error, nothing is ever written, synced or sent.
-//! - [`secure`] has Noise sessions without I/O, [`udp`] the socket.
+//! - A [`transport`] carries the messages. The default one has Noise sessions without I/O in [`secure`], and its socket in [`udp`].
 //!
-//! Architecture Invariant: [`secure`] finds the sender of each datagram before anything else reads it. The core receives a
+//! Architecture Invariant: the transport finds the sender of each payload before anything else reads it. The core receives a
 //! message only if that sender is the member that the message names.
 //!
 //! # Which type to use
@@ -80,6 +80,7 @@ pub mod node;
 mod recording;
 pub mod secure;
 pub mod status;
+pub mod transport;
 pub mod udp;
 
 pub use client::{Client, ClientError};

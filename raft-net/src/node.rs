@@ -19,6 +19,7 @@ use crate::event_loop::{self, Request, Stale, StaleAsker};
 use crate::leaders::Leaders;
 use crate::secure::Connection;
 use crate::status::{LogLine, NodeStatus};
+use crate::transport::{Noise, Transport};
 
 /// Calls that repeat themselves go on for ten election timeouts, and at least so long.
 const PATIENCE_MIN: Duration = Duration::from_secs(10);
@@ -111,19 +112,36 @@ where
     /// # Panics
     /// Outside a tokio runtime with I/O and time.
     pub async fn start(config: NodeConfig, state: S) -> Result<Node<S>, StartError> {
-        Node::start_with(config, state, None).await
+        Node::start_with(config, state, Noise, None).await
+    }
+
+    /// As [`start`](Node::start), on another [transport](crate::transport) than UDP with Noise. The settings `secrets`,
+    /// `socket_buffer_bytes` and `wire.datagram_bytes_max` are for Noise alone.
+    ///
+    /// # Errors
+    /// [`StartError`], also that of [`Transport::open`].
+    ///
+    /// # Panics
+    /// Outside a tokio runtime with I/O and time.
+    pub async fn start_on(
+        config: NodeConfig,
+        state: S,
+        transport: impl Transport,
+    ) -> Result<Node<S>, StartError> {
+        Node::start_with(config, state, transport, None).await
     }
 
     pub(crate) async fn start_with(
         config: NodeConfig,
         state: S,
+        transport: impl Transport,
         translate: Option<Translate>,
     ) -> Result<Node<S>, StartError> {
         let (requests, inbox) = mpsc::channel(config.requests_max.max(1));
         let stale = Arc::new(Semaphore::new(requests.max_capacity()));
         let (told, contacts) = watch::channel(BTreeMap::new());
         let elections = Duration::from_micros(config.replica.raft.election_timeout.0).saturating_mul(10);
-        let status = event_loop::start(config, state, inbox, told, translate).await?;
+        let status = event_loop::start(config, state, transport, inbox, told, translate).await?;
         Ok(Node {
             requests,
             status,

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
+use std::task::{Context, Poll, ready};
 
 use quinn_udp::{RecvMeta, UdpSockRef, UdpSocketState};
 use tokio::io::Interest;
@@ -180,6 +181,21 @@ impl UdpTransport {
             match self.try_recv(&mut handle) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 result => return result,
+            }
+        }
+    }
+
+    /// As [`recv`](UdpTransport::recv), for a caller that polls.
+    pub(crate) fn poll_recv(
+        &mut self,
+        context: &mut Context<'_>,
+        mut handle: impl FnMut(SocketAddr, &[u8]),
+    ) -> Poll<io::Result<usize>> {
+        loop {
+            ready!(self.socket.poll_recv_ready(context))?;
+            match self.try_recv(&mut handle) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                result => return Poll::Ready(result),
             }
         }
     }

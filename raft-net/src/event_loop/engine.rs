@@ -1,36 +1,32 @@
-//! The part of the event loop that never waits: events go in, replies and datagrams come out.
+//! The part of the event loop that never waits: events go in, replies and payloads come out.
 
 mod amendments;
 mod applying;
 mod members;
+mod messages;
 mod publishing;
 mod room;
 
 use std::collections::BTreeMap;
-use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_core::message::{Envelope, Message};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{OutcomeOf, ReplicaAction, StateMachine, Ticket};
 use raft_core::wire::{Decoder, Encoder};
-use raft_core::{
-    ChangeId, FeatureLevel, Index, Instant, Limit, Member, Refused, RoleChange, RoleName, Span, Violation,
-};
+use raft_core::{ChangeId, FeatureLevel, Index, Instant, Limit, Member, Refused, RoleChange, RoleName, Span};
 use tokio::sync::watch;
 
 use self::amendments::Amendments;
-use self::members::{ASIDE, Asker, Attempt, Change};
+use self::members::{Asker, Attempt, Change};
 use self::publishing::end_office;
 use super::advising::Advising;
+use super::network::Network;
 use super::peers::Peers;
 use super::receiving::Receiving;
 use super::request::{Request, Waiter, outcome_name};
 use super::room::Room;
-use super::sending::Sending;
-use super::violations::{Telling, Violations, kind_of};
+use super::violations::Violations;
 use super::votes::Votes;
 use super::watchdog::Watchdog;
 use crate::clock::{Clock, micros};
@@ -40,9 +36,7 @@ use crate::counters::Counters;
 use crate::disk::{Answer, BatchReport, Disk, JobDone, Jobs};
 use crate::error::{ChangeError, ProposeError, StopReason};
 use crate::recording::Recording;
-use crate::secure::{Computed, Job, Secure, Transmit, WentBack};
-use crate::status::{DiskFigures, LogLine, NetworkFigures, NodeStatus, Proven, SafetyProof};
-use crate::udp::SendReport;
+use crate::status::{DiskFigures, LogLine, NetworkFigures, NodeStatus};
 
 /// The shortest time between two publications of the status. A change of role, term or leader is published at once.
 const PUBLISH_EVERY: Span = Span(10_000);
@@ -56,7 +50,7 @@ const LOG_LINES_MAX: usize = 10_000;
 /// The parts of an engine.
 pub(super) struct Parts<S: StateMachine> {
     pub(super) replica: Recorder<S>,
-    pub(super) secure: Secure,
+    pub(super) network: Network,
     pub(super) peers: Peers,
     pub(super) known_level: FeatureLevel,
     pub(super) voters_timeout: Span,
@@ -73,7 +67,7 @@ pub(super) struct Parts<S: StateMachine> {
 /// Owns all state of a node.
 pub(super) struct Engine<S: StateMachine> {
     replica: Recorder<S>,
-    secure: Secure,
+    network: Network,
     peers: Peers,
     /// The highest feature level that this node knows.
     known_level: FeatureLevel,
@@ -103,10 +97,10 @@ pub(super) struct Engine<S: StateMachine> {
     leader: Option<Member>,
     disk: DiskFigures,
     durable: Index,
-    network: NetworkFigures,
+    /// The figures that the transport does not count.
+    traffic: NetworkFigures,
     receiving: Receiving,
-    sending: Sending,
-    /// Messages that were dropped after their session accepted them, by reason.
+    /// Messages that were dropped after the transport accepted them, by reason.
     dropped: BTreeMap<&'static str, u64>,
     violations: Violations,
     advising: Advising,
@@ -120,7 +114,7 @@ impl<S: StateMachine> Engine<S> {
     pub(super) fn new(parts: Parts<S>) -> (Engine<S>, watch::Receiver<NodeStatus>) {
         let Parts {
             replica,
-            secure,
+            network,
             peers,
             known_level,
             voters_timeout,
@@ -154,7 +148,7 @@ impl<S: StateMachine> Engine<S> {
         });
         let engine = Engine {
             replica,
-            secure,
+            network,
             peers,
             known_level,
             is_removed: false,
@@ -179,9 +173,8 @@ impl<S: StateMachine> Engine<S> {
             leader: None,
             disk: DiskFigures::default(),
             durable,
-            network: NetworkFigures::default(),
+            traffic: NetworkFigures::default(),
             receiving: Receiving::default(),
-            sending: Sending::default(),
             dropped: BTreeMap::new(),
             violations: Violations::default(),
             advising: Advising::default(),
@@ -191,98 +184,6 @@ impl<S: StateMachine> Engine<S> {
             stopped: None,
         };
         (engine, receiver)
-    }
-
-    /// Handles a datagram from any source. If it fails a check, it is only counted.
-    pub(super) fn handle_datagram(&mut self, from: SocketAddr, datagram: &[u8]) {
-        let now = self.clock.now();
-        self.network.datagrams_in += 1;
-        self.receiving.note_success();
-        // The sessions count their dropped datagrams by reason.
-        let Ok(Some(received)) = self.secure.handle_datagram(now, from, datagram) else { return };
-        if let [ASIDE, text @ ..] = received.payload {
-            let (from, text) = (received.from, text.to_vec());
-            return self.handle_aside(from, &text);
-        }
-        match self.decoder.handle_datagram(now, received.payload) {
-            Ok(Some(envelope)) if (envelope.from, envelope.from_boot) == (received.from, received.boot) => {
-                self.handle_message(now, envelope)
-            }
-            Ok(Some(_)) => self.drop_message("wrong_sender"),
-            Ok(None) => {}
-            Err(_) => self.drop_message("wire"),
-        }
-    }
-
-    /// The next step of a handshake to compute.
-    pub(super) fn poll_handshake(&mut self) -> Option<Job> {
-        self.secure.poll_job()
-    }
-
-    /// Handles the end of such a step.
-    pub(super) fn handle_handshake(&mut self, computed: Computed, took: Span) {
-        let now = self.clock.now();
-        self.secure.handle_computed(now, computed, took);
-        self.look_for_old_disks(now);
-    }
-
-    /// Notes that reading from the socket failed. The event loop tries again. Only the first failure of a series is logged.
-    pub(super) fn note_receive_failed(&mut self, error: &io::Error) {
-        self.is_published = false;
-        if self.receiving.note_failure(self.clock.now()) {
-            let count = self.receiving.errors();
-            tracing::warn!(%error, count, "receiving datagrams fails; it is tried on, and counted: see raft_receive_errors_total");
-        }
-        self.network.receive_errors = self.receiving.errors();
-    }
-
-    fn handle_message(&mut self, now: Instant, envelope: Envelope) {
-        self.network.messages_in += 1;
-        self.is_published = false;
-        self.room.note_heard(now, envelope.from);
-        if !self.has_room_for(&envelope.message) {
-            return self.drop_message("no_room");
-        }
-        if let Message::VoteAnswer(answer) = &envelope.message {
-            self.votes.note(answer.term, answer.decision.is_granted(), envelope.from);
-        }
-        let (from, is_answer) = (envelope.from, matches!(envelope.message, Message::HeartbeatAnswer(_)));
-        if let Err(violation) = self.replica.handle_message(now, envelope) {
-            self.note_violation(now, from, &violation);
-            self.drop_message("violation");
-        }
-        self.repeat_changes(now, is_answer);
-    }
-
-    /// Finds peers whose data directory is an old copy. They get no session, so the core never sees their messages.
-    fn look_for_old_disks(&mut self, now: Instant) {
-        if let Some(WentBack { member, known, seen }) = self.secure.poll_went_back() {
-            self.is_published = false;
-            self.note_violation(now, member, &Violation::BootWentBack { member, known, seen });
-        }
-    }
-
-    fn note_violation(&mut self, now: Instant, from: Member, violation: &Violation) {
-        match self.violations.note(now, from, violation) {
-            Telling::Quiet => tracing::debug!(%violation, "a message was dropped"),
-            Telling::Stuck { left_out } => tracing::warn!(
-                %violation,
-                left_out,
-                "this node can't catch up with its leader; give it the snapshot_bytes_max of the other members"
-            ),
-            Telling::Loud { left_out } => tracing::error!(
-                kind = kind_of(violation),
-                what = %Proven(violation),
-                from = from.id.0,
-                left_out,
-                "proof that the cluster's safety is broken: {}",
-                SafetyProof::CURE
-            ),
-        }
-    }
-
-    fn drop_message(&mut self, reason: &'static str) {
-        *self.dropped.entry(reason).or_default() += 1;
     }
 
     /// Handles a request of a handle.
@@ -332,8 +233,8 @@ impl<S: StateMachine> Engine<S> {
                 self.publish(now);
                 let _ = reply.send(());
             }
-            Request::Connections { reply } => drop(reply.send(self.secure.connections())),
-            Request::Dropped { reply } => drop(reply.send(self.all_dropped())),
+            Request::Connections { reply } => drop(reply.send(self.network.connections())),
+            Request::Dropped { reply } => drop(reply.send(self.figures().dropped)),
             Request::Log { from, limit, reply } => {
                 let entries = self.replica.raft().entries(from.max(Index(1)));
                 drop(reply.send(entries.take(limit.min(LOG_LINES_MAX)).map(LogLine::of).collect()));
@@ -341,11 +242,6 @@ impl<S: StateMachine> Engine<S> {
             // The event loop handles these.
             Request::Stale(_) | Request::Shutdown => {}
         }
-    }
-
-    fn all_dropped(&self) -> Vec<(&'static str, u64)> {
-        let own = self.dropped.iter().map(|(reason, count)| (*reason, *count));
-        self.secure.dropped().chain(own).collect()
     }
 
     /// Handles the end of a batch. After a failure this node sends nothing, not even messages that were ready.
@@ -415,9 +311,6 @@ impl<S: StateMachine> Engine<S> {
         if self.replica.next_tick().is_some_and(|due| due <= now) {
             self.replica.tick(now);
         }
-        if self.secure.next_tick().is_some_and(|due| due <= now) {
-            self.secure.tick(now);
-        }
         if self.seal_from.is_some_and(|from| from.plus(SEAL_AFTER) <= now) {
             self.seal();
         }
@@ -441,6 +334,10 @@ impl<S: StateMachine> Engine<S> {
 
     /// Performs all actions of the replica.
     pub(super) fn drain(&mut self, disk: &Disk, jobs: &Jobs<S>) {
+        if self.stopped.is_some() || self.replica.stopped().is_some() {
+            // A transport may send a payload at once, and nothing is sent after a failure.
+            self.network.close();
+        }
         self.follow_members();
         while let Some(action) = self.replica.poll_action() {
             match action {
@@ -480,20 +377,6 @@ impl<S: StateMachine> Engine<S> {
         self.replica.end();
     }
 
-    fn send(&mut self, envelope: &Envelope) {
-        let (now, to) = (self.clock.now(), envelope.to);
-        let secure = &mut self.secure;
-        let mut refused = None;
-        let sent = self.encoder.encode(envelope, &mut |payload| {
-            refused = secure.seal(now, to, payload).err().or(refused);
-        });
-        match (sent, refused) {
-            (Ok(()), None) => self.network.messages_out += 1,
-            (Ok(()), Some(error)) => tracing::debug!(%error, "a message can't be sent"),
-            (Err(error), _) => tracing::error!(%error, %to, "a message can't be sent"),
-        }
-    }
-
     fn reply(&mut self, ticket: Ticket, outcome: OutcomeOf<S>) {
         self.counters.outcome(outcome_name(&outcome));
         if let Some(waiter) = self.waiters.remove(&ticket) {
@@ -519,24 +402,12 @@ impl<S: StateMachine> Engine<S> {
         self.publish(self.clock.now());
     }
 
-    /// The next datagram to send. None once the node has stopped.
-    pub(super) fn poll_transmit(&mut self) -> Option<Transmit> {
-        if self.stopped.is_some() { None } else { self.secure.poll_transmit() }
-    }
-
-    pub(super) fn note_sent(&mut self, report: &SendReport) {
-        self.sending.note(self.clock.now(), report);
-        self.network.datagrams_out += report.sent as u64;
-        self.network.datagrams_unsent += (report.would_block + report.too_large + report.failed) as u64;
-    }
-
     /// The next time at which a timer is due.
     pub(super) fn next_wake(&self) -> tokio::time::Instant {
         let publish = (!self.is_published).then(|| self.published.plus(PUBLISH_EVERY));
         let seal = self.seal_from.map(|from| from.plus(SEAL_AFTER));
         let look = Some(self.watchdog.next_look());
-        let (replica, sessions) = (self.replica.next_tick(), self.secure.next_tick());
-        let all = [replica, sessions, self.peers.next_tick(self.replica.raft()), look, publish, seal];
+        let all = [self.replica.next_tick(), self.peers.next_tick(self.replica.raft()), look, publish, seal];
         let attempts = self.attempts.iter().map(|attempt| attempt.until);
         self.clock.when(all.into_iter().flatten().chain(attempts).min().unwrap_or(Instant(u64::MAX)))
     }

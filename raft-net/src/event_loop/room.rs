@@ -13,6 +13,7 @@ use raft_core::replica::DiskUse;
 use raft_core::{Configuration, Instant, Member, Span};
 use tokio::sync::watch;
 
+use crate::clock::is_due;
 use crate::disk::room::Space;
 
 /// The shortest time between two looks at the room.
@@ -135,13 +136,4 @@ impl Room {
         self.snapshot_at = now.plus(SNAPSHOT_PAUSE.max(Span(4 * took)));
         std::mem::replace(&mut self.is_put_off, is_put_off)
     }
-}
-
-/// Whether a time has come. If so, the next one is set.
-pub(super) fn is_due(at: &mut Instant, now: Instant, every: Span) -> bool {
-    let is_due = *at <= now;
-    if is_due {
-        *at = now.plus(every);
-    }
-    is_due
 }

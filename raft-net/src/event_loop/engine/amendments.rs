@@ -71,8 +71,9 @@ impl<S: StateMachine> Engine<S> {
             return drop(tell.try_send(Progress::Failed(error)));
         }
         let question = Note::Question { boot, number, term, amendment };
-        let bytes = 1 + question.encode().len() + SEAL_BYTES;
-        if leader != own && bytes > self.secure.payload_bytes_max() + SEAL_BYTES {
+        let payload_bytes = 1 + question.encode().len();
+        if leader != own && payload_bytes > self.network.payload_bytes_max() {
+            let bytes = payload_bytes + SEAL_BYTES;
             let what = format!(
                 "the request needs a datagram of {bytes} bytes; ask the leader, or raise datagram_bytes_max"
             );
@@ -154,7 +155,7 @@ impl<S: StateMachine> Engine<S> {
 
     fn answer(&mut self, Call { from, boot, number }: Call, mut progress: Progress) {
         if let Progress::Failed(MemberError::Contact(what) | MemberError::Refused(what)) = &mut progress {
-            while what.len() + ANSWER_BYTES_MAX > self.secure.payload_bytes_max() {
+            while what.len() + ANSWER_BYTES_MAX > self.network.payload_bytes_max() {
                 what.pop();
             }
         }

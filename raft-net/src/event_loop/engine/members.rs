@@ -1,4 +1,4 @@
-//! The members of the cluster: changes of them, and the sessions that follow.
+//! The members of the cluster: changes of them, and the peers that follow.
 
 use raft_core::replica::StateMachine;
 use raft_core::{
@@ -9,9 +9,9 @@ use tokio::sync::oneshot;
 
 use super::Engine;
 use super::amendments::{AMEND, Call};
+use crate::clock::is_due;
 use crate::contact::Contact;
 use crate::error::ChangeError;
-use crate::event_loop::room::is_due;
 use crate::node::FeatureLevels;
 
 /// The first byte of a payload that is for the node and not for its core, whose payloads begin with their version. A node that knows no leader
@@ -141,7 +141,7 @@ impl<S: StateMachine> Engine<S> {
         self.replica.cancel_change(now, id).map_err(ChangeError::Refused)
     }
 
-    /// Gives the sessions their new peers, before the first message to one of them.
+    /// Gives the transport its new peers, before the first message to one of them.
     pub(super) fn follow_members(&mut self) {
         let now = self.clock.now();
         for to in self.peers.poll_questions(now, self.replica.raft()) {
@@ -160,7 +160,7 @@ impl<S: StateMachine> Engine<S> {
         if let Some(member) = self.peers.unreachable() {
             tracing::error!(%member, "the configuration has no key or no address for a member, and it can't be reached");
         }
-        if let Err(error) = self.secure.set_peers(now, table) {
+        if let Err(error) = self.network.set_peers(&table) {
             tracing::error!(%error, "the members' keys can't be used; the peers stay as they were");
         }
     }
@@ -175,17 +175,17 @@ impl<S: StateMachine> Engine<S> {
         let is_wanted = !self.peers.own_contact().note.is_empty() && self.has_further_asides();
         if is_wanted && is_due(&mut self.introduce_at, now, INTRODUCE_EVERY) {
             let text = format!("{HERE}{}", self.peers.own_contact());
-            for peer in self.secure.connections().iter().filter(|peer| peer.is_connected()) {
-                self.send_aside(peer.member, &text);
+            for peer in self.network.reachable() {
+                self.send_aside(peer, &text);
             }
         }
     }
 
-    /// Sends a datagram that is for the node at the other end, and not for its core.
+    /// Sends a payload that is for the node at the other end, and not for its core.
     pub(super) fn send_aside(&mut self, to: Member, text: impl AsRef<[u8]>) {
         let payload = [&[ASIDE], text.as_ref()].concat();
-        if let Err(error) = self.secure.seal(self.clock.now(), to, &payload) {
-            tracing::debug!(%error, "a question or answer about the members can't be sent");
+        if !self.network.send(to, &payload) {
+            tracing::debug!(%to, bytes = payload.len(), "a question or answer about the members can't be sent");
         }
     }
 

@@ -7,7 +7,8 @@ use raft_core::{Instant, Member, RoleName};
 
 use super::Engine;
 use crate::error::StopReason;
-use crate::status::NodeStatus;
+use crate::status::{NetworkFigures, NodeStatus};
+use crate::transport::Figures;
 
 impl<S: StateMachine> Engine<S> {
     pub(super) fn publish(&mut self, now: Instant) {
@@ -17,8 +18,14 @@ impl<S: StateMachine> Engine<S> {
         raft.applied = self.replica.applied();
         self.disk.entries += raft.durable.0.saturating_sub(self.durable.0);
         self.durable = raft.durable;
-        let dropped = self.all_dropped();
-        self.network.dropped = dropped.iter().map(|(_, count)| count).sum();
+        let Figures { datagrams_in, datagrams_out, datagrams_unsent, dropped } = self.figures();
+        let network = NetworkFigures {
+            datagrams_in,
+            datagrams_out,
+            datagrams_unsent,
+            dropped: dropped.iter().map(|(_, count)| count).sum(),
+            ..self.traffic
+        };
         for (reason, count) in dropped {
             self.counters.dropped(reason, count);
         }
@@ -29,7 +36,7 @@ impl<S: StateMachine> Engine<S> {
         let is_current = self.votes.term == raft.term;
         let votes = |members: &Vec<Member>| if is_current { members.clone() } else { Vec::new() };
         let (votes_for, votes_against) = (votes(&self.votes.granted), votes(&self.votes.refused));
-        let (elections, disk, network) = (self.elections, self.disk, self.network);
+        let (elections, disk) = (self.elections, self.disk);
         let stopped = self.stopped.clone();
         let present = self.replica.raft().configuration();
         self.status.send_modify(|status| {

@@ -1,6 +1,7 @@
 //! The thread that computes handshakes, so that heartbeats do not wait for them.
 
 use std::sync::mpsc;
+use std::task::{Context, Poll};
 use std::time::Instant;
 use std::{io, thread};
 
@@ -31,12 +32,12 @@ impl Handshakes {
     }
 
     pub(super) fn run(&self, job: Job) {
-        // If the thread has died, `next` says so.
+        // If the thread has died, `poll_next` says so.
         let _ = self.jobs.send(job);
     }
 
     /// The next result, and how long its job ran. None if the thread has died.
-    pub(super) async fn next(&mut self) -> Option<(Computed, Span)> {
-        self.results.recv().await
+    pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<(Computed, Span)>> {
+        self.results.poll_recv(context)
     }
 }

@@ -2,7 +2,7 @@
 
 use raft_core::{Instant, Span};
 
-use super::room::is_due;
+use crate::clock::is_due;
 use crate::udp::SendReport;
 
 /// Errors last if they go on for so long, with no longer gap.

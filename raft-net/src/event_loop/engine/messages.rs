@@ -1,0 +1,140 @@
+//! Payloads from and to the transport.
+
+use std::io;
+use std::task::{Context, Poll};
+
+use raft_core::message::{Envelope, Message};
+use raft_core::replica::StateMachine;
+use raft_core::{Boot, Instant, Member, Violation};
+
+use super::Engine;
+use super::members::ASIDE;
+use crate::event_loop::violations::{Telling, kind_of};
+use crate::secure::WentBack;
+use crate::status::{Proven, SafetyProof};
+use crate::transport::{Figures, Inbox};
+
+impl<S: StateMachine> Engine<S> {
+    pub(in crate::event_loop) fn poll_receive(
+        &mut self,
+        context: &mut Context<'_>,
+        inbox: &mut Inbox,
+    ) -> Poll<io::Result<()>> {
+        self.network.poll_receive(context, inbox)
+    }
+
+    /// Handles all that the transport has put into the inbox, and empties it.
+    pub(in crate::event_loop) fn handle_inbox(&mut self, inbox: &mut Inbox) {
+        for (from, boot, payload) in inbox.iter_with_boots() {
+            self.receiving.note_success();
+            self.handle_payload(from, boot, payload);
+        }
+        inbox.clear();
+        if let Some(error) = inbox.error.take() {
+            self.note_receive_failed(&error);
+        }
+        // The peer's data directory is an old copy. It gets no session, so the core never sees its messages.
+        if let Some(WentBack { member, known, seen }) = inbox.went_back.take() {
+            self.is_published = false;
+            self.note_violation(self.clock.now(), member, &Violation::BootWentBack { member, known, seen });
+        }
+    }
+
+    /// If a payload fails a check, it is only counted.
+    fn handle_payload(&mut self, from: Member, boot: Option<Boot>, payload: &[u8]) {
+        if !self.network.is_peer(from) {
+            return self.drop_message("not_a_peer");
+        }
+        if let [ASIDE, text @ ..] = payload {
+            return self.handle_aside(from, text);
+        }
+        let now = self.clock.now();
+        match self.decoder.handle_datagram(now, payload) {
+            Ok(Some(envelope)) if envelope.from == from && boot.is_none_or(|it| it == envelope.from_boot) => {
+                self.handle_message(now, envelope)
+            }
+            Ok(Some(_)) => self.drop_message("wrong_sender"),
+            Ok(None) => {}
+            Err(_) => self.drop_message("wire"),
+        }
+    }
+
+    /// Notes that receiving failed. The event loop tries again. Only the first failure of a series is logged.
+    fn note_receive_failed(&mut self, error: &io::Error) {
+        self.is_published = false;
+        if self.receiving.note_failure(self.clock.now()) {
+            let count = self.receiving.errors();
+            tracing::warn!(%error, count, "receiving datagrams fails; it is tried on, and counted: see raft_receive_errors_total");
+        }
+        self.traffic.receive_errors = self.receiving.errors();
+    }
+
+    fn handle_message(&mut self, now: Instant, envelope: Envelope) {
+        self.traffic.messages_in += 1;
+        self.is_published = false;
+        self.room.note_heard(now, envelope.from);
+        if !self.has_room_for(&envelope.message) {
+            return self.drop_message("no_room");
+        }
+        if let Message::VoteAnswer(answer) = &envelope.message {
+            self.votes.note(answer.term, answer.decision.is_granted(), envelope.from);
+        }
+        let (from, is_answer) = (envelope.from, matches!(envelope.message, Message::HeartbeatAnswer(_)));
+        if let Err(violation) = self.replica.handle_message(now, envelope) {
+            self.note_violation(now, from, &violation);
+            self.drop_message("violation");
+        }
+        self.repeat_changes(now, is_answer);
+    }
+
+    fn note_violation(&mut self, now: Instant, from: Member, violation: &Violation) {
+        match self.violations.note(now, from, violation) {
+            Telling::Quiet => tracing::debug!(%violation, "a message was dropped"),
+            Telling::Stuck { left_out } => tracing::warn!(
+                %violation,
+                left_out,
+                "this node can't catch up with its leader; give it the snapshot_bytes_max of the other members"
+            ),
+            Telling::Loud { left_out } => tracing::error!(
+                kind = kind_of(violation),
+                what = %Proven(violation),
+                from = from.id.0,
+                left_out,
+                "proof that the cluster's safety is broken: {}",
+                SafetyProof::CURE
+            ),
+        }
+    }
+
+    pub(super) fn drop_message(&mut self, reason: &'static str) {
+        *self.dropped.entry(reason).or_default() += 1;
+    }
+
+    /// The figures of the transport, with the messages that were dropped here.
+    pub(super) fn figures(&self) -> Figures {
+        let mut figures = self.network.figures();
+        figures.dropped.extend(self.dropped.iter().map(|(reason, count)| (*reason, *count)));
+        figures
+    }
+
+    pub(super) fn send(&mut self, envelope: &Envelope) {
+        let (to, mut is_sent) = (envelope.to, true);
+        match self.encoder.encode(envelope, &mut |payload| is_sent &= self.network.send(to, payload)) {
+            Ok(()) if is_sent => self.traffic.messages_out += 1,
+            Ok(()) => {
+                tracing::debug!(%to, "a message can't be sent: the member is no peer, or this node stops")
+            }
+            Err(error) => tracing::error!(%error, %to, "a message can't be sent"),
+        }
+    }
+
+    /// Tells the transport that this round has no more payloads.
+    pub(in crate::event_loop) fn flush(&mut self) {
+        self.network.flush();
+    }
+
+    /// Closes the transport, with all that it has not sent yet.
+    pub(in crate::event_loop) fn close_network(&mut self) {
+        self.network.close();
+    }
+}

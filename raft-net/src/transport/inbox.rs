@@ -1,0 +1,68 @@
+//! What an endpoint hands to its node in one round.
+
+use std::io;
+use std::ops::Range;
+
+use raft_core::{Boot, Member};
+
+use crate::secure::WentBack;
+
+/// A round takes about so many payloads, and about so many bytes. Then timers and the disk get their turn.
+const PAYLOADS_MAX: usize = 512;
+const BYTES_MAX: usize = 512 << 10;
+
+/// Payloads with their authenticated senders, on their way from an [`Endpoint`](super::Endpoint) to its node.
+#[derive(Debug, Default)]
+pub struct Inbox {
+    /// The sender of each payload, its boot if the transport knows it, and the payload's place in `bytes`.
+    payloads: Vec<(Member, Option<Boot>, Range<usize>)>,
+    bytes: Vec<u8>,
+    pub(crate) error: Option<io::Error>,
+    pub(crate) went_back: Option<WentBack>,
+}
+
+impl Inbox {
+    /// Adds a payload. The transport has proof that `from` sent it; the content of the payload is no proof.
+    pub fn push(&mut self, from: Member, payload: &[u8]) {
+        self.push_of_boot(from, None, payload);
+    }
+
+    /// Whether there is enough for one round. A full inbox still takes payloads.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.payloads.len() >= PAYLOADS_MAX || self.bytes.len() >= BYTES_MAX
+    }
+
+    /// Whether there is no payload.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.payloads.is_empty()
+    }
+
+    /// Reports an error that may pass. The node counts it, logs the first of a series, and polls again after a millisecond.
+    pub fn note_error(&mut self, error: io::Error) {
+        self.error = Some(error);
+    }
+
+    /// The payloads in the order of their arrival, each with its sender.
+    pub fn iter(&self) -> impl Iterator<Item = (Member, &[u8])> {
+        self.iter_with_boots().map(|(from, _, payload)| (from, payload))
+    }
+
+    /// With a boot, the node also drops a message that names another boot.
+    pub(crate) fn push_of_boot(&mut self, from: Member, boot: Option<Boot>, payload: &[u8]) {
+        let start = self.bytes.len();
+        self.bytes.extend_from_slice(payload);
+        self.payloads.push((from, boot, start..self.bytes.len()));
+    }
+
+    pub(crate) fn iter_with_boots(&self) -> impl Iterator<Item = (Member, Option<Boot>, &[u8])> {
+        self.payloads.iter().map(|(from, boot, place)| (*from, *boot, &self.bytes[place.clone()]))
+    }
+
+    /// Discards the payloads, and keeps their memory.
+    pub(crate) fn clear(&mut self) {
+        self.payloads.clear();
+        self.bytes.clear();
+    }
+}
