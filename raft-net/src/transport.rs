@@ -1,7 +1,7 @@
 //! What carries the payloads of a node, and names their senders.
 //!
 //! [`Node::start`](crate::Node::start) runs on [`Noise`], and [`Node::start_on`](crate::Node::start_on) on any
-//! [`Transport`]. All members of a cluster need the same
+//! [`Transport`]. The feature `tls` adds the module `tls`: TCP with mutual TLS. All members of a cluster need the same
 //! transport.
 //!
 //! # What a transport must do
@@ -69,6 +69,8 @@
 
 mod inbox;
 mod noise;
+#[cfg(feature = "tls")]
+pub mod tls;
 
 use std::io;
 use std::net::SocketAddr;

@@ -4,12 +4,24 @@ use std::time::Duration;
 
 use raft_core::replica::{SessionRequest, StopReason as Reason};
 use raft_core::{Index, NodeId, Refused};
-use raft_net::{Consistency, Node, ProposeError, QueryError, StopReason};
+use raft_net::{Consistency, ProposeError, QueryError, StopReason};
 use raft_net_support::nodes::{Cluster, List};
+use raft_net_support::transports::Over;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn what_is_proposed_anywhere_is_seen_everywhere() {
-    let cluster = Cluster::started(3).await;
+raft_net_support::over_each_transport!(
+    what_is_proposed_anywhere_is_seen_everywhere,
+    a_restart_keeps_what_was_acknowledged,
+    a_session_applies_a_retry_once,
+    a_command_of_a_megabyte_is_taken_and_a_larger_one_refused_at_once,
+    without_forwarding_a_follower_names_the_leader,
+    without_a_majority_a_write_is_unknown_and_a_stale_read_goes_on,
+    a_node_whose_state_differs_stops_and_says_why,
+    a_stopped_node_says_so_and_frees_its_directory_and_its_port,
+    dropping_the_last_handle_stops_the_node,
+);
+
+async fn what_is_proposed_anywhere_is_seen_everywhere(over: Over) {
+    let cluster = Cluster::started_over(over, 3).await;
     let leader = cluster.settled().await;
     let mut expected = Vec::new();
     for (count, id) in (1..).zip(cluster.nodes.keys()) {
@@ -29,9 +41,8 @@ async fn what_is_proposed_anywhere_is_seen_everywhere() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_restart_keeps_what_was_acknowledged() {
-    let mut cluster = Cluster::started(3).await;
+async fn a_restart_keeps_what_was_acknowledged(over: Over) {
+    let mut cluster = Cluster::started_over(over, 3).await;
     let mut expected = Vec::new();
     for round in 0..3 {
         let id = cluster.settled().await;
@@ -50,9 +61,8 @@ async fn a_restart_keeps_what_was_acknowledged() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_session_applies_a_retry_once() {
-    let cluster = Cluster::started(3).await;
+async fn a_session_applies_a_retry_once(over: Over) {
+    let cluster = Cluster::started_over(over, 3).await;
     let leader = cluster.settled().await;
     let session = cluster.nodes[&leader].open_session().await.unwrap();
     let request = SessionRequest { session, sequence: 1, unanswered: 1 };
@@ -77,9 +87,8 @@ async fn a_session_applies_a_retry_once() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_command_of_a_megabyte_is_taken_and_a_larger_one_refused_at_once() {
-    let cluster = Cluster::started(3).await;
+async fn a_command_of_a_megabyte_is_taken_and_a_larger_one_refused_at_once(over: Over) {
+    let cluster = Cluster::started_over(over, 3).await;
     let leader = cluster.settled().await;
     let megabyte = "x".repeat(1 << 20);
     for (count, id) in (1..).zip([leader, cluster.followers(leader)[0]]) {
@@ -98,13 +107,12 @@ async fn a_command_of_a_megabyte_is_taken_and_a_larger_one_refused_at_once() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn without_forwarding_a_follower_names_the_leader() {
-    let mut cluster = Cluster::initialised(3);
+async fn without_forwarding_a_follower_names_the_leader(over: Over) {
+    let mut cluster = Cluster::initialised_over(over, 3);
     for id in [1, 2, 3].map(NodeId) {
         let mut config = cluster.config(id);
         config.replica.forwarding = false;
-        cluster.nodes.insert(id, Node::start(config, List::default()).await.unwrap());
+        cluster.nodes.insert(id, cluster.launch(config, List::default()).await.unwrap());
     }
     let leader = cluster.settled().await;
     let follower = cluster.followers(leader)[0];
@@ -114,14 +122,13 @@ async fn without_forwarding_a_follower_names_the_leader() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn without_a_majority_a_write_is_unknown_and_a_stale_read_goes_on() {
-    let mut cluster = Cluster::initialised(3);
+async fn without_a_majority_a_write_is_unknown_and_a_stale_read_goes_on(over: Over) {
+    let mut cluster = Cluster::initialised_over(over, 3);
     for id in [1, 2, 3].map(NodeId) {
         let mut config = cluster.config(id);
         config.replica.raft.proposal_timeout = raft_core::Span::from_millis(3_000);
         config.replica.raft.read_timeout = raft_core::Span::from_millis(500);
-        cluster.nodes.insert(id, Node::start(config, List::default()).await.unwrap());
+        cluster.nodes.insert(id, cluster.launch(config, List::default()).await.unwrap());
     }
     let leader = cluster.settled().await;
     cluster.nodes[&leader].propose(String::from("first")).await.unwrap();
@@ -135,15 +142,14 @@ async fn without_a_majority_a_write_is_unknown_and_a_stale_read_goes_on() {
     assert_eq!(node.query((), Consistency::Stale).await, Ok(vec![String::from("first")]));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_state_differs_stops_and_says_why() {
-    let mut cluster = Cluster::initialised(3);
+async fn a_node_whose_state_differs_stops_and_says_why(over: Over) {
+    let mut cluster = Cluster::initialised_over(over, 3);
     let odd = NodeId(2);
     for id in [1, 2, 3].map(NodeId) {
         let mut config = cluster.config(id);
         config.replica.digest_every = 4;
         let state = if id == odd { List(vec![String::from("of its own")]) } else { List::default() };
-        cluster.nodes.insert(id, Node::start(config, state).await.unwrap());
+        cluster.nodes.insert(id, cluster.launch(config, state).await.unwrap());
     }
     let writes = async {
         loop {
@@ -166,9 +172,8 @@ async fn a_node_whose_state_differs_stops_and_says_why() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_stopped_node_says_so_and_frees_its_directory_and_its_port() {
-    let mut cluster = Cluster::started(1).await;
+async fn a_stopped_node_says_so_and_frees_its_directory_and_its_port(over: Over) {
+    let mut cluster = Cluster::started_over(over, 1).await;
     cluster.settled().await;
     let node = cluster.nodes.remove(&NodeId(1)).unwrap();
     node.propose(String::from("kept")).await.unwrap();
@@ -186,9 +191,8 @@ async fn a_stopped_node_says_so_and_frees_its_directory_and_its_port() {
     assert_eq!(all, Ok(vec![String::from("kept")]));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn dropping_the_last_handle_stops_the_node() {
-    let mut cluster = Cluster::started(1).await;
+async fn dropping_the_last_handle_stops_the_node(over: Over) {
+    let mut cluster = Cluster::started_over(over, 1).await;
     let node = cluster.nodes.remove(&NodeId(1)).unwrap();
     let mut status = node.watch_status();
     drop(node);

@@ -3,15 +3,26 @@
 #![allow(clippy::wildcard_enum_match_arm, reason = "a test says which case it expects")]
 
 use std::fs;
+use std::net::{TcpListener, UdpSocket};
 use std::time::Duration;
 
 use raft_core::{ClusterId, NodeId, RestoreError};
 use raft_net::{Consistency, DirectoryError, Node, ProposeError, StartError, StopReason, directory};
 use raft_net_support::nodes::{Cluster, List};
+use raft_net_support::transports::Over;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_failed_sync_silences_the_node_for_good_and_the_others_go_on() {
-    let cluster = Cluster::started(3).await;
+raft_net_support::over_each_transport!(
+    a_failed_sync_silences_the_node_for_good_and_the_others_go_on,
+    a_failed_write_stops_the_node_and_a_restart_recovers,
+    a_disk_that_stalls_stops_the_node,
+    a_leader_with_a_slow_disk_hands_over,
+    a_directory_is_served_once,
+    a_port_in_use_is_said,
+    a_node_that_has_panicked_or_was_shut_down_does_not_say_that_it_leads,
+);
+
+async fn a_failed_sync_silences_the_node_for_good_and_the_others_go_on(over: Over) {
+    let cluster = Cluster::started_over(over, 3).await;
     let leader = cluster.settled().await;
     cluster.nodes[&leader].propose(String::from("before")).await.unwrap();
     let faults = &cluster.faults[&leader];
@@ -55,9 +66,8 @@ async fn a_failed_sync_silences_the_node_for_good_and_the_others_go_on() {
     assert_eq!(heard().await.opened, before.opened, "a poisoned node says nothing");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_failed_write_stops_the_node_and_a_restart_recovers() {
-    let mut cluster = Cluster::started(1).await;
+async fn a_failed_write_stops_the_node_and_a_restart_recovers(over: Over) {
+    let mut cluster = Cluster::started_over(over, 1).await;
     cluster.settled().await;
     let node = cluster.nodes.remove(&NodeId(1)).unwrap();
     node.propose(String::from("kept")).await.unwrap();
@@ -74,15 +84,14 @@ async fn a_failed_write_stops_the_node_and_a_restart_recovers() {
     assert_eq!(all[0], "kept");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_disk_that_stalls_stops_the_node() {
-    let mut cluster = Cluster::initialised(1);
+async fn a_disk_that_stalls_stops_the_node(over: Over) {
+    let mut cluster = Cluster::initialised_over(over, 1);
     let mut config = cluster.config(NodeId(1));
     config.disk.warn_after = Duration::from_millis(50);
     // Long enough for the syncs of the start, on a busy disk too.
     let stop_after = Duration::from_secs(2);
     config.disk.stop_after = stop_after;
-    let node = Node::start(config, List::default()).await.unwrap();
+    let node = cluster.launch(config, List::default()).await.unwrap();
     cluster.nodes.insert(NodeId(1), node.clone());
     cluster.settled().await;
     cluster.faults[&NodeId(1)].delay_syncs(2 * stop_after);
@@ -91,9 +100,8 @@ async fn a_disk_that_stalls_stops_the_node() {
     assert_eq!(node.stopped().await, StopReason::DiskStalled(stop_after));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_leader_with_a_slow_disk_hands_over() {
-    let mut cluster = Cluster { election_timeout: None, ..Cluster::initialised(3) };
+async fn a_leader_with_a_slow_disk_hands_over(over: Over) {
+    let mut cluster = Cluster { election_timeout: None, ..Cluster::initialised_over(over, 3) };
     cluster.start_all().await;
     let leader = cluster.settled().await;
     let term = cluster.nodes[&leader].status().raft.term;
@@ -113,10 +121,9 @@ async fn a_leader_with_a_slow_disk_hands_over() {
     tokio::time::timeout(Duration::from_secs(30), moved).await.expect("another leads");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_directory_is_served_once() {
-    let cluster = Cluster::started(1).await;
-    let error = Node::start(cluster.config(NodeId(1)), List::default()).await.unwrap_err();
+async fn a_directory_is_served_once(over: Over) {
+    let cluster = Cluster::started_over(over, 1).await;
+    let error = cluster.launch(cluster.config(NodeId(1)), List::default()).await.unwrap_err();
     assert!(matches!(&error, StartError::Directory(DirectoryError::Locked(_))), "{error}");
     let text = error.to_string();
     assert!(
@@ -195,13 +202,14 @@ async fn files_of_two_directories_do_not_make_one() {
     Node::start(cluster.config(NodeId(1)), List::default()).await.unwrap().shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_port_in_use_is_said() {
-    let cluster = Cluster::initialised(1);
-    let _taken = std::net::UdpSocket::bind(cluster.addresses[&NodeId(1)]).unwrap();
-    let error = refused(cluster.config(NodeId(1))).await;
-    assert!(matches!(error, StartError::Socket(_)), "{error}");
-    assert!(error.to_string().contains(&cluster.addresses[&NodeId(1)].to_string()));
+async fn a_port_in_use_is_said(over: Over) {
+    let cluster = Cluster::initialised_over(over, 1);
+    let address = cluster.addresses[&NodeId(1)];
+    let _taken = (UdpSocket::bind(address).unwrap(), TcpListener::bind(address).unwrap());
+    let error = cluster.launch(cluster.config(NodeId(1)), List::default()).await.unwrap_err();
+    assert_eq!(matches!(error, StartError::Socket(_)), over == Over::Udp, "{error}");
+    let protocol = if over == Over::Udp { "UDP" } else { "TCP" };
+    assert!(error.to_string().contains(&format!("{protocol} {address}")), "{error}");
 }
 
 #[test]
@@ -247,11 +255,11 @@ impl raft_core::replica::PlainMachine for Fragile {
     fn query(&self, (): ()) {}
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_has_panicked_or_was_shut_down_does_not_say_that_it_leads() {
+async fn a_node_that_has_panicked_or_was_shut_down_does_not_say_that_it_leads(over: Over) {
     for (panics, reason) in [(true, StopReason::Broken), (false, StopReason::Shutdown)] {
-        let cluster = Cluster::initialised(1);
-        let node = Node::start(cluster.config(NodeId(1)), raft_core::replica::Plain(Fragile)).await.unwrap();
+        let cluster = Cluster::initialised_over(over, 1);
+        let node =
+            cluster.launch(cluster.config(NodeId(1)), raft_core::replica::Plain(Fragile)).await.unwrap();
         node.watch_status().wait_for(|status| status.raft.leader.is_some()).await.unwrap();
         assert_eq!(node.propose(panics).await.is_err(), panics);
         node.shutdown().await;

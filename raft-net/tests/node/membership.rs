@@ -5,8 +5,19 @@ use std::time::Duration;
 
 use raft_core::{ChangeOutcome, Configuration, Member, MembershipRefused, NodeId, Refused, RoleName, Target};
 use raft_net::directory::{self, MemberRecord};
-use raft_net::{ChangeError, Consistency, Contact, Node, NodeConfig};
+use raft_net::{ChangeError, Consistency, Contact, NodeConfig};
 use raft_net_support::nodes::{Cluster, List, STEADY_ELECTION_TIMEOUT, free_addresses};
+use raft_net_support::transports::Over;
+
+raft_net_support::over_each_transport!(
+    a_cluster_of_one_grows_replaces_a_dead_node_and_removes_its_leader,
+    a_member_that_was_away_follows_a_leader_that_joined_meanwhile,
+    a_wrong_change_is_refused_and_changes_nothing,
+    the_leadership_is_handed_to_the_node_that_is_named,
+    a_quiet_leader_removes_a_voter_at_the_first_call,
+    a_quiet_leader_refuses_to_depend_on_a_voter_that_died_meanwhile,
+    a_change_that_waits_for_the_voters_does_not_undo_a_later_one,
+);
 
 /// How long anything may take here, on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -31,7 +42,7 @@ async fn newcomer(cluster: &mut Cluster, of: NodeId, id: NodeId) -> Member {
 async fn start(cluster: &mut Cluster, id: NodeId, address: SocketAddr) {
     let mut config = NodeConfig::new(cluster.directory(id), id, address, cluster.secrets.clone());
     config.replica.raft.election_timeout = STEADY_ELECTION_TIMEOUT;
-    let node = Node::start(config, List::default()).await.unwrap();
+    let node = cluster.launch(config, List::default()).await.unwrap();
     cluster.nodes.insert(id, node);
 }
 
@@ -78,10 +89,10 @@ async fn has(cluster: &Cluster, id: NodeId, expected: &[&str]) {
     assert_eq!(answer.await.unwrap().unwrap(), expected, "at {id}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_of_one_grows_replaces_a_dead_node_and_removes_its_leader() {
+async fn a_cluster_of_one_grows_replaces_a_dead_node_and_removes_its_leader(over: Over) {
     let [one, two, three, four] = [1, 2, 3, 4].map(NodeId);
-    let mut cluster = Cluster { election_timeout: Some(STEADY_ELECTION_TIMEOUT), ..Cluster::initialised(1) };
+    let mut cluster =
+        Cluster { election_timeout: Some(STEADY_ELECTION_TIMEOUT), ..Cluster::initialised_over(over, 1) };
     cluster.start_all().await;
     assert_eq!(cluster.settled().await, one);
     cluster.nodes[&one].propose(String::from("first")).await.unwrap();
@@ -128,10 +139,9 @@ async fn a_cluster_of_one_grows_replaces_a_dead_node_and_removes_its_leader() {
 }
 
 /// It does not know the new member, which leads by now.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_was_away_follows_a_leader_that_joined_meanwhile() {
+async fn a_member_that_was_away_follows_a_leader_that_joined_meanwhile(over: Over) {
     let four = NodeId(4);
-    let mut cluster = Cluster::started(3).await;
+    let mut cluster = Cluster::started_over(over, 3).await;
     let leader = cluster.settled().await;
     let away = cluster.followers(leader)[0];
     cluster.nodes.remove(&away).unwrap().shutdown().await;
@@ -152,9 +162,8 @@ async fn a_member_that_was_away_follows_a_leader_that_joined_meanwhile() {
     has(&cluster, away, &["by 4"]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_change_is_refused_and_changes_nothing() {
-    let mut cluster = Cluster::started(3).await;
+async fn a_wrong_change_is_refused_and_changes_nothing(over: Over) {
+    let mut cluster = Cluster::started_over(over, 3).await;
     let leader = cluster.settled().await;
     let follower = cluster.followers(leader)[0];
     let refused = remove(&cluster, follower, leader).await;
@@ -182,9 +191,8 @@ async fn a_wrong_change_is_refused_and_changes_nothing() {
     assert_eq!(cluster.nodes[&leader].status().raft.progress.len(), 2);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_leadership_is_handed_to_the_node_that_is_named() {
-    let cluster = Cluster::started(3).await;
+async fn the_leadership_is_handed_to_the_node_that_is_named(over: Over) {
+    let cluster = Cluster::started_over(over, 3).await;
     let leader = cluster.settled().await;
     let next = cluster.followers(leader)[1];
     cluster.nodes[&leader].transfer_leadership(Some(next)).await.unwrap();
@@ -195,12 +203,12 @@ async fn the_leadership_is_handed_to_the_node_that_is_named() {
 }
 
 /// Three nodes that have fallen quiet, and their leader.
-async fn quiet_cluster() -> (Cluster, NodeId) {
-    let mut cluster = Cluster::initialised(3);
+async fn quiet_cluster(over: Over) -> (Cluster, NodeId) {
+    let mut cluster = Cluster::initialised_over(over, 3);
     for id in [1, 2, 3].map(NodeId) {
         let mut config = cluster.config(id);
         config.replica.raft.quiescence = true;
-        cluster.nodes.insert(id, Node::start(config, List::default()).await.unwrap());
+        cluster.nodes.insert(id, cluster.launch(config, List::default()).await.unwrap());
     }
     let leader = cluster.settled().await;
     cluster.nodes[&leader].propose(String::from("it leads")).await.unwrap();
@@ -218,15 +226,13 @@ async fn quiet_cluster() -> (Cluster, NodeId) {
     (cluster, leader)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_quiet_leader_removes_a_voter_at_the_first_call() {
-    let (cluster, leader) = quiet_cluster().await;
+async fn a_quiet_leader_removes_a_voter_at_the_first_call(over: Over) {
+    let (cluster, leader) = quiet_cluster(over).await;
     assert_eq!(remove(&cluster, leader, cluster.followers(leader)[0]).await, Ok(ChangeOutcome::Done));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_quiet_leader_refuses_to_depend_on_a_voter_that_died_meanwhile() {
-    let (mut cluster, leader) = quiet_cluster().await;
+async fn a_quiet_leader_refuses_to_depend_on_a_voter_that_died_meanwhile(over: Over) {
+    let (mut cluster, leader) = quiet_cluster(over).await;
     let [dead, live] = cluster.followers(leader)[..] else { panic!("there are two followers") };
     cluster.nodes.remove(&dead).unwrap().shutdown().await;
     let refused = remove(&cluster, leader, live).await;
@@ -235,9 +241,8 @@ async fn a_quiet_leader_refuses_to_depend_on_a_voter_that_died_meanwhile() {
     assert_eq!(remove(&cluster, leader, dead).await, Ok(ChangeOutcome::Done));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_change_that_waits_for_the_voters_does_not_undo_a_later_one() {
-    let (mut cluster, leader) = quiet_cluster().await;
+async fn a_change_that_waits_for_the_voters_does_not_undo_a_later_one(over: Over) {
+    let (mut cluster, leader) = quiet_cluster(over).await;
     let [dead, live] = cluster.followers(leader)[..] else { panic!("there are two followers") };
     cluster.nodes.remove(&dead).unwrap().shutdown().await;
     let (first, second) = tokio::join!(remove(&cluster, leader, live), remove(&cluster, leader, dead));

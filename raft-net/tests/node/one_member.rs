@@ -3,6 +3,15 @@
 use raft_net::directory::{self, MemberRecord};
 use raft_net::{Faults, FeatureLevel, MemberError, Node, NodeId, Span};
 use raft_net_support::nodes::{Cluster, List, STEADY_ELECTION_TIMEOUT, free_addresses};
+use raft_net_support::transports::Over;
+
+raft_net_support::over_each_transport!(
+    a_follower_adds_a_member_replaces_one_and_removes_the_leader_and_itself,
+    calls_wait_for_each_other_and_go_on_at_the_next_leader,
+    a_follower_tells_why_the_members_stay,
+    at_a_feature_level_of_older_versions_only_the_leader_takes_the_call,
+    a_node_that_was_replaced_does_not_speak_for_its_successor,
+);
 
 /// A directory for a newcomer, with what a member knows.
 async fn prepared(cluster: &mut Cluster, asked: NodeId, id: NodeId) -> MemberRecord {
@@ -18,9 +27,8 @@ async fn voters(node: &Node<List>) -> Vec<u64> {
     members.voters.iter().map(|voter| voter.id.0).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_follower_adds_a_member_replaces_one_and_removes_the_leader_and_itself() {
-    let mut cluster = Cluster::started(3).await;
+async fn a_follower_adds_a_member_replaces_one_and_removes_the_leader_and_itself(over: Over) {
+    let mut cluster = Cluster::started_over(over, 3).await;
     let leader = cluster.settled().await;
     let [home, other] = cluster.followers(leader)[..] else { unreachable!() };
     let node = cluster.nodes[&home].clone();
@@ -65,9 +73,8 @@ async fn a_follower_adds_a_member_replaces_one_and_removes_the_leader_and_itself
     cluster.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn calls_wait_for_each_other_and_go_on_at_the_next_leader() {
-    let mut cluster = Cluster::started(3).await;
+async fn calls_wait_for_each_other_and_go_on_at_the_next_leader(over: Over) {
+    let mut cluster = Cluster::started_over(over, 3).await;
     let leader = cluster.settled().await;
     let followers = cluster.followers(leader);
     let mut calls = Vec::new();
@@ -90,13 +97,12 @@ async fn calls_wait_for_each_other_and_go_on_at_the_next_leader() {
     cluster.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_follower_tells_why_the_members_stay() {
-    let mut cluster = Cluster::initialised(3);
+async fn a_follower_tells_why_the_members_stay(over: Over) {
+    let mut cluster = Cluster::initialised_over(over, 3);
     for id in (1..=3).map(NodeId) {
         let mut config = cluster.config(id);
         config.replica.raft.catch_up_timeout = Span::from_millis(2_000);
-        cluster.nodes.insert(id, Node::start(config, List::default()).await.unwrap());
+        cluster.nodes.insert(id, cluster.launch(config, List::default()).await.unwrap());
     }
     let leader = cluster.settled().await;
     let [home, other] = cluster.followers(leader)[..] else { unreachable!() };
@@ -123,9 +129,8 @@ async fn a_follower_tells_why_the_members_stay() {
     assert_eq!(node.remove_member(other).await, Err(MemberError::Stopped));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn at_a_feature_level_of_older_versions_only_the_leader_takes_the_call() {
-    let mut cluster = Cluster::started(3).await;
+async fn at_a_feature_level_of_older_versions_only_the_leader_takes_the_call(over: Over) {
+    let mut cluster = Cluster::started_over(over, 3).await;
     let leader = cluster.settled().await;
     let [home, other] = cluster.followers(leader)[..] else { unreachable!() };
     for id in [home, other] {
@@ -139,9 +144,8 @@ async fn at_a_feature_level_of_older_versions_only_the_leader_takes_the_call() {
     cluster.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_replaced_does_not_speak_for_its_successor() {
-    let mut cluster = Cluster::started(3).await;
+async fn a_node_that_was_replaced_does_not_speak_for_its_successor(over: Over) {
+    let mut cluster = Cluster::started_over(over, 3).await;
     let leader = cluster.settled().await;
     let id = cluster.followers(leader)[0];
     let (old, path, address) =
@@ -151,7 +155,7 @@ async fn a_node_that_was_replaced_does_not_speak_for_its_successor() {
     let mut config = cluster.config(id);
     (config.directory, config.listen) = (path, address);
     config.addresses.clear();
-    cluster.nodes.insert(NodeId(9), Node::start(config, List::default()).await.unwrap());
+    cluster.nodes.insert(NodeId(9), cluster.launch(config, List::default()).await.unwrap());
     assert_eq!(old.replace_member(id, &newcomer).await, Ok(()));
     assert_eq!(old.remove_member(id).await, Err(MemberError::TimedOut));
     assert!(cluster.nodes[&leader].status().configuration.voters.contains(newcomer.member));

@@ -9,7 +9,18 @@ use raft_core::snapshot::{Sink, Source, SourceError};
 use raft_core::{Index, NodeId, RoleName};
 use raft_net::{Consistency, Node, NodeConfig, NodeStatus, StopReason, directory};
 use raft_net_support::nodes::{Cluster, List, STEADY_ELECTION_TIMEOUT};
+use raft_net_support::transports::Over;
 use rustix::fs::{CWD, FileType, Mode, mknodat};
+
+raft_net_support::over_each_transport!(
+    a_member_that_was_away_gets_the_state_and_a_restart_keeps_it,
+    a_member_without_room_for_a_snapshot_goes_on_and_gets_it_later,
+    a_disk_that_never_answers_for_an_incoming_snapshot_stops_the_node,
+    a_disk_that_never_answers_a_read_stops_the_node,
+    a_damaged_member_abstains_until_its_peers_have_repaired_it,
+    a_snapshot_that_cannot_be_written_stops_the_node_and_loses_nothing,
+    a_state_machine_that_panics_while_it_is_written_stops_the_node,
+);
 
 /// How long a disk may take for one operation.
 const STOP_AFTER: Duration = Duration::from_secs(3);
@@ -26,13 +37,13 @@ fn frugal(cluster: &Cluster, id: NodeId) -> NodeConfig {
 }
 
 async fn start_frugal(cluster: &mut Cluster, id: NodeId) {
-    let node = Node::start(frugal(cluster, id), List::default()).await.unwrap();
+    let node = cluster.launch(frugal(cluster, id), List::default()).await.unwrap();
     cluster.nodes.insert(id, node);
 }
 
 /// Three nodes of which the second is down, and needs a snapshot: the leader, that one, and the third.
-async fn one_away() -> (Cluster, [NodeId; 3]) {
-    let mut cluster = Cluster::initialised(3);
+async fn one_away(over: Over) -> (Cluster, [NodeId; 3]) {
+    let mut cluster = Cluster::initialised_over(over, 3);
     for id in all_ids(&cluster) {
         start_frugal(&mut cluster, id).await;
     }
@@ -62,9 +73,8 @@ async fn wait(node: &Node<List>, what: &str, is_so: impl FnMut(&NodeStatus) -> b
     waited.unwrap_or_else(|_| panic!("{what}: within 30 s")).unwrap().clone()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_was_away_gets_the_state_and_a_restart_keeps_it() {
-    let mut cluster = Cluster::initialised(3);
+async fn a_member_that_was_away_gets_the_state_and_a_restart_keeps_it(over: Over) {
+    let mut cluster = Cluster::initialised_over(over, 3);
     for id in all_ids(&cluster) {
         start_frugal(&mut cluster, id).await;
     }
@@ -99,9 +109,8 @@ async fn a_member_that_was_away_gets_the_state_and_a_restart_keeps_it() {
 }
 
 /// A disk that is full when a snapshot comes is no failure: the node answers on, and gets the snapshot once there is room.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_member_without_room_for_a_snapshot_goes_on_and_gets_it_later() {
-    let (mut cluster, [leader, away, other]) = one_away().await;
+async fn a_member_without_room_for_a_snapshot_goes_on_and_gets_it_later(over: Over) {
+    let (mut cluster, [leader, away, other]) = one_away(over).await;
     let faults = cluster.faults[&away].clone();
     faults.no_room_for_snapshots(true);
     start_frugal(&mut cluster, away).await;
@@ -135,9 +144,8 @@ async fn stalled(node: Node<List>) {
 }
 
 /// Nothing waits for such a disk but the snapshot, so nothing else would notice.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_disk_that_never_answers_for_an_incoming_snapshot_stops_the_node() {
-    let (mut cluster, [_, away, _]) = one_away().await;
+async fn a_disk_that_never_answers_for_an_incoming_snapshot_stops_the_node(over: Over) {
+    let (mut cluster, [_, away, _]) = one_away(over).await;
     let faults = cluster.faults[&away].clone();
     faults.hang_incoming_snapshots(true);
     start_frugal(&mut cluster, away).await;
@@ -155,9 +163,8 @@ async fn a_disk_that_never_answers_for_an_incoming_snapshot_stops_the_node() {
 }
 
 /// The leader reads its snapshot from a pipe that nobody writes to. A member with a good disk takes over.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_disk_that_never_answers_a_read_stops_the_node() {
-    let (mut cluster, [leader, away, _]) = one_away().await;
+async fn a_disk_that_never_answers_a_read_stops_the_node(over: Over) {
+    let (mut cluster, [leader, away, _]) = one_away(over).await;
     // With less than a snapshot's worth of commands after the last snapshot, no other one is under way.
     let is_last = |status: &NodeStatus| {
         status.raft.applied.0 > 205 && status.raft.applied.0 - status.raft.snapshot.index.0 < 16
@@ -217,9 +224,8 @@ fn snapshots(cluster: &Cluster, id: NodeId) -> Vec<PathBuf> {
     snapshots
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_member_abstains_until_its_peers_have_repaired_it() {
-    let mut cluster = Cluster::initialised(3);
+async fn a_damaged_member_abstains_until_its_peers_have_repaired_it(over: Over) {
+    let mut cluster = Cluster::initialised_over(over, 3);
     for id in all_ids(&cluster) {
         start_frugal(&mut cluster, id).await;
     }
@@ -251,9 +257,8 @@ async fn a_damaged_member_abstains_until_its_peers_have_repaired_it() {
     cluster.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_that_cannot_be_written_stops_the_node_and_loses_nothing() {
-    let mut cluster = Cluster::initialised(1);
+async fn a_snapshot_that_cannot_be_written_stops_the_node_and_loses_nothing(over: Over) {
+    let mut cluster = Cluster::initialised_over(over, 1);
     let (id, faults) = (NodeId(1), cluster.faults[&NodeId(1)].clone());
     start_frugal(&mut cluster, id).await;
     cluster.settled().await;
@@ -302,12 +307,11 @@ impl StateMachine for Unwritable {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_state_machine_that_panics_while_it_is_written_stops_the_node() {
-    let cluster = Cluster::initialised(1);
+async fn a_state_machine_that_panics_while_it_is_written_stops_the_node(over: Over) {
+    let cluster = Cluster::initialised_over(over, 1);
     let mut config = cluster.config(NodeId(1));
     config.replica.snapshot_after_bytes = 1_000;
-    let node = Node::start(config, Unwritable).await.unwrap();
+    let node = cluster.launch(config, Unwritable).await.unwrap();
     let is_leading = |status: &NodeStatus| status.raft.leader.is_some();
     node.watch_status().wait_for(is_leading).await.unwrap();
     let mut proposed = 0;

@@ -2,9 +2,12 @@
 #![allow(missing_docs, clippy::unwrap_used, reason = "helpers of tests, which fail where they can't go on")]
 
 pub mod archives;
+pub mod certificates;
 pub mod connection;
 pub mod form;
 pub mod nodes;
 pub mod ports;
 pub mod secure_world;
+pub mod tls_caller;
+pub mod transports;
 pub mod waiting;

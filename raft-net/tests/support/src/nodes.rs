@@ -8,10 +8,13 @@ use std::time::Duration;
 use raft_core::journal::JournalConfig;
 use raft_core::replica::StateMachine;
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
-use raft_core::{Index, NodeId, RoleName, Span};
+use raft_core::{Index, Member, NodeId, RoleName, Span};
 use raft_net::secure::{ClusterSecret, ClusterSecrets};
-use raft_net::{Faults, Node, NodeConfig, directory};
+use raft_net::{Faults, Node, NodeConfig, StartError, directory};
 use tempfile::TempDir;
+
+use crate::certificates::{Authority, name_of};
+use crate::transports::Over;
 
 /// The election timeout of a cluster whose test is not about time. With the default, a busy machine causes
 /// elections, and with them answers that the test does not expect.
@@ -63,6 +66,8 @@ pub struct Cluster {
     pub faults: BTreeMap<NodeId, Faults>,
     /// In place of the default, for the nodes that start from now on.
     pub election_timeout: Option<Span>,
+    /// With an authority, the nodes run on TLS.
+    pub authority: Option<Authority>,
     pub nodes: BTreeMap<NodeId, Node<List>>,
 }
 
@@ -78,17 +83,38 @@ impl Cluster {
         let secrets = ClusterSecrets::from(ClusterSecret::generate().unwrap());
         // A node that is the only one loses no election.
         let election_timeout = (count > 1).then_some(STEADY_ELECTION_TIMEOUT);
-        Cluster { root, secrets, addresses, faults, election_timeout, nodes: BTreeMap::new() }
+        Cluster {
+            root,
+            secrets,
+            addresses,
+            faults,
+            election_timeout,
+            authority: None,
+            nodes: BTreeMap::new(),
+        }
+    }
+
+    pub fn initialised_over(over: Over, count: u64) -> Cluster {
+        let authority = (over == Over::Tls).then(|| Authority::new("ours"));
+        Cluster { authority, ..Cluster::initialised(count) }
     }
 
     pub async fn started(count: u64) -> Cluster {
-        let mut cluster = Cluster::initialised(count);
+        Cluster::started_over(Over::Udp, count).await
+    }
+
+    pub async fn started_over(over: Over, count: u64) -> Cluster {
+        let mut cluster = Cluster::initialised_over(over, count);
         cluster.start_all().await;
         cluster
     }
 
     pub fn directory(&self, id: NodeId) -> PathBuf {
         self.root.path().join(id.0.to_string())
+    }
+
+    pub fn member(&self, id: NodeId) -> Member {
+        directory::member(&self.directory(id)).unwrap().member
     }
 
     pub fn config(&self, id: NodeId) -> NodeConfig {
@@ -102,8 +128,22 @@ impl Cluster {
         config
     }
 
+    /// Starts a node on the cluster's transport, and leaves it to the caller.
+    pub async fn launch<S>(&self, config: NodeConfig, state: S) -> Result<Node<S>, StartError>
+    where
+        S: StateMachine<Command: Send, Response: Send, Query: Send, Answer: Send> + Send + 'static,
+    {
+        match &self.authority {
+            Some(authority) => {
+                let tls = authority.tls(&name_of(&config.directory));
+                Node::start_on(config, state, tls).await
+            }
+            None => Node::start(config, state).await,
+        }
+    }
+
     pub async fn start(&mut self, id: NodeId) {
-        let node = Node::start(self.config(id), List::default()).await.unwrap();
+        let node = self.launch(self.config(id), List::default()).await.unwrap();
         self.nodes.insert(id, node);
     }
 
@@ -142,6 +182,11 @@ impl Cluster {
     pub fn followers(&self, leader: NodeId) -> Vec<NodeId> {
         self.nodes.keys().copied().filter(|id| *id != leader).collect()
     }
+}
+
+/// How often a node has dropped something for this reason.
+pub async fn dropped(node: &Node<List>, reason: &str) -> u64 {
+    node.dropped().await.into_iter().filter(|(name, _)| *name == reason).map(|(_, count)| count).sum()
 }
 
 /// Addresses that no other test gets.

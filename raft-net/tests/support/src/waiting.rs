@@ -1,4 +1,4 @@
-//! Waits for other processes.
+//! Waits for other processes, and for nodes in this one.
 
 use std::time::Duration;
 
@@ -12,6 +12,17 @@ pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
             return done;
         }
         std::thread::sleep(Duration::from_millis(50));
+    }
+    panic!("never: {what}");
+}
+
+/// Waits for something that a node in this process does.
+pub async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
+    for _ in 0..5 * TRIES {
+        if is_so().await {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
     panic!("never: {what}");
 }

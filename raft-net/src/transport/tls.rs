@@ -1,0 +1,152 @@
+//! TCP with mutual TLS 1.3, for networks without UDP. It needs the feature `tls`.
+//!
+//! # Certificates
+//!
+//! Each member has a certificate from an authority of yours, for the DNS name that [`name`] returns. The name has the member's
+//! incarnation, its number and its cluster, and is never looked up. The certificate must allow both server and client
+//! authentication. A node talks to the holder of such a certificate only while that member is one of its peers.
+//!
+//! So a certificate is issued after the data directory is made, and is worth nothing after its member is removed or replaced. A
+//! wildcard in place of the first label gives one certificate for all incarnations of a node. Its holder can then pose as each
+//! later member with that number.
+//!
+//! Absent: a post-quantum key exchange, revocation lists, and new certificates without a restart. Expiry is
+//! checked when a connection begins. Anybody who reaches the port can read the node's certificate.
+//!
+//! # Connections
+//!
+//! A node calls each peer with which it has no connection, and a connection carries payloads in both directions. One that is
+//! silent for two seconds is replaced. Handshakes have a thread of their own, and five seconds each.
+//!
+//! | what | at most | beyond that |
+//! |---|---|---|
+//! | handshakes of callers | 64 | the oldest is ended |
+//! | connections with a peer | 2: one that each side began | the older one is closed |
+//! | a payload | 64 KiB | its connection is closed as soon as its length is read |
+//! | unsent bytes of a connection | twice `message_bytes_max`, and at least 1 MiB | new payloads are dropped |
+//! | payloads that wait for a connection | 32 for each peer | the oldest is dropped |
+//!
+//! Messages to a peer share one stream, so a heartbeat waits for the entries before it, and for each lost packet.
+//!
+//! [`Node::dropped`](crate::Node::dropped) counts the connections that this node has refused or ended:
+//!
+//! | reason | meaning |
+//! |---|---|
+//! | `bad_handshake` | the caller speaks no TLS 1.3 or another protocol, refuses this node, hangs up, or takes too long |
+//! | `bad_certificate` | the caller has no valid certificate from the authority |
+//! | `wrong_identity` | its certificate is not that of the member that it claims to be, in this cluster |
+//! | `unknown_peer` | it is a member that is no peer of this node |
+//! | `rate_limited` | its handshake gave way to a newer one |
+//! | `too_large` | a peer announced a payload above the limit |
+//! | `silent` | nothing came from a peer for two seconds |
+//!
+//! # Bytes
+//!
+//! The protocol's name in ALPN is `raft-net/1`. After the handshake the caller sends its greeting: node number, incarnation and
+//! boot, 8 bytes each. If the other side accepts it, it answers with its own. Then both send frames: a length in 4 bytes, and a
+//! payload of that length. An empty frame is a keepalive. All numbers are little-endian.
+//!
+//! # Example
+//! ```no_run
+//! use raft_net::transport::tls::{self, Pem, Tls};
+//! use raft_net::{Node, NodeConfig, StateMachine, directory};
+//!
+//! # async fn start<S>(config: NodeConfig, state: S) -> Result<(), Box<dyn std::error::Error>>
+//! # where S: StateMachine<Command: Send, Response: Send, Query: Send, Answer: Send> + Send + 'static {
+//! // Once: have a certificate issued for this name.
+//! let cluster = directory::founding_record(&config.directory)?.cluster;
+//! println!("{}", tls::name(cluster, directory::member(&config.directory)?.member));
+//!
+//! let tls = Tls::new(&Pem::read("ca.pem")?, &Pem::read("node.pem")?, &Pem::read("node.key")?)?;
+//! let node = Node::start_on(config, state, tls).await?;
+//! # Ok(())
+//! # }
+//! ```
+
+mod credentials;
+mod endpoint;
+mod greeting;
+mod handshakes;
+mod link;
+mod peer;
+mod pem;
+mod refusals;
+
+use std::fmt;
+use std::sync::Arc;
+
+use raft_core::{ClusterId, Member};
+
+use self::credentials::Credentials;
+use self::endpoint::Connections;
+use super::{Endpoint, Opening, Transport};
+use crate::error::StartError;
+
+pub use pem::Pem;
+
+/// The DNS name that the certificate of a member must have among its subject alternative names.
+///
+/// The incarnation and the cluster are in hexadecimal, as in the file `members` of the data directory.
+///
+/// ```
+/// use raft_net::raft_core::{ClusterId, Incarnation, Member, NodeId};
+///
+/// let member = Member { id: NodeId(3), incarnation: Incarnation(0xbeef) };
+/// let name = raft_net::transport::tls::name(ClusterId(0xcafe), member);
+/// assert_eq!(name, "x000000000000beef.n3.c000000000000cafe.raft.internal");
+/// ```
+#[must_use]
+pub fn name(cluster: ClusterId, member: Member) -> String {
+    format!("x{:016x}.n{}.c{:016x}.raft.internal", member.incarnation.0, member.id.0, cluster.0)
+}
+
+/// The transport, with the credentials of one member. The [module](self) describes it.
+#[derive(Clone)]
+pub struct Tls {
+    credentials: Arc<Credentials>,
+}
+
+impl Tls {
+    /// Reads and checks the credentials of a member.
+    ///
+    /// - `authority` has the certificates of all authorities to trust. Those of the system are not used.
+    /// - `certificate` has the member's certificate, and after it those of any intermediate authorities.
+    /// - `key` has its private key, not encrypted: ECDSA on P-256 or P-384, Ed25519, or RSA.
+    ///
+    /// # Errors
+    /// One of them can't be read, the key is not that of the certificate, or the authority does not vouch for the certificate now.
+    pub fn new(authority: &Pem, certificate: &Pem, key: &Pem) -> Result<Tls, TlsError> {
+        Ok(Tls { credentials: Arc::new(Credentials::new(authority, certificate, key)?) })
+    }
+}
+
+impl Transport for Tls {
+    fn open(self, opening: Opening) -> Result<Box<dyn Endpoint>, StartError> {
+        let checked = self.credentials.check_name(opening.cluster, opening.member);
+        checked.map_err(|error| StartError::System(error.to_string()))?;
+        Ok(Box::new(Connections::open(self.credentials, &opening)?))
+    }
+}
+
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tls").finish_non_exhaustive()
+    }
+}
+
+/// Credentials can't be used. The text says which, why, and what to do. It never quotes them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TlsError {
+    /// The name of the [`Pem`].
+    origin: String,
+    what: String,
+    cure: &'static str,
+}
+
+impl fmt::Display for TlsError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}; {}", self.origin, self.what, self.cure)
+    }
+}
+
+impl std::error::Error for TlsError {}
