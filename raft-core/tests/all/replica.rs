@@ -4,10 +4,13 @@
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm)]
 
 mod cluster;
+mod detached;
+mod detached_recording;
 mod digests;
 mod recording;
 mod single;
 mod snapshots;
+mod time;
 mod world;
 
 pub(crate) use world::Dice;

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
+use raft_core::replica::Applier;
 use raft_core::replica::recording::{Ending, Event, FormatError, Head, Part, Reader, Recorder};
 use raft_core::snapshot::Sink;
 use raft_core::{Boot, Span};
@@ -20,7 +21,7 @@ impl Sink for Into<'_> {
 }
 
 /// Records a node that has just started.
-pub(crate) fn record(recorder: &mut Recorder<Counter>, files: Files) {
+pub(crate) fn record(recorder: &mut Recorder<Counter>, applier: Option<&Applier<Counter>>, files: Files) {
     let head = Head {
         program: "test".into(),
         version: "1".into(),
@@ -30,17 +31,18 @@ pub(crate) fn record(recorder: &mut Recorder<Counter>, files: Files) {
         number: 0,
         clock_began_us: 0,
     };
-    recorder.record(
-        head,
-        Box::new(move |part: Part<Counter>| {
-            let mut files = files.lock().unwrap();
-            if part.is_start() {
-                files.push(Vec::new());
-            }
-            part.write(&mut Into(files.last_mut().unwrap()));
-            true
-        }),
-    );
+    let tape = Box::new(move |part: Part<Counter>| {
+        let mut files = files.lock().unwrap();
+        if part.is_start() {
+            files.push(Vec::new());
+        }
+        part.write(&mut Into(files.last_mut().unwrap()));
+        true
+    });
+    match applier {
+        Some(applier) => assert!(recorder.record_detached(head, tape, applier)),
+        None => recorder.record(head, tape),
+    }
 }
 
 /// A recording that gave the same actions again.

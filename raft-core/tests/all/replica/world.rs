@@ -1,13 +1,14 @@
 //! Replicas, their disks and their network, all in the hands of the test.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use raft_core::journal::{Directory, DiskOp, Files, JournalConfig, OnDamage, Recovery, initialise, perform};
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{
-    Outcome, OutcomeOf, Replica, ReplicaAction, ReplicaConfig, SessionId, SessionRequest, StateMachine,
-    StopReason, Ticket,
+    Applier, Now, Outcome, OutcomeOf, Replica, ReplicaAction, ReplicaConfig, SessionId, SessionRequest,
+    StateMachine, StopReason, Ticket, Time, Work,
 };
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::{
@@ -22,11 +23,27 @@ use super::recording;
 pub(crate) struct Counter {
     pub(crate) sum: u64,
     pub(crate) history: Vec<(Index, u64)>,
+    /// None until a command turns the time on.
+    pub(crate) clock: Option<Clock>,
+}
+
+/// What a counter knows of the time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Clock {
+    /// All that it was told.
+    pub(crate) moments: Vec<Now>,
+    pub(crate) alarm: Option<Time>,
+    /// When alarms have rung.
+    pub(crate) rung: Vec<Time>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Command {
     Add(u64),
+    KeepTime,
+    /// Sets the alarm to so many milliseconds from now.
+    Alarm(u64),
+    Panic,
 }
 
 impl StateMachine for Counter {
@@ -36,9 +53,19 @@ impl StateMachine for Counter {
     type Answer = u64;
     type Image = Counter;
 
-    fn apply(&mut self, index: Index, Command::Add(by): Command) -> u64 {
-        self.sum += by;
-        self.history.push((index, by));
+    fn apply(&mut self, index: Index, command: Command) -> u64 {
+        match command {
+            Command::Add(by) => {
+                self.sum += by;
+                self.history.push((index, by));
+            }
+            Command::KeepTime => _ = self.clock.get_or_insert_default(),
+            Command::Alarm(ms) => {
+                let alarm = self.time().map(|time| time + Duration::from_millis(ms));
+                self.clock.iter_mut().for_each(|clock| clock.alarm = alarm);
+            }
+            Command::Panic => panic!("the counter was told to panic"),
+        }
         self.sum
     }
 
@@ -59,7 +86,28 @@ impl StateMachine for Counter {
     }
 
     fn digest(&self) -> Option<u64> {
-        Some(self.sum)
+        Some(self.sum + self.time().map_or(0, Time::as_micros))
+    }
+
+    /// An estimate need not be the same in a replay.
+    fn snapshot_bytes(&self) -> Option<u64> {
+        Some(self.history.capacity() as u64)
+    }
+
+    fn time(&self) -> Option<Time> {
+        self.clock.as_ref().map(|clock| clock.moments.last().copied().unwrap_or_default().time)
+    }
+
+    fn advance(&mut self, now: Now) {
+        let clock = self.clock.as_mut().expect("only a state that keeps the time is told it");
+        clock.moments.push(now);
+        if clock.alarm.take_if(|alarm| *alarm <= now.time).is_some() {
+            clock.rung.push(now.time);
+        }
+    }
+
+    fn wake_at(&self) -> Option<Time> {
+        self.clock.as_ref()?.alarm
     }
 }
 
@@ -81,6 +129,36 @@ pub(crate) struct Node {
     pub(crate) replies: BTreeMap<Ticket, OutcomeOf<Counter>>,
     /// Batches handed out and not yet performed; at most one.
     pub(crate) batches: VecDeque<Vec<DiskOp>>,
+    /// None unless the replica is detached.
+    pub(crate) applier: Option<Applier<Counter>>,
+    /// Handed out, and not done.
+    pub(crate) work: Option<Work<Counter>>,
+    /// The next recording is to begin.
+    is_recording_full: bool,
+}
+
+impl Node {
+    /// Does the work that is out. Its time is up after it was allowed to go on so often.
+    fn finish_work(&mut self, now: Instant, mut steps: u32) {
+        let (work, applier) = (self.work.take().unwrap(), self.applier.as_mut().unwrap());
+        let mut read = |file: &str, offset, bytes| self.files.read(file, offset, bytes);
+        let mut is_time_up = || steps.checked_sub(1).map(|left| steps = left).is_none();
+        self.replica.handle_worked(now, applier.run(work, &mut read, &mut is_time_up));
+    }
+
+    /// Takes the next work of a detached replica. Returns whether one can be done now.
+    fn poll_work(&mut self, is_slow: bool) -> bool {
+        if self.is_recording_full && self.replica.begin_anew() {
+            self.is_recording_full = false;
+        }
+        if self.applier.is_some()
+            && let Some(work) = self.replica.poll_work()
+        {
+            assert!(self.work.replace(work).is_none(), "one work at a time");
+        }
+        // The works of the recorder take no time, so that a test can count the others.
+        self.work.as_ref().is_some_and(|work| !is_slow || format!("{work:?}") == "look at the state")
+    }
 }
 
 /// A cluster. Messages are delivered in order, syncs happen at once, unless the test says otherwise.
@@ -97,6 +175,14 @@ pub(crate) struct World {
     pub(crate) doubles: fn(&Envelope) -> bool,
     /// Disks that do not finish.
     pub(crate) slow_disks: Vec<u64>,
+    /// Whether the replicas that start from now on are detached.
+    pub(crate) is_detached: bool,
+    /// Appliers that finish a work only in [`World::finish_work`].
+    pub(crate) slow_machines: Vec<u64>,
+    /// How often a work may go on after its first command or query.
+    pub(crate) steps: u32,
+    /// Nodes that can neither send nor receive.
+    pub(crate) cut_off: Vec<u64>,
     /// Everything sent, also what was lost.
     pub(crate) sent: Vec<Envelope>,
     /// Loses, doubles and delays messages by these dice.
@@ -164,6 +250,10 @@ impl World {
             loses: |_| false,
             doubles: |_| false,
             slow_disks: Vec::new(),
+            is_detached: false,
+            slow_machines: Vec::new(),
+            steps: u32::MAX,
+            cut_off: Vec::new(),
             sent: Vec::new(),
             dice: None,
             late: Vec::new(),
@@ -185,12 +275,27 @@ impl World {
             Recovery::start(self.journal.clone(), &files, self.on_damage).expect("the disk is whole");
         perform(&mut files, recovery.ops());
         let (journal, disk) = recovery.finish();
-        let replica =
-            Replica::new(self.config.clone(), journal, disk, Counter::default(), self.now, 42).unwrap();
+        let (config, state) = (self.config.clone(), Counter::default());
+        let (replica, applier) = if self.is_detached {
+            let (replica, applier) = Replica::detached(config, journal, disk, state, self.now, 42).unwrap();
+            (replica, Some(applier))
+        } else {
+            (Replica::new(config, journal, disk, state, self.now, 42).unwrap(), None)
+        };
         let mut replica = Recorder::new(replica);
-        recording::record(&mut replica, self.files.entry(id).or_default().clone());
+        recording::record(&mut replica, applier.as_ref(), self.files.entry(id).or_default().clone());
         let (replies, batches) = (BTreeMap::new(), VecDeque::new());
-        self.nodes.insert(id, Node { replica, files, replies, batches });
+        let node = Node { replica, files, replies, batches, applier, work: None, is_recording_full: false };
+        self.nodes.insert(id, node);
+    }
+
+    /// The same world, started again with detached replicas.
+    pub(crate) fn detached(mut self) -> World {
+        self.is_detached = true;
+        for id in 1..=self.nodes.len() as u64 {
+            self.restart(id);
+        }
+        self
     }
 
     /// The process is killed and started again.
@@ -209,7 +314,7 @@ impl World {
                 idle &= !self.drain(id);
                 self.rounds += 1;
                 if self.rounds.is_multiple_of(37) {
-                    self.at(id).begin_anew();
+                    self.begin_anew(id);
                 }
             }
             while let Some(envelope) = self.network.pop_front() {
@@ -222,7 +327,27 @@ impl World {
         }
     }
 
+    /// Begins the next recording of a node, now or as soon as that is possible.
+    pub(crate) fn begin_anew(&mut self, id: u64) {
+        let node = self.nodes.get_mut(&id).unwrap();
+        node.is_recording_full = !node.replica.begin_anew();
+    }
+
+    /// What the applier of a node has to do.
+    pub(crate) fn work(&self, id: u64) -> Option<String> {
+        self.nodes[&id].work.as_ref().map(|work| format!("{work:?}"))
+    }
+
+    /// A slow applier finishes one work.
+    pub(crate) fn finish_work(&mut self, id: u64) {
+        self.nodes.get_mut(&id).unwrap().finish_work(self.now, self.steps);
+        self.settle();
+    }
+
     fn deliver(&mut self, envelope: Envelope) {
+        if self.cut_off.contains(&envelope.from.id.0) || self.cut_off.contains(&envelope.to.id.0) {
+            return;
+        }
         let mut copies = if (self.loses)(&envelope) { 0 } else { 1 + usize::from((self.doubles)(&envelope)) };
         if let Some(dice) = &mut self.dice {
             match dice.roll(16) {
@@ -294,6 +419,11 @@ impl World {
                 }
             }
             assert!(node.batches.len() <= 1, "one batch at a time");
+            if node.poll_work(self.slow_machines.contains(&id)) {
+                node.finish_work(self.now, self.steps);
+                busy = true;
+                continue;
+            }
             if self.slow_disks.contains(&id) {
                 return busy;
             }
@@ -341,6 +471,11 @@ impl World {
         &mut self.nodes.get_mut(&id).unwrap().replica
     }
 
+    pub(crate) fn state(&self, id: u64) -> &Counter {
+        let node = &self.nodes[&id];
+        node.applier.as_ref().map_or_else(|| node.replica.state(), Applier::state)
+    }
+
     /// Its memory is damaged.
     pub(crate) fn state_mut(&mut self, id: u64) -> &mut Counter {
         self.is_tampered = true;
@@ -350,6 +485,14 @@ impl World {
     pub(crate) fn propose(&mut self, id: u64, request: Option<SessionRequest>, by: u64) -> Ticket {
         let now = self.now;
         self.at(id).propose(now, request, Command::Add(by))
+    }
+
+    /// Proposes a command, and does everything that can be done now.
+    pub(crate) fn command(&mut self, id: u64, command: Command) -> Ticket {
+        let now = self.now;
+        let ticket = self.at(id).propose(now, None, command);
+        self.settle();
+        ticket
     }
 
     pub(crate) fn query(&mut self, id: u64) -> Ticket {
@@ -377,10 +520,10 @@ impl World {
 
     /// All replicas have applied the same, without a stop.
     pub(crate) fn assert_equal(&self) {
-        let mut seen = self.nodes.values().map(|node| {
+        let mut seen = self.nodes.iter().map(|(id, node)| {
             assert_eq!(node.replica.stopped(), None::<&StopReason>);
-            let replica = &node.replica;
-            (replica.applied(), replica.state().clone(), replica.sessions().clone())
+            let sessions = node.applier.as_ref().map_or_else(|| node.replica.sessions(), Applier::sessions);
+            (node.replica.applied(), self.state(*id), sessions)
         });
         let first = seen.next().unwrap();
         assert!(seen.all(|other| other == first));
