@@ -19,6 +19,7 @@ mod released;
 mod secure_hostile;
 mod secure_recovery;
 mod secure_sessions;
+mod slow;
 mod snapshots;
 mod tls_credentials;
 mod tls_guards;
