@@ -1,5 +1,6 @@
 //! The thread of the state machine. Nothing else calls it, so a slow one slows its clients and nothing else.
 
+use std::pin::Pin;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -9,12 +10,17 @@ use raft_core::replica::store::StoreError;
 use raft_core::replica::{Applier, StateMachine, Work, Worked};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::time::Sleep;
 
 use crate::disk::DataReader;
 use crate::status::NodeStatus;
 
 /// A work ends after so long, and its clients get their answers.
 const SLICE: Duration = Duration::from_millis(10);
+
+/// While nobody waits for the state machine, the result of a work is taken only so long after its start. The entries that come
+/// meanwhile share the next work: waking a thread costs more than a quick `apply`.
+const REST: Duration = Duration::from_millis(5);
 
 /// As much as the main thread of a program has.
 const STACK_BYTES: usize = 8 << 20;
@@ -30,6 +36,13 @@ pub(crate) struct Stale<S: StateMachine> {
 pub(crate) enum StaleAsker<A> {
     Query(oneshot::Sender<A>),
     Inspect(oneshot::Sender<(A, NodeStatus)>),
+}
+
+/// What a round of the event loop has for the thread.
+pub(super) struct Turn<S: StateMachine> {
+    pub(super) work: Option<Work<S>>,
+    /// A client waits, or so many entries that a rest would limit the throughput.
+    pub(super) is_urgent: bool,
 }
 
 enum Order<S: StateMachine> {
@@ -51,6 +64,9 @@ pub(super) enum Report<S: StateMachine> {
 pub(super) struct Applying<S: StateMachine> {
     orders: mpsc::Sender<Order<S>>,
     reports: UnboundedReceiver<Report<S>>,
+    /// No report is taken before `rest` has ended.
+    is_resting: bool,
+    rest: Pin<Box<Sleep>>,
 }
 
 impl<S> Applying<S>
@@ -70,32 +86,42 @@ where
             // The state is dropped before the channel closes: then its store can be opened again.
             serve(applier, &reader, &inbox, &outbox);
         })?;
-        Ok(Applying { orders, reports })
+        Ok(Applying { orders, reports, is_resting: false, rest: Box::pin(tokio::time::sleep(REST)) })
     }
 }
 
 impl<S: StateMachine> Applying<S> {
     /// This method and the next do nothing if the thread has died: `next` says so.
-    pub(super) fn run(&self, work: Work<S>) {
+    pub(super) fn run(&mut self, Turn { work, is_urgent }: Turn<S>) {
+        self.is_resting = !is_urgent && (self.is_resting || work.is_some());
+        let Some(work) = work else { return };
         let _ = self.orders.send(Order::Work(work));
+        if self.is_resting {
+            self.rest.as_mut().reset(tokio::time::Instant::now() + REST);
+        }
     }
 
-    pub(super) fn ask(&self, stale: Stale<S>) {
+    pub(super) fn ask(&mut self, stale: Stale<S>) {
+        self.is_resting = false;
         let _ = self.orders.send(Order::Stale(stale));
     }
 
     /// The next report. None if the state machine has panicked. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<Report<S>> {
+        if self.is_resting {
+            self.rest.as_mut().await;
+            self.is_resting = false;
+        }
         self.reports.recv().await
     }
 
     pub(super) fn try_next(&mut self) -> Option<Report<S>> {
-        self.reports.try_recv().ok()
+        if self.is_resting { None } else { self.reports.try_recv().ok() }
     }
 
     /// Ends the thread and waits for it. After an orderly shutdown, a state on disk is synced.
     pub(super) async fn close(self, is_orderly: bool) {
-        let Applying { orders, mut reports } = self;
+        let Applying { orders, mut reports, .. } = self;
         if is_orderly {
             let _ = orders.send(Order::Sync);
         }

@@ -1,16 +1,27 @@
 //! What the engine gives the thread of the state machine, and takes from it.
 
+use raft_core::Status;
+use raft_core::replica::StateMachine;
 use raft_core::replica::store::StoreError;
-use raft_core::replica::{StateMachine, Work};
 
 use super::Engine;
 use crate::error::StopReason;
-use crate::event_loop::applying::Report;
+use crate::event_loop::applying::{Report, Turn};
+
+/// So many entries that wait for the state machine are worth a work at once.
+const WAITING_MAX: u64 = 1_024;
 
 impl<S: StateMachine> Engine<S> {
-    /// The next work for the state machine. All actions were polled.
-    pub(in crate::event_loop) fn poll_work(&mut self) -> Option<Work<S>> {
-        self.replica.poll_work()
+    /// What the thread of the state machine needs to be told, if anything. All actions were polled.
+    pub(in crate::event_loop) fn poll_work(&mut self) -> Option<Turn<S>> {
+        let (work, is_urgent) = (self.replica.poll_work(), !self.waiters.is_empty() || self.is_behind());
+        (work.is_some() || is_urgent).then_some(Turn { work, is_urgent })
+    }
+
+    /// Whether the apply queue is full, or long.
+    fn is_behind(&self) -> bool {
+        let Status { commit, durable, applying, applied, .. } = self.replica.status();
+        applying < commit.min(durable) || applying.0 - applied.0 >= WAITING_MAX
     }
 
     /// Handles a report of the thread; none if the state machine has panicked.
