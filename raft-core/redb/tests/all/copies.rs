@@ -1,0 +1,128 @@
+//! The bytes of a copy, and their installation.
+
+use raft_core::Index;
+use raft_core::replica::store::{DiskMachine, Mark};
+use raft_core::snapshot::{Sink, Source, SourceError};
+use raft_redb::{Now, Redb, StoreError, Time, View};
+
+use crate::disk::Disk;
+use crate::shelf::{Shelf, check_error, open, put};
+
+/// Version 1: members of other releases send these bytes.
+const GOLDEN: &[u8] = b"raftredb\x01\x07\0\0\0\0\0\0\0\
+    \x01\x1b\0\0\0multimap numbers<&str, u16>\
+    \x02\x01\0\0\0a\x02\0\0\0\x01\0\
+    \x02\x01\0\0\0a\x02\0\0\0\x02\x01\
+    \x01\x11\0\0\0titles<u16, &str>\
+    \x02\x02\0\0\0\x01\0\x01\0\0\0a\
+    \x02\x02\0\0\0\x02\x01\x01\0\0\0a\
+    \0";
+
+struct Output(Vec<u8>);
+
+impl Sink for Output {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+}
+
+struct Input<'a> {
+    rest: &'a [u8],
+    fails_at_end: bool,
+}
+
+impl Source for Input<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
+        assert!(buffer.len() <= 64 << 10, "a claimed length was allocated");
+        if self.fails_at_end && buffer.len() > self.rest.len() {
+            return Err(SourceError { what: "a wrong checksum".to_owned() });
+        }
+        Ok(std::io::Read::read(&mut self.rest, buffer).unwrap())
+    }
+}
+
+fn bytes_of(view: &View) -> Vec<u8> {
+    let mut output = Output(Vec::new());
+    Redb::<Shelf>::write(view, &mut output).unwrap();
+    output.0
+}
+
+fn install(store: &mut Redb<Shelf>, rest: &[u8], fails_at_end: bool) -> Result<(), StoreError> {
+    store.install(&mut Input { rest, fails_at_end }, &Mark::at(Index(50)))
+}
+
+/// The golden bytes, with the last occurrence of some replaced.
+fn golden_with(old: &[u8], new: &[u8]) -> Vec<u8> {
+    let place = GOLDEN.windows(old.len()).rposition(|window| window == old).unwrap();
+    [&GOLDEN[..place], new, &GOLDEN[place + old.len()..]].concat()
+}
+
+#[test]
+fn a_view_has_the_golden_bytes_whatever_follows_it() {
+    let (mut store, _) = open(&Disk::default());
+    store.advance(Now::new(Index(1), Time::from_micros(7))).unwrap();
+    put(&mut store, 1, 258, "a");
+    put(&mut store, 2, 1, "a");
+    let view = store.freeze().unwrap();
+    store.advance(Now::new(Index(3), Time::from_micros(9))).unwrap();
+    put(&mut store, 3, 1, "b");
+    store.sync().unwrap();
+    assert_eq!(bytes_of(&view), GOLDEN);
+}
+
+#[test]
+fn an_installation_replaces_the_state_durably() {
+    let disk = Disk::default();
+    let (mut store, _) = open(&disk);
+    put(&mut store, 1, 9, "old");
+    install(&mut store, GOLDEN, false).unwrap();
+    assert_eq!(bytes_of(&store.freeze().unwrap()), GOLDEN);
+
+    let (store, index) = open(&disk.after_power_cut());
+    assert_eq!((index, bytes_of(&store.freeze().unwrap())), (50, GOLDEN.to_vec()));
+}
+
+#[test]
+fn a_value_of_many_pieces_is_installed() {
+    let ((mut sender, _), (mut receiver, _)) = (open(&Disk::default()), open(&Disk::default()));
+    put(&mut sender, 1, 1, &"0123456".repeat(20_000));
+    install(&mut receiver, &bytes_of(&sender.freeze().unwrap()), false).unwrap();
+    assert!(receiver.query(()) == sender.query(()));
+}
+
+#[test]
+fn a_copy_that_fails_or_is_malformed_leaves_the_old_state() {
+    let disk = Disk::default();
+    let (mut store, _) = open(&disk);
+    put(&mut store, 1, 9, "old");
+    for end in 8..GOLDEN.len() {
+        check_error(
+            install(&mut store, &GOLDEN[..end], false),
+            &format!("after {end} bytes: it ends too early"),
+        );
+        check_error(install(&mut store, &GOLDEN[..end], true), "a wrong checksum");
+    }
+    check_error(install(&mut store, GOLDEN, true), "a wrong checksum");
+    let malformed = [
+        (golden_with(b"raftredb", b"other"), "implement `RedbMachine::import`"),
+        (golden_with(b"redb\x01", b"redb\x02"), "the copy has version 2"),
+        (golden_with(b"titles<u16", b"titles<u32"), "the table titles<u32, &str>, which is not in"),
+        (golden_with(b"\x01\0\0\0a", b"\xff\xff\xff\xffa"), "it ends too early"),
+        (
+            golden_with(b"\x01\0\0\0a", b"\x01\0\0\0\xff"),
+            "1 bytes that are no key or value of the table titles",
+        ),
+        (golden_with(b"\x02\0\0\0\x02\x01", b"\x01\0\0\0\x02"), "1 bytes that are no key or value"),
+        (golden_with(b"\0", b"\x03"), "the tag 3 is not expected"),
+        (golden_with(b"\0", b"\0\0"), "bytes follow its end"),
+    ];
+    for (bytes, error) in malformed {
+        check_error(install(&mut store, &bytes, false), error);
+    }
+
+    put(&mut store, 2, 10, "next");
+    store.sync().unwrap();
+    let (store, index) = open(&disk.after_power_cut());
+    assert_eq!((index, store.time()), (2, Some(Time::default())));
+    assert_eq!(store.query(()).unwrap(), "old,next,");
+}

@@ -1,0 +1,8 @@
+//! The adapter alone, on a disk in memory whose power can be cut.
+#![allow(clippy::unwrap_used, reason = "a test that can't go on fails there")]
+
+mod batches;
+mod copies;
+mod disk;
+mod opening;
+mod shelf;

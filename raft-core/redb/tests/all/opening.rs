@@ -1,0 +1,92 @@
+//! Which databases and files are opened, and which are refused.
+
+use std::fs;
+
+use raft_core::replica::store::DiskMachine;
+use raft_redb::redb::{ReadTransaction, TableDefinition, WriteTransaction};
+use raft_redb::{Now, Redb, RedbMachine, StateTable, StoreError, Time};
+
+use crate::disk::Disk;
+use crate::shelf::{Shelf, TITLES, UNLISTED, check_error, open, put};
+
+const HEAD: TableDefinition<&str, u64> = TableDefinition::new("raft-redb/head");
+const OTHER_TITLES: TableDefinition<u32, &str> = TableDefinition::new("titles");
+const LISTS: [&[&dyn StateTable]; 4] = [&[&TITLES, &OTHER_TITLES], &[&HEAD], &[&OTHER_TITLES], &[&TITLES]];
+
+/// Has one of several mistakes.
+struct Mistaken<const MISTAKE: usize>;
+
+impl<const MISTAKE: usize> RedbMachine for Mistaken<MISTAKE> {
+    type Command = ();
+    type Response = ();
+    type Query = ();
+    type Answer = ();
+    const TABLES: &[&dyn StateTable] = LISTS[MISTAKE];
+
+    fn apply(&self, _: &WriteTransaction, _: Now, (): ()) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    fn query(&self, _: &ReadTransaction, (): ()) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    fn wake_at(&self, _: &WriteTransaction) -> Result<Option<Time>, StoreError> {
+        Ok(Some(Time::default()))
+    }
+}
+
+fn used_disk() -> Disk {
+    let disk = Disk::default();
+    let (mut store, _) = open(&disk);
+    put(&mut store, 1, 1, "a");
+    store.sync().unwrap();
+    disk
+}
+
+fn changed(disk: Disk, change: impl FnOnce(&WriteTransaction)) -> Redb<Shelf> {
+    let database = disk.database();
+    let writer = database.begin_write().unwrap();
+    change(&writer);
+    writer.commit().unwrap();
+    Redb::new(database, Shelf)
+}
+
+#[test]
+fn a_mistake_in_the_machine_is_named_at_the_start() {
+    let disk = used_disk();
+    check_error(Redb::new(disk.database(), Mistaken::<0>).open(), "two tables named `titles`");
+    check_error(Redb::new(disk.database(), Mistaken::<1>).open(), "`raft-redb/`, which is reserved");
+    check_error(
+        Redb::new(disk.database(), Mistaken::<2>).open(),
+        "the table titles<u32, &str> can't be opened",
+    );
+    check_error(Redb::new(disk.database(), Mistaken::<3>).open(), "set `RedbMachine::KEEPS_TIME`");
+}
+
+#[test]
+fn a_database_of_another_program_or_version_is_refused() {
+    let mut foreign = changed(Disk::default(), |state| drop(state.open_table(TITLES)));
+    check_error(foreign.open(), "has the table `titles`, and no replica has written it");
+    let mut unlisted = changed(used_disk(), |state| drop(state.open_table(UNLISTED)));
+    check_error(unlisted.open(), "the table `unlisted` is not in");
+    let mut later = changed(used_disk(), |state| drop(state.open_table(HEAD).unwrap().insert("version", 2)));
+    check_error(later.open(), "has version 2 of raft-redb's tables");
+}
+
+#[test]
+fn an_interrupted_creation_is_repeated_and_no_other_file_is_overwritten() {
+    let root = tempfile::tempdir().unwrap();
+    let (path, unfinished) = (root.path().join("state"), root.path().join("state.new"));
+    fs::write(&unfinished, [0; 5_000]).unwrap();
+    let mut store = Redb::open(&path, Shelf).unwrap();
+    assert_eq!(store.open().unwrap(), Default::default());
+    assert!(!unfinished.exists());
+    check_error(Redb::open(&path, Shelf), "already open");
+    drop(store);
+
+    fs::write(&path, "a letter that is no database").unwrap();
+    check_error(Redb::open(&path, Shelf), &format!("can't open the store {}", path.display()));
+    assert_eq!(fs::read(&path).unwrap(), b"a letter that is no database");
+    check_error(Redb::open(root.path().join("absent/state"), Shelf), "an existing directory");
+}
