@@ -11,6 +11,7 @@ mod disk_every_operation;
 mod faults;
 mod leaders;
 mod membership;
+mod on_disk;
 mod one_member;
 mod peers;
 mod recording;
