@@ -112,9 +112,9 @@ impl<S: StateMachine> Run<'_, '_, S> {
                 snapshot = Some(last.index);
             }
         }
-        self.check_applied()?;
         // The recorded node has reported the same violation.
         let _ = self.player.tell(now, event, restored);
+        self.check_applied()?;
         // A newer snapshot may have made this one useless.
         if let Some(last) = snapshot.filter(|last| *last == self.player.replica().applied())
             && let Some(oracles) = &mut self.oracles

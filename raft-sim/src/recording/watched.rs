@@ -46,6 +46,10 @@ impl<S: StateMachine> StateMachine for Watched<S> {
         Ok(Watched { inner: S::restore(input)?, applied: Vec::new() })
     }
 
+    fn frees_room(command: &S::Command) -> bool {
+        S::frees_room(command)
+    }
+
     fn time(&self) -> Option<Time> {
         self.inner.time()
     }
