@@ -126,18 +126,22 @@ impl<S: StateMachine> Replica<S> {
         })
     }
 
+    /// Bytes of entries that the state has applied since the current snapshot.
+    fn applied_bytes(&self) -> u64 {
+        self.raft
+            .applied_since_snapshot()
+            .saturating_sub(self.backlog.as_ref().map_or(0, |backlog| backlog.bytes))
+    }
+
     fn wanted_snapshot(&self) -> Option<Form> {
         if self.put_off == Some(Form::Any) {
             return None;
         }
-        let waiting = self.backlog.as_ref().map_or(0, |backlog| backlog.bytes);
-        let grown = self.raft.applied_since_snapshot().saturating_sub(waiting)
-            >= self.config.snapshot_after_bytes
+        let grown = self.applied_bytes() >= self.config.snapshot_after_bytes
             || self.raft.term_count() > self.config.snapshot_after_terms;
         // A snapshot that covers less than the follower has applied is of no use to it.
         let is_requested = self.raft.requested_snapshot().is_some_and(|least| self.applied >= least);
-        let is_futile =
-            self.too_long().is_some_and(|refused| self.raft.applied_since_snapshot() < refused.again_at);
+        let is_futile = self.too_long().is_some_and(|refused| self.applied_bytes() < refused.again_at);
         let current = self.raft.snapshot_last().index;
         let is_new = self.applied > current;
         if !self.raft.uses_checkpoints() {
@@ -177,7 +181,7 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         self.advance(now);
-        let (bytes, applied) = (written.meta().length, self.raft.applied_since_snapshot());
+        let (bytes, applied) = (written.meta().length, self.applied_bytes());
         // A checkpoint tells nothing of the length of a copy.
         if bytes > 0 {
             let again_at = applied.saturating_add(bytes.max(self.config.snapshot_after_bytes));
@@ -187,7 +191,7 @@ impl<S: StateMachine> Replica<S> {
         // Refused if a newer snapshot came from the leader meanwhile, or if a follower still needs the current one.
         if self.raft.offer_snapshot(now, written.meta().clone()).is_ok() {
             self.journal.handle_snapshot_written(written);
-            let covered = applied.saturating_sub(self.raft.applied_since_snapshot());
+            let covered = applied.saturating_sub(self.applied_bytes());
             self.refused
                 .iter_mut()
                 .for_each(|refused| refused.again_at = refused.again_at.saturating_sub(covered));
