@@ -12,6 +12,9 @@ use redb::{Database, Durability, ReadTransaction, WriteTransaction};
 
 /// Only a durable commit lets redb reuse pages. Without a limit, queries between the batches would make the file grow.
 const UNSYNCED_COMMITS_MAX: u32 = 256;
+/// A sync takes as long as its changes need, and no command is applied meanwhile. Checkpoints alone do not limit the changes: there is
+/// none while a follower gets a copy.
+const UNSYNCED_CHANGES_MAX: u64 = 16_384;
 
 pub(crate) struct Transactions {
     /// Invariant: declared before the database, whose drop would wait for this transaction. Its own drop aborts it.
@@ -21,6 +24,8 @@ pub(crate) struct Transactions {
     database: Database,
     phase: Phase,
     unsynced_commits: u32,
+    /// Commands, advances of the time, and marks.
+    unsynced_changes: u64,
 }
 
 enum Phase {
@@ -34,7 +39,14 @@ enum Phase {
 
 impl Transactions {
     pub(crate) fn new(database: Database) -> Transactions {
-        Transactions { writer: None, reader: None, database, phase: Phase::Committed, unsynced_commits: 0 }
+        Transactions {
+            writer: None,
+            reader: None,
+            database,
+            phase: Phase::Committed,
+            unsynced_commits: 0,
+            unsynced_changes: 0,
+        }
     }
 
     /// Makes a change as a part of the present batch.
@@ -44,6 +56,7 @@ impl Transactions {
     ) -> Result<R, StoreError> {
         self.check_not_failed()?;
         (self.reader, self.phase) = (None, Phase::InBatch);
+        self.unsynced_changes += 1;
         self.look(change)
     }
 
@@ -54,6 +67,9 @@ impl Transactions {
     ) -> Result<R, StoreError> {
         let result = self.extend_batch(change)?;
         self.phase = Phase::BetweenBatches;
+        if self.unsynced_changes >= UNSYNCED_CHANGES_MAX {
+            self.sync()?;
+        }
         Ok(result)
     }
 
@@ -123,7 +139,7 @@ impl Transactions {
         // This stores which pages are free. Otherwise the start after a crash reads the whole file to find that out.
         writer.set_quick_repair(true);
         writer.commit()?;
-        (self.phase, self.unsynced_commits) = (Phase::Committed, 0);
+        (self.phase, self.unsynced_commits, self.unsynced_changes) = (Phase::Committed, 0, 0);
         Ok(())
     }
 

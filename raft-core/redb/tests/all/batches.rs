@@ -76,3 +76,17 @@ fn a_query_after_each_batch_does_not_make_the_file_grow_for_ever() {
     });
     assert!(lengths[1] <= lengths[0], "{lengths:?}");
 }
+
+#[test]
+fn many_changes_are_synced_at_the_end_of_their_batch_without_a_checkpoint() {
+    let disk = Disk::default();
+    let (mut store, _) = open(&disk);
+    store.sync().unwrap();
+    for index in 1..=20_000 {
+        store.advance(Now::new(Index(index), Time::from_micros(index))).unwrap();
+    }
+    assert_eq!(open(&disk.after_power_cut()).1, 0);
+    store.commit(&Mark::at(Index(20_000))).unwrap();
+    put(&mut store, 20_001, 1, "a");
+    assert_eq!(open(&disk.after_power_cut()).1, 20_000);
+}
