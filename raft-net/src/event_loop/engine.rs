@@ -108,6 +108,8 @@ pub(super) struct Engine<S: StateMachine> {
     published: Instant,
     is_published: bool,
     stopped: Option<StopReason>,
+    /// The threads have ended. Only then does the status show a stop, since callers may open directory and store again at once.
+    is_closed: bool,
 }
 
 impl<S: StateMachine> Engine<S> {
@@ -181,6 +183,7 @@ impl<S: StateMachine> Engine<S> {
             status,
             published: Instant(0),
             is_published: false,
+            is_closed: false,
             stopped: None,
         };
         (engine, receiver)
@@ -445,7 +448,7 @@ impl<S: StateMachine> Engine<S> {
 
     /// Publishes the last status.
     pub(super) fn stop(&mut self, reason: StopReason) {
-        self.stopped = Some(reason);
+        (self.stopped, self.is_closed) = (Some(reason), true);
         self.publish(self.clock.now());
     }
 }

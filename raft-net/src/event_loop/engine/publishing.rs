@@ -37,7 +37,7 @@ impl<S: StateMachine> Engine<S> {
         let votes = |members: &Vec<Member>| if is_current { members.clone() } else { Vec::new() };
         let (votes_for, votes_against) = (votes(&self.votes.granted), votes(&self.votes.refused));
         let (elections, disk) = (self.elections, self.disk);
-        let stopped = self.stopped.clone();
+        let stopped = self.stopped.clone().filter(|_| self.is_closed);
         let present = self.replica.raft().configuration();
         self.status.send_modify(|status| {
             let is_same = *status.configuration == *present;
