@@ -51,6 +51,8 @@ pub(super) struct Backlog {
     /// Handed out by the core, and not applied: at most `apply_bytes_max`.
     entries: VecDeque<Entry>,
     pub(super) bytes: u64,
+    /// Bytes of the entries that were applied since the last sync.
+    unsynced: u64,
     /// It follows the entries. There is no image of a replica meanwhile.
     #[serde(skip)]
     pub(super) restore: Option<Box<RestoreJob>>,
@@ -81,7 +83,9 @@ impl Backlog {
     }
 
     fn pop(&mut self) -> Option<Entry> {
-        self.entries.pop_front().inspect(|entry| self.bytes -= entry.size())
+        let entry = self.entries.pop_front()?;
+        (self.bytes, self.unsynced) = (self.bytes - entry.size(), self.unsynced.saturating_add(entry.size()));
+        Some(entry)
     }
 }
 
@@ -163,10 +167,16 @@ impl<S: StateMachine> Replica<S> {
     }
 
     fn next_task(&mut self) -> Option<Task<S::Query>> {
-        if let Some(due) = self.take_due_snapshot() {
-            return Some(Task::Freeze(Box::new(due)));
-        }
+        let due = self.take_due_snapshot();
         let backlog = self.backlog.as_mut()?;
+        // While a copy keeps checkpoints away, what a store has not synced would grow, and with it the next sync and a restart.
+        let is_sync_due = self.raft.uses_checkpoints()
+            && !self.is_damaged
+            && backlog.unsynced >= self.config.snapshot_after_bytes;
+        if due.is_some() || is_sync_due {
+            backlog.unsynced = 0;
+            return Some(due.map_or(Task::Sync, |due| Task::Freeze(Box::new(due))));
+        }
         if backlog.is_turn_of_queries && !self.is_damaged {
             let queries = self.tickets.copy_ready(self.applied, WORK_MAX);
             if !queries.is_empty() {

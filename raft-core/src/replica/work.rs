@@ -33,6 +33,8 @@ pub(super) enum Task<Q> {
     },
     Freeze(Box<DueSnapshot>),
     Restore(Box<RestoreJob>),
+    /// Without a checkpoint.
+    Sync,
     /// A recorder's work, of which the replica knows nothing.
     Nothing,
 }
@@ -96,6 +98,7 @@ impl<S: StateMachine> fmt::Debug for Work<S> {
             Task::Freeze(due) if due.is_whole => write!(f, "freeze at {}", due.last),
             Task::Freeze(due) => write!(f, "sync at {}", due.last),
             Task::Restore(job) => write!(f, "restore {}", job.last),
+            Task::Sync => f.write_str("sync"),
             Task::Nothing => f.write_str("look at the state"),
         }
     }
@@ -153,6 +156,7 @@ impl<S: StateMachine> Applier<S> {
             Task::Restore(job) => {
                 self.restore(&job, work.rules, read).map(|how| done = Done::Restored(job.last, how))
             }
+            Task::Sync => self.sync().map_err(StopReason::from),
             Task::Nothing => Ok(()),
         };
         let seen = work.look.map(|look| self.see(look));

@@ -12,7 +12,7 @@ use super::clients::{Clients, Operation};
 use super::history::Log;
 use super::order::{Itself, Specified, check_order};
 use super::panics::place;
-use super::replay::{replay, short};
+use super::replay::{is_determined, replay, short};
 use super::watched::{Numbered, Seen, Step, Watched};
 use crate::check::{Outcome, ProcessId, Stamp};
 use crate::choices::Draw;
@@ -146,8 +146,12 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
             }
         }
         let stride = self.scale as usize * if self.has_store() { STORE_STRIDE } else { 1 };
-        replay(&self.prototype, &self.log.steps, &queries, stride)?;
-        self.log.check_stores(&self.prototype)
+        // A store that came back wrong gives other answers too, and so looks like one that is not deterministic.
+        let stores = self.log.check_stores(&self.prototype);
+        if stores.is_ok() || !is_determined(&self.prototype, &self.log.steps) {
+            replay(&self.prototype, &self.log.steps, &queries, stride)?;
+        }
+        stores
     }
 
     fn has_store(&self) -> bool {

@@ -81,7 +81,7 @@ pub(crate) fn replay<S: Machine>(
 }
 
 /// Whether the same commands give the same answers and the same state each time. Two replicas that toss a coin may agree for a while.
-fn is_determined<S: Machine>(prototype: &S, log: &[Step<S>]) -> bool {
+pub(super) fn is_determined<S: Machine>(prototype: &S, log: &[Step<S>]) -> bool {
     const TIMES: usize = 32;
     let run = || {
         let mut machine = prototype.clone();

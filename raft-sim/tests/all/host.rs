@@ -5,9 +5,11 @@ use std::fs;
 use std::path::Path;
 
 /// What raft-net calls and the simulated host need not, with the reason.
-const EXCEPTIONS: [&str; 2] = [
+const EXCEPTIONS: [&str; 3] = [
     // Ends the recording of a replica, and tells the replica nothing.
     "end",
+    // The state machine has panicked, which fails a run; or its store fails in a stale query, which no client here sends.
+    "handle_applier_failed",
     // The state machine's `write` gives different bytes for one image: no state machine here does.
     "handle_snapshot_failed",
 ];
@@ -45,6 +47,10 @@ fn every_verb_of_the_replica_that_raft_net_calls_is_called_here() {
         (source(&root.join("raft-net/src/event_loop")), source(&root.join("raft-sim/src/replicas")));
     // The erased replica reads the snapshot and hands it over in one call.
     let sim = sim.replace("replica.restore(", "replica.handle_restored(");
+    // It also keeps the work and its result.
+    let sim = sim
+        .replace("replica.begin_work(", "replica.poll_work(")
+        .replace("replica.end_work(", "replica.handle_worked(");
     let calls = |text: &str, verb: &str| text.contains(&format!("replica.{verb}("));
     let verbs = verbs(&replica);
     let called: Vec<&str> = verbs.into_iter().filter(|verb| calls(&net, verb)).collect();
