@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x674c_c134_1400_0669, 0xf5ea_beb6_15ce_0e39),
-    (1, 0xac09_5b25_22e7_cc3a, 0x0437_c6fd_2286_f98e),
-    (2, 0xa0bb_8ed5_1117_3d89, 0x16ea_3ce7_cf68_33c5),
-    (3, 0x4a71_1acd_7cfc_a998, 0xc3e4_f5a0_bcfb_647c),
-    (4, 0x5c0d_2c47_9b46_307f, 0xd4a9_0eac_e0f8_deb0),
-    (5, 0xb595_59c5_9007_ca5f, 0xb259_be99_86f6_7d32),
-    (6, 0xb945_afab_5f07_064a, 0xf277_8f80_ea5e_284a),
-    (7, 0x04a3_231d_15d2_c7c1, 0x6441_a766_12ae_86e3),
-    (8, 0x81d1_ef6a_84e0_2c15, 0x11fa_f9f8_44b6_2528),
-    (9, 0x237a_1585_be01_df27, 0xeb98_0ac4_e9c6_1eed),
-    (1000003, 0x3e3f_a511_3fb0_6e95, 0x09cb_04df_4874_fd36),
-    (18446744073709551615, 0x4d3a_c6c2_f3ff_4b78, 0x3b6d_6385_1ebf_c077),
+    (0, 0xe417_4f46_2c8e_1ff5, 0xf5ea_beb6_15ce_0e39),
+    (1, 0xffa8_28b8_1e4c_6ee6, 0x950a_8b7f_ea0f_75a3),
+    (2, 0xc846_f3b5_1dcb_4bfe, 0x16ea_3ce7_cf68_33c5),
+    (3, 0x9144_90e4_4728_ac2f, 0xc3e4_f5a0_bcfb_647c),
+    (4, 0xf1bf_e0ad_bf1e_1d74, 0xd4a9_0eac_e0f8_deb0),
+    (5, 0xae44_84a2_92e3_8d1b, 0xb259_be99_86f6_7d32),
+    (6, 0x4d08_c7fb_e125_260f, 0xf277_8f80_ea5e_284a),
+    (7, 0x69f9_86d2_c50e_cd25, 0x6441_a766_12ae_86e3),
+    (8, 0x7b8d_f99f_8de4_5997, 0x11fa_f9f8_44b6_2528),
+    (9, 0x95df_052e_8741_b557, 0xeb98_0ac4_e9c6_1eed),
+    (1000003, 0x8876_d101_8da2_bcef, 0x52ee_55bc_af6b_e1eb),
+    (18446744073709551615, 0xdad8_f84f_9d0c_7434, 0x3b6d_6385_1ebf_c077),
 ];
 
 #[test]

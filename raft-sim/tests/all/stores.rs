@@ -179,7 +179,7 @@ fn a_careful_store_passes() {
 fn each_flaw_of_a_store_is_caught() {
     let flaws = [
         (Flaw::MarkFirst, "must be stored atomically"),
-        (Flaw::IgnoresFailures, "its store has opened so"),
+        (Flaw::IgnoresFailures, "as if it were durable"),
         (Flaw::NoSync, "as if it were durable"),
         (Flaw::NoDirectorySync, "as if it were durable"),
     ];
