@@ -21,8 +21,9 @@ impl Raft {
         self.node.uses_checkpoints
     }
 
-    /// Whether the current snapshot is a checkpoint.
-    pub(crate) fn has_checkpoint(&self) -> bool {
+    /// Whether the current snapshot is the checkpoint of a [state on disk](crate::replica::store), and no copy of it.
+    #[must_use]
+    pub fn has_checkpoint(&self) -> bool {
         self.node.has_checkpoint()
     }
 

@@ -1,9 +1,12 @@
-//! The reasons why a member stops.
+//! Why a member stops, and how.
 
 use alloc::string::String;
 use core::fmt;
 
+use super::{Replica, ReplicaAction, StateMachine};
+use crate::error::Refused;
 use crate::message::StateDigest;
+use crate::raft::StopCause;
 use crate::types::{Epoch, FeatureLevel, LogId, Member};
 
 /// Why a node stopped itself. It never resumes: restart it, with the same version or a newer one.
@@ -133,3 +136,50 @@ impl fmt::Display for StopReason {
 }
 
 impl core::error::Error for StopReason {}
+
+impl<S: StateMachine> Replica<S> {
+    /// Stops the node if the core has stopped.
+    pub(super) fn notice_stop(&mut self) {
+        match self.raft.stopped() {
+            None => {}
+            Some(StopCause::Damaged) if self.is_damaged && self.raft.is_leader() => {
+                let what = "the state is damaged, and no other voter can send one".into();
+                self.stop(StopReason::Snapshot { what });
+            }
+            Some(StopCause::Damaged) => self.stop(StopReason::Damaged),
+            Some(StopCause::SetBack { witness }) => self.stop(StopReason::SetBack { witness }),
+            Some(StopCause::EpochOver { epoch }) => self.stop(StopReason::EpochOver { epoch }),
+            Some(StopCause::OldVersion { needed }) => self.stop(StopReason::OldVersion { needed }),
+            Some(StopCause::Contradicted { ours, theirs }) => {
+                self.stop(StopReason::Contradicted { ours, theirs });
+            }
+            Some(StopCause::Host(error)) => panic!("a job answers with what was asked for: {error}"),
+            // These causes begin in the replica, which has already stored its own reason.
+            Some(StopCause::DiskFailed | StopCause::Replica) => {}
+        }
+    }
+
+    /// Stops the node. From here on, it sends and writes nothing; open requests still get their replies.
+    pub(super) fn stop(&mut self, reason: StopReason) {
+        if self.stopped.is_some() {
+            return;
+        }
+        self.stopped = Some(reason);
+        let changes = self.raft.take_changes();
+        self.raft.stop(StopCause::Replica);
+        self.journal.handle_failure();
+        self.out.retain(|action| match action {
+            ReplicaAction::Send(_)
+            | ReplicaAction::Disk(_)
+            | ReplicaAction::Receive(_)
+            | ReplicaAction::TakeSnapshot(_)
+            | ReplicaAction::RestoreSnapshot(_)
+            | ReplicaAction::Load(_) => false,
+            ReplicaAction::Reply(..) | ReplicaAction::ChangeEnded(..) | ReplicaAction::RoleChanged(_) => true,
+        });
+        self.out.extend(changes.into_iter().map(|(id, how)| ReplicaAction::ChangeEnded(id, how)));
+        for ticket in self.tickets.open() {
+            self.give_up(ticket, Refused::Stopped);
+        }
+    }
+}

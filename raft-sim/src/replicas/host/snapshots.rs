@@ -81,10 +81,14 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             self.plan_writing(node);
             return Ok(());
         }
-        let before = running.replica.raft().snapshot_last();
+        let (before, had_checkpoint) =
+            (running.replica.raft().snapshot_last(), running.replica.raft().has_checkpoint());
         running.replica.handle_snapshot_written(now, &writing.written);
-        let is_taken = running.replica.raft().snapshot_last() == writing.written.meta().last;
-        let meta = writing.written.meta();
+        let (raft, meta) = (running.replica.raft(), writing.written.meta());
+        // A checkpoint and a copy may end at the same entry.
+        let is_other = !running.replica.is_on_disk()
+            || (before, had_checkpoint) != (raft.snapshot_last(), raft.has_checkpoint());
+        let is_taken = raft.snapshot_last() == meta.last && is_other;
         if limit.is_some_and(|most| meta.length > most) {
             self.env.counts.tally(Tally::SnapshotsTooLong);
             self.check(Fact::SnapshotTooLong { node, last: meta.last.index })?;
