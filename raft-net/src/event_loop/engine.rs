@@ -38,7 +38,7 @@ use crate::error::{ChangeError, ProposeError, StopReason};
 use crate::recording::Recording;
 use crate::status::{DiskFigures, LogLine, NetworkFigures, NodeStatus};
 
-/// The shortest time between two publications of the status. A change of role, term or leader is published at once.
+/// The shortest time between two publications of the status. A change of role, term, leader or members is published at once.
 const PUBLISH_EVERY: Span = Span(10_000);
 
 /// After this idle time, the journal writes a record that marks its last batch as durable.
@@ -365,7 +365,7 @@ impl<S: StateMachine> Engine<S> {
             self.stopped = self.replica.stopped().cloned().map(StopReason::Replica);
         }
         let now = self.clock.now();
-        if !self.is_published && (self.published.plus(PUBLISH_EVERY) <= now) {
+        if !self.is_published && (self.published.plus(PUBLISH_EVERY) <= now || self.has_other_members()) {
             self.publish(now);
         }
     }

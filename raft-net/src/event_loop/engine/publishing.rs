@@ -11,6 +11,11 @@ use crate::status::{NetworkFigures, NodeStatus};
 use crate::transport::Figures;
 
 impl<S: StateMachine> Engine<S> {
+    /// Whether the configuration is another one than that of the status.
+    pub(super) fn has_other_members(&self) -> bool {
+        *self.status.borrow().configuration != *self.replica.raft().configuration()
+    }
+
     pub(super) fn publish(&mut self, now: Instant) {
         self.published = now;
         self.is_published = true;
