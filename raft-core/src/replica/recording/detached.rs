@@ -1,6 +1,7 @@
 //! Records a detached replica. What a recording needs of the state comes back from the applier, with the result of a work.
 
 use alloc::borrow::Cow;
+use alloc::boxed::Box;
 
 use super::Head;
 use super::event::{Event, Further};
@@ -20,7 +21,7 @@ impl<S: StateMachine> Recorder<S> {
         if self.replica.raft.uses_checkpoints() {
             return false;
         }
-        self.seen = Some(applier.see(Look::State));
+        self.seen = Some(Box::new(applier.see(Look::State)));
         self.record(head, tape);
         true
     }
@@ -57,7 +58,7 @@ impl<S: StateMachine> Recorder<S> {
     /// # Panics
     /// As there.
     pub fn handle_worked(&mut self, now: Instant, mut worked: Worked<S>) {
-        self.seen = worked.seen.take();
+        self.seen = worked.seen.take().map(Box::new);
         if core::mem::take(&mut self.is_looking) {
             return;
         }

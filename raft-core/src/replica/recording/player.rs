@@ -1,6 +1,8 @@
 //! A replica that makes the recorded calls again.
 
+use alloc::boxed::Box;
 use core::fmt;
+use core::panic::AssertUnwindSafe;
 
 use super::event::{Checkpoint, Event, Further};
 use super::image::Image;
@@ -20,7 +22,8 @@ pub struct Player<S: StateMachine> {
     replica: Replica<S>,
     outputs: Outputs,
     /// The work that the applier of a detached replica has. It is done when its result is due.
-    work: Option<Work<S>>,
+    /// Wrapped so that the auto traits of a `Player` ask nothing more of `S::Query`.
+    work: Option<AssertUnwindSafe<Box<Work<S>>>>,
 }
 
 /// The disk of a recorded node.
@@ -112,10 +115,12 @@ impl<S: StateMachine<Query = ()>> Player<S> {
         let mut run = |mut steps: u32| {
             let mut is_time_up = || steps.checked_sub(1).map(|left| steps = left).is_none();
             let mut read = |_: &str, _, _| Err(ReadFailed::Missing);
-            self.work.take().map(|work| self.replica.applier_mut().run(work, &mut read, &mut is_time_up))
+            self.work.take().map(|work| self.replica.applier_mut().run(*work.0, &mut read, &mut is_time_up))
         };
         match further {
-            Further::Work => self.work = self.replica.poll_work().or(self.work.take()),
+            Further::Work => {
+                self.work = self.replica.poll_work().map(Box::new).map(AssertUnwindSafe).or(self.work.take())
+            }
             Further::Worked(steps) => {
                 if let Some(worked) = run(steps) {
                     self.replica.handle_worked(now, worked);

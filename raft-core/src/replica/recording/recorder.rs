@@ -32,7 +32,7 @@ pub struct Recorder<S: StateMachine> {
     pub(super) replica: Replica<S>,
     pub(super) recording: Option<Recording<S::Image>>,
     /// The state of a detached replica, until its next work.
-    pub(super) seen: Option<Seen<S::Image>>,
+    pub(super) seen: Option<Box<Seen<S::Image>>>,
     /// The applier has a work of the recorder's own.
     pub(super) is_looking: bool,
 }
@@ -114,7 +114,8 @@ impl<S: StateMachine> Recorder<S> {
             return false;
         }
         let here = self.replica.applier.as_ref().map(|applier| applier.see(Look::State));
-        let Some(Seen { digests, frozen: Some((sessions, frozen)) }) = here.or_else(|| self.seen.take())
+        let Some(Seen { digests, frozen: Some((sessions, frozen)) }) =
+            here.or_else(|| self.seen.take().map(|seen| *seen))
         else {
             return false;
         };
