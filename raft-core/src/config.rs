@@ -99,7 +99,8 @@ pub struct Config {
     /// The latest feature level that this node knows. A lower one makes it behave like an earlier version, for tests of upgrades.
     /// Otherwise leave it as it is, and use [`Raft::change_feature_level`](crate::Raft::change_feature_level).
     pub feature_level: FeatureLevel,
-    /// Reads that wait for their read index; above it, reads are refused.
+    /// Reads that wait for their read index; above it, reads are refused. A leader keeps as many questions of its followers besides,
+    /// and at least two of each.
     pub reads_max: usize,
     /// A read fails if it has no answer after this time.
     pub read_timeout: Span,

@@ -443,7 +443,7 @@ impl Raft {
             return Err(Refused::Stopped);
         }
         let open = match &self.role {
-            Role::Leader(leader) => leader.reads.len(),
+            Role::Leader(leader) => leader.reads.local(),
             Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => node.reads.len(),
         };
         if open >= node.config.reads_max {

@@ -17,7 +17,7 @@ use super::queue::Queue;
 use super::rtt::Stopwatch;
 use crate::config::Config;
 use crate::message::{Message, ReadIndex};
-use crate::types::{Index, Instant, ReadId, Round, Span, Term};
+use crate::types::{Index, Instant, Member, ReadId, Round, Span, Term};
 
 /// Where a read at the leader came from.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -28,7 +28,11 @@ pub(super) enum ReadOrigin {
 
 /// Reads at the leader, in the order in which they came. Their rounds grow along the queue.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct LeaderReads(Queue<LeaderRead>);
+pub(super) struct LeaderReads {
+    queue: Queue<LeaderRead>,
+    /// How many of them began on this node.
+    local: usize,
+}
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct LeaderRead {
@@ -39,32 +43,48 @@ struct LeaderRead {
 
 impl LeaderReads {
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.queue.len()
+    }
+
+    pub(super) fn local(&self) -> usize {
+        self.local
+    }
+
+    /// Drops all questions of a follower but its oldest. The answer to a later one serves their reads too.
+    pub(super) fn keep_oldest_of(&mut self, member: Member) {
+        let mut is_oldest = true;
+        self.queue.retain(|read| match read.origin {
+            ReadOrigin::Remote { from, .. } if from.member == member => core::mem::take(&mut is_oldest),
+            ReadOrigin::Remote { .. } | ReadOrigin::Local { .. } => true,
+        });
     }
 
     pub(super) fn push(&mut self, origin: ReadOrigin) {
-        self.0.push_back(LeaderRead { origin, bound: None });
+        self.local += usize::from(matches!(origin, ReadOrigin::Local { .. }));
+        self.queue.push_back(LeaderRead { origin, bound: None });
     }
 
     /// Whether some read has no index and no round yet.
     pub(super) fn has_unbound(&self) -> bool {
-        self.0.back().is_some_and(|read| read.bound.is_none())
+        self.queue.back().is_some_and(|read| read.bound.is_none())
     }
 
     /// Gives an index and a round to the reads that have none.
     pub(super) fn bind(&mut self, index: Index, round: Round) {
-        for read in self.0.iter_mut().rev().take_while(|read| read.bound.is_none()) {
+        for read in self.queue.iter_mut().rev().take_while(|read| read.bound.is_none()) {
             read.bound = Some((index, round));
         }
     }
 
     /// The next read whose round, or a later one, is confirmed; and its index.
     pub(super) fn take_confirmed(&mut self, confirmed: Round) -> Option<(ReadOrigin, Index)> {
-        let (index, round) = self.0.front()?.bound?;
+        let (index, round) = self.queue.front()?.bound?;
         if round > confirmed {
             return None;
         }
-        self.0.pop_front().map(|read| (read.origin, index))
+        let origin = self.queue.pop_front()?.origin;
+        self.local -= usize::from(matches!(origin, ReadOrigin::Local { .. }));
+        Some((origin, index))
     }
 
     /// Empties the queue, and returns the reads that began on this node.
@@ -73,14 +93,15 @@ impl LeaderReads {
             ReadOrigin::Local { id, .. } => Some(id),
             ReadOrigin::Remote { .. } => None,
         };
-        core::mem::take(&mut self.0).into_iter().filter_map(local).collect()
+        core::mem::take(self).queue.into_iter().filter_map(local).collect()
     }
 
     /// Removes the expired reads, and adds those that began on this node to `failed`.
     pub(super) fn expire(&mut self, now: Instant, failed: &mut Vec<ReadId>) {
-        self.0.retain(|read| match read.origin {
+        self.queue.retain(|read| match read.origin {
             ReadOrigin::Local { id, deadline } if deadline <= now => {
                 failed.push(id);
+                self.local -= 1;
                 false
             }
             ReadOrigin::Remote { deadline, .. } => deadline > now,
@@ -90,7 +111,7 @@ impl LeaderReads {
 
     /// When the first read that began on this node expires.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.0.iter().find_map(|read| match read.origin {
+        self.queue.iter().find_map(|read| match read.origin {
             ReadOrigin::Local { deadline, .. } => Some(deadline),
             ReadOrigin::Remote { .. } => None,
         })
@@ -98,7 +119,7 @@ impl LeaderReads {
 
     /// Frees spare capacity.
     pub(super) fn shrink_to_fit(&mut self) {
-        self.0.shrink_to_fit();
+        self.queue.shrink_to_fit();
     }
 }
 

@@ -12,13 +12,18 @@ impl Leader {
     /// A follower requests the index that its reads must see.
     pub(super) fn handle_read_index(&mut self, node: &mut Node, from: Sender, m: &ReadIndex) {
         self.quiet_from = None; // The follower is awake.
-        if self.reads.len() < node.config.reads_max {
-            // The follower repeats its request long before this deadline. Without a deadline, the requests would fill the queue
-            // of a leader that can't confirm them.
-            let deadline = node.now.plus(node.config.read_timeout);
-            self.reads.push(ReadOrigin::Remote { from, round: m.round, deadline });
-            self.bind_reads(node);
+        if self.reads.len() - self.reads.local() >= node.config.reads_max {
+            if self.peer(from.member).is_none() {
+                return;
+            }
+            // Each member keeps two places. Otherwise the questions of others, or its own repeated ones, could starve it.
+            self.reads.keep_oldest_of(from.member);
         }
+        // The follower repeats its request long before this deadline. Without a deadline, the requests would fill the queue
+        // of a leader that can't confirm them.
+        let deadline = node.now.plus(node.config.read_timeout);
+        self.reads.push(ReadOrigin::Remote { from, round: m.round, deadline });
+        self.bind_reads(node);
     }
 
     /// Adds a read that began on this node.

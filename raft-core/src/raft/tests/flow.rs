@@ -7,8 +7,8 @@ use super::solo::{Solo, acknowledgement, append, heartbeat_answer, id, rejection
 use crate::action::Action;
 use crate::config::Config;
 use crate::error::{Limit, Refused};
-use crate::message::{Append, Message};
-use crate::types::{Index, Span};
+use crate::message::{Append, Message, ReadIndex};
+use crate::types::{Index, Round, Span, Term};
 
 /// The window counts appends: a follower that acknowledges nothing gets so many and no more.
 #[test]
@@ -271,6 +271,27 @@ fn reads_are_bounded() {
         }
         assert_eq!(node.raft.read(node.now), Err(Refused::Busy(Limit::Reads)));
     }
+}
+
+/// However full the queue is, each follower keeps its oldest and its newest question, and the leader's own clients keep their places.
+#[test]
+fn the_reads_of_one_member_starve_no_other() {
+    let mut node = Solo::leader_with_config(3, 2, &[1], Config { reads_max: 1, ..steady() });
+    node.hear(2, acknowledgement(2, 1, 2));
+    let question = |round| Message::ReadIndex(ReadIndex { term: Term(2), round: Round(round) });
+    let rounds = [(2, 70), (3, 80), (2, 71), (3, 81), (2, 72)].map(|(from, round)| {
+        node.hear(from, question(round));
+        node.latest_round()
+    });
+    let _ = node.raft.read(node.now).expect("it has no other read of its own");
+    let answered = |(to, message)| {
+        if let Message::ReadIndexAnswer(answer) = message { Some((to, answer.round.0)) } else { None }
+    };
+    let answers = rounds.map(|round| {
+        node.hear(2, heartbeat_answer(2, round));
+        node.sent().into_iter().find_map(answered)
+    });
+    assert_eq!(answers, [Some((2, 70)), Some((3, 80)), None, Some((3, 81)), Some((2, 72))]);
 }
 
 /// The apply queue is bounded: no more is handed out before `handle_applied`.

@@ -137,7 +137,7 @@ fn check_report(scene: Scene<'_>, node: usize, raft: &Raft, reported: &Memory) -
         * peers
         * (scene.env.deployment.address_bytes + 48);
     let waiting = scene.view(node).map_or(0, |view| view.last.index.0.saturating_sub(view.applied.0));
-    let noted = waiting + raft.term().0 + peers * settings.window_appends_max + settings.reads_max;
+    let noted = waiting + raft.term().0 + peers * (settings.window_appends_max + 2) + 2 * settings.reads_max;
     let message = settings.append_bytes_max.max(settings.chunk_bytes_max) + scene.env.setup.entry_bytes_max();
     let most = COPIES * reported.total() + members + NOTE * noted + 2 * message + (2 << 10);
     let bytes = postcard::to_allocvec(raft).map_or(0, |bytes| bytes.len() as u64);

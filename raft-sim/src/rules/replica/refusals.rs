@@ -82,8 +82,7 @@ impl Refusals {
                 bytes > bytes_max && *bytes_max == settings.command_bytes_max
             }
             Refused::Busy(Limit::Tickets) => open > settings.tickets_max,
-            // A leader also counts what the others ask of it.
-            Refused::Busy(Limit::Reads) => leads || open > settings.reads_max,
+            Refused::Busy(Limit::Reads) => open > settings.reads_max,
             Refused::Busy(Limit::Proposals) => {
                 leads || running.work.is_some() || (replica.is_detached() && view.applied < view.commit)
             }
