@@ -71,6 +71,13 @@ impl Raft {
             if let Message::Recall(_) = envelope.message {
                 return Ok(()); // It asks about just that.
             }
+            // What a member has heard of this node is true, even if its own disk is an old one.
+            if let Message::RecallAnswer(m) = &envelope.message
+                && self.node.stopped.is_none()
+            {
+                self.rouse(false);
+                self.stop_if_set_back(envelope.from, m);
+            }
             self.node.tell_heard(Sender { member: envelope.from, boot: envelope.from_boot }, Nonce(0));
         }
         noted

@@ -292,6 +292,11 @@ impl Node {
         }
     }
 
+    /// Whether a nonce may be that of this start. 0 names none.
+    fn is_this_start(&self, nonce: Nonce) -> bool {
+        nonce == self.nonce || nonce == Nonce(0)
+    }
+
     /// Whether this node lacks a promise that a member has heard. Within a term nothing that was promised is taken back, so this is
     /// exact. Promises of a term before this start say nothing: a later leader may have released them.
     fn lacks(&self, witness: Member, heard: &Heard) -> bool {
@@ -357,19 +362,23 @@ impl Raft {
         !self.node.is_recalling() && self.node.set_back.is_none()
     }
 
+    /// Stops this node if the answer is to this start, and shows that its disk was set back.
+    pub(super) fn stop_if_set_back(&mut self, witness: Member, m: &RecallAnswer) {
+        let node = &self.node;
+        let is_boot_used =
+            m.heard.boot > node.boot || (m.heard.boot == node.boot && !node.is_this_start(m.heard.nonce));
+        let lacks = node.lacks(witness, &m.heard) && !node.hard_state.abstaining;
+        if node.is_this_start(m.nonce) && (is_boot_used || lacks || node.set_back.is_some()) {
+            self.stop_set_back(witness, &m.heard);
+        }
+    }
+
     fn handle_recall_answer(&mut self, from: Sender, m: &RecallAnswer) {
-        let node = &mut self.node;
-        let is_to_this_start = m.nonce == node.nonce || m.nonce == Nonce(0);
-        if !is_to_this_start {
+        self.stop_if_set_back(from.member, m);
+        if self.node.set_back.is_some() || !self.node.is_this_start(m.nonce) {
             return;
         }
-        let is_same_start = m.heard.nonce == node.nonce || m.heard.nonce == Nonce(0);
-        let is_boot_used = m.heard.boot > node.boot || (m.heard.boot == node.boot && !is_same_start);
-        let lacks = node.lacks(from.member, &m.heard);
-        if is_boot_used || (lacks && !node.hard_state.abstaining) || node.set_back.is_some() {
-            return self.stop_set_back(from.member, &m.heard);
-        }
-        if lacks {
+        if self.node.lacks(from.member, &m.heard) {
             self.use_up_vote(&m.heard);
         }
         // A server that joins gets the log from its beginning, and would learn late that it does not understand it.

@@ -7,6 +7,7 @@ use super::solo::append;
 use crate::WaitsFor;
 use crate::action::{Action, ChangeOutcome};
 use crate::config::Config;
+use crate::error::Violation;
 use crate::membership::Target;
 use crate::message::{Envelope, Message};
 use crate::raft::StopCause;
@@ -77,6 +78,37 @@ fn answers_to_another_start_do_not_end_the_waiting() {
         cluster.raft(2).handle_message(now, envelope).expect("the message is lawful");
         assert_eq!(cluster.raft(2).status().waits_for == WaitsFor::Recall, waits);
     }
+}
+
+/// Two disks were set back. The server knows that of the witness, and refuses whatever else it says.
+#[test]
+fn a_witness_counts_although_its_own_disk_is_old() {
+    let mut cluster = cluster(2);
+    cluster.restart(1);
+    cluster.run(Span::from_millis(2_000));
+    propose(&mut cluster, 1);
+    cluster.restart(2);
+    cluster.drain(2);
+    let (now, question) = (cluster.now, cluster.network.pop_back().expect("it asks"));
+    cluster.raft(1).handle_message(now, question).expect("the message is lawful");
+    cluster.drain(1);
+    let is_answer = |envelope: &&Envelope| envelope.message.name() == "RecallAnswer";
+    let mut answer = cluster.network.iter().find(is_answer).expect("it is answered").clone();
+    answer.from_boot = Boot(answer.from_boot.0 - 1);
+    let refused = cluster.raft(2).handle_message(now, answer.clone());
+    assert!(matches!(refused, Err(Violation::BootWentBack { .. })), "{refused:?}");
+    assert_eq!(
+        cluster.raft(2).status().waits_for,
+        WaitsFor::Recall,
+        "that it has heard no more proves nothing"
+    );
+
+    if let Message::RecallAnswer(m) = &mut answer.message {
+        m.heard.nonce.0 = m.nonce.0 ^ 2;
+    }
+    assert!(cluster.raft(2).handle_message(now, answer).is_err());
+    cluster.drain(2);
+    assert!(is_set_back(&mut cluster, 2, 1), "it has heard a clone");
 }
 
 /// The witness was down in between, and has read from its disk what it knows.
