@@ -239,8 +239,9 @@ impl<S: StateMachine> Replica<S> {
         answers: Vec<(Ticket, S::Answer)>,
     ) -> Result<(), StopReason> {
         self.note_pace(entries.len() as u64);
+        let has_entries = !entries.is_empty();
         if let Some(backlog) = &mut self.backlog {
-            backlog.is_turn_of_queries = !entries.is_empty() && answers.len() < backlog.asked;
+            backlog.is_turn_of_queries = has_entries && answers.len() < backlog.asked;
         }
         for mut applied in entries {
             let next = self.backlog.as_mut().and_then(Backlog::pop);
@@ -251,7 +252,10 @@ impl<S: StateMachine> Replica<S> {
             }
             self.note_applied(applied)?;
         }
-        self.raft.handle_applied(self.applied);
+        // A snapshot that replaces a damaged state may end at this very index. The core must not take it for restored.
+        if has_entries {
+            self.raft.handle_applied(self.applied);
+        }
         for (ticket, answer) in answers {
             // Its time may be over.
             if let Some(basis) = self.tickets.basis_of(ticket).filter(|_| !self.is_damaged) {

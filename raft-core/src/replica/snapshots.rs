@@ -164,6 +164,7 @@ impl<S: StateMachine> Replica<S> {
         if self.is_damaged {
             self.snapshotting = None;
         } else {
+            self.snapshot_wanted = false; // Nothing was applied since the freeze was ordered.
             let action = self.snapshot_action(due, content);
             self.out.push_back(action);
         }

@@ -277,6 +277,43 @@ fn what_a_damaged_state_returns_reaches_no_client() {
 }
 
 #[test]
+fn queries_that_end_late_do_not_pass_for_the_restore_of_a_damaged_state() {
+    let (mut world, leader, follower) = led(World::new(3));
+    add(&mut world, leader, 1);
+    world.pass(SHORT);
+    world.slow_machines = vec![follower];
+    world.query(follower);
+    world.settle();
+    assert_eq!(world.work(follower).unwrap(), "0 entries, 1 queries");
+    let (now, applied) = (world.now, world.at(follower).applied());
+    world.at(follower).request_snapshot(now).unwrap();
+    world.pass(SHORT);
+    assert_eq!(world.at(follower).status().snapshot.index, applied);
+    add(&mut world, leader, 1);
+    world.pass(SHORT);
+    world.finish_work(follower);
+    assert!(world.work(follower).unwrap().starts_with("restore"));
+    catch_up(&mut world);
+    assert_eq!(world.state(follower).sum, 2);
+}
+
+#[test]
+fn a_snapshot_that_is_requested_during_a_freeze_is_that_one() {
+    let (mut world, leader, _) = led(World::new(3));
+    add(&mut world, leader, 1);
+    world.slow_machines = vec![leader];
+    world.at(leader).take_snapshot();
+    world.settle();
+    world.at(leader).take_snapshot();
+    world.finish_work(leader);
+    let snapshot = world.at(leader).status().snapshot;
+    assert_eq!(snapshot.index, world.at(leader).applied());
+    add(&mut world, leader, 1);
+    catch_up(&mut world);
+    assert_eq!(world.at(leader).status().snapshot, snapshot);
+}
+
+#[test]
 fn a_state_that_is_found_damaged_during_its_freeze_is_not_written() {
     let (mut world, leader, follower) = led(World::new(3));
     add(&mut world, leader, 1);
