@@ -56,9 +56,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         Ok(())
     }
 
-    /// A fault has struck disks or members. Notes if no leader can be elected any more, even with all nodes.
+    /// A fault has struck disks or members. Notes if no leader can be elected any more, even with all nodes in reach.
     pub(in crate::replicas) fn note_quorum(&mut self) {
-        if !self.scene().can_elect_with(|node| self.scene().vote_of_disk(node)) {
+        if !self.scene().can_elect_among(self.scene().reachable()) {
             self.excuse_progress();
         }
     }

@@ -26,7 +26,10 @@ impl LongSnapshots {
         match fact {
             Fact::Started { node, .. } | Fact::SnapshotAsked { node } => self.too_long[node] = None,
             Fact::LimitRaised => *self = LongSnapshots::default(),
-            Fact::SnapshotBegun { node, last, .. } if self.too_long[node] == Some(last.index) => {
+            // A checkpoint has no content.
+            Fact::SnapshotBegun { node, last, length: 1.., .. }
+                if self.too_long[node] == Some(last.index) =>
+            {
                 let what = format!("n{} writes its snapshot of {last} again, which was too long", node + 1);
                 return Err(wasted(what));
             }

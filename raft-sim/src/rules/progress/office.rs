@@ -305,7 +305,8 @@ impl Offices {
         let timeout = scene.cluster.nodes[node].election_timeout;
         let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
         let Some(office) = self.nodes[node].as_mut() else { return Ok(()) };
-        if office.is_excused || office.hides_time {
+        // A quiet leader is ticked if a query waits for its state machine. Its time stands still.
+        if office.is_excused || office.hides_time || running.is_quiet {
             return Ok(());
         }
         office.removed = is_removed.then(|| office.removed.unwrap_or(now));

@@ -1,7 +1,8 @@
 //! A node that starts in the healed core and lacks committed entries waits for no retransmission, if the links lose nothing.
 //!
 //! During its rollback check, it drops what its leader sends. Then it answers a heartbeat. Within a [cycle](Scene::cycle) from there,
-//! and the time of a slow sync and a slow read, entries, a piece of a snapshot or the next probe must arrive.
+//! and the time of a slow sync and a slow read, entries, a piece of a snapshot or the next probe must arrive. A leader whose state
+//! is on disk may have to write a copy of it first.
 
 use raft_core::message::{Envelope, Message};
 use raft_core::{Index, Term};
@@ -68,9 +69,23 @@ impl Rejoinings {
             Fact::Took { from, node, envelope, .. } => {
                 self.check_rejoining(scene, notes, (from, node), envelope)?
             }
+            Fact::SnapshotReplaced { node, .. } => self.note_copied(scene, node),
             _ => {}
         }
         Ok(())
+    }
+
+    /// A node has a new snapshot. If it is a leader's copy of its state on disk, the waits begin now.
+    fn note_copied(&mut self, scene: Scene<'_>, node: usize) {
+        let Some(running) = scene.cluster.nodes[node].running() else { return };
+        if !running.leads || !running.replica.is_on_disk() || running.replica.raft().has_checkpoint() {
+            return;
+        }
+        for rejoining in self.nodes.iter_mut() {
+            if let Some(Rejoining::Follows { since, .. }) = rejoining {
+                *since = scene.env.now;
+            }
+        }
     }
 
     /// Whether the rule reads the view of a node that has handled this message.
@@ -109,7 +124,9 @@ impl Rejoinings {
             _ if !is_named => None,
             (Rejoining::Follows { term: before, .. }, _) if before != term => None,
             (Rejoining::Follows { since: before, end: had, .. }, kind) => {
-                check_unfed(scene, to, since - before)?;
+                if !is_copying(scene, from) {
+                    check_unfed(scene, to, since - before)?;
+                }
                 let is_fed = kind == Kind::Piece || end != had;
                 notes.tally_many(Tally::Rejoined, is_fed.into());
                 // A probe that brings nothing is a step too.
@@ -132,6 +149,12 @@ fn rejoining(scene: Scene<'_>) -> Option<Rejoining> {
     let network = &scene.env.setup.network;
     let is_clean = network.noise == Noise::default() && network.bytes_per_second == 0;
     (scene.env.is_healed() && is_clean).then_some(Rejoining::Started)
+}
+
+/// Whether a node writes a copy of its state on disk.
+fn is_copying(scene: Scene<'_>, node: usize) -> bool {
+    let on_disk = scene.cluster.nodes[node].running().filter(|running| running.replica.is_on_disk());
+    on_disk.and_then(|running| running.writing.as_ref()).is_some_and(|it| it.written.meta().length > 0)
 }
 
 fn check_unfed(scene: Scene<'_>, node: usize, waited: u64) -> Result<(), Breach> {

@@ -277,7 +277,12 @@ impl Waste {
             ((applied.0 - before.index.0) * entry, scene.env.setup.settings.pinned_bytes_max);
         // A node that its leader has removed need not get all of it.
         let is_member = |to: &usize| raft.configuration().names(scene.cluster.members[*to]);
-        match self.needs(node, term, before, time(scene)).filter(is_member) {
+        // The one message that ends a requested transfer may be lost.
+        let lacks_it = |to: &usize| {
+            let follower = scene.cluster.nodes[*to].running();
+            follower.is_none_or(|follower| follower.replica.raft().snapshot_last() < before)
+        };
+        match self.needs(node, term, before, time(scene)).filter(is_member).filter(lacks_it) {
             Some(to) if bytes <= pinned => Err(wasted(format!(
                 "n{} replaces its snapshot of {before}, which n{} is getting: {bytes} bytes at most were applied since \
                  then, and {pinned} must be",
