@@ -22,6 +22,8 @@ use crate::trace::seconds;
 
 /// The most events at one moment. A burst of clients makes some hundreds, and more than this is a loop.
 const STEPS_AT_ONCE_MAX: u64 = 100_000;
+/// The most steps of a life. Each stage after the healing has a bound, but stages may repeat. Long lives take a tenth of this.
+const STEPS_MAX: u64 = 50_000_000;
 /// Steps between two looks at the healed nodes; in the chaos there are four times as many. A look costs more than an event.
 const LOOK_EVERY: u64 = 16;
 
@@ -169,6 +171,10 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
                 && self.hosts.has_settled(&mut self.env, &mut self.clients)?
             {
                 return self.clients.check_history(&mut self.env).map(|()| false);
+            }
+            if self.steps > STEPS_MAX {
+                let what = format!("the run has not ended after {STEPS_MAX} steps");
+                return Err(Breach::new(FailureKind::Liveness, "liveness", what));
             }
             if !self.step()? {
                 let what = "nothing is left to happen, and the core has not converged".to_owned();

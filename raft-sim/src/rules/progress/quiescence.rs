@@ -11,6 +11,9 @@ use crate::schedule::nodes_of;
 /// after eight of them.
 const QUIET_TIMEOUTS: u64 = 20;
 
+/// Wakings begin that time anew, until it has passed so often.
+const WAKINGS_MAX: u64 = 4;
+
 /// The rules about quiet nodes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Quiescence {
@@ -47,8 +50,13 @@ impl Quiescence {
         let must_sleep = may_sleep && !has_priorities && scene.is_whole(core);
         let awake = nodes_of(scene.cluster.members_of(core)).find(is_awake).filter(|_| must_sleep);
         let within = QUIET_TIMEOUTS * scene.longest_timeout();
+        let is_restless = scene.env.now > since + WAKINGS_MAX * within;
+        let has_outsider = nodes_of(scene.env.all() & !scene.cluster.members_of(core))
+            .any(|node| scene.cluster.nodes[node].running().is_some());
         match awake {
-            Some(node) if scene.env.now > since.max(self.woken) + within => {
+            // A removed node that hears nobody asks for votes for ever, and those that it asks must wake: their members may be old.
+            Some(_) if is_restless && has_outsider => Ok(false),
+            Some(node) if is_restless || scene.env.now > since.max(self.woken) + within => {
                 let what =
                     format!("n{} is awake, and there is nothing to do: {}", node + 1, scene.state_of(core));
                 Err(Breach::new(FailureKind::Liveness, "quiet", what).at(node))
