@@ -174,8 +174,9 @@ impl Waste {
     /// A leader received a message from a follower.
     fn took(&mut self, from: usize, to: usize, envelope: &Envelope, time: Time) {
         let Some(link) = self.links.get_mut(&(to, from)) else { return };
-        // Old answers come again. A leader takes only those of its own term.
-        if is_sign_of_life(&envelope.message) && envelope.message.term() == link.term {
+        // Old answers come again. Those of another term, or of a process that has ended, are no sign of life.
+        let is_current = envelope.message.term() == link.term && envelope.from_boot >= link.boot;
+        if is_sign_of_life(&envelope.message) && is_current {
             link.is_needed &= !time.is_silence(link.heard);
             link.heard = time.now;
         }
@@ -538,6 +539,10 @@ mod tests {
         assert_eq!(needs(&waste, AT), Some(1));
         assert_eq!(waste.needs(0, Term(3), last(9), AT), None, "another snapshot");
         assert_eq!(needs(&waste, Time { now: AT.now + 50, ..AT }), None, "it is silent");
+
+        let (mut echoed, later) = (waste.clone(), Time { now: AT.now + 49, ..AT });
+        echoed.took(1, 0, &Envelope { from_boot: Boot(0), ..alive.clone() }, later);
+        assert_eq!(needs(&echoed, Time { now: AT.now + 50, ..AT }), None, "an earlier process has answered");
 
         let mut late = waste.clone();
         late.took(1, 0, &holds(5), AT);
