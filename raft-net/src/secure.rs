@@ -278,7 +278,7 @@ impl Secure {
         self.transmits.pop_front()
     }
 
-    /// The latest peer whose boot went back since the last call. Its datagrams are dropped until its boot is as high as before.
+    /// The latest peer whose boot went back since the last call. Its calls are refused until its boot is as high as before.
     #[must_use]
     pub fn poll_went_back(&mut self) -> Option<WentBack> {
         self.went_back.take()

@@ -16,8 +16,8 @@
 //!
 //! # What only Noise gives
 //!
-//! - It refuses a peer whose boot went back before the core sees a message of it, and reports that in
-//!   [`safety_broken`](crate::NodeStatus::safety_broken). On another transport an old copy of a data directory gets a
+//! - It refuses the calls of a peer whose boot went back, and reports that in [`safety_broken`](crate::NodeStatus::safety_broken).
+//!   Such a peer gets a session only by answering a call, so that the core can stop it. On another transport an old copy of a data directory gets a
 //!   connection, and may take it from the real member. Then only the checks of the core find the copy.
 //! - It uses the key in the data directory and the cluster's [`secrets`](crate::NodeConfig::secrets), and does not answer
 //!   strangers. A node on another transport still has both, but they protect nothing.

@@ -6,7 +6,7 @@
 //! incarnation, its number and its cluster, and is never looked up. The certificate must allow both server and client
 //! authentication. A node talks to the holder of such a certificate only while that member is one of its peers.
 //!
-//! So a certificate is issued after the data directory is made, and is worth nothing after its member is removed or replaced. A
+//! So a certificate is issued after the data directory is made, and is worth nothing once its member is no peer any more. A
 //! wildcard in place of the first label gives one certificate for all incarnations of a node. Its holder can then pose as each
 //! later member with that number.
 //!

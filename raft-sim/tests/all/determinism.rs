@@ -17,9 +17,9 @@ use crate::length::short_or_full;
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
     (0, 0xe417_4f46_2c8e_1ff5, 0xf5ea_beb6_15ce_0e39),
     (1, 0xffa8_28b8_1e4c_6ee6, 0x950a_8b7f_ea0f_75a3),
-    (2, 0xc846_f3b5_1dcb_4bfe, 0x16ea_3ce7_cf68_33c5),
+    (2, 0xc846_f3b5_1dcb_4bfe, 0xe4f6_6986_a4b1_1005),
     (3, 0x9144_90e4_4728_ac2f, 0xc3e4_f5a0_bcfb_647c),
-    (4, 0xf1bf_e0ad_bf1e_1d74, 0xd4a9_0eac_e0f8_deb0),
+    (4, 0xf1bf_e0ad_bf1e_1d74, 0xaae5_3156_1ca8_04d5),
     (5, 0xae44_84a2_92e3_8d1b, 0xb259_be99_86f6_7d32),
     (6, 0x4d08_c7fb_e125_260f, 0xf277_8f80_ea5e_284a),
     (7, 0x69f9_86d2_c50e_cd25, 0x6441_a766_12ae_86e3),

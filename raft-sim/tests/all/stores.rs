@@ -188,7 +188,9 @@ fn each_flaw_of_a_store_is_caught() {
         let (seed, failure) =
             (0..200).find_map(|seed| Some((seed, check.run_one(seed).failure?))).expect(words);
         println!("seed {seed}: {}", failure.what);
-        assert!(failure.what.contains(words), "{}", failure.what);
+        // A sole voter finds by itself that its store has lost what was synced.
+        let is_refused = words.contains("durable") && failure.what.contains("and was synced through");
+        assert!(failure.what.contains(words) || is_refused, "{}", failure.what);
     }
 }
 

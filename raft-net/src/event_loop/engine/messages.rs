@@ -33,7 +33,7 @@ impl<S: StateMachine> Engine<S> {
         if let Some(error) = inbox.error.take() {
             self.note_receive_failed(&error);
         }
-        // The peer's data directory is an old copy. It gets no session, so the core never sees its messages.
+        // The peer's data directory is an old copy. Its calls are refused, so the core may never see a message of it.
         if let Some(WentBack { member, known, seen }) = inbox.went_back.take() {
             self.is_published = false;
             self.note_violation(self.clock.now(), member, &Violation::BootWentBack { member, known, seen });
