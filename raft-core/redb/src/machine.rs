@@ -27,6 +27,8 @@ pub trait RedbMachine {
     /// All tables of the state, in any order. The adapter creates and copies them. The use of another table is an error.
     const TABLES: &'static [&'static dyn StateTable];
     /// Whether the machine needs the [replicated time](raft_core::replica::StateMachine::time). The adapter stores it.
+    ///
+    /// To turn it on later, stop all members, and start none of the old program again. In a rolling upgrade their times would differ.
     const KEEPS_TIME: bool = false;
     /// See [`StateMachine::COMMANDS`](raft_core::replica::StateMachine::COMMANDS).
     const COMMANDS: Format<Self::Command> = Format::FIRST;

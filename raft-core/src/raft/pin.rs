@@ -29,6 +29,12 @@ impl Raft {
             && leader.receivers().any(|peer| peer.pins(&self.node, self.snapshot_last()))
     }
 
+    /// Whether a new snapshot has to wait for a pin. The copy of a state on disk does not wait at a checkpoint: nobody is receiving
+    /// that, and one follower would have to wait until another has caught up.
+    pub(crate) fn must_snapshot_wait(&self, has_content: bool) -> bool {
+        self.is_snapshot_pinned() && !(has_content && self.has_checkpoint())
+    }
+
     /// A newer snapshot replaces the current one. Returns the index after which followers need the log.
     pub(super) fn note_replacement(&mut self) -> Option<Index> {
         let current = self.snapshot_last();

@@ -27,8 +27,10 @@ impl Raft {
             return Err(Refused::Stopped);
         }
         self.check_offer(&snapshot).map_err(Refused::Snapshot)?;
+        // Only a copy gets past a pin, and it cuts nothing.
+        let kept = self.is_snapshot_pinned().then_some(self.node.log.base().index);
         self.node.applying.bytes_since_snapshot = self.unsnapshotted_bytes_after(snapshot.last.index);
-        let needed = self.note_replacement();
+        let needed = kept.or_else(|| self.note_replacement());
         if let Role::Leader(leader) = &mut self.role
             && self.node.is_checkpoint(&snapshot)
         {
@@ -55,7 +57,7 @@ impl Raft {
                 self.configuration_at(last.index) == Some(&snapshot.configuration),
                 "its configuration is not the log's",
             ),
-            (!self.is_snapshot_pinned(), "a follower is receiving the current one"),
+            (!self.must_snapshot_wait(snapshot.length > 0), "a follower is receiving the current one"),
         ];
         rules.into_iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, why)| Err(why))
     }
@@ -84,10 +86,6 @@ impl Raft {
 
     pub(crate) fn last_index(&self) -> Index {
         self.node.log.last().index
-    }
-
-    pub(crate) fn is_sole_voter(&self) -> bool {
-        self.node.is_sole_voter()
     }
 
     /// How many terms the log has. Each takes a little memory until a snapshot replaces its entries.

@@ -53,7 +53,8 @@ impl Raft {
         if self.node.stopped.is_some() {
             return Err(Refused::Stopped);
         }
-        if self.node.is_sole_voter() {
+        // A founder that has lost its log may know no other voter, although there are some.
+        if self.node.is_sole_voter() && !self.node.hard_state.abstaining {
             return Err(Refused::SoleVoter);
         }
         if self.is_leader() {

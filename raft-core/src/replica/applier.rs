@@ -28,7 +28,7 @@ pub struct Applier<S> {
     /// The last entry of the state.
     pub(super) last: LogId,
     owner: Owner,
-    /// The store has entries of a batch that is not committed. After an error it stays so.
+    /// The store has entries of a batch that is not committed, or has failed. Between two works it can only be the latter.
     is_in_batch: bool,
 }
 
@@ -106,7 +106,7 @@ impl<S: StateMachine> Applier<S> {
     pub fn query(&mut self, query: S::Query) -> Result<S::Answer, StoreError> {
         self.check_whole()?;
         match self.state.store() {
-            Some(store) => store.query(query),
+            Some(store) => store.query(query).inspect_err(|_| self.note_failure()),
             None => Ok(self.state.query(query)),
         }
     }
@@ -123,7 +123,12 @@ impl<S: StateMachine> Applier<S> {
         Ok(())
     }
 
-    fn check_whole(&self) -> Result<(), StoreError> {
+    /// The store is never called again.
+    pub(super) fn note_failure(&mut self) {
+        self.is_in_batch = self.state.store().is_some();
+    }
+
+    pub(super) fn check_whole(&self) -> Result<(), StoreError> {
         if self.is_in_batch { Err(StoreError::new("it has failed before")) } else { Ok(()) }
     }
 

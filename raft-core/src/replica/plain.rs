@@ -54,6 +54,8 @@ pub trait PlainMachine: Clone + Serialize + DeserializeOwned + Send {
     const RESPONSES: Format<Self::Response> = Format::FIRST;
     /// How snapshots store the state.
     const STATE: Format<Self> = Format::FIRST;
+    /// See [`StateMachine::IS_QUICK`]. Cloning and encoding the state must be quick too.
+    const IS_QUICK: bool = false;
     /// Applies a committed command.
     fn apply(&mut self, command: Self::Command) -> Self::Response;
     /// Answers a query.
@@ -92,6 +94,7 @@ impl<T: PlainMachine> StateMachine for Plain<T> {
     type Image = T;
     const COMMANDS: Format<T::Command> = T::COMMANDS;
     const RESPONSES: Format<T::Response> = T::RESPONSES;
+    const IS_QUICK: bool = T::IS_QUICK;
 
     fn apply(&mut self, _index: Index, command: T::Command) -> T::Response {
         self.0.apply(command)

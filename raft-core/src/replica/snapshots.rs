@@ -53,10 +53,14 @@ impl<S: StateMachine> Replica<S> {
     pub fn take_snapshot(&mut self) {
         self.snapshot_wanted = true;
         self.put_off = None;
+        // The state may have shrunk since its copy was too long.
+        self.refused.iter_mut().for_each(|refused| refused.again_at = 0);
     }
 
     /// The state of this node's state machine is damaged, and its disk is whole: requests a snapshot of the leader, which replaces the
     /// state. See [`Raft::request_snapshot`](crate::Raft::request_snapshot).
+    ///
+    /// A restart forgets the request, and trusts a store again: remove a damaged one before.
     ///
     /// Until then, the node applies nothing and answers no query. Each request still ends: at the latest when its time is over.
     ///
@@ -110,7 +114,7 @@ impl<S: StateMachine> Replica<S> {
         if self.snapshotting.is_some()
             || self.is_damaged
             || self.restoring.is_some()
-            || self.raft.is_snapshot_pinned()
+            || self.raft.must_snapshot_wait(form == Form::Copy)
         {
             return None;
         }

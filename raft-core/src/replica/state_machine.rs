@@ -26,6 +26,10 @@ pub trait StateMachine {
     const COMMANDS: Format<Self::Command> = Format::FIRST;
     /// How sessions store responses, to answer retries.
     const RESPONSES: Format<Self::Response> = Format::FIRST;
+    /// A promise: every call but `write` and `restore` returns within about a millisecond, whatever the input and the size of the
+    /// state. A host may then make these calls in its event loop, which spares it two changes of thread for each round of commands.
+    /// If such a call is slow after all, heartbeats wait for it, and that can cost a leader.
+    const IS_QUICK: bool = false;
     /// Applies a committed command. `index` grows from call to call.
     fn apply(&mut self, index: Index, command: Self::Command) -> Self::Response;
     /// Answers a query.

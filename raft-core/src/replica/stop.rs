@@ -129,7 +129,8 @@ impl fmt::Display for StopReason {
             StopReason::Differs { ours, theirs } => write!(
                 f,
                 "the state differs from that of most members (entry/state/sessions: {ours} here, {theirs} there); restart the node, \
-                 and if it stops again, remove its snapshot files, so that its peers repair it"
+                 and if it stops again, remove its snapshot files, so that its peers repair it; if the state is in a store of its own, \
+                 remove that store before the restart"
             ),
         }
     }

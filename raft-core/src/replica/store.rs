@@ -29,8 +29,9 @@ use crate::types::Index;
 
 /// A state machine that keeps its state in a store of its own, such as an embedded database. Run it as [`OnDisk`].
 ///
-/// Commands come in *batches*: some calls of [`apply`](DiskMachine::apply), then one of [`commit`](DiskMachine::commit). All other
-/// methods but `advance` are called between batches. The store must keep two promises:
+/// Commands come in *batches*: some calls of [`apply`](DiskMachine::apply), then one of [`commit`](DiskMachine::commit). Within a batch,
+/// `advance` and `time` are called too, and `time` must return what the last `advance` got, committed or not. All other methods are
+/// called between batches. The store must keep two promises:
 ///
 /// 1. **A batch and its [`Mark`] are atomic.** After a crash the store has the batches up to some commit, and no part of a later one.
 /// 2. **After [`sync`](DiskMachine::sync) has returned `Ok`, no crash loses an earlier batch.**

@@ -143,7 +143,8 @@ impl<S: StateMachine> Applier<S> {
         is_time_up: &mut dyn FnMut() -> bool,
     ) -> Worked<S> {
         let (mut slice, mut done) = (Slice { is_time_up, is_over: false, steps: 0 }, Done::Nothing);
-        let result = match work.task {
+        let whole = self.check_whole().map_err(StopReason::from);
+        let result = whole.and_then(|()| match work.task {
             Task::Apply { entries, queries } => {
                 let (mut applied, mut answers) = (Vec::with_capacity(entries.len()), Vec::new());
                 let result = self
@@ -158,9 +159,9 @@ impl<S: StateMachine> Applier<S> {
             }
             Task::Sync => self.sync().map_err(StopReason::from),
             Task::Nothing => Ok(()),
-        };
+        });
         let seen = work.look.map(|look| self.see(look));
-        let failure = result.err();
+        let failure = result.err().inspect(|_| self.note_failure());
         let glance = if failure.is_none() { self.whole_glance() } else { Glance::default() };
         Worked { done, failure, glance, steps: slice.steps, seen }
     }

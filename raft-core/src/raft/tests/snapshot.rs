@@ -143,6 +143,31 @@ fn a_transfer_pins_its_snapshot_up_to_a_bound() {
     assert_eq!(cluster.raft(3).status().snapshot, cluster.raft(1).status().snapshot);
 }
 
+/// Node 3 has just fallen behind, and pins a checkpoint. Another follower's copy of the state neither waits for it nor costs it an entry.
+#[test]
+fn a_copy_does_not_wait_for_a_pinned_checkpoint_and_cuts_nothing() {
+    let mut cluster = Cluster::with_config(&[(0, Vec::new()), (0, Vec::new()), (0, Vec::new())], config());
+    cluster.elect_node(1);
+    cluster.settle();
+    cluster.raft(1).use_checkpoints();
+    cluster.cut_off(3);
+    let mut offer = |length| {
+        cluster.propose(1, "x");
+        cluster.settle();
+        let (now, last) = (cluster.now, cluster.nodes[&1].applied.last().map(Entry::id).expect("it applies"));
+        let configuration = cluster.raft(1).configuration().clone();
+        let meta = SnapshotMeta { last, configuration, length, digest: 0 };
+        let node = cluster.nodes.get_mut(&1).expect("the leader");
+        node.disk.own_snapshots.push((meta.clone(), Bytes::new()));
+        let is_taken = node.raft.offer_snapshot(now, meta).is_ok();
+        (is_taken, node.raft.status().log_start, node.raft.is_snapshot_pinned())
+    };
+    assert_eq!(offer(0), (true, Index(2), true));
+    assert_eq!(offer(0), (false, Index(2), true), "a checkpoint waits");
+    assert_eq!(offer(100), (true, Index(2), true));
+    assert_eq!(offer(100), (false, Index(2), true), "a second copy waits");
+}
+
 /// All pieces are there, from an earlier leader, while the disk is slow to read the first: what waits for the disk makes
 /// no tick due, or the host would tick without end until it is read.
 #[test]

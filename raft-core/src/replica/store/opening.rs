@@ -107,9 +107,6 @@ impl<S: StateMachine> Replica<S> {
         if is_whole && last.index < covered.index {
             return Ok((last, sessions)); // The process ended before the store had installed the snapshot.
         }
-        if self.raft.is_sole_voter() {
-            return Err(misfit);
-        }
         if !is_whole {
             self.resume_after(covered.index);
         }
