@@ -79,12 +79,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let acquire = |owner| ("printer".into(), Op::Acquire { owner, ttl: Duration::from_millis(1_500) });
     let first = nodes[0].client().propose(acquire(1)).await?.expect("it was free");
     assert_eq!(nodes[1].client().propose(acquire(2)).await?, Err(Some(first)));
-
-    let began = std::time::Instant::now();
     let newcomer = directory::prepare(&folder(4), NodeId(4), address(4), &nodes[0].record().await?, &secret)?;
     nodes.push(start(4).await?);
     nodes[0].add_member(&newcomer).await?;
-    println!("member 4 votes after {:?}", began.elapsed());
 
     // The leader goes, the lease runs out while no client writes, and the newcomer serves the next owner.
     let leader = nodes[0].status().raft.leader.ok_or("there is no leader")?;
@@ -95,8 +92,5 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let second = nodes[2].client().propose(acquire(2)).await?.expect("it had run out");
     assert!(second.token > first.token);
     println!("{first:?}, then {second:?}");
-    for node in &nodes {
-        node.shutdown().await;
-    }
-    Ok(())
+    Ok(()) // All that was answered is durable, with or without a shutdown.
 }

@@ -2,7 +2,7 @@
 //! cause.
 //!
 //! ```text
-//! wait for one event -> handle the others that are there -> drain the replica -> flush the transport -> (again)
+//! wait for one event -> handle the others that are there -> drain the replica -> begin a work -> flush the transport -> (again)
 //! ```
 //!
 //! All events of one round share one batch and few messages, since the core builds them when it is polled.
@@ -95,6 +95,10 @@ where
     if let Some(member) = peers.unreachable() {
         return Err(StartError::NoAddress(member));
     }
+    // A founder that has lost its log may have lost the keys of all members that came later.
+    if let Some(misfit) = replica.misfit().filter(|_| table.is_empty()) {
+        return Err(StartError::of_misfit(config.directory, misfit.clone()));
+    }
     let opening = Opening {
         member: identity.member,
         boot,
@@ -141,7 +145,16 @@ where
     let span = tracing::info_span!("raft", node = identity.member.id.0);
     let applying = Applying::start(applier, restoring, span.clone())
         .map_err(|error| StartError::System(format!("no thread for the state machine: {error}")))?;
-    let event_loop = EventLoop { engine, recording, requests, disk, jobs, applying, inbox: Inbox::default() };
+    let event_loop = EventLoop {
+        engine,
+        recording,
+        requests,
+        disk,
+        jobs,
+        applying,
+        held: Vec::new(),
+        inbox: Inbox::default(),
+    };
     tokio::spawn(tracing::Instrument::instrument(event_loop.run(), span));
     Ok(status)
 }
@@ -217,6 +230,8 @@ struct EventLoop<S: StateMachine> {
     disk: Disk,
     jobs: Jobs<S>,
     applying: Applying<S>,
+    /// Stale queries that wait until a copy has replaced a state that does not fit its log.
+    held: Vec<Stale<S>>,
     /// Stored only to reuse its capacity.
     inbox: Inbox,
 }
@@ -227,7 +242,8 @@ where
 {
     async fn run(mut self) {
         let reason = self.serve().await;
-        let EventLoop { mut engine, recording, mut requests, disk, jobs, applying, .. } = self;
+        let EventLoop { mut engine, recording, mut requests, disk, jobs, applying, held, .. } = self;
+        drop(held);
         tracing::info!(%reason, "the node stops");
         // These requests arrived too late. They had no effect, and their callers get an error that says so.
         requests.close();
@@ -269,10 +285,13 @@ where
             if shutting_down && self.engine.is_settled() {
                 return StopReason::Shutdown;
             }
-            self.engine.flush();
-            if let Some(work) = self.engine.poll_work() {
-                self.applying.run(work);
+            // The state machine comes before the system calls of the transport, since a client waits for it.
+            if let Some(report) = self.engine.poll_work().and_then(|turn| self.applying.run(turn)) {
+                self.engine.handle_report(report);
+                continue;
             }
+            self.engine.flush();
+            self.applying.end_round();
             let wake = self.engine.next_wake();
             if timer.deadline() != wake {
                 timer.as_mut().reset(wake);
@@ -321,7 +340,10 @@ where
             self.engine.handle_disk(answer);
         }
         while let Some(report) = self.applying.try_next() {
-            self.engine.handle_report(Some(report));
+            self.engine.handle_report(report);
+        }
+        if !self.engine.is_damaged() {
+            std::mem::take(&mut self.held).into_iter().for_each(|stale| self.ask(stale));
         }
         while let Some(done) = self.jobs.try_next() {
             self.engine.handle_job(done);
@@ -339,12 +361,20 @@ where
         shutting_down
     }
 
+    fn ask(&mut self, stale: Stale<S>) {
+        if self.engine.is_damaged() {
+            self.held.push(stale);
+        } else if let Some(report) = self.applying.ask(stale) {
+            self.engine.handle_report(report);
+        }
+    }
+
     /// Returns whether to shut down: the request is a shutdown, or all handles are dropped.
     fn handle_request(&mut self, request: Option<Request<S>>) -> bool {
         match request {
             Some(Request::Shutdown) | None => true,
             Some(Request::Stale(stale)) => {
-                self.applying.ask(stale);
+                self.ask(stale);
                 false
             }
             Some(request) => {

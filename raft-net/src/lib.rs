@@ -12,7 +12,8 @@
 //! ```
 //!
 //! - [`directory`] creates and opens data directories; [`config`] has all settings of a node.
-//! - [`node`] is the handle. The event loop behind it is one task that owns all state but the state machine, which has a thread.
+//! - [`node`] is the handle. The event loop behind it is one task that owns all state but the state machine, which has a thread
+//!   unless it says [`IS_QUICK`](StateMachine::IS_QUICK).
 //! - One thread performs the journal's batches. After its first error, nothing is ever written, synced or sent.
 //! - A [`transport`] carries the messages. The default one has Noise sessions without I/O in [`secure`], and its socket in [`udp`].
 //!

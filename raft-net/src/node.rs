@@ -30,7 +30,8 @@ pub enum Consistency {
     /// The answer contains every command that any node had acknowledged when the query was made.
     #[default]
     Linearizable,
-    /// The answer comes from the state of this node, without a message. It may be old.
+    /// The answer comes from the state of this node, without a message. It may be old. While a store
+    /// [does not fit its log](crate::store::Misfit), the query waits for its repair.
     Stale,
 }
 
@@ -104,7 +105,8 @@ where
     S::Answer: Send,
 {
     /// Recovers the data directory and starts the node. `state` is the empty state: the log is applied to it. Or it is
-    /// [`OnDisk`](crate::store::OnDisk), and goes on from its store. It gets a thread of its own.
+    /// [`OnDisk`](crate::store::OnDisk), and goes on from its store. It gets a thread of its own, unless it says
+    /// [`IS_QUICK`](StateMachine::IS_QUICK).
     ///
     /// # Errors
     /// [`StartError`]; its text contains the cure.
@@ -370,6 +372,9 @@ where
 
     /// Shuts the node down: it sends no more messages, finishes the writes under way, marks its last batch as durable and unlocks
     /// the data directory. Returns after that, or at once if the node had stopped before.
+    ///
+    /// It waits for a call of the state machine only for [`stop_after`](crate::config::DiskConfig::stop_after). Then it logs a warning and
+    /// returns, and a store stays open until that call has ended.
     pub async fn shutdown(&self) {
         // A send fails only if the node has stopped already.
         let _ = self.requests.send(Request::Shutdown).await;

@@ -248,6 +248,8 @@ impl StateMachine for Store {
     type Query = Query;
     type Answer = Answer;
     type Image = Keys;
+    // Keys, values and pages are limited, an image shares the keys, and the digest is kept up to date.
+    const IS_QUICK: bool = true;
 
     fn apply(&mut self, index: Index, command: Command) -> Response {
         match command {

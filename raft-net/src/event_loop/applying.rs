@@ -1,11 +1,15 @@
-//! The thread of the state machine. Nothing else calls it, so a slow one slows its clients and nothing else.
+//! The thread of the state machine, so that a slow one slows its clients and nothing else. The event loop itself calls only one that
+//! says [`IS_QUICK`](StateMachine::IS_QUICK).
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, Weak, mpsc};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use raft_core::Index;
+use raft_core::journal::{ReadBytes, ReadFailed};
 use raft_core::replica::store::StoreError;
 use raft_core::replica::{Applier, StateMachine, Work, Worked};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -15,7 +19,8 @@ use tokio::time::Sleep;
 use crate::disk::DataReader;
 use crate::status::NodeStatus;
 
-/// A work ends after so long, and its clients get their answers.
+/// A work ends after so long, and its clients get their answers. Once quick calls have taken so long in one round of the event loop,
+/// further ones go to the thread.
 const SLICE: Duration = Duration::from_millis(10);
 
 /// While nobody waits for the state machine, the result of a work is taken only so long after its start. The entries that come
@@ -41,7 +46,7 @@ pub(crate) enum StaleAsker<A> {
 /// What a round of the event loop has for the thread.
 pub(super) struct Turn<S: StateMachine> {
     pub(super) work: Option<Work<S>>,
-    /// A client waits, or so many entries that a rest would limit the throughput.
+    /// A client waits, or so many entries that a rest would limit the throughput; or no thread has to wake.
     pub(super) is_urgent: bool,
 }
 
@@ -58,12 +63,19 @@ pub(super) enum Report<S: StateMachine> {
     /// An answer from the state at this index, which still needs its status.
     Inspected(S::Answer, Index, oneshot::Sender<(S::Answer, NodeStatus)>),
     Failed(StoreError),
+    Panicked,
 }
 
 /// The event loop's end of the thread.
 pub(super) struct Applying<S: StateMachine> {
+    /// The thread owns it.
+    applier: Weak<Mutex<Applier<S>>>,
     orders: mpsc::Sender<Order<S>>,
     reports: UnboundedReceiver<Report<S>>,
+    /// Tells the thread that nobody waits for its orders any more.
+    is_closing: Arc<AtomicBool>,
+    /// How long the event loop has spent in the state machine in this round.
+    spent: Duration,
     /// No report is taken before `rest` has ended.
     is_resting: bool,
     rest: Pin<Box<Sleep>>,
@@ -80,48 +92,85 @@ where
         span: tracing::Span,
     ) -> io::Result<Applying<S>> {
         let ((orders, inbox), (outbox, reports)) = (mpsc::channel(), unbounded_channel());
-        let runtime = tokio::runtime::Handle::current();
+        let (runtime, owned) = (tokio::runtime::Handle::current(), Arc::new(Mutex::new(applier)));
+        let (applier, is_closing) = (Arc::downgrade(&owned), Arc::new(AtomicBool::new(false)));
+        let is_told = Arc::clone(&is_closing);
         thread::Builder::new().name(String::from("raft-apply")).stack_size(STACK_BYTES).spawn(move || {
             let _context = (runtime.enter(), span.enter());
             // The state is dropped before the channel closes: then its store can be opened again.
-            serve(applier, &reader, &inbox, &outbox);
+            serve(owned, &reader, &inbox, &outbox, &is_told);
         })?;
-        Ok(Applying { orders, reports, is_resting: false, rest: Box::pin(tokio::time::sleep(REST)) })
+        Ok(Applying {
+            applier,
+            is_closing,
+            spent: Duration::ZERO,
+            orders,
+            reports,
+            is_resting: false,
+            rest: Box::pin(tokio::time::sleep(REST)),
+        })
     }
 }
 
 impl<S: StateMachine> Applying<S> {
-    /// This method and the next do nothing if the thread has died: `next` says so.
-    pub(super) fn run(&mut self, Turn { work, is_urgent }: Turn<S>) {
+    /// Returns the report if the work is done already.
+    pub(super) fn run(&mut self, Turn { work, is_urgent }: Turn<S>) -> Option<Report<S>> {
         self.is_resting = !is_urgent && (self.is_resting || work.is_some());
-        let Some(work) = work else { return };
-        let _ = self.orders.send(Order::Work(work));
+        let work = work?;
         if self.is_resting {
             self.rest.as_mut().reset(tokio::time::Instant::now() + REST);
         }
+        let is_quick = S::IS_QUICK && !work.is_restore();
+        self.order(Order::Work(work), is_quick)
     }
 
-    pub(super) fn ask(&mut self, stale: Stale<S>) {
+    /// Returns a report if there is one already.
+    pub(super) fn ask(&mut self, stale: Stale<S>) -> Option<Report<S>> {
         self.is_resting = false;
-        let _ = self.orders.send(Order::Stale(stale));
+        self.order(Order::Stale(stale), S::IS_QUICK)
     }
 
-    /// The next report. None if the state machine has panicked. Cancel safe.
-    pub(super) async fn next(&mut self) -> Option<Report<S>> {
+    /// Performs a quick order here, unless the thread is at work. If the thread has died, `next` says so.
+    fn order(&mut self, order: Order<S>, is_quick: bool) -> Option<Report<S>> {
+        if is_quick
+            && self.spent < SLICE
+            && let Some(applier) = self.applier.upgrade()
+            && let Ok(mut applier) = applier.try_lock()
+        {
+            // A panic takes the guard with it, and so poisons the lock: nothing calls this state again.
+            let call =
+                move || perform(&mut applier, order, &mut |_, _, _| unreachable!("only a restore reads"));
+            let began = Instant::now();
+            let report = catch_unwind(AssertUnwindSafe(call)).unwrap_or(Some(Report::Panicked));
+            self.spent += began.elapsed();
+            return report;
+        }
+        let _ = self.orders.send(order);
+        None
+    }
+
+    /// The event loop has sent its messages, and looks for events.
+    pub(super) fn end_round(&mut self) {
+        self.spent = Duration::ZERO;
+    }
+
+    /// The next report. Cancel safe.
+    pub(super) async fn next(&mut self) -> Report<S> {
         if self.is_resting {
             self.rest.as_mut().await;
             self.is_resting = false;
         }
-        self.reports.recv().await
+        self.reports.recv().await.unwrap_or(Report::Panicked)
     }
 
     pub(super) fn try_next(&mut self) -> Option<Report<S>> {
         if self.is_resting { None } else { self.reports.try_recv().ok() }
     }
 
-    /// Ends the thread and waits for it. After an orderly shutdown, a state on disk is synced.
+    /// Ends the thread and waits for it. It gives up a restore, and drops the queries that wait. After an orderly shutdown, a state on disk is synced.
     pub(super) async fn close(self, is_orderly: bool) {
-        let Applying { orders, mut reports, .. } = self;
+        let Applying { orders, mut reports, is_closing, .. } = self;
+        is_closing.store(true, Ordering::Relaxed);
         if is_orderly {
             let _ = orders.send(Order::Sync);
         }
@@ -135,35 +184,51 @@ impl<S: StateMachine> Applying<S> {
 }
 
 fn serve<S: StateMachine>(
-    mut applier: Applier<S>,
+    applier: Arc<Mutex<Applier<S>>>,
     reader: &DataReader,
     orders: &mpsc::Receiver<Order<S>>,
     reports: &UnboundedSender<Report<S>>,
+    is_closing: &AtomicBool,
 ) {
-    for order in orders {
-        let report = match order {
-            Order::Work(work) => {
-                let began = Instant::now();
-                let mut read = |file: &str, offset, count| reader.bytes(file, offset, count);
-                Report::Worked(applier.run(work, &mut read, &mut || began.elapsed() >= SLICE))
-            }
-            Order::Stale(Stale { query, asker, _permit }) => match (applier.query(query), asker) {
-                (Ok(answer), StaleAsker::Query(reply)) => {
-                    drop(reply.send(answer));
-                    continue;
-                }
-                (Ok(answer), StaleAsker::Inspect(reply)) => {
-                    Report::Inspected(answer, applier.applied(), reply)
-                }
-                (Err(error), _) => Report::Failed(error),
-            },
-            Order::Sync => match applier.sync() {
-                Ok(()) => continue,
-                Err(error) => Report::Failed(error),
-            },
+    let is_open = || !is_closing.load(Ordering::Relaxed);
+    let mut read = |file: &str, offset, count| {
+        if is_open() {
+            reader.bytes(file, offset, count)
+        } else {
+            Err(ReadFailed::Failed("the node stops".into()))
+        }
+    };
+    for order in orders.iter().filter(|order| is_open() || !matches!(order, Order::Stale(_))) {
+        // The lock is free again before the event loop has the report.
+        let Ok(report) = applier.lock().map(|mut applier| perform(&mut applier, order, &mut read)) else {
+            return;
         };
-        if reports.send(report).is_err() {
+        if report.is_some_and(|report| reports.send(report).is_err()) {
             return;
         }
+    }
+}
+
+fn perform<S: StateMachine>(
+    applier: &mut Applier<S>,
+    order: Order<S>,
+    read: &mut ReadBytes<'_>,
+) -> Option<Report<S>> {
+    match order {
+        Order::Work(work) => {
+            let began = Instant::now();
+            Some(Report::Worked(applier.run(work, read, &mut || began.elapsed() >= SLICE)))
+        }
+        Order::Stale(Stale { query, asker, _permit }) => match (applier.query(query), asker) {
+            (Ok(answer), StaleAsker::Query(reply)) => {
+                drop(reply.send(answer));
+                None
+            }
+            (Ok(answer), StaleAsker::Inspect(reply)) => {
+                Some(Report::Inspected(answer, applier.applied(), reply))
+            }
+            (Err(error), _) => Some(Report::Failed(error)),
+        },
+        Order::Sync => applier.sync().err().map(Report::Failed),
     }
 }

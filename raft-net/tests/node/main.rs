@@ -14,6 +14,7 @@ mod membership;
 mod on_disk;
 mod one_member;
 mod peers;
+mod quick;
 mod recording;
 mod references;
 mod released;

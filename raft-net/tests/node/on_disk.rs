@@ -1,11 +1,11 @@
 //! Nodes whose state is in redb: restarts, copies for followers, and stores that do not fit their logs.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use raft_net::raft_redb::redb::{
     ReadTransaction, ReadableTable, ReadableTableMetadata, TableDefinition, WriteTransaction,
@@ -20,6 +20,7 @@ use raft_net::{
 };
 use raft_net_support::nodes::{Cluster, List, free_addresses};
 use raft_net_support::waiting::TRIES;
+use tokio::time::timeout;
 
 const ONE: NodeId = NodeId(1);
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -37,6 +38,9 @@ const ALARMS: TableDefinition<u64, ()> = TableDefinition::new("alarms");
 struct DiskList {
     applied: Arc<AtomicU64>,
     is_failing: Arc<AtomicBool>,
+    /// While it is set, a query waits; then it fails.
+    is_query_held: Arc<AtomicBool>,
+    is_in_query: Arc<AtomicBool>,
 }
 
 fn push(state: &WriteTransaction, text: &str) -> Result<u64, StoreError> {
@@ -68,6 +72,14 @@ impl RedbMachine for DiskList {
     }
 
     fn query(&self, state: &ReadTransaction, (): ()) -> Result<Vec<String>, StoreError> {
+        if self.is_query_held.load(Ordering::Relaxed) {
+            self.is_in_query.store(true, Ordering::Relaxed);
+            let began = Instant::now();
+            while self.is_query_held.load(Ordering::Relaxed) && began.elapsed() < PATIENCE {
+                thread::sleep(Duration::from_millis(1));
+            }
+            return Err(StoreError::new("a bad page"));
+        }
         state.open_table(TEXTS)?.iter()?.map(|row| Ok(row?.1.value().to_owned())).collect()
     }
 
@@ -138,6 +150,16 @@ impl Stores {
 
     async fn start(&mut self, id: NodeId) {
         self.nodes.insert(id, self.try_start(id).await.unwrap());
+    }
+
+    async fn join(&mut self, new: NodeId, secret: &ClusterSecret) {
+        let (address, members) = (free_addresses(1)[0], self.nodes[&ONE].record().await.unwrap());
+        let record =
+            directory::prepare(&self.cluster.directory(new), new, address, &members, secret).unwrap();
+        self.cluster.addresses.insert(new, address);
+        self.cluster.faults.insert(new, Default::default());
+        self.start(new).await;
+        self.nodes[&ONE].add_member(&record).await.unwrap();
     }
 
     async fn stop(&mut self, id: NodeId) {
@@ -220,7 +242,7 @@ async fn stop_reason<S>(node: &Node<S>) -> String
 where
     S: StateMachine<Command: Send, Response: Send, Query: Send, Answer: Send> + Send + 'static,
 {
-    tokio::time::timeout(PATIENCE, node.stopped()).await.expect("the node stops").to_string()
+    timeout(PATIENCE, node.stopped()).await.expect("the node stops").to_string()
 }
 
 async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
@@ -269,12 +291,7 @@ async fn a_lagging_follower_and_a_new_member_get_a_copy_which_is_removed_again()
     stores.check_state(lagging).await;
     stores.wait_until_copies_are_removed().await;
 
-    let (address, members) = (free_addresses(1)[0], stores.nodes[&ONE].record().await.unwrap());
-    let record = directory::prepare(&stores.cluster.directory(new), new, address, &members, &secret).unwrap();
-    stores.cluster.addresses.insert(new, address);
-    stores.cluster.faults.insert(new, Default::default());
-    stores.start(new).await;
-    stores.nodes[&ONE].add_member(&record).await.unwrap();
+    stores.join(new, &secret).await;
     stores.add(1).await;
     stores.check_state(new).await;
     stores.wait_until_copies_are_removed().await;
@@ -298,6 +315,44 @@ async fn peers_repair_a_lost_store_and_a_store_that_is_ahead_of_its_log() {
     stores.start(victim).await;
     stores.add(1).await;
     stores.check_state(victim).await;
+}
+
+#[tokio::test]
+async fn a_stale_query_waits_until_a_lost_store_is_repaired() {
+    let (mut stores, victim) = (Stores::started(3).await, NodeId(3));
+    stores.add_and_cut().await;
+    stores.check_state(victim).await;
+    for id in (1..=3).map(NodeId) {
+        stores.stop(id).await;
+    }
+    fs::remove_file(stores.store(victim)).unwrap();
+    stores.start(victim).await;
+    let node = stores.nodes[&victim].clone();
+    let mut query = tokio::spawn(async move { node.query((), Consistency::Stale).await });
+    assert!(timeout(Duration::from_millis(200), &mut query).await.is_err(), "the empty store answers");
+    stores.start(ONE).await;
+    stores.start(NodeId(2)).await;
+    let lines = timeout(PATIENCE, query).await.unwrap().unwrap().unwrap();
+    assert!(!lines.is_empty() && stores.expected.starts_with(&lines));
+}
+
+#[tokio::test]
+async fn a_founder_that_has_lost_the_keys_of_all_its_peers_is_refused() {
+    let (mut stores, secret) = (Stores::initialised(1), ClusterSecret::generate().unwrap());
+    stores.cluster.secrets = secret.clone().into();
+    stores.start(ONE).await;
+    for new in [NodeId(2), NodeId(3)] {
+        stores.join(new, &secret).await;
+    }
+    stores.add_and_cut().await;
+    stores.wait_until_copies_are_removed().await;
+    stores.stop(ONE).await;
+    for file in fs::read_dir(stores.cluster.directory(ONE)).unwrap().map(Result::unwrap) {
+        if file.file_name().to_string_lossy().starts_with("snapshot-") {
+            fs::remove_file(file.path()).unwrap();
+        }
+    }
+    assert!(matches!(stores.misfit(ONE).await, Misfit::Ahead { .. }));
 }
 
 #[tokio::test]
@@ -332,6 +387,26 @@ async fn a_failing_store_stops_its_node_and_keeps_no_part_of_the_batch() {
     stores.start(ONE).await;
     stores.expected.push("committed".into());
     stores.check_state(ONE).await;
+}
+
+#[tokio::test]
+async fn a_store_is_not_called_after_a_query_has_failed() {
+    let mut stores = Stores::started(1).await;
+    stores.add(1).await;
+    let (node, machine) = (&stores.nodes[&ONE], &stores.machine);
+    machine.is_query_held.store(true, Ordering::Relaxed);
+    let command = async {
+        until("the query has begun", async || machine.is_in_query.load(Ordering::Relaxed)).await;
+        let before = node.fresh_status().await.raft.applying;
+        let release = async {
+            until("it is handed out", async || node.fresh_status().await.raft.applying > before).await;
+            machine.is_query_held.store(false, Ordering::Relaxed);
+        };
+        tokio::join!(node.propose("waits".into()), release).0
+    };
+    let (answer, response) = tokio::join!(node.query((), Consistency::Stale), command);
+    assert!(answer.is_err() && response.is_err() && stop_reason(node).await.contains("a bad page"));
+    assert_eq!(machine.applied.load(Ordering::Relaxed), 1);
 }
 
 #[tokio::test]

@@ -169,7 +169,15 @@ async fn a_disk_that_never_answers_a_read_stops_the_node(over: Over) {
     let is_last = |status: &NodeStatus| {
         status.raft.applied.0 > 205 && status.raft.applied.0 - status.raft.snapshot.index.0 < 16
     };
-    wait(&cluster.nodes[&leader], "the last snapshot", is_last).await;
+    // A snapshot that was slow to write leaves more behind, and the next one may need further commands.
+    for number in 205.. {
+        let mut status = cluster.nodes[&leader].watch_status();
+        if tokio::time::timeout(Duration::from_secs(1), status.wait_for(is_last)).await.is_ok() {
+            break;
+        }
+        assert!(number < 235, "the last snapshot: within 30 s");
+        write(&cluster.nodes[&leader], number, 1).await;
+    }
     let snapshot = snapshots(&cluster, leader).pop().unwrap();
     let pipe = cluster.root.path().join("pipe");
     mknodat(CWD, &pipe, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).unwrap();

@@ -14,8 +14,13 @@ const WAITING_MAX: u64 = 1_024;
 impl<S: StateMachine> Engine<S> {
     /// What the thread of the state machine needs to be told, if anything. All actions were polled.
     pub(in crate::event_loop) fn poll_work(&mut self) -> Option<Turn<S>> {
-        let (work, is_urgent) = (self.replica.poll_work(), !self.waiters.is_empty() || self.is_behind());
+        let is_urgent = S::IS_QUICK || !self.waiters.is_empty() || self.is_behind();
+        let work = self.replica.poll_work();
         (work.is_some() || is_urgent).then_some(Turn { work, is_urgent })
+    }
+
+    pub(in crate::event_loop) fn is_damaged(&self) -> bool {
+        self.replica.is_damaged()
     }
 
     /// Whether the apply queue is full, or long.
@@ -24,20 +29,19 @@ impl<S: StateMachine> Engine<S> {
         applying < commit.min(durable) || applying.0 - applied.0 >= WAITING_MAX
     }
 
-    /// Handles a report of the thread; none if the state machine has panicked.
-    pub(in crate::event_loop) fn handle_report(&mut self, report: Option<Report<S>>) {
+    pub(in crate::event_loop) fn handle_report(&mut self, report: Report<S>) {
         self.is_published = false;
         let now = self.clock.now();
         match report {
-            Some(Report::Worked(worked)) => self.replica.handle_worked(now, worked),
-            Some(Report::Inspected(answer, applied, reply)) => {
+            Report::Worked(worked) => self.replica.handle_worked(now, worked),
+            Report::Inspected(answer, applied, reply) => {
                 self.publish(now);
                 let mut status = self.status.borrow().clone();
                 status.raft.applied = applied;
                 let _ = reply.send((answer, status));
             }
-            Some(Report::Failed(error)) => self.replica.handle_applier_failed(now, error),
-            None => {
+            Report::Failed(error) => self.replica.handle_applier_failed(now, error),
+            Report::Panicked => {
                 self.replica.handle_applier_failed(now, StoreError::new("the state machine has panicked"));
                 self.stopped.get_or_insert(StopReason::Broken);
             }
