@@ -39,7 +39,12 @@ impl Raft {
     /// and all that the follower has received.
     pub(crate) fn is_snapshot_awaited(&self) -> bool {
         let (Role::Leader(leader), node) = (&self.role, &self.node) else { return false };
-        let receives = |peer: &Progress| matches!(peer.mode, Mode::Snapshot(_));
+        let receives = |peer: &Progress| match peer.mode {
+            Mode::Snapshot(_) => true,
+            // A follower that has restarted is probed, and then goes on with its transfer.
+            Mode::Probe { .. } => peer.matched < node.log.base().index && !is_silent(node, peer),
+            Mode::Pipeline(_) => false,
+        };
         !node.has_checkpoint()
             && node.applying.applied_bytes() <= node.pinned_bytes_max()
             && (leader.receivers().any(receives)

@@ -58,6 +58,10 @@ impl Raft {
                 "its configuration is not the log's",
             ),
             (!self.must_snapshot_wait(snapshot.length > 0), "a follower is receiving the current one"),
+            (
+                !(self.node.is_checkpoint(snapshot) && self.is_snapshot_awaited()),
+                "a follower needs the current copy",
+            ),
         ];
         rules.into_iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, why)| Err(why))
     }

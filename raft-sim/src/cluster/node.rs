@@ -98,8 +98,17 @@ pub(crate) struct Running<'s> {
     pub(crate) lost_time: bool,
     /// If its applier has a work: whether that reads a snapshot.
     pub(crate) work: Option<bool>,
+    /// Its last work was drawn to take time.
+    pub(crate) is_work_slow: bool,
     /// The index of its state when the workload last looked at it.
     pub(crate) shown: Index,
+}
+
+impl Running<'_> {
+    /// Whether its state machine is in a call that takes time.
+    pub(crate) fn has_slow_work(&self) -> bool {
+        self.work.is_some() && self.is_work_slow
+    }
 }
 
 /// A snapshot that is being written: the disk operations, and the resulting snapshot.

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::cluster::{Cluster, log_of, member, steady};
 use crate::config::Config;
 use crate::entry::Entry;
+use crate::error::Refused;
 use crate::load::{Loaded, Wanted};
 use crate::message::{Envelope, Message, Reception, SnapshotChunk, SnapshotChunkAnswer};
 use crate::raft::{HostError, StopCause};
@@ -166,6 +167,24 @@ fn a_copy_does_not_wait_for_a_pinned_checkpoint_and_cuts_nothing() {
     assert_eq!(offer(0), (false, Index(2), true), "a checkpoint waits");
     assert_eq!(offer(100), (true, Index(2), true));
     assert_eq!(offer(100), (false, Index(2), true), "a second copy waits");
+}
+
+/// A restart of node 3 takes it out of its transfer for a round trip. A checkpoint meanwhile would cost a second copy of the state.
+#[test]
+fn a_copy_is_kept_while_its_restarted_follower_is_probed() {
+    let mut cluster = one_behind();
+    cluster.raft(1).use_checkpoints();
+    cluster.cut.clear();
+    catch(&mut cluster, |envelope| matches!(envelope.message, Message::SnapshotChunkAnswer(_)));
+    cluster.restart(3);
+    catch(&mut cluster, |envelope| {
+        envelope.to == member(3) && matches!(envelope.message, Message::Append(_))
+    });
+    let (now, leader) = (cluster.now, cluster.raft(1));
+    assert!(!leader.is_snapshot_pinned() && leader.is_snapshot_awaited());
+    let copy = leader.node.snapshot.as_deref().expect("it has one").clone();
+    let refused = leader.offer_snapshot(now, SnapshotMeta { length: 0, ..copy });
+    assert_eq!(refused, Err(Refused::Snapshot("a follower needs the current copy")));
 }
 
 /// All pieces are there, from an earlier leader, while the disk is slow to read the first: what waits for the disk makes

@@ -30,7 +30,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 .tally_many(Tally::LongWorks, (takes > self.env.setup.settings.election_timeout).into());
         }
         let (at, generation) = (self.env.now + takes, self.env.machines[node].generation);
-        running.work = Some(is_restore);
+        (running.work, running.is_work_slow) = (Some(is_restore), takes > 1);
         self.env.plan(at, Event::WorkDone { node: node as u8, generation });
     }
 

@@ -224,6 +224,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             put_off: None,
             lost_time: false,
             work: None,
+            is_work_slow: false,
             shown: Index(0),
         }));
         self.note(Fact::Started { node, config: &of_core });

@@ -92,6 +92,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 }
             }
         }
+        // A store that was repaired to fit one old directory may be behind the next one.
+        one.has_lost_store |= one.repeats_boots;
         (one.damaged, one.was_set_back, one.repeats_boots) = (true, true, true);
         one.has_lost_log = true;
         let is_cloned = matches!(old, OldDisk::Cloned(_));

@@ -13,6 +13,7 @@
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::Ticket;
 
+use crate::cluster::node::Running;
 use crate::cluster::phase::{Leadership, Phase, Stage};
 use crate::cluster::{ByNode, Scene};
 use crate::failure::{Breach, FailureKind};
@@ -84,7 +85,9 @@ impl Answers {
         let due = scene.cluster.oracles.committed().0.saturating_sub(u64::from(scene.env.setup.load.clients));
         let is_behind =
             scene.cluster.nodes[node].running().is_none_or(|running| running.replica.applied().0 < due);
-        if members >> node & 1 == 0 || !is_quiet || !has_room || is_behind {
+        // A slow state machine slows its clients. No slow work begins after the healing.
+        let is_busy = scene.cluster.nodes[node].running().is_some_and(Running::has_slow_work);
+        if members >> node & 1 == 0 || !is_quiet || !has_room || is_behind || is_busy {
             return;
         }
         if let Some(leadership) = scene.leadership(members) {

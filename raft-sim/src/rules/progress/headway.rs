@@ -11,7 +11,7 @@
 //! [`Noise`]: crate::swarm::Noise
 
 use raft_core::message::{Envelope, Message, Reception, VoteDecision};
-use raft_core::{Index, LogId};
+use raft_core::{Advice, Index, LogId};
 
 use crate::cluster::view::View;
 use crate::cluster::{ByNode, Scene};
@@ -114,6 +114,7 @@ impl Headways {
         let all = scene.cluster.members_of(scene.env.all());
         let bound = still_bound(scene);
         if !can_elect(scene)
+            || awaits_higher_limit(scene)
             || !scene.env.setup.is_mild()
             || scene.env.now.saturating_sub(scene.env.struck) < bound
         {
@@ -176,6 +177,16 @@ fn can_elect(scene: Scene<'_>) -> bool {
             Some(view) if view.abstains => VoteDecision::GrantedUnchecked,
             Some(_) => VoteDecision::Granted,
         })
+}
+
+/// Whether a leader says that the copy of its state on disk is too long. Its log is cut, so a follower may have to wait until the
+/// operator raises the limit, which happens after the healing.
+fn awaits_higher_limit(scene: Scene<'_>) -> bool {
+    scene.cluster.nodes.iter().filter_map(|node| node.running()).any(|running| {
+        running.leads
+            && running.replica.is_on_disk()
+            && matches!(running.replica.advice(), Some(Advice::StateTooLong { .. }))
+    })
 }
 
 /// How long a healthy node may stand still.

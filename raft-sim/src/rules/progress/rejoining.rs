@@ -130,7 +130,7 @@ impl Rejoinings {
                 let is_fed = kind == Kind::Piece || end != had;
                 notes.tally_many(Tally::Rejoined, is_fed.into());
                 // A probe that brings nothing is a step too.
-                let since = if kind == Kind::Heartbeat { before } else { since };
+                let since = if kind == Kind::Heartbeat && !is_held_up(scene, from) { before } else { since };
                 (!is_fed).then_some(Rejoining::Follows { term, since, end })
             }
             (Rejoining::Started, Kind::Heartbeat) => {
@@ -155,6 +155,12 @@ fn rejoining(scene: Scene<'_>) -> Option<Rejoining> {
 fn is_copying(scene: Scene<'_>, node: usize) -> bool {
     let on_disk = scene.cluster.nodes[node].running().filter(|running| running.replica.is_on_disk());
     on_disk.and_then(|running| running.writing.as_ref()).is_some_and(|it| it.written.meta().length > 0)
+}
+
+/// Whether a node can't begin a copy of its state on disk, since a slow call from before the healing has not returned.
+fn is_held_up(scene: Scene<'_>, node: usize) -> bool {
+    let running = scene.cluster.nodes[node].running();
+    running.is_some_and(|running| running.replica.is_on_disk() && running.has_slow_work())
 }
 
 fn check_unfed(scene: Scene<'_>, node: usize, waited: u64) -> Result<(), Breach> {

@@ -164,10 +164,10 @@ impl Waste {
         links.for_each(|(_, link)| link.forget());
     }
 
-    /// A node's clock jumped. The node may therefore treat each of its followers as silent.
+    /// A node's clock jumped. The node may therefore treat each of its followers as silent, until that answers again.
     fn excuse(&mut self, node: usize) {
         for (_, link) in self.links.range_mut((node, 0)..(node + 1, 0)) {
-            link.is_needed = false;
+            (link.is_needed, link.heard) = (false, 0);
         }
     }
 
