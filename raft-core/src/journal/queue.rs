@@ -344,7 +344,7 @@ impl Journal {
     fn drain(&mut self, payload: &mut Vec<u8>) -> Drained {
         let mut drained = Drained { last: self.written_through, ..Drained::default() };
         let mut bytes = 0;
-        while let Some(persist) = self.queue.front_mut() {
+        while let (file, Some(persist)) = (self.next_snapshot_file(), self.queue.front_mut()) {
             let write = &persist.write;
             bytes += entries_size(&write.append);
             if drained.durable.is_some() && bytes > self.config.batch_bytes_max {
@@ -368,7 +368,6 @@ impl Journal {
                 drained.last = last.index;
             }
             if let Some(snapshot) = &write.install {
-                let file = self.snapshots.serial_of(snapshot);
                 let file = file.expect("it was complete when the write was submitted");
                 record::encode_install(file, snapshot, payload);
                 drained.base = Some(Base { file, last: snapshot.last, through: snapshot.last });
@@ -377,7 +376,6 @@ impl Journal {
                 drained.first = None;
             }
             if let Some(discard) = &write.discard_through {
-                let file = self.snapshots.serial_of(&discard.snapshot);
                 let file = file.expect("it was complete when the write was submitted");
                 record::encode_discard(file, discard, payload);
                 drained.base = Some(Base { file, last: discard.snapshot.last, through: discard.through });
@@ -392,6 +390,19 @@ impl Journal {
             record::encode_knowledge(&self.knowledge, payload);
         }
         drained
+    }
+
+    /// The file of the snapshot that the first queued write names. Checkpoints and copies of a state on disk may take turns at one index,
+    /// so later writes may name the same content. The newest files are theirs: with one of those, this write would make the files
+    /// between obsolete.
+    fn next_snapshot_file(&self) -> Option<u64> {
+        fn named(persist: &Persist) -> Option<&SnapshotMeta> {
+            let write = &persist.write;
+            write.install.as_deref().or(write.discard_through.as_ref().map(|discard| &discard.snapshot))
+        }
+        let snapshot = named(self.queue.front()?)?;
+        let writes = self.queue.iter().filter_map(named).filter(|other| other.same_content(snapshot));
+        self.snapshots.serials_of(snapshot).take(writes.count()).last()
     }
 
     /// Removes files that the durable record before these operations has made obsolete: segments whose entries are all discarded,

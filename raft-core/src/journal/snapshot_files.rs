@@ -134,8 +134,13 @@ impl SnapshotFiles {
 
     /// The serial of a complete snapshot.
     pub(super) fn serial_of(&self, snapshot: &SnapshotMeta) -> Option<u64> {
-        let mut complete = self.complete.iter().rev();
-        complete.find(|(_, known)| known.same_content(snapshot)).map(|(serial, _)| *serial)
+        self.serials_of(snapshot).next()
+    }
+
+    /// The serials of all complete files with the content of a snapshot, the newest first.
+    pub(super) fn serials_of(&self, snapshot: &SnapshotMeta) -> impl Iterator<Item = u64> {
+        let complete = self.complete.iter().rev();
+        complete.filter(|(_, known)| known.same_content(snapshot)).map(|(serial, _)| *serial)
     }
 
     /// Removes the complete snapshots that the current one has made obsolete, and returns their serials. One of them is the one that was

@@ -561,3 +561,23 @@ fn recovery_keeps_no_more_than_its_budget() {
     let log_bytes: usize = node.disk.cache.values().map(Vec::len).sum();
     assert!(log_bytes > 100 * 4_000, "{log_bytes}");
 }
+
+/// A checkpoint, a copy and a checkpoint again, all of one index, while the disk is behind.
+#[test]
+fn queued_writes_that_name_the_same_content_take_their_own_files() {
+    let mut node = Node::start(Disk::initialised());
+    node.append(1, 10);
+    node.settle();
+    for content in [Vec::new(), content(100, 1), Vec::new()] {
+        let (ops, written) = node.write_snapshot(id(1, 1), &content);
+        node.disk.perform_all(&ops);
+        node.journal.handle_snapshot_written(&written);
+        let discard = Discard { snapshot: written.meta().clone(), through: id(1, 1) };
+        node.submit(Write { discard_through: Some(Box::new(discard)), ..Write::default() });
+        node.append(1, config().batch_bytes_max as usize); // It ends the batch.
+    }
+    node.settle();
+    let files = node.disk.cache.keys().filter(|file| file.starts_with("snapshot"));
+    assert_eq!(files.count(), 1);
+    assert_eq!(Node::start(node.disk).state.snapshot, Some(meta(id(1, 1), &[])));
+}
