@@ -124,7 +124,7 @@ impl Rejoinings {
             _ if !is_named => None,
             (Rejoining::Follows { term: before, .. }, _) if before != term => None,
             (Rejoining::Follows { since: before, end: had, .. }, kind) => {
-                if !is_copying(scene, from) {
+                if !is_copying(scene, from) && !is_held_up(scene, from) {
                     check_unfed(scene, to, since - before)?;
                 }
                 let is_fed = kind == Kind::Piece || end != had;
@@ -157,10 +157,13 @@ fn is_copying(scene: Scene<'_>, node: usize) -> bool {
     on_disk.and_then(|running| running.writing.as_ref()).is_some_and(|it| it.written.meta().length > 0)
 }
 
-/// Whether a node can't begin a copy of its state on disk, since a slow call from before the healing has not returned.
+/// Whether a node can't begin a copy of its state on disk: the state is damaged, or a slow call from before the healing has not
+/// returned. Other rules bound both.
 fn is_held_up(scene: Scene<'_>, node: usize) -> bool {
     let running = scene.cluster.nodes[node].running();
-    running.is_some_and(|running| running.replica.is_on_disk() && running.has_slow_work())
+    running.is_some_and(|running| {
+        running.replica.is_on_disk() && (running.has_slow_work() || running.replica.is_damaged())
+    })
 }
 
 fn check_unfed(scene: Scene<'_>, node: usize, waited: u64) -> Result<(), Breach> {
