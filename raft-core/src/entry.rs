@@ -45,14 +45,20 @@ impl Entry {
 
     /// Its size for all limits in bytes: the payload plus a fixed allowance, so that a million empty entries are not free.
     #[must_use]
+    #[inline]
     pub fn size(&self) -> u64 {
         let payload = match &self.payload {
             Payload::Command(command) => command.len() as u64,
             Payload::Noop => 0,
-            Payload::Configuration(configuration) => 32 * configuration.members().count() as u64,
+            Payload::Configuration(configuration) => configuration_size(configuration),
         };
         payload + ENTRY_OVERHEAD_BYTES
     }
+}
+
+#[cold]
+fn configuration_size(configuration: &Configuration) -> u64 {
+    32 * configuration.members().count() as u64
 }
 
 /// See [`Entry::size`].

@@ -1,6 +1,8 @@
 //! What members know of each other's promises. A data directory may be set back to an older state: a restored backup, a virtual
 //! machine's snapshot, a copied disk. Nothing in it shows that, but the other members remember more than it holds.
 
+use alloc::borrow::ToOwned;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -61,7 +63,7 @@ pub(crate) struct News {
     pub(crate) commit: Index,
     pub(crate) has_other_voters: bool,
     /// None if it has not changed.
-    pub(crate) heard: Option<Vec<(Member, Heard)>>,
+    pub(crate) heard: Option<Arc<[(Member, Heard)]>>,
 }
 
 impl Knowledge {
@@ -69,7 +71,7 @@ impl Knowledge {
         self.commit = news.commit;
         self.has_other_voters = news.has_other_voters;
         if let Some(heard) = news.heard {
-            self.heard = heard;
+            heard[..].clone_into(&mut self.heard);
         }
     }
 }

@@ -117,23 +117,46 @@ impl Configuration {
     /// Without voters, the result is the default (lowest) value.
     #[must_use]
     pub fn quorum_value<T: Ord + Copy + Default>(&self, mut value: impl FnMut(Member) -> T) -> T {
-        let mut of_half = |half: &MemberSet| {
-            let mut inline = [T::default(); INLINE_VOTERS];
-            let mut heap = Vec::new();
-            let values = match inline.get_mut(..half.len()) {
-                Some(values) => values,
-                None => {
-                    heap.resize(half.len(), T::default());
-                    &mut heap[..]
-                }
-            };
-            for (slot, member) in values.iter_mut().zip(half) {
-                *slot = value(member);
-            }
-            values.sort_unstable_by(|a, b| b.cmp(a));
-            values.get(values.len() / 2).copied().unwrap_or_default()
-        };
-        let incoming = of_half(&self.voters);
-        if self.outgoing.is_empty() { incoming } else { incoming.min(of_half(&self.outgoing)) }
+        let incoming = majority_value(&self.voters, &mut value);
+        if self.outgoing.is_empty() {
+            incoming
+        } else {
+            incoming.min(sorted_value(&self.outgoing, &mut value))
+        }
     }
+}
+
+/// The highest value that a majority of one half has reached. Each acknowledgement asks this, mostly of three or five voters.
+#[inline(always)]
+fn majority_value<T: Ord + Copy + Default>(half: &MemberSet, value: &mut impl FnMut(Member) -> T) -> T {
+    let median = |a: T, b: T, c: T| a.min(b).max(a.max(b).min(c));
+    match *half.as_slice() {
+        [a] => value(a),
+        [a, b, c] => median(value(a), value(b), value(c)),
+        [a, b, c, d, e] => {
+            let [a, b, c, d, e] = [a, b, c, d, e].map(value);
+            // Neither the lowest nor the highest of four is the median of five.
+            median(a.min(b).max(c.min(d)), a.max(b).min(c.max(d)), e)
+        }
+        _ => sorted_value(half, value),
+    }
+}
+
+/// The same for any number of voters.
+#[inline(never)]
+fn sorted_value<T: Ord + Copy + Default>(half: &MemberSet, value: &mut impl FnMut(Member) -> T) -> T {
+    let mut inline = [T::default(); INLINE_VOTERS];
+    let mut heap = Vec::new();
+    let values = match inline.get_mut(..half.len()) {
+        Some(values) => values,
+        None => {
+            heap.resize(half.len(), T::default());
+            &mut heap[..]
+        }
+    };
+    for (slot, member) in values.iter_mut().zip(half) {
+        *slot = value(member);
+    }
+    values.sort_unstable_by(|a, b| b.cmp(a));
+    values.get(values.len() / 2).copied().unwrap_or_default()
 }

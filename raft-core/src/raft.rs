@@ -186,6 +186,7 @@ impl Raft {
             questions: Round(0),
             heard: disk.knowledge.heard,
             has_heard_news: false,
+            heard_copy: None,
             recall: None,
             set_back: None,
             last_at_round: Index(0),
@@ -197,6 +198,7 @@ impl Raft {
             notices: Queue::default(),
             reported: RoleChange { role: RoleName::Follower, term: hard_state.term, leader: None },
             next_output: Output::Message,
+            idle_until: Instant(0),
             stopped: None,
         };
         node.check_log()?;
@@ -211,7 +213,7 @@ impl Raft {
     /// A [`Violation`] means that a peer broke a rule of Raft, or that the message is not for this node. The message is dropped.
     /// Report the violation and continue.
     pub fn handle_message(&mut self, now: Instant, envelope: Envelope) -> Result<(), Violation> {
-        let result = self.dispatch(now, envelope);
+        let result = self.dispatch(now, &envelope);
         if let Err(Violation::CommittedConflict { ours, theirs }) = result
             && ours.index <= self.node.restored_commit
         {
@@ -226,9 +228,9 @@ impl Raft {
         result
     }
 
-    fn dispatch(&mut self, now: Instant, envelope: Envelope) -> Result<(), Violation> {
+    fn dispatch(&mut self, now: Instant, envelope: &Envelope) -> Result<(), Violation> {
         self.node.advance(now);
-        if self.node.stopped.is_some() || !self.admit(&envelope)? {
+        if self.node.stopped.is_some() || !self.admit(envelope)? {
             return Ok(());
         }
         let from = Sender { member: envelope.from, boot: envelope.from_boot };
@@ -243,11 +245,11 @@ impl Raft {
         if self.apply_term(&from, &envelope.message) == TermCheck::Drop {
             return Ok(());
         }
-        match envelope.message {
-            Message::PreVote(m) => self.handle_pre_vote(from, &m),
-            Message::PreVoteAnswer(m) => self.handle_pre_vote_answer(from, &m),
-            Message::RequestVote(m) => self.handle_request_vote(from, &m),
-            Message::VoteAnswer(m) => self.handle_vote_answer(from, &m),
+        match &envelope.message {
+            Message::PreVote(m) => self.handle_pre_vote(from, m),
+            Message::PreVoteAnswer(m) => self.handle_pre_vote_answer(from, m),
+            Message::RequestVote(m) => self.handle_request_vote(from, m),
+            Message::VoteAnswer(m) => self.handle_vote_answer(from, m),
             // Only its term matters, and `apply_term` has handled it; or `recall` has handled all of it.
             Message::StaleTerm(_) | Message::Recall(_) | Message::RecallAnswer(_) => {}
             Message::Append(m) => {
@@ -256,20 +258,20 @@ impl Raft {
                 return follower.handle_append(node, m);
             }
             Message::SnapshotChunk(m) => {
-                check_chunk(&m, &self.node.config)?;
+                check_chunk(m, &self.node.config)?;
                 let (node, follower) = self.follow(from)?;
-                return follower.handle_snapshot_chunk(node, from, m);
+                return follower.handle_snapshot_chunk(node, from, m.clone());
             }
             Message::Heartbeat(m) => {
                 let (node, follower) = self.follow(from)?;
-                follower.handle_heartbeat(node, &m);
+                follower.handle_heartbeat(node, m);
             }
             Message::Quiesce(m) => {
                 let (node, follower) = self.follow(from)?;
-                follower.handle_quiesce(node, &m);
+                follower.handle_quiesce(node, m);
             }
             Message::TimeoutNow(_) => return self.handle_timeout_now(from),
-            Message::NotMember(m) => self.handle_not_member(&m),
+            Message::NotMember(m) => self.handle_not_member(m),
             Message::Forward(_) | Message::ForwardAnswer(_) | Message::StateDigest(_) => {
                 return Err(Violation::NotForTheCore);
             }
@@ -289,31 +291,32 @@ impl Raft {
     }
 
     /// Handles messages for one role only: questions to a leader, and answers. A node in another role drops them.
-    fn handle_by_role(&mut self, from: Sender, message: Message) -> Result<(), Violation> {
+    #[inline(always)]
+    fn handle_by_role(&mut self, from: Sender, message: &Message) -> Result<(), Violation> {
         let node = &mut self.node;
         match (&mut self.role, message) {
             (Role::Leader(leader), Message::AppendAcknowledgement(m)) => {
-                return leader.handle_acknowledgement(node, from, &m);
+                return leader.handle_acknowledgement(node, from, m);
             }
-            (Role::Leader(leader), Message::AppendRejection(m)) => leader.handle_rejection(node, from, &m),
+            (Role::Leader(leader), Message::AppendRejection(m)) => leader.handle_rejection(node, from, m),
             (Role::Leader(leader), Message::HeartbeatAnswer(m)) => {
-                leader.handle_heartbeat_answer(node, from, &m);
+                leader.handle_heartbeat_answer(node, from, m);
             }
             (Role::Leader(leader), Message::SnapshotChunkAnswer(m)) => {
-                leader.handle_chunk_answer(node, from, &m);
+                leader.handle_chunk_answer(node, from, m);
             }
-            (Role::Leader(leader), Message::ReadIndex(m)) => leader.handle_read_index(node, from, &m),
-            (Role::Leader(leader), Message::Abstention(m)) => leader.handle_abstention(node, from, &m),
-            (Role::Leader(leader), Message::Claim(m)) => leader.handle_claim(node, from, &m),
+            (Role::Leader(leader), Message::ReadIndex(m)) => leader.handle_read_index(node, from, m),
+            (Role::Leader(leader), Message::Abstention(m)) => leader.handle_abstention(node, from, m),
+            (Role::Leader(leader), Message::Claim(m)) => leader.handle_claim(node, from, m),
             (Role::Leader(leader), Message::SnapshotRequest(m)) => {
-                leader.handle_snapshot_request(node, from, &m);
+                leader.handle_snapshot_request(node, from, m);
             }
             (Role::Leader(leader), Message::Wake(_)) => leader.quiet_from = None,
             (Role::Follower(follower), Message::ReadIndexAnswer(m)) => {
-                follower.handle_read_index_answer(node, from, &m);
+                follower.handle_read_index_answer(node, from, m);
             }
             (Role::Follower(follower), Message::AbstentionAnswer(m)) => {
-                follower.handle_abstention_answer(node, from, &m);
+                follower.handle_abstention_answer(node, from, m);
             }
             _ => {}
         }
@@ -321,7 +324,16 @@ impl Raft {
     }
 
     /// Advances the time. May be called at any moment, any number of times.
+    #[inline]
     pub fn tick(&mut self, now: Instant) {
+        if self.node.time_at(now) < self.node.idle_until {
+            self.node.take_reading(now);
+        } else {
+            self.run_timers(now);
+        }
+    }
+
+    fn run_timers(&mut self, now: Instant) {
         self.node.advance(now);
         if self.node.stopped.is_some() || self.node.is_quiet {
             return;
@@ -330,6 +342,7 @@ impl Raft {
         self.node.expire_proposals();
         self.expire_reads();
         self.tick_role();
+        self.node.idle_until = self.idle_until().unwrap_or_default();
     }
 
     /// A write and all writes before it are synced. Calls are cumulative and idempotent.

@@ -101,6 +101,7 @@ impl Index {
     /// # Panics
     /// At 2^64 - 1, which no log reaches: at a million entries a second that takes half a million years.
     #[must_use]
+    #[inline]
     pub fn next(self) -> Index {
         Index(self.0.checked_add(1).expect("a log never has 2^64 entries"))
     }
@@ -162,12 +163,14 @@ impl Term {
 impl Instant {
     /// This moment plus a span, saturating at the end of time.
     #[must_use]
+    #[inline]
     pub fn plus(self, span: Span) -> Instant {
         Instant(self.0.saturating_add(span.0))
     }
 
     /// The span since an earlier moment; zero if that moment is not earlier.
     #[must_use]
+    #[inline]
     pub fn since(self, earlier: Instant) -> Span {
         Span(self.0.saturating_sub(earlier.0))
     }

@@ -29,6 +29,7 @@ impl Entries {
     /// # Panics
     /// If the run has fewer entries.
     #[must_use]
+    #[inline]
     pub fn part(&self, from: usize, count: usize) -> Entries {
         let rest = self.len().checked_sub(from);
         assert!(rest.is_some_and(|rest| count <= rest), "a part lies within its run");
@@ -40,6 +41,7 @@ impl Entries {
 impl Deref for Entries {
     type Target = [Entry];
 
+    #[inline]
     fn deref(&self) -> &[Entry] {
         self.block.as_ref().map_or(&[], |block| &block[self.start..self.end])
     }

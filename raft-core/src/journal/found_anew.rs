@@ -137,7 +137,7 @@ pub(crate) fn found_anew_by(
     let known_commit = restored.knowledge().commit.min(last.index).max(covered);
     let mut ops = Vec::new();
     for (number, write) in (1..).zip([alone, at_peace]) {
-        let news = News { commit: known_commit, has_other_voters: false, heard: Some(Vec::new()) };
+        let news = News { commit: known_commit, has_other_voters: false, heard: Some([].into()) };
         journal.submit(Persist { boot: restored.boot(), number: WriteNumber(number), write, news });
         ops.extend(journal.poll_batch().expect("a write is queued, and no batch is under way").ops);
         let _ = journal.handle_batch_done(); // No node waits for the proof.

@@ -41,6 +41,10 @@ impl MemberSet {
         self.0.iter().copied()
     }
 
+    pub(super) fn as_slice(&self) -> &[Member] {
+        &self.0
+    }
+
     /// Adds a member. Returns false if it was there already.
     pub fn insert(&mut self, member: Member) -> bool {
         let is_new = !self.contains(member);

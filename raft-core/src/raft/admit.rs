@@ -40,7 +40,7 @@ impl Raft {
         if is_request && !is_named && self.node.configuration().member(envelope.from.id).is_some() {
             return Err(Violation::Stranger(envelope.from));
         }
-        if is_named {
+        if is_named && !self.node.has_heard_all(envelope) {
             self.note_boot(envelope)?;
             self.node.note_promise(envelope);
         }
@@ -65,6 +65,7 @@ impl Raft {
 
     /// Notes the boot of a member. A member that speaks with a boot that another one has replaced learns that: it may be a second
     /// process on a copy of the first one's disk.
+    #[cold]
     fn note_boot(&mut self, envelope: &Envelope) -> Result<(), Violation> {
         let noted = self.node.note_boot(envelope.from, envelope.from_boot);
         if let Err(Violation::BootWentBack { .. }) = noted {
@@ -85,6 +86,14 @@ impl Raft {
 }
 
 impl Node {
+    /// Whether a message can tell nothing new about its sender, like nearly all: its boot and its term are known, and it is no vote.
+    fn has_heard_all(&self, envelope: &Envelope) -> bool {
+        let heard = self.heard.iter().find(|(of, _)| *of == envelope.from);
+        heard.is_some_and(|(_, heard)| {
+            heard.boot == envelope.from_boot && heard.term >= envelope.message.term()
+        }) && !matches!(envelope.message, Message::VoteAnswer(_))
+    }
+
     /// Stores the highest boot of each member.
     fn note_boot(&mut self, member: Member, seen: Boot) -> Result<(), Violation> {
         match self.heard_of(member) {

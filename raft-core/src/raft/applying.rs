@@ -208,13 +208,18 @@ impl Node {
         applying.take_snapshot(|needs| durability.is_durable_through(needs)).map(Action::Restore)
     }
 
-    /// Committed entries that are durable here, as far as the apply queue has room.
-    pub(super) fn poll_apply(&mut self) -> Option<Action> {
+    /// The room in the apply queue, if there is some, and entries for it are in memory.
+    #[inline(always)]
+    pub(super) fn apply_due(&self) -> Option<u64> {
+        let done = self.applying.handed_out;
+        let is_at_hand = || done.next() >= self.log.cached_from() || self.applying.loaded().is_some();
+        if done < self.applicable() && is_at_hand() { self.apply_room() } else { None }
+    }
+
+    /// Hands out committed entries that are durable here, as far as the apply queue has room.
+    #[inline(never)]
+    pub(super) fn apply(&mut self, room: u64) -> Option<Action> {
         let through = self.applicable();
-        if self.applying.handed_out >= through {
-            return None;
-        }
-        let room = self.apply_room()?;
         let (entries, bytes) = match self.applying.pop_loaded() {
             Some(loaded) => {
                 let bytes = entries_size(&loaded);
@@ -222,10 +227,12 @@ impl Node {
             }
             None => self.log.slice(self.applying.handed_out.next(), through, room, 0),
         };
-        let last = entries.last()?.index;
+        let last = entries.last().expect("an entry is at hand").index;
         self.applying.note_batch(last, bytes);
-        let lost = self.proposals.resolve(&entries);
-        self.notices.extend(lost.into_iter().map(Action::Lost));
+        if self.proposals.len() > 0 {
+            let lost = self.proposals.resolve(&entries);
+            self.notices.extend(lost.into_iter().map(Action::Lost));
+        }
         assert!(last > Index(0) && last <= self.commit, "only committed entries are applied");
         Some(Action::Apply(entries))
     }
@@ -234,6 +241,13 @@ impl Node {
     /// restores a snapshot, committed entries that wait for it would fill the memory. So entries beyond the room of the apply
     /// queue are evicted too, and are read back in time.
     pub(super) fn evict(&mut self) {
+        if self.log.bytes() > self.config.cache_bytes_max {
+            self.evict_some();
+        }
+    }
+
+    #[inline(never)]
+    fn evict_some(&mut self) {
         let (durable, cache) = (self.durability.log_durable(), self.config.cache_bytes_max);
         self.log.evict(self.applying.applied.min(durable), cache);
         if self.is_applying_held_up() {

@@ -252,20 +252,23 @@ impl Durability {
     }
 
     /// Everything pending so far, as one write.
-    pub(crate) fn next_write(&mut self, now: Instant, hard_state: HardState, log: &mut Log) -> Persist {
+    #[inline(always)]
+    pub(crate) fn next_write(
+        &mut self,
+        now: Instant,
+        hard_state: HardState,
+        log: &mut Log,
+        used_boot: Option<Boot>,
+        news: News,
+    ) -> Persist {
         let Snapshots { install, mut discard } =
             self.snapshots.take().map(|pending| *pending).unwrap_or_default();
         // An install ends its write: entries after it go into the next one.
         let end = install.as_ref().map_or(log.last().index, |snapshot| snapshot.last.index);
         let (append, bytes) = log.slice(self.submitted_through.next(), end, u64::MAX, 0);
-        let write = Write {
-            hard_state: self.hard_state_changed.then_some(hard_state),
-            truncate_from: self.truncate_from.take_if(|_| install.is_none()),
-            append,
-            discard_through: discard.take_if(|_| install.is_none()),
-            install,
-            used_boot: None,
-        };
+        let hard_state = self.hard_state_changed.then_some(hard_state);
+        let truncate_from = self.truncate_from.take_if(|_| install.is_none());
+        let discard_through = discard.take_if(|_| install.is_none());
         if let Some(later) = discard {
             self.discard(*later);
         }
@@ -282,7 +285,8 @@ impl Durability {
         self.hard_state_changed = false;
         self.submitted_through = end;
         self.next = number.next();
-        Persist { boot: self.boot, number, write, news: News::default() }
+        let write = Write { hard_state, truncate_from, append, install, discard_through, used_boot };
+        Persist { boot: self.boot, number, write, news }
     }
 
     /// A write and all writes before it are synced. Returns whether more has become durable.

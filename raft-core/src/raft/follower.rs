@@ -56,6 +56,15 @@ pub(super) struct Rejection {
     hint: LogId,
 }
 
+/// What a follower answers to appends and heartbeats.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Answer {
+    Rejection,
+    /// Through this index.
+    Acknowledgement(Index),
+    Heartbeat,
+}
+
 impl Follower {
     pub(super) fn new(leader: Option<Sender>, election_deadline: Instant) -> Follower {
         Follower {
@@ -77,7 +86,7 @@ impl Follower {
     }
 
     /// AppendEntries (Raft figure 2). The append is well-formed, and its sender leads this term.
-    pub(super) fn handle_append(&mut self, node: &mut Node, m: Append) -> Result<(), Violation> {
+    pub(super) fn handle_append(&mut self, node: &mut Node, m: &Append) -> Result<(), Violation> {
         self.round = self.round.max(m.round);
         self.check_conflict(node, m.previous, &m.entries)?;
         self.leader_commit = self.leader_commit.max(m.commit);
@@ -86,7 +95,7 @@ impl Follower {
             self.accept_buffered(node);
             self.name_gap(node);
         } else {
-            self.refuse(node, m.previous, m.entries);
+            self.refuse(node, m.previous, m.entries.clone());
         }
         self.advance_commit(node);
         node.end_abstention(self.confirmed);
@@ -191,9 +200,27 @@ impl Follower {
         }
     }
 
-    /// The next question to the leader, for all waiting reads. It is due when a read has no question yet, or when the last
-    /// question is too old.
-    pub(super) fn poll_read_question(&self, node: &mut Node) -> Option<(Member, Message)> {
+    /// Whether this node may have another message than an [`Answer`].
+    #[inline]
+    pub(super) fn may_send_more(&self, node: &Node) -> bool {
+        self.chunk_answer_owed.is_some()
+            || node.reads.len() > 0
+            || self.claim.1
+            || node.applying.is_damaged()
+            || self.snapshot_asked > Round(0)
+            || node.abstaining.is_some()
+    }
+
+    /// The next question to the leader.
+    pub(super) fn poll_question(&mut self, node: &mut Node) -> Option<(Member, Message)> {
+        self.poll_read_question(node)
+            .or_else(|| self.poll_claim(node))
+            .or_else(|| self.poll_snapshot_request(node))
+            .or_else(|| node.poll_abstention(self.leader?.member))
+    }
+
+    /// The next question for all waiting reads. It is due when a read has no question yet, or when the last question is too old.
+    fn poll_read_question(&self, node: &mut Node) -> Option<(Member, Message)> {
         let leader = self.leader?.member;
         if !node.reads.must_ask(node.now, &node.config) {
             return None;
@@ -204,35 +231,46 @@ impl Follower {
 
     /// The next answer to the leader. Every answer waits until the term is durable. An acknowledgement also waits until the log
     /// is durable through the acknowledged index, and for nothing else.
-    pub(super) fn poll_answer(&mut self, node: &Node) -> Option<(Sender, Message)> {
+    #[inline(always)]
+    pub(super) fn due_answer(&self, node: &Node) -> Option<(Sender, Answer)> {
         if !node.durability.term_is_durable() {
             return None;
         }
-        let (leader, term, round) = (self.leader?, node.hard_state.term, self.round);
-        let feature_level = node.config.feature_level;
-        if let Some(owed) = self.rejection_owed.take() {
-            self.round_answered = round;
-            let Rejection { refused, hint } = *owed;
-            let last = node.log.last().index;
-            let rejection = AppendRejection { term, round, refused, hint, last };
-            return Some((leader, Message::AppendRejection(rejection)));
+        let leader = self.leader?;
+        if self.rejection_owed.is_some() {
+            return Some((leader, Answer::Rejection));
         }
         let matched = self.confirmed.min(node.durability.log_durable());
         let owed = self.repeat_owed || (self.acknowledgement_owed && matched == self.confirmed);
         if (owed || matched > self.acknowledged) && node.may_acknowledge() {
-            self.acknowledgement_owed = matched < self.confirmed;
-            self.repeat_owed = false;
-            self.acknowledged = matched;
-            self.round_answered = round;
-            let acknowledgement = AppendAcknowledgement { term, round, matched, feature_level };
-            return Some((leader, Message::AppendAcknowledgement(acknowledgement)));
+            return Some((leader, Answer::Acknowledgement(matched)));
         }
-        if round > self.round_answered {
-            self.round_answered = round;
-            let answer = HeartbeatAnswer { term, round, is_quiet: node.is_quiet, feature_level };
-            return Some((leader, Message::HeartbeatAnswer(answer)));
+        (self.round > self.round_answered).then_some((leader, Answer::Heartbeat))
+    }
+
+    /// The action that sends an answer that is due.
+    #[inline(always)]
+    pub(super) fn send_answer(&mut self, node: &Node, to: Sender, answer: Answer) -> Option<Action> {
+        let (term, round, feature_level) = (node.hard_state.term, self.round, node.config.feature_level);
+        self.round_answered = round;
+        match answer {
+            Answer::Rejection => {
+                let Rejection { refused, hint } = *self.rejection_owed.take()?;
+                let rejection = AppendRejection { term, round, refused, hint, last: node.log.last().index };
+                node.send(to.member, to.boot, Message::AppendRejection(rejection))
+            }
+            Answer::Acknowledgement(matched) => {
+                self.acknowledgement_owed = matched < self.confirmed;
+                self.repeat_owed = false;
+                self.acknowledged = matched;
+                let acknowledgement = AppendAcknowledgement { term, round, matched, feature_level };
+                node.send(to.member, to.boot, Message::AppendAcknowledgement(acknowledgement))
+            }
+            Answer::Heartbeat => {
+                let answer = HeartbeatAnswer { term, round, is_quiet: node.is_quiet, feature_level };
+                node.send(to.member, to.boot, Message::HeartbeatAnswer(answer))
+            }
         }
-        None
     }
 
     /// The answer to the newest piece of a snapshot. It promises nothing, so it does not wait for the disk.

@@ -143,7 +143,8 @@ impl Leader {
         Some(since.plus(Span(node.disk_timeout().0 / 4 * STALL_QUARTERS)))
     }
 
-    fn is_stalled(&self, node: &Node) -> bool {
+    #[inline]
+    pub(super) fn is_stalled(&self, node: &Node) -> bool {
         self.stall_handover_at(node).is_some_and(|at| at <= node.now)
     }
 

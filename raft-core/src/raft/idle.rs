@@ -1,6 +1,47 @@
-//! Frees memory of idle nodes. A host may have thousands of them.
+//! Makes idle nodes cheap, since a host may have thousands of them: they free their memory, and their ticks do nothing.
 
-use super::Node;
+use super::leader::Leader;
+use super::role::Role;
+use super::{Node, Raft};
+use crate::types::Instant;
+
+impl Raft {
+    /// Right after a tick: when the next one has an effect, if that is simple to say. It is if only the timers of the role run, and
+    /// no output that is still to be polled can start another one.
+    pub(super) fn idle_until(&self) -> Option<Instant> {
+        let node = &self.node;
+        let waits = node.proposals.len() > 0
+            || node.reads.len() > 0
+            || node.recall.is_some()
+            || node.abstaining.is_some();
+        match &self.role {
+            _ if waits => None,
+            Role::Follower(follower) if node.config.priority == 0 => Some(follower.election_deadline),
+            Role::Leader(leader) if leader.only_beats(node) => {
+                Some(leader.heartbeat_due.min(leader.quorum_heard.plus(node.config.election_timeout)))
+            }
+            Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) | Role::Leader(_) => None,
+        }
+    }
+}
+
+impl Leader {
+    /// Whether this leader has nothing to do but to send heartbeats. A sole voter has: with each tick it hears its majority.
+    fn only_beats(&self, node: &Node) -> bool {
+        let last = node.log.last().index;
+        node.commit == last
+            && node.durability.oldest_submitted().is_none()
+            && !node.durability.is_dirty(&node.log)
+            && !node.applying.is_damaged()
+            && self.peers.iter().all(|(_, peer)| peer.matched == last && peer.is_at_rest())
+            && self.reads.len() == 0
+            && self.change.is_none()
+            && self.handover.is_none()
+            && self.requesters.is_empty()
+            && !node.is_sole_voter()
+            && node.is_needed_voter()
+    }
+}
 
 impl Node {
     /// Called once for each round of heartbeats, at the leader and at a follower. If the log did not grow since the last round,
@@ -24,6 +65,7 @@ impl Node {
         self.loads.shrink_to_fit();
         self.configurations.shrink_to_fit();
         self.heard.shrink_to_fit();
+        self.heard_copy = None;
         self.applying.shrink_to_fit();
         self.notices.shrink_to_fit();
     }

@@ -8,6 +8,7 @@ use super::Raft;
 use super::output::Output;
 use super::role::Role;
 use crate::entry::Entry;
+use crate::types::Span;
 
 impl Raft {
     /// Checks everything that must hold between two calls.
@@ -68,8 +69,8 @@ impl Raft {
         self.check_role()
     }
 
-    /// Checks that polling has missed no output: polls every kind of output again, on a copy. To be called after the node was
-    /// polled until no action was left.
+    /// Checks that polling has missed no output: polls every kind of output again, on a copy. An idle node also runs the last tick
+    /// that it would skip. To be called after the node was polled until no action was left.
     ///
     /// # Errors
     /// The action that was missed: a defect of this crate.
@@ -77,9 +78,18 @@ impl Raft {
     pub fn check_silence(&self) -> Result<(), String> {
         let mut asked_again = self.clone();
         asked_again.node.next_output = Output::Message;
-        asked_again
-            .poll_action()
-            .map_or(Ok(()), |action| Err(format!("an output was passed over: {action:?}")))
+        if let Some(action) = asked_again.poll_action() {
+            return Err(format!("an output was passed over: {action:?}"));
+        }
+        let Some(idle) = self.node.idle_until.since(self.node.now).0.checked_sub(1) else { return Ok(()) };
+        let (mut skipped, last) = (self.clone(), self.node.reading.plus(Span(idle)));
+        skipped.tick(last);
+        asked_again.run_timers(last);
+        match asked_again.poll_action() {
+            Some(action) => Err(format!("an idle node skips a tick that causes {action:?}")),
+            None if postcard::to_allocvec(&skipped) == postcard::to_allocvec(&asked_again) => Ok(()),
+            None => Err("an idle node skips a tick that changes it".into()),
+        }
     }
 
     fn check_role(&self) -> Result<(), String> {

@@ -283,7 +283,7 @@ impl Leader {
         }
         self.take_next_steps(node);
         self.drop_silent_requesters(node);
-        for (_, peer) in &mut self.peers {
+        for (_, peer) in self.peers.iter_mut().filter(|(_, peer)| !peer.is_at_rest()) {
             peer.retransmit(node.now, &node.config);
         }
         for requester in &mut self.requesters {
@@ -295,10 +295,27 @@ impl Leader {
     }
 
     /// Hands over, or changes the members, as soon as a message, a write or the time has made that possible.
+    #[inline]
     pub(super) fn take_next_steps(&mut self, node: &mut Node) {
+        if self.is_settled(node) {
+            return;
+        }
         self.expire_handover(node);
         self.hand_over_if_unfit(node);
         self.advance_membership(node);
+    }
+
+    /// Whether there is certainly no step to take: nothing is under way, and this leader is a voter with a sound state and disk.
+    #[inline(always)]
+    fn is_settled(&self, node: &Node) -> bool {
+        let configuration = node.configuration();
+        self.handover.is_none()
+            && self.change.is_none()
+            && !node.applying.is_damaged()
+            && !self.is_stalled(node)
+            && !configuration.is_joint()
+            && configuration.voters.contains(node.identity.member)
+            && node.removed_as_of.is_none()
     }
 
     pub(super) fn begin_round(&mut self, node: &Node) {

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::leader::Leader;
+use super::output::Output;
 use super::progress::{Fetched, Mode, Progress};
 use super::queue::Queue;
 use super::role::Role;
@@ -160,12 +161,24 @@ impl Raft {
         }
     }
 
+    /// Whether the state machine or a follower lacks something that is not in memory. Otherwise there is nothing to load.
+    #[inline(always)]
+    pub(super) fn may_load(&self) -> bool {
+        let on_disk = self.node.log.cached_from().previous();
+        let lacks = |peer: &Progress| peer.matched < on_disk || matches!(peer.mode, Mode::Snapshot(_));
+        self.node.applying.handed_out < on_disk
+            || matches!(&self.role, Role::Leader(leader)
+                if !leader.requesters.is_empty() || leader.peers.iter().any(|(_, peer)| lacks(peer)))
+    }
+
     /// The next load request.
+    #[inline(never)]
     pub(super) fn poll_load(&mut self) -> Option<Action> {
         let request = self.node.poll_apply_load().or_else(|| match &mut self.role {
             Role::Leader(leader) => leader.poll_load(&mut self.node),
             Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => None,
         });
+        self.node.next_output = if request.is_some() { Output::Load } else { Output::Nothing };
         request.map(Action::Load)
     }
 
@@ -193,10 +206,10 @@ impl Node {
     fn poll_apply_load(&mut self) -> Option<LoadRequest> {
         let (from, through) = (self.applying.handed_out.next(), self.applicable());
         let is_wanted = from <= through && from < self.log.cached_from() && self.applying.loaded().is_none();
-        let room = self.apply_room()?;
         if !is_wanted || self.loads.has(Purpose::Apply) {
             return None;
         }
+        let room = self.apply_room()?;
         let through = through.min(self.log.cached_from().previous());
         let term_starts = self.log.term_starts_between(from, through);
         let wanted = Wanted::Entries { from, through, term_starts, bytes_max: room };

@@ -128,7 +128,24 @@ impl Log {
     ///
     /// If all entries through `through` have `ahead_bytes_max` bytes at most, all of them are copied and kept in `recent` for
     /// later calls.
+    #[inline(always)]
     pub(crate) fn slice(
+        &mut self,
+        from: Index,
+        through: Index,
+        bytes_max: u64,
+        ahead_bytes_max: u64,
+    ) -> (Entries, u64) {
+        // With one proposal at a time, all that need it ask for the same single entry.
+        if from == through
+            && let Some(run) = self.recent.single(from)
+        {
+            return (run.clone(), run[0].size());
+        }
+        self.any_slice(from, through, bytes_max, ahead_bytes_max)
+    }
+
+    fn any_slice(
         &mut self,
         from: Index,
         through: Index,

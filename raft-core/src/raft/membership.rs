@@ -376,8 +376,8 @@ impl Change {
 impl Node {
     /// The last committed configuration, and all later ones: an election or a commit may still need each of them.
     pub(super) fn live_configurations(&self) -> impl Iterator<Item = &Configuration> {
-        let committed = self.configurations.partition_point(|(at, _)| *at <= self.commit);
-        self.configurations[committed.saturating_sub(1)..].iter().map(|(_, configuration)| configuration)
+        let committed = self.configurations.iter().rposition(|(at, _)| *at <= self.commit);
+        self.configurations[committed.unwrap_or(0)..].iter().map(|(_, configuration)| configuration)
     }
 
     fn is_configuration_committed(&self) -> bool {

@@ -30,7 +30,7 @@ use crate::membership::Configuration;
 use crate::message::{Envelope, Message};
 use crate::snapshot::SnapshotMeta;
 use crate::types::{Boot, Index, Instant, LogId, Member, Nonce, Round, Span};
-use crate::write::{HardState, Identity, Persist, WriteNumber};
+use crate::write::{HardState, Identity, WriteNumber};
 
 /// The state that all roles share: log, disk, time. The methods of the roles take it as a parameter.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -88,6 +88,9 @@ pub(super) struct Node {
     pub(super) heard: Vec<(Member, Heard)>,
     /// `heard` has changed since it was last handed to the disk.
     pub(super) has_heard_news: bool,
+    /// The copy of `heard` that the disk got last. Once the disk is done with it, the next copy takes its memory.
+    #[serde(skip)]
+    pub(super) heard_copy: Option<Arc<[(Member, Heard)]>>,
     /// The members that have not yet told what they have heard of this node.
     pub(super) recall: Option<Box<Recalling>>,
     /// This node's disk was set back.
@@ -110,6 +113,9 @@ pub(super) struct Node {
     pub(super) reported: RoleChange,
     /// The first kind of output to poll. The kinds before it were polled since the last event, and were empty.
     pub(super) next_output: Output,
+    /// A tick before this time has no effect, unless another event comes first: see `idle.rs`.
+    #[serde(skip)]
+    pub(super) idle_until: Instant,
     #[serde(skip)] // A node that has stopped has no image.
     pub(super) stopped: Option<StopCause>,
 }
@@ -125,13 +131,25 @@ impl Node {
     /// delays nothing afterwards. The time of a quiet node stands still. Every event may cause any kind of output, so polling starts
     /// again with the first kind.
     pub(super) fn advance(&mut self, reading: Instant) {
+        self.take_reading(reading);
+        self.expect_anything();
+    }
+
+    /// Only the time passes.
+    #[inline]
+    pub(super) fn take_reading(&mut self, reading: Instant) {
         self.now = self.time_at(reading);
         self.set_backs += u64::from(reading < self.reading);
         self.reading = reading;
-        self.next_output = Output::Message;
+    }
+
+    /// Any output may be ready now, and any timer may run.
+    pub(super) fn expect_anything(&mut self) {
+        (self.next_output, self.idle_until) = (Output::Message, Instant(0));
     }
 
     /// The node's time at a reading of the host's clock that is not below the last one.
+    #[inline]
     pub(super) fn time_at(&self, reading: Instant) -> Instant {
         if self.is_quiet { self.now } else { self.now.plus(reading.since(self.reading)) }
     }
@@ -149,6 +167,7 @@ impl Node {
     }
 
     /// A message from this node. `to_boot` is the boot whose question the message answers, or 0 if the message is a question.
+    #[inline(always)]
     pub(super) fn envelope(&self, to: Member, to_boot: Boot, message: Message) -> Envelope {
         Envelope {
             cluster: self.identity.cluster,
@@ -161,6 +180,12 @@ impl Node {
         }
     }
 
+    /// The action that sends such a message.
+    #[inline(always)]
+    pub(super) fn send(&self, to: Member, to_boot: Boot, message: Message) -> Option<Action> {
+        Some(Action::Send(self.envelope(to, to_boot, message)))
+    }
+
     /// Whether there is room for proposals beside the host's reserve.
     pub(super) fn check_disk_reserve(&self) -> Result<(), Refused> {
         if self.is_disk_low { Err(Refused::Busy(Limit::DiskReserve)) } else { Ok(()) }
@@ -171,16 +196,26 @@ impl Node {
         self.durability.oldest_submitted().map(|handed_out| self.now.since(handed_out))
     }
 
-    pub(super) fn next_write(&mut self) -> Persist {
-        let mut persist = self.durability.next_write(self.now, self.hard_state, &mut self.log);
-        persist.write.used_boot = self.set_back.map(|set_back| set_back.boot);
+    /// The action that writes all that is pending.
+    #[inline(never)]
+    pub(super) fn persist(&mut self) -> Option<Action> {
         let has_news = core::mem::take(&mut self.has_heard_news);
-        persist.news = News {
+        let news = News {
             commit: self.commit,
             has_other_voters: !self.is_sole_voter(),
-            heard: has_news.then(|| self.heard.clone()),
+            heard: has_news.then(|| self.copy_heard()),
         };
-        persist
+        let used_boot = self.set_back.map(|set_back| set_back.boot);
+        let persist = self.durability.next_write(self.now, self.hard_state, &mut self.log, used_boot, news);
+        Some(Action::Persist(persist))
+    }
+
+    fn copy_heard(&mut self) -> Arc<[(Member, Heard)]> {
+        match self.heard_copy.as_mut().and_then(Arc::get_mut) {
+            Some(free) if free.len() == self.heard.len() => free.copy_from_slice(&self.heard),
+            Some(_) | None => self.heard_copy = None,
+        }
+        Arc::clone(self.heard_copy.get_or_insert_with(|| self.heard[..].into()))
     }
 
     /// Keeps an answer back until a write is durable.

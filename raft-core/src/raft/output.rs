@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Raft;
 use super::role::Role;
+use super::sending::Due;
 use crate::action::{Action, RoleChange};
-use crate::message::Envelope;
 use crate::types::Boot;
 
 /// The kinds of output, in the order in which they are polled. Polling one kind never causes output of an earlier kind.
@@ -24,95 +24,137 @@ pub(super) enum Output {
 impl Raft {
     /// The next action for the host. Poll until there is none.
     #[must_use]
+    #[inline]
     pub fn poll_action(&mut self) -> Option<Action> {
+        if self.node.next_output == Output::Nothing && self.node.notices.is_empty() {
+            return None;
+        }
+        self.next_action()
+    }
+
+    /// Finds out what is due, and leaves the rest to a function that returns the action. Actions are large: one that is looked at on its
+    /// way out is copied, and those copies would cost more than the protocol.
+    fn next_action(&mut self) -> Option<Action> {
         if self.node.stopped.is_some() {
             return None;
         }
-        // Early returns: `Action` is large, and `or_else` would copy it at each step.
-        if let Some(change) = self.poll_role_change() {
-            return Some(change);
+        if self.node.next_output == Output::Message
+            && let Some(change) = self.poll_role_change()
+        {
+            return Some(Action::RoleChanged(change));
         }
         if !self.node.notices.is_empty() {
             return self.node.notices.pop_front();
         }
-        if self.node.next_output == Output::Message {
-            if let Some(envelope) = self.poll_message() {
-                return Some(Action::Send(envelope));
+        let node = &mut self.node;
+        if node.next_output == Output::Message {
+            if node.set_back.is_some() || node.recall.is_some() || node.durability.has_held() {
+                return self.poll_send();
             }
-            self.node.next_output = Output::Persist;
-        }
-        if self.node.next_output == Output::Persist {
-            if self.node.durability.is_dirty(&self.node.log) {
-                return Some(Action::Persist(self.node.next_write()));
+            match &mut self.role {
+                Role::Leader(leader) => match leader.due(node) {
+                    Due::Nothing => {}
+                    Due::Append(peer, want) => return leader.send_append(node, peer, want),
+                    Due::Other => return self.poll_send(),
+                },
+                Role::Follower(follower) => match follower.due_answer(node) {
+                    Some((leader, answer)) => return follower.send_answer(node, leader, answer),
+                    None if follower.may_send_more(node) => return self.poll_send(),
+                    None => {}
+                },
+                Role::PreCandidate(_) | Role::Candidate(_) => return self.poll_send(),
             }
-            self.node.next_output = Output::Receive;
         }
-        if self.node.next_output == Output::Receive {
-            if let Some(receive) = self.node.poll_receive() {
-                return Some(receive);
-            }
-            self.node.next_output = Output::Restore;
-        }
-        if self.node.next_output == Output::Restore {
-            if let Some(restore) = self.node.poll_restore() {
-                return Some(restore);
-            }
-            self.node.next_output = Output::Apply;
-        }
-        if self.node.next_output == Output::Apply {
-            if let Some(apply) = self.node.poll_apply() {
-                return Some(apply);
-            }
-            self.node.next_output = Output::Load;
-        }
-        if self.node.next_output == Output::Load {
-            if let Some(load) = self.poll_load() {
-                return Some(load);
-            }
-            self.node.next_output = Output::Nothing;
-        }
-        self.node.notices.pop_front()
+        self.next_work()
     }
 
-    fn poll_role_change(&mut self) -> Option<Action> {
+    /// The next action that is no message.
+    #[inline(always)]
+    fn next_work(&mut self) -> Option<Action> {
+        let node = &mut self.node;
+        if node.next_output <= Output::Persist && node.durability.is_dirty(&node.log) {
+            node.next_output = Output::Persist;
+            return node.persist();
+        }
+        if node.receiving.is_some() || node.applying.has_snapshot() {
+            return self.poll_snapshot_work();
+        }
+        self.next_entries()
+    }
+
+    #[inline(never)]
+    fn poll_snapshot_work(&mut self) -> Option<Action> {
+        if self.node.next_output <= Output::Receive
+            && let Some(receive) = self.node.poll_receive()
+        {
+            self.node.next_output = Output::Receive;
+            return Some(receive);
+        }
+        if self.node.next_output <= Output::Restore
+            && let Some(restore) = self.node.poll_restore()
+        {
+            self.node.next_output = Output::Restore;
+            return Some(restore);
+        }
+        self.next_entries()
+    }
+
+    /// Entries to apply, or something to read back.
+    #[inline(always)]
+    fn next_entries(&mut self) -> Option<Action> {
+        if self.node.next_output <= Output::Apply
+            && let Some(room) = self.node.apply_due()
+        {
+            self.node.next_output = Output::Apply;
+            return self.node.apply(room);
+        }
+        if self.node.next_output <= Output::Load && self.may_load() {
+            return self.poll_load();
+        }
+        self.node.next_output = Output::Nothing;
+        None
+    }
+
+    fn poll_role_change(&mut self) -> Option<RoleChange> {
         let (role, term, leader) = (self.role.name(), self.node.hard_state.term, self.leader());
         let now = RoleChange { role, term, leader };
         if now == self.node.reported {
             return None;
         }
         self.node.reported = now;
-        Some(Action::RoleChanged(now))
+        Some(now)
     }
 
-    fn poll_message(&mut self) -> Option<Envelope> {
+    /// A message of any kind, or else what follows the messages.
+    #[inline(never)]
+    fn poll_send(&mut self) -> Option<Action> {
         let node = &mut self.node;
         if node.set_back.is_some() {
-            return None;
+            return self.next_work();
         }
         if let Some((to, question)) = node.poll_recall() {
-            return Some(node.envelope(to, Boot(0), question));
+            return node.send(to, Boot(0), question);
         }
-        if node.durability.has_held()
-            && let Some(envelope) = node.durability.poll_held(node.hard_state.term)
-        {
-            return Some(envelope);
+        if let Some(envelope) = node.durability.poll_held(node.hard_state.term) {
+            return Some(Action::Send(envelope));
         }
-        let (to, question) = match &mut self.role {
-            Role::Leader(leader) => leader.poll_message(node)?,
+        let question = match &mut self.role {
+            Role::Leader(leader) => leader.poll_message(node),
             Role::Follower(follower) => {
-                let answer = follower.poll_answer(node).or_else(|| follower.poll_chunk_answer());
-                if let Some((to, answer)) = answer {
-                    return Some(node.envelope(to.member, to.boot, answer));
+                if let Some((leader, answer)) = follower.due_answer(node) {
+                    return follower.send_answer(node, leader, answer);
                 }
-                let question = follower.poll_read_question(node).or_else(|| follower.poll_claim(node));
-                match question.or_else(|| follower.poll_snapshot_request(node)) {
-                    Some(question) => question,
-                    None => node.poll_abstention(follower.leader?.member)?,
+                if let Some((to, answer)) = follower.poll_chunk_answer() {
+                    return node.send(to.member, to.boot, answer);
                 }
+                follower.poll_question(node)
             }
-            Role::PreCandidate(candidate) => candidate.poll_question(node)?,
-            Role::Candidate(candidate) => candidate.poll_question(node)?,
+            Role::PreCandidate(candidate) => candidate.poll_question(node),
+            Role::Candidate(candidate) => candidate.poll_question(node),
         };
-        Some(node.envelope(to, Boot(0), question))
+        match question {
+            Some((to, question)) => node.send(to, Boot(0), question),
+            None => self.next_work(),
+        }
     }
 }

@@ -149,6 +149,15 @@ impl Window {
         (self.appends.len(), self.bytes)
     }
 
+    #[inline(always)]
+    fn has_lost(&self) -> bool {
+        match self.appends.len() {
+            0 => false,
+            1 => self.appends[0].is_lost,
+            _ => self.appends.iter().any(|sent| sent.is_lost),
+        }
+    }
+
     /// The next lost append to send again. The oldest append may always be sent: without it, no later one can be acknowledged.
     fn next_lost(&self, appends_max: usize) -> Option<&Sent> {
         let place = self.appends.iter().position(|sent| sent.is_lost)?;
@@ -225,6 +234,17 @@ impl Progress {
     fn probe(&mut self) {
         self.mode = Mode::Probe { sent: None };
         self.fetched = Fetched::Nothing;
+    }
+
+    /// Whether the entries through an index were sent, and none of them counts as lost.
+    #[inline(always)]
+    pub(crate) fn is_sent_through(&self, index: Index) -> bool {
+        self.next > index && matches!(&self.mode, Mode::Pipeline(window) if !window.has_lost())
+    }
+
+    /// Whether nothing is under way, and no timer runs.
+    pub(crate) fn is_at_rest(&self) -> bool {
+        matches!(&self.mode, Mode::Pipeline(window) if window.appends.is_empty() && window.gap.is_none())
     }
 
     /// The entries to send now, if there are any. Their bytes are limited when they are sent.

@@ -18,7 +18,6 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::follower::Follower;
-use super::output::Output;
 use super::role::Role;
 use super::stop::StopCause;
 use super::{Node, Raft, Sender};
@@ -279,7 +278,7 @@ impl Node {
         let configuration = Box::new(Configuration { feature_level, ..self.configuration().clone() });
         let answer = RecallAnswer { term: self.hard_state.term, nonce, heard, configuration };
         self.hold(self.durability.nothing(), &to, Message::RecallAnswer(answer));
-        self.next_output = Output::Message; // Perhaps no event of the core follows soon.
+        self.expect_anything(); // Perhaps no event of the core follows soon.
     }
 
     /// A follower's log ends here. If it ends before an entry that it acknowledged to this leader, its disk was set back: it learns that,
@@ -423,6 +422,7 @@ impl Raft {
         let now = SetBack { boot: known.boot.max(used), ..known };
         if self.node.set_back != Some(now) {
             self.become_follower(None);
+            self.node.expect_anything(); // `admit` is no event of the core.
             self.node.set_back = Some(now);
             // Also if this node is the only voter that it knows of: its configuration may be as old as the rest.
             self.node.hard_state.abstaining = true;

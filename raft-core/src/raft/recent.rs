@@ -33,6 +33,13 @@ impl Recent {
         self.0.push_back(Run { first: first.index, last: last.index, entries: entries.clone() });
     }
 
+    /// One of the two newest runs, if it is just the entry at an index. The older one is applied while the newer one is written.
+    #[inline(always)]
+    pub(crate) fn single(&self, index: Index) -> Option<&Entries> {
+        let run = self.0.iter().rev().take(2).find(|run| run.first == index && run.last == index);
+        run.map(|run| &run.entries)
+    }
+
     /// `count` entries from an index on, if one of the runs has them all.
     pub(crate) fn find(&self, from: Index, count: usize) -> Option<Entries> {
         let through = Index(from.0.checked_add(count as u64)?).previous();

@@ -10,16 +10,58 @@ use super::doubling::is_catching_up;
 use super::leader::Leader;
 use super::progress::{Fetched, Mode, Progress, Want};
 use super::transfer::Transfer;
+use crate::action::Action;
 use crate::config::Config;
 use crate::entry::{Entries, Entry, entries_size, last_id};
 use crate::message::{Append, Heartbeat, Message, SnapshotChunk};
-use crate::types::{Index, Member, Round};
+use crate::types::{Boot, Index, Member, Round};
 
 /// A copy of entries for an append includes all entries that follow, if the copy has at most this many times the bytes of one
 /// append: the next append, the next follower and the disk need the same entries soon.
 const AHEAD: u64 = 8;
 
+/// What a leader sends next, as far as that is quick to say.
+pub(super) enum Due {
+    Nothing,
+    /// New entries from memory, for the peer at this position.
+    Append(usize, Want),
+    /// [`Leader::poll_message`] finds out.
+    Other,
+}
+
 impl Leader {
+    /// Most polls find nothing to send, or new entries for a follower that keeps up.
+    #[inline(always)]
+    pub(super) fn due(&self, node: &Node) -> Due {
+        if self.second_copy.is_some() || self.peers.iter().any(|(_, peer)| peer.round_asked < self.round) {
+            return Due::Other;
+        }
+        for (at, (_, peer)) in self.peers.iter().enumerate() {
+            if has_everything(node, peer) {
+                continue;
+            }
+            // What is not committed is not sent twice.
+            let is_new = |want: &Want| {
+                !want.is_repeat && want.first > node.commit && want.first >= node.log.cached_from()
+            };
+            let keeps_up = matches!(peer.mode, Mode::Pipeline(_));
+            let want = peer.wants(&node.config, node.log.last().index);
+            return want
+                .filter(|want| keeps_up && is_new(want))
+                .map_or(Due::Other, |want| Due::Append(at, want));
+        }
+        if self.requesters.is_empty() && self.handover.is_none() { Due::Nothing } else { Due::Other }
+    }
+
+    /// The action for [`Due::Append`].
+    #[inline(never)]
+    pub(super) fn send_append(&mut self, node: &mut Node, at: usize, want: Want) -> Option<Action> {
+        let (member, peer) = &mut self.peers[at];
+        let (entries, bytes) = from_memory(node, peer, want);
+        let append = append_of(node, peer, want, self.round, entries, bytes);
+        node.send(*member, Boot(0), Message::Append(append))
+    }
+
     /// The next message to a peer. Heartbeats go first: they never wait behind appends and snapshots.
     pub(super) fn poll_message(&mut self, node: &mut Node) -> Option<(Member, Message)> {
         // Early returns, since messages are large.
@@ -65,6 +107,16 @@ impl Leader {
     }
 }
 
+/// Whether all entries and the commit index are on their way to a peer, or there.
+#[inline(always)]
+fn has_everything(node: &Node, peer: &Progress) -> bool {
+    peer.is_sent_through(node.log.last().index) && !is_commit_owed(node, peer)
+}
+
+fn is_commit_owed(node: &Node, peer: &Progress) -> bool {
+    node.config.commit_notices && peer.commit_told < node.commit && peer.matched > peer.commit_told
+}
+
 /// The next message to a peer, if one is due and its content is in memory.
 fn next_message(node: &mut Node, peer: &mut Progress, round: Round) -> Option<Message> {
     let want = peer.wants(&node.config, node.log.last().index);
@@ -101,25 +153,43 @@ fn append_message(node: &mut Node, peer: &mut Progress, want: Want, round: Round
     let (entries, bytes) = if matches!(peer.mode, Mode::Probe { .. }) && is_silent(node, peer) {
         (Entries::default(), 0) // The peer may be down: an empty probe wastes no bytes.
     } else if want.first >= node.log.cached_from() {
-        let bytes_max = peer.append_bytes_max(&node.config);
-        node.log.slice(want.first, want.through, bytes_max, bytes_max.saturating_mul(AHEAD))
+        from_memory(node, peer, want)
     } else {
         let entries = take_fetched(node, peer, want)?;
         let bytes = entries_size(&entries);
         (entries, bytes)
     };
+    Some(Message::Append(append_of(node, peer, want, round, entries, bytes)))
+}
+
+#[inline(always)]
+fn from_memory(node: &mut Node, peer: &Progress, want: Want) -> (Entries, u64) {
+    let bytes_max = peer.append_bytes_max(&node.config);
+    node.log.slice(want.first, want.through, bytes_max, bytes_max.saturating_mul(AHEAD))
+}
+
+/// Notes that entries of so many bytes are sent.
+#[inline(always)]
+fn append_of(
+    node: &Node,
+    peer: &mut Progress,
+    want: Want,
+    round: Round,
+    entries: Entries,
+    bytes: u64,
+) -> Append {
     let previous = node.log.id_at(want.first.previous()).expect("the log reaches to before its first entry");
     let is_again = want.is_repeat || peer.round_trip.has_timed_out();
     peer.sent(want, last_id(previous, &entries).index, bytes, node.now);
-    let term = node.hard_state.term;
     // One long entry can't be made shorter, and a lossy link hardly ever carries it whole. So its repeats are the same bytes, without
     // round and commit index: the receiver joins the datagrams of all of them (`wire.rs`).
-    if is_again && entries.len() == 1 && bytes > FLOOR_BYTES {
-        return Some(Message::Append(Append { term, round: Round(0), previous, entries, commit: Index(0) }));
-    }
-    peer.commit_told = node.commit;
-    let commit = node.commit;
-    Some(Message::Append(Append { term, round, previous, entries, commit }))
+    let (round, commit) = if is_again && entries.len() == 1 && bytes > FLOOR_BYTES {
+        (Round(0), Index(0))
+    } else {
+        peer.commit_told = node.commit;
+        (round, node.commit)
+    };
+    Append { term: node.hard_state.term, round, previous, entries, commit }
 }
 
 /// Whether a peer has been silent for an election timeout. It may be down, and gets no snapshot, and no entries with a probe, before it
@@ -183,7 +253,7 @@ pub(super) fn chunk_message(node: &Node, peer: &mut Progress, round: Round) -> O
 /// A heartbeat with a new commit index, for a follower that has nothing else to receive: its own clients wait for that index. The
 /// heartbeat requests no answer, because its round is an old one.
 fn commit_message(node: &Node, peer: &mut Progress, round: Round) -> Option<Message> {
-    if node.config.commit_notices && peer.commit_told < node.commit && peer.matched > peer.commit_told {
+    if is_commit_owed(node, peer) {
         peer.commit_told = node.commit;
         let (term, commit) = (node.hard_state.term, node.commit);
         return Some(Message::Heartbeat(Heartbeat { term, round, commit }));
