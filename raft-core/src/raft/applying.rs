@@ -227,7 +227,7 @@ impl Node {
             }
             None => self.log.slice(self.applying.handed_out.next(), through, room, 0),
         };
-        let last = entries.last().expect("an entry is at hand").index;
+        let last = entries.last()?.index;
         self.applying.note_batch(last, bytes);
         if self.proposals.len() > 0 {
             let lost = self.proposals.resolve(&entries);

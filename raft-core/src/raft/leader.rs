@@ -297,7 +297,7 @@ impl Leader {
     /// Hands over, or changes the members, as soon as a message, a write or the time has made that possible.
     #[inline]
     pub(super) fn take_next_steps(&mut self, node: &mut Node) {
-        if self.is_settled(node) {
+        if self.has_no_step(node) {
             return;
         }
         self.expire_handover(node);
@@ -307,7 +307,7 @@ impl Leader {
 
     /// Whether there is certainly no step to take: nothing is under way, and this leader is a voter with a sound state and disk.
     #[inline(always)]
-    fn is_settled(&self, node: &Node) -> bool {
+    fn has_no_step(&self, node: &Node) -> bool {
         let configuration = node.configuration();
         self.handover.is_none()
             && self.change.is_none()
