@@ -4,6 +4,7 @@
 //!   `-- --json` for one object a line.
 //! - the same with `--bin counts`: allocations, messages and bytes, which are the same on every run.
 //! - the same with `--bin groups`: 10,000 idle groups.
+//! - the same with `--bin work`: a fixed amount of our work, for counters of instructions.
 //!
 //! What is compared: nodes of one cluster in one thread; messages are passed as values, ready to be encoded; a window
 //! of proposals is kept outstanding at the leader; pre-vote and check-quorum are on; an append carries 64 KiB at most
@@ -23,6 +24,7 @@ use rustix::time::{ClockId, clock_gettime};
 pub mod cluster;
 pub mod ours;
 pub mod table;
+#[cfg(feature = "raft-rs")]
 pub mod theirs;
 
 /// Entries between two compactions; as many are kept behind the applied one.
