@@ -23,9 +23,9 @@ use rustix::time::{ClockId, clock_gettime};
 
 pub mod cluster;
 pub mod ours;
-pub mod table;
 #[cfg(feature = "raft-rs")]
-pub mod theirs;
+pub mod raft_rs;
+pub mod table;
 
 /// Entries between two compactions; as many are kept behind the applied one.
 pub const COMPACT_EVERY: u64 = 4_096;

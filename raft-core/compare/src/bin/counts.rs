@@ -4,7 +4,7 @@ use allocation_counter::{AllocationInfo, measure};
 use bytes::Bytes;
 use raft_compare::cluster::{Cluster, Node};
 use raft_compare::ours::Ours;
-use raft_compare::theirs::Theirs;
+use raft_compare::raft_rs::RaftRs;
 use raft_compare::{ELECTION_TICKS, HEARTBEAT_TICKS};
 
 const COMMANDS: u64 = 32_768;
@@ -16,7 +16,7 @@ fn main() {
             for window in [1, 64, 1_024] {
                 let payload = Bytes::from(vec![7; bytes]);
                 let ours = committed::<Ours>(nodes, &payload, window);
-                let theirs = committed::<Theirs>(nodes, &payload, window);
+                let theirs = committed::<RaftRs>(nodes, &payload, window);
                 println!(
                     "{nodes} nodes {bytes:>3} B window {window:>5}   allocations {:>6.2} {:>6.2}   bytes allocated {:>6.0} {:>6.0}   messages {:>6.3} {:>6.3}",
                     ours.allocations,
@@ -34,7 +34,7 @@ fn main() {
     println!("an idle node of a group of 3: bytes in the value and on the heap, blocks on the heap");
     let ours = idle::<Ours>(|node| size_of_val(&node.raft) as i64, |node| measure(|| drop(node)));
     // The shared log of `MemStorage` is kept aside: it is counted for neither side's empty log.
-    let theirs = idle::<Theirs>(
+    let theirs = idle::<RaftRs>(
         |node| size_of_val(&node.raw) as i64,
         |node| {
             let storage = node.raw.store().clone();
@@ -44,7 +44,7 @@ fn main() {
         },
     );
     for (ours, theirs) in ours.iter().zip(&theirs) {
-        for (side, node) in [(Ours::NAME, ours), (Theirs::NAME, theirs)] {
+        for (side, node) in [(Ours::NAME, ours), (RaftRs::NAME, theirs)] {
             println!(
                 "{:<22} {side:<10} {:>5} B = {:>5} in the value + {:>5} in {:>3} blocks",
                 node.role,

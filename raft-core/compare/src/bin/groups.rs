@@ -9,8 +9,8 @@ use bytes::Bytes;
 use raft_compare::cluster::{Cluster, Node};
 use raft_compare::cpu_time;
 use raft_compare::ours::Ours;
+use raft_compare::raft_rs::RaftRs;
 use raft_compare::table::Samples;
-use raft_compare::theirs::Theirs;
 
 const GROUPS: usize = 10_000;
 const NODES: usize = 3;
@@ -35,7 +35,7 @@ fn main() {
     assert!(groups.all.iter().flatten().all(is_quiet), "all groups are quiet");
     groups.print("raft-core, quiet", bytes);
     drop(groups);
-    let (mut groups, bytes) = Groups::<Theirs>::elected();
+    let (mut groups, bytes) = Groups::<RaftRs>::elected();
     groups.print("raft-rs", bytes);
 }
 

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use bytes::Bytes;
 use raft_compare::cluster::{Cluster, Node};
 use raft_compare::ours::Ours;
+use raft_compare::raft_rs::RaftRs;
 use raft_compare::table::{Pairs, Samples, Unit, heading, json, line};
-use raft_compare::theirs::Theirs;
 use raft_compare::{ELECTION_TICKS, HEARTBEAT_TICKS, NEVER_TICKS, cpu_time};
 
 const USAGE: &str = "usage: speed [--quick] [--json] [TEXT]   only the lines whose name contains TEXT
@@ -52,7 +52,7 @@ fn main() -> ExitCode {
                 let pairs = interleaved(
                     repetitions,
                     || throughput::<Ours>(nodes, &payload, window, commands),
-                    || throughput::<Theirs>(nodes, &payload, window, commands),
+                    || throughput::<RaftRs>(nodes, &payload, window, commands),
                 );
                 println!("{}", show(&name, Unit::ThousandsPerSecond, &pairs));
             }
@@ -60,11 +60,11 @@ fn main() -> ExitCode {
     }
     let calls = if quick { 20_000 } else { 200_000 };
     let single: [(&str, Single, Single); 5] = [
-        ("ns tick, idle follower", tick_follower::<Ours>, tick_follower::<Theirs>),
-        ("ns tick, idle leader of 3", tick_leader::<Ours>, tick_leader::<Theirs>),
-        ("ns heartbeat and answer, follower", heartbeat_follower::<Ours>, heartbeat_follower::<Theirs>),
-        ("ns heartbeat answer, leader of 3", heartbeat_leader::<Ours>, heartbeat_leader::<Theirs>),
-        ("ns election with pre-vote, 3 nodes", election::<Ours>, election::<Theirs>),
+        ("ns tick, idle follower", tick_follower::<Ours>, tick_follower::<RaftRs>),
+        ("ns tick, idle leader of 3", tick_leader::<Ours>, tick_leader::<RaftRs>),
+        ("ns heartbeat and answer, follower", heartbeat_follower::<Ours>, heartbeat_follower::<RaftRs>),
+        ("ns heartbeat answer, leader of 3", heartbeat_leader::<Ours>, heartbeat_leader::<RaftRs>),
+        ("ns election with pre-vote, 3 nodes", election::<Ours>, election::<RaftRs>),
     ];
     for (name, ours, theirs) in single.into_iter().filter(|(name, ..)| name.contains(filter)) {
         let pairs = interleaved(repetitions, || ours(calls), || theirs(calls));
@@ -86,7 +86,7 @@ fn only(side: &str, numbers: &[String]) -> ExitCode {
         let commands = commands(nodes as usize, window);
         rates.push(match side {
             Ours::NAME => throughput::<Ours>(nodes as usize, &payload, window, commands),
-            Theirs::NAME => throughput::<Theirs>(nodes as usize, &payload, window, commands),
+            RaftRs::NAME => throughput::<RaftRs>(nodes as usize, &payload, window, commands),
             _ => {
                 eprintln!("{USAGE}");
                 return ExitCode::from(2);

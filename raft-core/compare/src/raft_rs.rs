@@ -9,19 +9,19 @@ use slog::{Discard, Logger, o};
 use crate::cluster::Node;
 use crate::{APPEND_BYTES_MAX, COMPACT_EVERY, WINDOW_APPENDS_MAX};
 
-pub struct Theirs {
+pub struct RaftRs {
     pub raw: RawNode<MemStorage>,
     applied: u64,
     /// Applied when the log was last compacted.
     compacted: u64,
 }
 
-impl Node for Theirs {
+impl Node for RaftRs {
     type Message = Message;
 
     const NAME: &'static str = "raft-rs";
 
-    fn group(size: usize, heartbeat_ticks: u64, election_ticks: u64) -> Vec<Theirs> {
+    fn group(size: usize, heartbeat_ticks: u64, election_ticks: u64) -> Vec<RaftRs> {
         let voters: Vec<u64> = (1..=size as u64).collect();
         let logger = Logger::root(Discard, o!());
         let start = |id| {
@@ -39,12 +39,12 @@ impl Node for Theirs {
             };
             let storage = MemStorage::new_with_conf_state((voters.clone(), vec![]));
             let raw = RawNode::new(&config, storage, &logger).expect("the settings are valid");
-            Theirs { raw, applied: 0, compacted: 0 }
+            RaftRs { raw, applied: 0, compacted: 0 }
         };
         voters.iter().copied().map(start).collect()
     }
 
-    fn campaign(group: &mut [Theirs]) {
+    fn campaign(group: &mut [RaftRs]) {
         group[0].raw.campaign().expect("a follower may campaign");
     }
 
@@ -106,7 +106,7 @@ impl Node for Theirs {
     }
 }
 
-impl Theirs {
+impl RaftRs {
     fn apply(&mut self, entries: &[Entry]) {
         // A leader's first entry is a normal one without data.
         let is_command = |e: &&Entry| e.entry_type == EntryType::EntryNormal && !e.data.is_empty();
