@@ -1,4 +1,4 @@
-//! raft-core beside raft-rs 0.7: the same loop, the same work, in one process.
+//! raft-core beside raft-rs 0.7 and noraft 0.7: the same loop, the same work, in one process.
 //!
 //! - `cargo run --release --manifest-path raft-core/compare/Cargo.toml`: times. Add `-- --quick` for a short run,
 //!   `-- --json` for one object a line.
@@ -14,6 +14,7 @@
 //! - raft-rs is in its best mode: protobuf with `Bytes`, `batch_append`, `skip_bcast_commit`; proposals are given as
 //!   `Bytes` in a message, since `RawNode::propose` would copy them; its `MemStorage` is its log, as our log is ours.
 //!   Its entries are persisted in the `Ready` loop that its documentation shows.
+//! - noraft has no pre-vote, check-quorum or limit on appends under way. Its host stores the commands: see its module.
 //!
 //! Payloads are clones of one `Bytes`: no copy on either side.
 
@@ -22,8 +23,10 @@ use std::time::Duration;
 use rustix::time::{ClockId, clock_gettime};
 
 pub mod cluster;
+#[cfg(feature = "cores")]
+pub mod noraft;
 pub mod ours;
-#[cfg(feature = "raft-rs")]
+#[cfg(feature = "cores")]
 pub mod raft_rs;
 pub mod table;
 

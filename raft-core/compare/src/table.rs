@@ -9,6 +9,28 @@ pub struct Samples(Vec<f64>);
 pub struct Pairs(pub Vec<(f64, f64)>);
 
 impl Pairs {
+    /// Measures the two in turn; who goes first alternates. The first pair warms up and is not kept.
+    pub fn measure(
+        repetitions: usize,
+        mut ours: impl FnMut() -> f64,
+        mut theirs: impl FnMut() -> f64,
+    ) -> Pairs {
+        let mut pairs = Pairs::default();
+        for repetition in 0..=repetitions {
+            let pair = if repetition % 2 == 0 {
+                let x = ours();
+                (x, theirs())
+            } else {
+                let y = theirs();
+                (ours(), y)
+            };
+            if repetition > 0 {
+                pairs.0.push(pair);
+            }
+        }
+        pairs
+    }
+
     pub fn ours(&self) -> Samples {
         Samples::new(self.0.iter().map(|pair| pair.0).collect())
     }
@@ -60,8 +82,8 @@ pub enum Unit {
 }
 
 /// What stands above the lines.
-pub fn heading() -> String {
-    format!("{:<34} {:<30} {:<30} {}", "", "raft-core", "raft-rs", "times better")
+pub fn heading(peer: &str) -> String {
+    format!("{:<34} {:<30} {:<30} {}", "", "raft-core", peer, "times better")
 }
 
 /// One line: both sides, and how many times better ours is.
@@ -79,14 +101,15 @@ pub fn line(name: &str, unit: Unit, pairs: &Pairs) -> String {
 }
 
 /// The same as one JSON object.
-pub fn json(name: &str, unit: Unit, pairs: &Pairs) -> String {
+pub fn json(name: &str, peer: &str, unit: Unit, pairs: &Pairs) -> String {
     let show = |s: &Samples| format!("{{\"median\":{},\"min\":{},\"max\":{}}}", s.median(), s.min(), s.max());
+    let peer = peer.replace('-', "_");
     let unit_name = match unit {
         Unit::ThousandsPerSecond => "thousands per second",
         Unit::Nanoseconds => "nanoseconds",
     };
     format!(
-        "{{\"name\":\"{name}\",\"unit\":\"{unit_name}\",\"raft_core\":{},\"raft_rs\":{},\"times_better\":{}}}",
+        "{{\"name\":\"{name}\",\"unit\":\"{unit_name}\",\"raft_core\":{},\"{peer}\":{},\"times_better\":{}}}",
         show(&pairs.ours()),
         show(&pairs.theirs()),
         show(&pairs.ratios(unit))

@@ -1,17 +1,19 @@
-//! Times of both sides, repetitions interleaved. See the library's page.
+//! Times of our core and of each other one, repetitions interleaved. See the library's page.
 
 use std::hint::black_box;
 use std::process::ExitCode;
 
 use bytes::Bytes;
 use raft_compare::cluster::{Cluster, Node};
+use raft_compare::noraft::Noraft;
 use raft_compare::ours::Ours;
 use raft_compare::raft_rs::RaftRs;
 use raft_compare::table::{Pairs, Samples, Unit, heading, json, line};
 use raft_compare::{ELECTION_TICKS, HEARTBEAT_TICKS, NEVER_TICKS, cpu_time};
 
-const USAGE: &str = "usage: speed [--quick] [--json] [TEXT]   only the lines whose name contains TEXT
-       speed --only raft-core|raft-rs NODES BYTES WINDOW SECONDS   one side, for a profiler";
+const USAGE: &str =
+    "usage: speed [--quick] [--json] [raft-rs|noraft] [TEXT]   only the lines whose name contains TEXT
+       speed --only raft-core|raft-rs|noraft NODES BYTES WINDOW SECONDS   one side, for a profiler";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -20,11 +22,12 @@ fn main() -> ExitCode {
     {
         return only(side, numbers);
     }
-    let (mut quick, mut as_json, mut filter) = (false, false, "");
+    let (mut quick, mut as_json, mut peer, mut filter) = (false, false, None, "");
     for argument in &arguments {
         match argument.as_str() {
             "--quick" => quick = true,
             "--json" => as_json = true,
+            name @ (RaftRs::NAME | Noraft::NAME) => peer = Some(name),
             other if other.starts_with('-') => {
                 eprintln!("{other}: not known\n{USAGE}");
                 return ExitCode::from(2);
@@ -32,13 +35,26 @@ fn main() -> ExitCode {
             text => filter = text,
         }
     }
-    let show = if as_json { json } else { line };
+    if peer.is_none_or(|name| name == RaftRs::NAME) {
+        beside::<RaftRs>(quick, as_json, filter);
+    }
+    if peer.is_none_or(|name| name == Noraft::NAME) {
+        beside::<Noraft>(quick, as_json, filter);
+    }
+    ExitCode::SUCCESS
+}
+
+/// The table of ours and one peer.
+fn beside<Peer: Node>(quick: bool, as_json: bool, filter: &str) {
+    let show = |name: &str, unit, pairs: &Pairs| {
+        if as_json { json(name, Peer::NAME, unit, pairs) } else { line(name, unit, pairs) }
+    };
     let repetitions = if quick { 3 } else { 15 };
     if !as_json {
         println!(
             "CPU time; medians of {repetitions} pairs, one side right after the other (lowest to highest)"
         );
-        println!("{}", heading());
+        println!("{}", heading(Peer::NAME));
     }
     for nodes in [1, 3, 5] {
         for bytes in [16, 256] {
@@ -49,10 +65,10 @@ fn main() -> ExitCode {
                 }
                 let commands = commands(nodes, window) / if quick { 4 } else { 1 };
                 let payload = Bytes::from(vec![7; bytes]);
-                let pairs = interleaved(
+                let pairs = Pairs::measure(
                     repetitions,
                     || throughput::<Ours>(nodes, &payload, window, commands),
-                    || throughput::<RaftRs>(nodes, &payload, window, commands),
+                    || throughput::<Peer>(nodes, &payload, window, commands),
                 );
                 println!("{}", show(&name, Unit::ThousandsPerSecond, &pairs));
             }
@@ -60,17 +76,16 @@ fn main() -> ExitCode {
     }
     let calls = if quick { 20_000 } else { 200_000 };
     let single: [(&str, Single, Single); 5] = [
-        ("ns tick, idle follower", tick_follower::<Ours>, tick_follower::<RaftRs>),
-        ("ns tick, idle leader of 3", tick_leader::<Ours>, tick_leader::<RaftRs>),
-        ("ns heartbeat and answer, follower", heartbeat_follower::<Ours>, heartbeat_follower::<RaftRs>),
-        ("ns heartbeat answer, leader of 3", heartbeat_leader::<Ours>, heartbeat_leader::<RaftRs>),
-        ("ns election with pre-vote, 3 nodes", election::<Ours>, election::<RaftRs>),
+        ("ns tick, idle follower", tick_follower::<Ours>, tick_follower::<Peer>),
+        ("ns tick, idle leader of 3", tick_leader::<Ours>, tick_leader::<Peer>),
+        ("ns heartbeat and answer, follower", heartbeat_follower::<Ours>, heartbeat_follower::<Peer>),
+        ("ns heartbeat answer, leader of 3", heartbeat_leader::<Ours>, heartbeat_leader::<Peer>),
+        ("ns election, 3 nodes", election::<Ours>, election::<Peer>),
     ];
     for (name, ours, theirs) in single.into_iter().filter(|(name, ..)| name.contains(filter)) {
-        let pairs = interleaved(repetitions, || ours(calls), || theirs(calls));
+        let pairs = Pairs::measure(repetitions, || ours(calls), || theirs(calls));
         println!("{}", show(name, Unit::Nanoseconds, &pairs));
     }
-    ExitCode::SUCCESS
 }
 
 /// One side and one shape for a while: something for a profiler to look at.
@@ -87,6 +102,7 @@ fn only(side: &str, numbers: &[String]) -> ExitCode {
         rates.push(match side {
             Ours::NAME => throughput::<Ours>(nodes as usize, &payload, window, commands),
             RaftRs::NAME => throughput::<RaftRs>(nodes as usize, &payload, window, commands),
+            Noraft::NAME => throughput::<Noraft>(nodes as usize, &payload, window, commands),
             _ => {
                 eprintln!("{USAGE}");
                 return ExitCode::from(2);
@@ -106,31 +122,18 @@ fn commands(nodes: usize, window: u64) -> u64 {
     at_one / nodes as u64 * 2
 }
 
-/// Measures the two in turn; who goes first alternates. The first pair warms up and is not kept.
-fn interleaved(repetitions: usize, mut ours: impl FnMut() -> f64, mut theirs: impl FnMut() -> f64) -> Pairs {
-    let mut pairs = Pairs::default();
-    for repetition in 0..=repetitions {
-        let pair = if repetition % 2 == 0 {
-            let x = ours();
-            (x, theirs())
-        } else {
-            let y = theirs();
-            (ours(), y)
-        };
-        if repetition > 0 {
-            pairs.0.push(pair);
-        }
-    }
-    pairs
-}
-
 /// Thousands of committed proposals a second.
 fn throughput<N: Node>(nodes: usize, payload: &Bytes, window: u64, commands: u64) -> f64 {
     let mut cluster = Cluster::<N>::elected(nodes, HEARTBEAT_TICKS, ELECTION_TICKS);
     cluster.commit(window * 2, payload, window);
     let start = cpu_time();
     cluster.commit(commands, payload, window);
-    commands as f64 / (cpu_time() - start).as_secs_f64() / 1_000.0
+    let spent = cpu_time() - start;
+    // Followers learn of the last commit from a heartbeat.
+    cluster.idle(2 * HEARTBEAT_TICKS);
+    let has_all = |node: &N| node.applied() == window * 2 + commands;
+    assert!(cluster.nodes.iter().all(has_all), "{}: every node applies every command", N::NAME);
+    commands as f64 / spent.as_secs_f64() / 1_000.0
 }
 
 fn nanoseconds(calls: u64, mut call: impl FnMut()) -> f64 {
