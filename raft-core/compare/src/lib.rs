@@ -5,6 +5,7 @@
 //! - the same with `--bin counts`: allocations, messages and bytes, which are the same on every run.
 //! - the same with `--bin groups`: 10,000 idle groups.
 //! - the same with `--bin work`: a fixed amount of our work, for counters of instructions.
+//! - the same with `--features openraft --bin whole`: `Replica` beside openraft 0.10. The README has its method.
 //!
 //! What is compared: nodes of one cluster in one thread; messages are passed as values, ready to be encoded; a window
 //! of proposals is kept outstanding at the leader; pre-vote and check-quorum are on; an append carries 64 KiB at most

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_core::journal::{Files, JournalConfig, OnDamage, Recovery, initialise, perform};
+use raft_core::journal::{Files, Journal, JournalConfig, OnDamage, Recovery, initialise, perform};
 use raft_core::message::Envelope;
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{
@@ -19,7 +19,7 @@ use crate::{APPEND_BYTES_MAX, COMPACT_EVERY, WINDOW_APPENDS_MAX};
 const EMPTY_DIGEST: u64 = 0x2D06_8005_38D3_94C2;
 
 /// What a tick of the other side is here.
-const TICK: Span = Span::from_millis(10);
+pub const TICK: Span = Span::from_millis(10);
 
 pub struct Ours {
     pub raft: Raft,
@@ -41,7 +41,9 @@ impl Node for Ours {
         let founding = Configuration::of_voters(members.iter().copied());
         let config = Arc::new(config(heartbeat_ticks, election_ticks));
         let start = |member| {
-            let raft = Raft::new(Arc::clone(&config), restored(member, &founding), Instant(0), 42);
+            let small = JournalConfig { segment_bytes: 65_536, ..JournalConfig::default() };
+            let (_, _, restored) = recovered(member, &founding, small);
+            let raft = Raft::new(Arc::clone(&config), restored, Instant(0), 42);
             let raft = raft.expect("the settings are valid");
             Ours { raft, now: Instant(0), applied: 0, compacted: Index(0) }
         };
@@ -139,7 +141,7 @@ impl Ours {
 }
 
 /// The settings of a group.
-fn config(heartbeat_ticks: u64, election_ticks: u64) -> Config {
+pub fn config(heartbeat_ticks: u64, election_ticks: u64) -> Config {
     Config {
         heartbeat_interval: Span(TICK.0 * heartbeat_ticks),
         election_timeout: Span(TICK.0 * election_ticks),
@@ -156,14 +158,18 @@ fn config(heartbeat_ticks: u64, election_ticks: u64) -> Config {
     }
 }
 
-/// What an empty, initialised directory recovers to.
-fn restored(member: Member, founding: &Configuration) -> Restored {
+/// An empty, initialised directory, and what it recovers to.
+pub fn recovered(
+    member: Member,
+    founding: &Configuration,
+    config: JournalConfig,
+) -> (Files, Journal, Restored) {
     let mut files: Files = BTreeMap::new();
     let identity = Identity { cluster: ClusterId(1), epoch: Epoch(0), member };
     perform(&mut files, &initialise(identity, founding));
-    let config = JournalConfig { segment_bytes: 65_536, ..JournalConfig::default() };
     let recovery =
         Recovery::start(config, &files, OnDamage::Refuse).expect("a fresh directory is not damaged");
     perform(&mut files, recovery.ops());
-    recovery.finish().1
+    let (journal, restored) = recovery.finish();
+    (files, journal, restored)
 }

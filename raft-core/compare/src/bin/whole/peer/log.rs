@@ -1,0 +1,96 @@
+//! openraft's log: entries as values in memory, durable at once. Nothing is encoded.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::io;
+use std::ops::{Bound, RangeBounds};
+use std::rc::Rc;
+
+use openraft::alias::{EntryOf, LogIdOf, VoteOf};
+use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
+
+use super::Types;
+
+/// The writer and all readers share one.
+#[derive(Clone, Default)]
+pub struct Log(Rc<RefCell<Stored>>);
+
+#[derive(Default)]
+struct Stored {
+    vote: Option<VoteOf<Types>>,
+    purged: Option<LogIdOf<Types>>,
+    /// Invariant: consecutive, and the first one follows `purged`.
+    entries: VecDeque<EntryOf<Types>>,
+}
+
+impl Stored {
+    /// How many of the entries are below this index.
+    fn count_below(&self, index: u64) -> usize {
+        let first = self.purged.map_or(0, |id| id.index + 1);
+        (index.saturating_sub(first) as usize).min(self.entries.len())
+    }
+}
+
+impl RaftLogReader<Types> for Log {
+    async fn try_get_log_entries<R: RangeBounds<u64>>(
+        &mut self,
+        range: R,
+    ) -> io::Result<Vec<EntryOf<Types>>> {
+        let stored = self.0.borrow();
+        let start = match range.start_bound() {
+            Bound::Included(index) => stored.count_below(*index),
+            Bound::Excluded(index) => stored.count_below(index + 1),
+            Bound::Unbounded => 0,
+        };
+        let end = match range.end_bound() {
+            Bound::Included(index) => stored.count_below(index + 1),
+            Bound::Excluded(index) => stored.count_below(*index),
+            Bound::Unbounded => stored.entries.len(),
+        };
+        Ok(stored.entries.range(start..end).cloned().collect())
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<VoteOf<Types>>> {
+        Ok(self.0.borrow().vote)
+    }
+}
+
+impl RaftLogStorage<Types> for Log {
+    type LogReader = Log;
+
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
+        let stored = self.0.borrow();
+        let last_log_id = stored.entries.back().map(|entry| entry.log_id).or(stored.purged);
+        Ok(LogState { last_purged_log_id: stored.purged, last_log_id })
+    }
+
+    async fn get_log_reader(&mut self) -> Log {
+        self.clone()
+    }
+
+    async fn save_vote(&mut self, vote: &VoteOf<Types>) -> io::Result<()> {
+        self.0.borrow_mut().vote = Some(*vote);
+        Ok(())
+    }
+
+    async fn append<I>(&mut self, entries: I, flushed: IOFlushed<Types>) -> io::Result<()>
+    where
+        I: IntoIterator<Item = EntryOf<Types>>,
+    {
+        self.0.borrow_mut().entries.extend(entries);
+        flushed.io_completed(Ok(()));
+        Ok(())
+    }
+
+    async fn truncate_after(&mut self, _: Option<LogIdOf<Types>>) -> io::Result<()> {
+        panic!("there is only one leader")
+    }
+
+    async fn purge(&mut self, through: LogIdOf<Types>) -> io::Result<()> {
+        let mut stored = self.0.borrow_mut();
+        let count = stored.count_below(through.index + 1);
+        stored.entries.drain(..count);
+        stored.purged = Some(through);
+        Ok(())
+    }
+}
