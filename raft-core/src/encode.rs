@@ -13,6 +13,26 @@ pub(crate) fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> pos
     postcard::serialize_with_flavor(value, End(out))
 }
 
+/// The value in a vector of its own. A short one needs a single allocation.
+///
+/// # Errors
+/// Those of [`append`].
+pub(crate) fn to_vec<T: Serialize + ?Sized>(value: &T) -> postcard::Result<Vec<u8>> {
+    let mut out = Vec::with_capacity(64);
+    append(value, &mut out).map(|()| out)
+}
+
+/// Adds bytes to a vector. Most of them are numbers of one to three bytes, for which a call of `memcpy` would take most of the time.
+#[inline]
+pub(crate) fn extend(out: &mut Vec<u8>, bytes: &[u8]) {
+    match *bytes {
+        [a] => out.push(a),
+        [a, b] => out.extend_from_slice(&[a, b]),
+        [a, b, c] => out.extend_from_slice(&[a, b, c]),
+        _ => out.extend_from_slice(bytes),
+    }
+}
+
 struct End<'a>(&'a mut Vec<u8>);
 
 impl Flavor for End<'_> {
@@ -26,7 +46,7 @@ impl Flavor for End<'_> {
 
     #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(bytes);
+        extend(self.0, bytes);
         Ok(())
     }
 

@@ -139,6 +139,8 @@ pub use error::{Limit, MembershipRefused, Refused, RestoreError, Severity, Viola
 pub use heard::{Heard, Knowledge};
 pub use load::{LoadRequest, Loaded, Wanted};
 pub use membership::{Configuration, MemberSet, Target};
+#[doc(hidden)]
+pub use raft::Standing;
 pub use raft::{Advice, HostError, Memory, Raft, StopCause};
 pub use types::{
     Boot, ChangeId, ClusterId, Epoch, FeatureLevel, Incarnation, Index, Instant, LogId, Member, NodeId,

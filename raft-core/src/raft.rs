@@ -84,6 +84,7 @@ use queue::Queue;
 use read::LocalReads;
 use receive::check_chunk;
 use role::Role;
+pub use status::Standing;
 pub use stop::{HostError, StopCause};
 use term::TermCheck;
 
@@ -531,9 +532,16 @@ impl Raft {
         };
         let recall = node.recall_deadline();
         let times = [self.role_deadline(), node.proposals.deadline(), node.reads.deadline(), reads, recall];
-        let next = times.into_iter().flatten().min()?;
+        let next = earliest(times)?;
         Some(node.reading.plus(next.since(node.now)))
     }
+}
+
+/// The first of some moments. Without branches, which could not be predicted.
+#[inline(always)]
+fn earliest<const N: usize>(times: [Option<Instant>; N]) -> Option<Instant> {
+    let first = times.iter().fold(u64::MAX, |first, at| first.min(at.map_or(u64::MAX, |at| at.0)));
+    times.iter().any(Option::is_some).then_some(Instant(first))
 }
 
 /// A cluster that could never take a snapshot is refused before it has any data.

@@ -383,10 +383,16 @@ impl<S: StateMachine> Replica<S> {
             if self.stopped.is_some() {
                 return None;
             }
-            if let Some(envelope) = self.poll_forward() {
+            if self.tickets.has_sends()
+                && let Some(envelope) = self.poll_forward()
+            {
                 return Some(ReplicaAction::Send(envelope));
             }
             if let Some(action) = self.raft.poll_action() {
+                // A message need not be copied through the queue.
+                if let Action::Send(envelope) = action {
+                    return Some(ReplicaAction::Send(envelope));
+                }
                 self.perform(action);
                 continue;
             }

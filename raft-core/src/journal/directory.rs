@@ -1,6 +1,6 @@
 //! Reads a data directory piece by piece: no more than one segment is in memory at a time.
 
-use alloc::borrow::ToOwned;
+use alloc::borrow::{Cow, ToOwned};
 use alloc::string::{String, ToString};
 use alloc::vec;
 use alloc::vec::Vec;
@@ -21,6 +21,13 @@ pub trait Directory {
     /// # Errors
     /// The file is missing, or can't be read.
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed>;
+    /// The same bytes as [`read`](Directory::read). A directory that has its files in memory can save the copy.
+    ///
+    /// # Errors
+    /// Those of `read`.
+    fn read_borrowed(&self, file: &str, offset: u64, bytes: u64) -> Result<Cow<'_, [u8]>, ReadFailed> {
+        self.read(file, offset, bytes).map(Cow::Owned)
+    }
 }
 
 /// Why bytes could not be read.
@@ -65,8 +72,11 @@ impl Directory for Files {
     }
 
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
-        let content = self.get(file).ok_or(ReadFailed::Missing)?;
-        Ok(slice(content, offset, bytes).to_vec())
+        self.read_borrowed(file, offset, bytes).map(Cow::into_owned)
+    }
+
+    fn read_borrowed(&self, file: &str, offset: u64, bytes: u64) -> Result<Cow<'_, [u8]>, ReadFailed> {
+        Ok(slice(self.get(file).ok_or(ReadFailed::Missing)?, offset, bytes).into())
     }
 }
 
@@ -101,19 +111,22 @@ impl Directory for View<'_> {
     }
 
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
-        let content = self.get(file).ok_or(ReadFailed::Missing)?;
-        Ok(slice(content, offset, bytes).to_vec())
+        self.read_borrowed(file, offset, bytes).map(Cow::into_owned)
+    }
+
+    fn read_borrowed(&self, file: &str, offset: u64, bytes: u64) -> Result<Cow<'_, [u8]>, ReadFailed> {
+        Ok(slice(self.get(file).ok_or(ReadFailed::Missing)?, offset, bytes).into())
     }
 }
 
 /// Reads a part of a file that the directory has listed.
-pub(super) fn read(
-    directory: &dyn Directory,
+pub(super) fn read<'a>(
+    directory: &'a dyn Directory,
     file: &str,
     offset: u64,
     bytes: u64,
-) -> Result<Vec<u8>, RestoreError> {
-    directory.read(file, offset, bytes).map_err(|failed| unreadable(file, &failed))
+) -> Result<Cow<'a, [u8]>, RestoreError> {
+    directory.read_borrowed(file, offset, bytes).map_err(|failed| unreadable(file, &failed))
 }
 
 pub(super) fn unreadable(file: &str, failed: &ReadFailed) -> RestoreError {

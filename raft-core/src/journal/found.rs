@@ -82,7 +82,7 @@ impl Found {
         let segments = replay::segments(directory, &names, identity)?;
         let mut reading =
             replay::read(directory, &segments, identity, both.newest.mark, entry_bytes_max, layout)?;
-        let (log, snapshot, hole) = build_log(directory, &reading, identity)?;
+        let (log, snapshot, hole) = build_log(directory, &mut reading, identity)?;
         if log.is_overtaken || hole.is_some() {
             // The log begins anew, after the snapshot or at index 1: no segment holds a part of it.
             reading.live.clear();
@@ -121,8 +121,11 @@ fn read_small(directory: &dyn Directory, names: &[String]) -> Result<Files, Rest
     let mut files = Files::new();
     for name in names.iter().filter(|name| !name.starts_with(snapshot::PREFIX)) {
         let is_segment = name.starts_with(segment::PREFIX);
-        let bytes =
-            if is_segment { Vec::new() } else { directory::read(directory, name, 0, SMALL_BYTES_MAX)? };
+        let bytes = if is_segment {
+            Vec::new()
+        } else {
+            directory::read(directory, name, 0, SMALL_BYTES_MAX)?.into_owned()
+        };
         files.insert(name.clone(), bytes);
     }
     Ok(files)
@@ -134,14 +137,14 @@ type LogAndSnapshot = (Built, Option<(u64, SnapshotMeta)>, Option<Damage>);
 /// Reads the snapshot that the log follows, and builds the log. Without that snapshot, no entry of the log can be used.
 fn build_log(
     directory: &dyn Directory,
-    reading: &Reading,
+    reading: &mut Reading,
     identity: Identity,
 ) -> Result<LogAndSnapshot, RestoreError> {
     let snapshot = match read_current(directory, reading, identity)? {
         Ok(snapshot) => snapshot,
         Err(damage) => return Ok((Built::default(), None, Some(damage))),
     };
-    Ok(match reading.log.clone().build() {
+    Ok(match reading.log.take_log() {
         Some(built) => (built, snapshot, None),
         None => {
             let first = reading.live.first().copied().unwrap_or(0);

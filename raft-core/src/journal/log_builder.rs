@@ -201,8 +201,13 @@ impl LogBuilder {
         }
     }
 
-    /// The log after its base; none if entries are missing between the two.
-    pub(super) fn build(mut self) -> Option<Built> {
+    /// The log after its base; none if entries are missing between the two. The builder keeps all but the entries.
+    pub(super) fn take_log(&mut self) -> Option<Built> {
+        let newest = core::mem::take(&mut self.newest);
+        LogBuilder { newest, ..self.clone() }.build()
+    }
+
+    fn build(mut self) -> Option<Built> {
         let Base { last, through, .. } = self.base;
         if self.end < last.index {
             return Some(Built { base: last, last, is_overtaken: true, ..Built::default() });

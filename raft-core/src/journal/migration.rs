@@ -174,7 +174,7 @@ fn copy_log(found: &mut Found, entries: &[Entry], base: Base, config: &JournalCo
     (reading.last_batch, reading.synced_to) = (number, number);
     reading.live = vec![place.segment];
     reading.tail = Some(Tail { header, batches });
-    found.log = log.clone().build().expect("the entries follow the base");
+    found.log = log.take_log().expect("the entries follow the base");
     reading.log = log;
 }
 

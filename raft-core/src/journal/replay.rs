@@ -205,15 +205,14 @@ fn read_chain(
             return Err(RestoreError::Unsupported { file: name, what });
         }
         reading.log.note_base(header.base);
-        let mut file = directory::read(directory, &name, 0, header.bytes)?;
+        let file = directory::read(directory, &name, 0, header.bytes)?;
         let place = Place { identity_digest: identity_digest(identity), segment: header.number };
         let next = chain.get(position + 1).map(|next| next.first_batch);
         let end = read_segment(&mut reading, header, &file, place, next)?;
         reading.live.push(header.number);
-        file.truncate(end.max(HEADER_BYTES));
-        let batches = file.split_off(HEADER_BYTES.min(file.len()));
-        reading.tail = Some(Tail { header: *header, batches });
-        if reading.damage.is_some() {
+        if next.is_none() || reading.damage.is_some() {
+            let batches = file.get(HEADER_BYTES..end).unwrap_or_default().to_vec();
+            reading.tail = Some(Tail { header: *header, batches });
             break;
         }
     }
@@ -279,7 +278,10 @@ fn unknown(header: &SegmentHeader, offset: usize, number: u64) -> RestoreError {
 /// has torn, or a loss.
 fn read_end(reading: &mut Reading, header: &SegmentHeader, file: &[u8], place: Place, offset: usize) {
     let number = reading.last_batch + 1;
-    reading.synced_to = reading.synced_to.max(segment::highest_synced_to(file, place, offset));
+    let is_blank = is_zero(file.get(offset..).unwrap_or_default());
+    if !is_blank {
+        reading.synced_to = reading.synced_to.max(segment::highest_synced_to(file, place, offset));
+    }
     if reading.synced_to >= number {
         let what = format!("batch {number} is not all there, and batch {} was synced", reading.synced_to);
         reading.damage = Some(Damage::at(header.number, offset, what));
@@ -287,7 +289,7 @@ fn read_end(reading: &mut Reading, header: &SegmentHeader, file: &[u8], place: P
         // The file had its full length, and was synced, before its header was written.
         reading.damage = Some(Damage::at(header.number, file.len(), "the file is cut short"));
     } else {
-        reading.is_torn = !is_zero(file.get(offset..).unwrap_or_default());
+        reading.is_torn = !is_blank;
     }
 }
 

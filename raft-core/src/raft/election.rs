@@ -11,7 +11,7 @@ use super::leader::Leader;
 use super::pre_votes::PreVotes;
 use super::role::Role;
 use super::votes::Votes;
-use super::{Node, Raft, Sender};
+use super::{Node, Raft, Sender, earliest};
 use crate::error::Violation;
 use crate::message::{Message, PreVote, PreVoteAnswer, RequestVote, VoteAnswer, VoteDecision};
 use crate::types::{Index, Instant, LogId, Member, Span, Term};
@@ -118,11 +118,11 @@ impl Raft {
             Role::Candidate(candidate) => candidate.election_deadline,
         };
         // While the disk is behind, only a finished write can start a campaign.
-        let must_act = self.node.may_campaign() || self.leader().is_some() || self.node.is_wanted;
+        let must_act = self.leader().is_some() || self.node.is_wanted || self.node.may_campaign();
         let election = election.filter(|_| must_act);
         let claim =
             if let Role::Follower(follower) = &self.role { follower.claim_due(&self.node) } else { None };
-        [election, self.node.abstention_deadline(), claim].into_iter().flatten().min()
+        earliest([election, self.node.abstention_deadline(), claim])
     }
 
     fn start_pre_vote(&mut self) {

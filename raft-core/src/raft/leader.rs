@@ -13,7 +13,7 @@ use super::membership::{Change, Removal};
 use super::progress::{Mode, Progress};
 use super::read::LeaderReads;
 use super::snapshot_request::Requester;
-use super::{Node, Sender};
+use super::{Node, Sender, earliest};
 use crate::entry::{Entry, Payload};
 use crate::error::{Limit, Refused, Violation};
 use crate::membership::Configuration;
@@ -359,7 +359,7 @@ impl Leader {
         let silent = silences.chain(self.catching_up_until(node)).filter(|at| *at > node.now).min();
         let relief = node.applying.is_damaged().then_some(self.relief_due).filter(|at| *at > node.now);
         let times = [Some(self.heartbeat_due), retransmit, stalls, stalled, alone, silent, relief];
-        times.into_iter().chain(members).flatten().min()
+        earliest([earliest(times), earliest(members)])
     }
 
     /// Frees spare capacity.

@@ -78,12 +78,14 @@ impl Raft {
 
     /// The last entry that the current snapshot covers; index 0 without one.
     #[must_use]
+    #[inline]
     pub fn snapshot_last(&self) -> LogId {
         self.node.snapshot.as_ref().map_or(LogId::default(), |snapshot| snapshot.last)
     }
 
     /// Bytes of entries applied since the current snapshot. A restart replays them.
     #[must_use]
+    #[inline]
     pub fn applied_since_snapshot(&self) -> u64 {
         self.node.applying.bytes_since_snapshot
     }
@@ -100,6 +102,7 @@ impl Raft {
 
     /// The term and the index of the log's entry at an index; none before the log's beginning, and beyond its end.
     #[must_use]
+    #[inline]
     pub fn id_at(&self, index: Index) -> Option<LogId> {
         self.node.log.id_at(index)
     }

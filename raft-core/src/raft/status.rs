@@ -5,35 +5,85 @@ use alloc::vec::Vec;
 use super::Raft;
 use super::progress::Progress;
 use super::role::Role;
-use crate::action::{PeerProgress, Status, WaitsFor};
+use crate::action::{PeerProgress, RoleName, Status, WaitsFor};
 use crate::entry::Entry;
 use crate::membership::Configuration;
-use crate::types::{Boot, Index, Member, Term};
+use crate::types::{Boot, Index, LogId, Member, Term};
 use crate::write::Identity;
 
+/// The fields of a [`Status`] that need no search and no allocation. The simulator reads them after each event.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Standing {
+    pub member: Member,
+    pub role: RoleName,
+    pub term: Term,
+    pub vote: Option<Member>,
+    pub abstaining: bool,
+    pub last: LogId,
+    pub durable: Index,
+    pub commit: Index,
+    pub terms: usize,
+    pub log_start: Index,
+    pub snapshot: LogId,
+}
+
 impl Raft {
-    /// A summary of the node's state.
+    #[doc(hidden)]
     #[must_use]
-    pub fn status(&self) -> Status {
-        Status {
+    #[inline]
+    pub fn standing(&self) -> Standing {
+        Standing {
             member: self.node.identity.member,
             role: self.role.name(),
             term: self.node.hard_state.term,
             vote: self.node.hard_state.vote,
-            leader: self.leader(),
             abstaining: self.node.hard_state.abstaining,
-            waits_for: self.waits_for(),
-            oldest_write: self.node.oldest_write(),
             last: self.node.log.last(),
             durable: self.node.durability.log_durable(),
             commit: self.node.commit,
+            terms: self.node.log.term_count(),
+            log_start: self.node.log.base().index.next(),
+            snapshot: self.snapshot_last(),
+        }
+    }
+
+    /// A summary of the node's state.
+    #[must_use]
+    pub fn status(&self) -> Status {
+        let Standing {
+            member,
+            role,
+            term,
+            vote,
+            abstaining,
+            last,
+            durable,
+            commit,
+            terms,
+            log_start,
+            snapshot,
+        } = self.standing();
+        Status {
+            member,
+            role,
+            term,
+            vote,
+            leader: self.leader(),
+            abstaining,
+            waits_for: self.waits_for(),
+            oldest_write: self.node.oldest_write(),
+            last,
+            durable,
+            commit,
             applying: self.node.applying.handed_out,
             applied: self.node.applying.applied,
             progress: self.progress(),
             log_bytes: self.node.log.bytes(),
-            terms: self.node.log.term_count(),
-            log_start: self.node.log.base().index.next(),
-            snapshot: self.snapshot_last(),
+            terms,
+            log_start,
+            snapshot,
         }
     }
 

@@ -3,7 +3,8 @@
 
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
+use postcard::ser_flavors::Size;
+use serde::{Deserialize, Serialize, Serializer};
 
 pub use super::time::split_stamp;
 use super::{SessionId, SessionRequest};
@@ -37,6 +38,7 @@ pub enum ReplicaCommand<'a> {
         /// The origin, if the command was forwarded.
         origin: Option<Origin>,
         /// The state machine's command, in its [`Format`](super::Format).
+        #[serde(serialize_with = "as_bytes")]
         body: &'a [u8],
     },
     /// Closes a session. Since [`FeatureLevel::CLOSED_SESSIONS`].
@@ -73,7 +75,8 @@ impl<'a> ReplicaCommand<'a> {
     /// # Errors
     /// None in practice: these types always have an encoding. The `Result` keeps this function free of panics.
     pub fn encode(&self) -> Result<Vec<u8>, postcard::Error> {
-        postcard::to_allocvec(self)
+        let mut out = Vec::with_capacity(postcard::serialize_with_flavor(self, Size::default())?);
+        crate::encode::append(self, &mut out).map(|()| out)
     }
 
     /// Decodes one command, which must take up all of the bytes.
@@ -83,6 +86,11 @@ impl<'a> ReplicaCommand<'a> {
     pub fn decode(bytes: &'a [u8]) -> Result<ReplicaCommand<'a>, postcard::Error> {
         decode_all(bytes)
     }
+}
+
+/// As a slice, they would be written one by one. The result is the same.
+fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bytes(bytes)
 }
 
 /// Decodes one value, which must take up all of the bytes. Any bytes left over would be a part that this

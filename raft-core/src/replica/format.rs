@@ -85,7 +85,7 @@ impl<T: Serialize + DeserializeOwned> Format<T> {
     /// The value in postcard. This is the default.
     pub const FIRST: Format<T> = Format {
         version: 1,
-        encode: |value| postcard::to_allocvec(value),
+        encode: crate::encode::to_vec,
         decode: |bytes| decode_all(bytes).map_err(Unreadable::Bytes),
     };
 

@@ -171,7 +171,7 @@ impl Sessions {
     /// Encodes the table in postcard, for a snapshot.
     pub(super) fn encode(&self) -> Vec<u8> {
         let table: Vec<_> = self.open.iter().map(|(id, session)| (*id, session)).collect();
-        postcard::to_allocvec(&table)
+        crate::encode::to_vec(&table)
             .expect("a vector grows, and the types have only shapes that postcard knows")
     }
 

@@ -1,11 +1,14 @@
 //! The open requests, with an index for each kind of event that they wait for.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+mod fifo_map;
+
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use self::fifo_map::FifoMap;
 use super::Ticket;
 use super::forward::dedup::FORWARD_WINDOW;
 use crate::action::ReadBasis;
@@ -113,11 +116,11 @@ pub(super) struct Tickets<Q> {
     issued: u64,
     /// The number of forwards so far.
     requests: u64,
-    open: BTreeMap<Ticket, Waiting<Q>>,
+    open: FifoMap<Ticket, Waiting<Q>>,
     /// By term *and* index: at the same index, another leader's entry is another command.
-    by_log: BTreeMap<LogId, Ticket>,
-    by_read: BTreeMap<ReadId, Ticket>,
-    by_request: BTreeMap<u64, Ticket>,
+    by_log: FifoMap<LogId, Ticket>,
+    by_read: FifoMap<ReadId, Ticket>,
+    by_request: FifoMap<u64, Ticket>,
     /// Forwards that the leader has not answered.
     unanswered: BTreeSet<u64>,
     /// Forwards to send at the next poll, for the first time or again.
@@ -153,10 +156,10 @@ impl<Q> Tickets<Q> {
             tickets_max,
             issued: 0,
             requests: 0,
-            open: BTreeMap::new(),
-            by_log: BTreeMap::new(),
-            by_read: BTreeMap::new(),
-            by_request: BTreeMap::new(),
+            open: FifoMap::new(),
+            by_log: FifoMap::new(),
+            by_read: FifoMap::new(),
+            by_request: FifoMap::new(),
             unanswered: BTreeSet::new(),
             sending: BTreeSet::new(),
             accepted: BTreeSet::new(),
@@ -305,6 +308,10 @@ impl<Q> Tickets<Q> {
         self.sending.extend(request);
     }
 
+    pub(super) fn has_sends(&self) -> bool {
+        !self.sending.is_empty()
+    }
+
     /// The next forward to send. From now on it counts as sent.
     pub(super) fn poll_send(&mut self) -> Option<Forwarded> {
         while let Some(request) = self.sending.pop_first() {
@@ -333,6 +340,9 @@ impl<Q> Tickets<Q> {
 
     /// Accepted forwards whose entry should be at this index.
     pub(super) fn accepted_at(&self, index: Index) -> Vec<Ticket> {
+        if self.accepted.is_empty() {
+            return Vec::new();
+        }
         let range = (index, Ticket(0))..=(index, Ticket(u64::MAX));
         self.accepted.range(range).map(|(_, ticket)| *ticket).collect()
     }
@@ -391,7 +401,7 @@ impl<Q> Tickets<Q> {
 
     /// The tickets whose timers are due.
     pub(super) fn due(&self, now: Instant) -> Vec<Ticket> {
-        self.timers.range(..=(now, Ticket(u64::MAX))).map(|(_, ticket)| *ticket).collect()
+        self.timers.iter().take_while(|(at, _)| *at <= now).map(|(_, ticket)| *ticket).collect()
     }
 
     pub(super) fn get(&self, ticket: Ticket) -> Option<&Waiting<Q>> {
@@ -400,7 +410,7 @@ impl<Q> Tickets<Q> {
 
     /// All open tickets, in order.
     pub(super) fn open(&self) -> Vec<Ticket> {
-        self.open.keys().copied().collect()
+        self.open.iter().map(|(ticket, _)| *ticket).collect()
     }
 }
 

@@ -93,7 +93,7 @@ impl ser_flavors::Flavor for Bounded<'_> {
         if data.len() > self.bytes_max.saturating_sub(self.bytes.len()) {
             return Err(postcard::Error::SerializeBufferFull);
         }
-        self.bytes.extend_from_slice(data);
+        crate::encode::extend(self.bytes, data);
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! Reads a snapshot's file: a part of it, or all of it, or to check it.
 
+use alloc::borrow::Cow;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -31,29 +32,41 @@ pub(in crate::journal) fn read_content(
     length: u64,
     read: &mut ReadBytes<'_>,
 ) -> Result<Vec<u8>, Unread> {
+    let mut content = Vec::with_capacity(length as usize);
+    let read = |start, bytes| read(&file_name(home.serial), start, bytes).map(Cow::Owned);
+    visit_content(home, offset, length, read, |part| content.extend_from_slice(part))?;
+    Ok(content)
+}
+
+/// Shows the same bytes to `take`, in parts. `read` gets an offset in the file, and a length.
+fn visit_content<'a>(
+    home: Home,
+    offset: u64,
+    length: u64,
+    read: impl FnOnce(u64, u64) -> Result<Cow<'a, [u8]>, ReadFailed>,
+    mut take: impl FnMut(&[u8]),
+) -> Result<(), Unread> {
     if length == 0 {
-        return Ok(Vec::new());
+        return Ok(());
     }
     let first = offset / BODY as u64;
     let last = (offset + length - 1) / BODY as u64;
-    let file = file_name(home.serial);
-    let start = (1 + first) * BLOCK as u64;
-    let bytes = match read(&file, start, (last - first + 1) * BLOCK as u64) {
-        Ok(bytes) => bytes,
-        Err(ReadFailed::Missing) => return Err(Unread::Missing),
-        Err(ReadFailed::Failed(what)) => return Err(Unread::Refused(what)),
-    };
-    let mut content = Vec::with_capacity(bytes.len());
+    let bytes = read((1 + first) * BLOCK as u64, (last - first + 1) * BLOCK as u64).map_err(unread)?;
     for block in first..=last {
         let at = (block - first) as usize * BLOCK;
         let body = bytes.get(at..at + BLOCK).and_then(|bytes| home.open(1 + block, bytes));
         let damaged = || Unread::Damaged((1 + block) * BLOCK as u64, NOT_WRITTEN.to_string());
-        content.extend_from_slice(body.ok_or_else(damaged)?);
+        let place = |offset: u64| offset.saturating_sub(block * BODY as u64).min(BODY as u64) as usize;
+        take(&body.ok_or_else(damaged)?[place(offset)..place(offset + length)]);
     }
-    let skipped = (offset - first * BODY as u64) as usize;
-    content.drain(..skipped);
-    content.truncate(length as usize);
-    Ok(content)
+    Ok(())
+}
+
+fn unread(failed: ReadFailed) -> Unread {
+    match failed {
+        ReadFailed::Missing => Unread::Missing,
+        ReadFailed::Failed(what) => Unread::Refused(what),
+    }
 }
 
 pub(super) const NOT_WRITTEN: &str = "a block of the snapshot is not what was written";
@@ -64,18 +77,15 @@ pub(in crate::journal) fn verify(
     directory: &dyn Directory,
     layout: Layout,
 ) -> Result<SnapshotMeta, Unread> {
-    let mut read = |file: &str, offset, bytes| directory.read(file, offset, bytes);
-    let head = match read(&file_name(home.serial), 0, BLOCK as u64) {
-        Ok(bytes) => bytes,
-        Err(ReadFailed::Missing) => return Err(Unread::Missing),
-        Err(ReadFailed::Failed(what)) => return Err(Unread::Refused(what)),
-    };
+    let file = file_name(home.serial);
+    let read = |offset, bytes| directory.read_borrowed(&file, offset, bytes);
+    let head = read(0, BLOCK as u64).map_err(unread)?;
     let snapshot = home.read_head(&head, layout)?;
     let mut digest = Xxh3::new();
     let mut offset = 0;
     while offset < snapshot.length {
         let length = (snapshot.length - offset).min((BLOCKS_AT_ONCE * BODY) as u64);
-        digest.update(&read_content(home, offset, length, &mut read)?);
+        visit_content(home, offset, length, read, |part| digest.update(part))?;
         offset += length;
     }
     if digest.digest() == snapshot.digest {

@@ -1,0 +1,126 @@
+//! An ordered map for keys that mostly come in ascending order, and leave in the same order.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use core::fmt;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+/// The room that an empty queue keeps, in items.
+const KEPT: usize = 64;
+
+/// Such keys cost as little as in a queue. A key that is out of turn moves itself and all lower keys to a tree, each of them once.
+/// So no order of keys costs much more than a tree alone.
+///
+/// Invariant: each key of the tree is lower than each key of the queue.
+#[derive(Clone)]
+pub(super) struct FifoMap<K, V> {
+    tree: BTreeMap<K, V>,
+    queue: VecDeque<(K, V)>,
+}
+
+impl<K: Ord + Copy, V> FifoMap<K, V> {
+    pub(super) fn new() -> FifoMap<K, V> {
+        FifoMap { tree: BTreeMap::new(), queue: VecDeque::new() }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.tree.len() + self.queue.len()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
+        self.tree.iter().chain(self.queue.iter().map(|(key, value)| (key, value)))
+    }
+
+    pub(super) fn get(&self, key: &K) -> Option<&V> {
+        match self.queue.front() {
+            Some((first, value)) if first == key => Some(value),
+            Some((first, _)) if first < key => {
+                let at = self.queue.binary_search_by_key(key, |(key, _)| *key).ok()?;
+                Some(&self.queue[at].1)
+            }
+            Some(_) | None => self.tree.get(key),
+        }
+    }
+
+    pub(super) fn insert(&mut self, key: K, value: V) -> Option<V> {
+        let highest = self.queue.back().map(|(key, _)| key).or_else(|| self.tree.keys().next_back());
+        if highest.is_none_or(|highest| *highest < key) {
+            self.queue.push_back((key, value));
+            return None;
+        }
+        self.move_through(&key);
+        self.tree.insert(key, value)
+    }
+
+    pub(super) fn remove(&mut self, key: &K) -> Option<V> {
+        let removed = if self.queue.front().is_some_and(|(first, _)| first == key) {
+            self.queue.pop_front().map(|(_, value)| value)
+        } else {
+            self.move_through(key);
+            self.tree.remove(key)
+        };
+        if self.queue.is_empty() {
+            self.queue.shrink_to(KEPT);
+        }
+        removed
+    }
+
+    fn move_through(&mut self, last: &K) {
+        let count = self.queue.partition_point(|(key, _)| key <= last);
+        self.tree.extend(self.queue.drain(..count));
+    }
+}
+
+impl<K: Ord + Copy, V> FromIterator<(K, V)> for FifoMap<K, V> {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(items: I) -> FifoMap<K, V> {
+        FifoMap { tree: items.into_iter().collect(), queue: VecDeque::new() }
+    }
+}
+
+impl<K: Ord + Copy + fmt::Debug, V: fmt::Debug> fmt::Debug for FifoMap<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.iter()).finish()
+    }
+}
+
+/// The bytes are those of a `BTreeMap`.
+impl<K: Ord + Copy + Serialize, V: Serialize> Serialize for FifoMap<K, V> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.iter())
+    }
+}
+
+impl<'de, K: Ord + Deserialize<'de>, V: Deserialize<'de>> Deserialize<'de> for FifoMap<K, V> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<FifoMap<K, V>, D::Error> {
+        Ok(FifoMap { tree: BTreeMap::deserialize(deserializer)?, queue: VecDeque::new() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn it_behaves_and_is_written_as_a_tree(steps in vec((0..4u8, 0..24u32), 0..60)) {
+            let (mut ours, mut tree) = (FifoMap::new(), BTreeMap::new());
+            for (value, (kind, any)) in steps.into_iter().enumerate() {
+                let next = tree.keys().next_back().map_or(0, |last| last + 1);
+                let first = tree.keys().next().copied().unwrap_or(0);
+                match (kind, any % 2 == 0) {
+                    (0 | 1, _) => prop_assert_eq!(ours.insert(next, value), tree.insert(next, value)),
+                    (2, true) => prop_assert_eq!(ours.insert(any / 2, value), tree.insert(any / 2, value)),
+                    (2, false) => prop_assert_eq!(ours.remove(&(any / 2)), tree.remove(&(any / 2))),
+                    _ => prop_assert_eq!(ours.remove(&first), tree.remove(&first)),
+                }
+                prop_assert!((0..=next).all(|key| ours.get(&key) == tree.get(&key)));
+                prop_assert_eq!(ours.len(), tree.len());
+                let bytes = postcard::to_allocvec(&tree).expect("a tree can be written");
+                prop_assert_eq!(postcard::to_allocvec(&ours), Ok(bytes));
+            }
+        }
+    }
+}
