@@ -113,7 +113,7 @@ impl Scene<'_> {
 
     /// Whether the operator does more than the schedule says.
     pub(crate) fn is_managed(&self) -> bool {
-        self.env.deployment.is_managed && self.env.setup.has_changes()
+        self.env.deployment.is_managed && self.env.has_changes
     }
 
     /// Whether the run has a steady load, in the chaos or after it.

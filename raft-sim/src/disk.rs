@@ -25,6 +25,8 @@ pub struct VirtualDisk {
     names: BTreeMap<String, u32>,
     /// The directory as it is on the medium.
     durable_names: BTreeMap<String, u32>,
+    /// The names in which the two may differ.
+    unsynced_names: BTreeSet<String>,
     files: BTreeMap<u32, File>,
     next: u32,
 }
@@ -33,9 +35,9 @@ pub struct VirtualDisk {
 struct File {
     cache: Arc<Vec<u8>>,
     medium: Arc<Vec<u8>>,
-    /// Sectors that are written and not synced. Invariant: a sector that differs between cache and medium is here, unless a sync
+    /// Sectors that are written and not synced, ascending. Invariant: a sector that differs between cache and medium is here, unless a sync
     /// of the sector failed.
-    dirty: BTreeSet<u32>,
+    dirty: Vec<u32>,
     /// Whether the file was ever synced. Before the first sync, a power loss can take even its length.
     synced: bool,
 }
@@ -61,12 +63,12 @@ pub struct Loss {
 impl VirtualDisk {
     /// Creates a file of zeros, replacing one of that name.
     pub fn create(&mut self, name: &str, bytes: u64) {
-        let zeros = Arc::new(vec![0; bytes as usize]);
-        let file = File { cache: Arc::clone(&zeros), medium: zeros, dirty: BTreeSet::new(), synced: false };
-        self.files.insert(self.next, file);
-        self.names.insert(name.to_owned(), self.next);
+        // Not shared: the first write would copy it, and so touch pages that may never be needed.
+        let zeros = || Arc::new(vec![0; bytes as usize]);
+        self.files
+            .insert(self.next, File { cache: zeros(), medium: zeros(), dirty: Vec::new(), synced: false });
+        self.set_name(name, self.next);
         self.next += 1;
-        self.collect();
     }
 
     /// The bytes of all files that have a name.
@@ -109,7 +111,7 @@ impl VirtualDisk {
             cache[start..start + length].copy_from_slice(&bytes[..length]);
         }
         let first = (start / SECTOR) as u32;
-        file.dirty.extend(first..first + sectors as u32);
+        file.soil(first..first + sectors as u32);
         Ok(())
     }
 
@@ -119,7 +121,7 @@ impl VirtualDisk {
         let cache = Arc::make_mut(&mut file.cache);
         cache.resize(cache.len().max(end), 0);
         cache[start..end].copy_from_slice(bytes);
-        file.dirty.extend((start / SECTOR) as u32..end.div_ceil(SECTOR) as u32);
+        file.soil((start / SECTOR) as u32..end.div_ceil(SECTOR) as u32);
         Ok(())
     }
 
@@ -128,7 +130,7 @@ impl VirtualDisk {
         let file = self.file_mut(name)?;
         if length < file.cache.len() {
             // If the file grows again, these sectors are zeros.
-            file.dirty.extend((length / SECTOR) as u32..file.medium.len().div_ceil(SECTOR) as u32);
+            file.soil((length / SECTOR) as u32..file.medium.len().div_ceil(SECTOR) as u32);
         }
         Arc::make_mut(&mut file.cache).resize(length, 0);
         Ok(())
@@ -146,8 +148,8 @@ impl VirtualDisk {
     /// Gives a file another name, replacing one of that name.
     pub(crate) fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
         let file = self.names.remove(from).ok_or(DiskError::NoSuchFile)?;
-        self.names.insert(to.to_owned(), file);
-        self.collect();
+        self.unsynced_names.insert(from.to_owned());
+        self.set_name(to, file);
         Ok(())
     }
 
@@ -158,10 +160,12 @@ impl VirtualDisk {
     pub fn sync(&mut self, name: &str) -> Result<(), DiskError> {
         let file = self.file_mut(name)?;
         file.synced = true;
-        let dirty = std::mem::take(&mut file.dirty);
-        for sector in dirty {
-            file.settle(sector);
+        let mut dirty = std::mem::take(&mut file.dirty);
+        for run in dirty.chunk_by(|sector, next| sector + 1 == *next) {
+            file.settle(run[0], run.len());
         }
+        dirty.clear();
+        file.dirty = dirty;
         Ok(())
     }
 
@@ -175,7 +179,7 @@ impl VirtualDisk {
         let mut lost = 0;
         for sector in std::mem::take(&mut file.dirty) {
             if written() {
-                file.settle(sector);
+                file.settle(sector, 1);
             } else {
                 lost += 1;
             }
@@ -188,31 +192,29 @@ impl VirtualDisk {
     /// # Errors
     /// No such file.
     pub fn remove(&mut self, name: &str) -> Result<(), DiskError> {
-        self.names.remove(name).ok_or(DiskError::NoSuchFile)?;
-        self.collect();
+        let (name, file) = self.names.remove_entry(name).ok_or(DiskError::NoSuchFile)?;
+        self.unsynced_names.insert(name);
+        self.collect(file);
         Ok(())
     }
 
     /// Makes creations and removals durable (fsync of the directory).
     pub fn sync_directory(&mut self) {
-        self.durable_names.clone_from(&self.names);
-        self.collect();
+        for name in std::mem::take(&mut self.unsynced_names) {
+            self.settle_name(name).into_iter().for_each(|file| self.collect(file));
+        }
     }
 
     /// The power fails. `survives` is called for each unsynced name and sector, in a fixed order, and returns whether it reached
     /// the medium.
     pub fn power_loss(&mut self, survives: &mut dyn FnMut() -> bool) -> Loss {
         let mut loss = Loss::default();
-        let all: BTreeSet<String> = self.names.keys().chain(self.durable_names.keys()).cloned().collect();
-        for name in all {
-            let new = self.names.get(&name).copied();
-            if new != self.durable_names.get(&name).copied() {
-                if !survives() {
-                    loss.names += 1;
-                } else if let Some(new) = new {
-                    self.durable_names.insert(name, new);
+        for name in std::mem::take(&mut self.unsynced_names) {
+            if self.names.get(&name) != self.durable_names.get(&name) {
+                if survives() {
+                    self.settle_name(name);
                 } else {
-                    self.durable_names.remove(&name);
+                    loss.names += 1;
                 }
             }
         }
@@ -222,7 +224,7 @@ impl VirtualDisk {
         named.extend(self.durable_names.values().copied().filter(twice));
         self.durable_names.retain(|name, file| !named.contains(file) || self.names.get(name) == Some(file));
         self.names.clone_from(&self.durable_names);
-        self.collect();
+        self.files.retain(|number, _| self.names.values().any(|file| file == number));
         for file in self.files.values_mut() {
             if !std::mem::replace(&mut file.synced, true) && !survives() {
                 // Only the name is left: the allocation did not reach the medium.
@@ -232,7 +234,7 @@ impl VirtualDisk {
             }
             for sector in std::mem::take(&mut file.dirty) {
                 if survives() {
-                    file.settle(sector);
+                    file.settle(sector, 1);
                 } else {
                     loss.sectors += 1;
                 }
@@ -271,7 +273,8 @@ impl VirtualDisk {
         }
         Arc::make_mut(&mut file.medium)[start..start + bytes]
             .copy_from_slice(&file.cache[start..start + bytes]);
-        file.dirty.remove(&sector)
+        file.dirty.remove(0);
+        true
     }
 
     /// Whether a write at this offset makes the file longer.
@@ -289,9 +292,9 @@ impl VirtualDisk {
 
     /// The medium loses a file. Returns whether the file existed.
     pub fn lose(&mut self, name: &str) -> bool {
-        let known = self.names.remove(name).is_some() | self.durable_names.remove(name).is_some();
-        self.collect();
-        known
+        let files = [self.names.remove(name), self.durable_names.remove(name)];
+        files.into_iter().flatten().for_each(|file| self.collect(file));
+        files != [None, None]
     }
 
     /// A file as processes see it.
@@ -323,20 +326,42 @@ impl VirtualDisk {
         self.files.get_mut(number).ok_or(DiskError::NoSuchFile)
     }
 
-    /// Discards files that have no name any more, neither in the cache nor on the medium.
-    fn collect(&mut self) {
-        let VirtualDisk { names, durable_names, files, .. } = self;
-        if files.len() > names.len() {
-            let used: BTreeSet<u32> = names.values().chain(durable_names.values()).copied().collect();
-            files.retain(|number, _| used.contains(number));
+    fn set_name(&mut self, name: &str, file: u32) {
+        self.unsynced_names.insert(name.to_owned());
+        self.names.insert(name.to_owned(), file).into_iter().for_each(|replaced| self.collect(replaced));
+    }
+
+    /// A creation or a removal reaches the medium. Returns the file that had the name there.
+    fn settle_name(&mut self, name: String) -> Option<u32> {
+        match self.names.get(&name) {
+            Some(file) => self.durable_names.insert(name, *file),
+            None => self.durable_names.remove(&name),
+        }
+    }
+
+    /// Discards a file if it has no name any more, neither in the cache nor on the medium.
+    fn collect(&mut self, file: u32) {
+        if !self.names.values().chain(self.durable_names.values()).any(|named| *named == file) {
+            self.files.remove(&file);
         }
     }
 }
 
 impl File {
-    fn settle(&mut self, sector: u32) {
-        let start = sector as usize * SECTOR;
-        let range = start..self.cache.len().min(start + SECTOR);
+    /// These sectors are written.
+    fn soil(&mut self, sectors: Range<u32>) {
+        let is_in_order = self.dirty.last().is_none_or(|last| *last < sectors.start);
+        self.dirty.extend(sectors);
+        if !is_in_order {
+            self.dirty.sort();
+            self.dirty.dedup();
+        }
+    }
+
+    /// So many sectors reach the medium.
+    fn settle(&mut self, first: u32, sectors: usize) {
+        let start = first as usize * SECTOR;
+        let range = start..self.cache.len().min(start + sectors * SECTOR);
         if range.is_empty() {
             return; // The file was cut.
         }

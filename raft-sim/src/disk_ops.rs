@@ -1,5 +1,6 @@
 //! The virtual disk as a journal uses it: disk operations and reads.
 
+use std::borrow::Cow;
 use std::cell::Cell;
 
 use raft_core::journal::{Directory, DiskOp, ReadFailed};
@@ -20,10 +21,14 @@ impl Directory for VirtualDisk {
     }
 
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+        self.read_borrowed(file, offset, bytes).map(Cow::into_owned)
+    }
+
+    fn read_borrowed(&self, file: &str, offset: u64, bytes: u64) -> Result<Cow<'_, [u8]>, ReadFailed> {
         let content = VirtualDisk::read(self, file).ok_or(ReadFailed::Missing)?;
         let start = usize::try_from(offset).unwrap_or(usize::MAX).min(content.len());
         let length = usize::try_from(bytes).unwrap_or(usize::MAX).min(content.len() - start);
-        Ok(content[start..start + length].to_vec())
+        Ok(content[start..start + length].into())
     }
 }
 
@@ -67,8 +72,12 @@ impl Directory for Unreadable<'_> {
     }
 
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+        self.read_borrowed(file, offset, bytes).map(Cow::into_owned)
+    }
+
+    fn read_borrowed(&self, file: &str, offset: u64, bytes: u64) -> Result<Cow<'_, [u8]>, ReadFailed> {
         self.count()?;
-        Directory::read(self.disk, file, offset, bytes)
+        self.disk.read_borrowed(file, offset, bytes)
     }
 }
 

@@ -31,6 +31,9 @@ const WAKE_SPREAD: u64 = 4;
 pub(crate) struct Env {
     pub(crate) setup: Setup,
     pub(crate) deployment: Deployment,
+    /// [`Setup::has_changes`] and [`Setup::has_set_backs`], which search all faults.
+    pub(crate) has_changes: bool,
+    pub(crate) has_set_backs: bool,
     /// Virtual time, in microseconds.
     pub(crate) now: u64,
     /// Events handled.
@@ -78,6 +81,8 @@ impl Env {
         let mut network = Network::new(setup.network.clone(), nodes, keeps, &mut choices);
         network.route(deployment.distance, deployment.far, deployment.far_distance);
         Env {
+            has_changes: setup.has_changes(),
+            has_set_backs: setup.has_set_backs(),
             setup,
             deployment,
             now: 0,

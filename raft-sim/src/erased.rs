@@ -3,6 +3,7 @@
 //! Only this file is generic over the state machine. Its types need not be `'static`, so `Any` can't carry them. Instead, all typed
 //! ends of a run share a [`Desk`]: a [`Value`] puts a copy of its content there, and the other end takes it.
 
+mod remembered;
 mod replica;
 
 use std::cell::{Cell, RefCell};
@@ -14,6 +15,7 @@ use crate::failure::Failure;
 use crate::machine::Machine;
 use crate::workload::{self, Answer, Ask, At, OperationHandle, Witnessed, Workload};
 
+pub(crate) use remembered::Remembered;
 pub(crate) use replica::{Action, AnyReplica, Frozen, Home, Program};
 
 /// A command, a query, a response or an answer of some state machine.
@@ -226,7 +228,7 @@ impl Debug for dyn AnyWorkload + '_ {
 pub(crate) fn show_states<'a, 's: 'a>(
     workload: &mut dyn AnyWorkload,
     node: usize,
-    replicas: impl Iterator<Item = (usize, &'a mut Box<dyn AnyReplica + 's>)>,
+    replicas: impl Iterator<Item = (usize, &'a mut Remembered<'s>)>,
 ) -> Result<(), Failure> {
     let mut replicas: Vec<_> = replicas.collect();
     let running = replicas.iter().fold(0, |mask, (node, _)| mask | 1 << node);

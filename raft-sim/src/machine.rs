@@ -6,6 +6,7 @@ mod on_disk;
 use std::fmt::Debug;
 
 use bytes::Bytes;
+use postcard::ser_flavors::Size;
 use raft_core::Index;
 use raft_core::replica::store::{Store, StoreError};
 use raft_core::replica::{Now, StateMachine, Time};
@@ -127,7 +128,8 @@ impl Observations {
 
     /// A command is about to be applied.
     fn begin<C: Serialize>(&mut self, index: Index, padded: &Padded<C>) -> Applied {
-        let bytes = postcard::to_extend(padded, Vec::with_capacity(64)).unwrap_or_default();
+        let bytes =
+            postcard::to_extend(padded, Vec::with_capacity(64 + padded.padding.len())).unwrap_or_default();
         self.ballast = padded.padding.clone();
         let (attempt, padding_bytes, differs) = (padded.attempt, self.ballast.len() as u64, self.differs());
         Applied {
@@ -142,7 +144,8 @@ impl Observations {
     }
 
     fn end(&mut self, applied: Applied, response: &impl Serialize) {
-        let response_bytes = postcard::to_allocvec(response).map_or(0, |bytes| bytes.len() as u64);
+        let response_bytes =
+            postcard::serialize_with_flavor(response, Size::default()).map_or(0, |bytes| bytes as u64);
         self.applied.push(Applied { response_bytes, ..applied });
     }
 }

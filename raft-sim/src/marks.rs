@@ -13,7 +13,7 @@ mod overlaps;
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::message::{Envelope, VoteDecision};
-use raft_core::{Boot, Index, LogId, Member, Raft, RoleName, Status, Term};
+use raft_core::{Boot, Index, LogId, Member, Raft, RoleName, Standing, Status, Term};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use heard::Heard;
@@ -276,8 +276,8 @@ impl Watch {
     }
 
     /// A node handled a message. `before` is its status before the message, `raft` its state after the message.
-    pub(crate) fn took(&mut self, node: usize, heard: &Heard, before: &Status, raft: &Raft) {
-        let after = &raft.status();
+    pub(crate) fn took(&mut self, node: usize, heard: &Heard, before: &Standing, raft: &Raft) {
+        let after = &raft.standing();
         self.marks.see(Mark::TermJumped, after.term.0 > before.term.0 + 1);
         if before.role == RoleName::Leader {
             let heard_higher = after.role != RoleName::Leader && after.term > before.term;
@@ -324,7 +324,7 @@ impl Watch {
         }
     }
 
-    fn committed(&mut self, before: &Status, after: &Status, raft: &Raft) {
+    fn committed(&mut self, before: &Standing, after: &Standing, raft: &Raft) {
         if after.role == RoleName::Leader {
             self.marks.see(Mark::CommitBeforeOwnDisk, after.commit > after.durable);
             let first = raft.id_at(before.commit.next());
@@ -345,7 +345,7 @@ impl Watch {
         }
     }
 
-    fn took_append(&mut self, heard: &Heard, before: &Status, after: &Status) {
+    fn took_append(&mut self, heard: &Heard, before: &Standing, after: &Standing) {
         let Heard::Append { term, previous, first, last, commit } = heard else { return };
         self.marks.see(Mark::AppendOfOldTerm, *term < before.term);
         if *term < before.term {
@@ -370,13 +370,13 @@ impl Watch {
         self.marks.see(Mark::AppendKnown, last.index <= before.last.index && after.last == before.last);
     }
 
-    fn took_commit(&mut self, commit: Index, before: &Status, after: &Status) {
+    fn took_commit(&mut self, commit: Index, before: &Standing, after: &Standing) {
         if before.role == RoleName::Follower {
             self.marks.see(Mark::CommitClamped, commit > after.commit && commit > before.commit);
         }
     }
 
-    fn took_vote_request(&mut self, heard: &Heard, before: &Status, after: &Status) {
+    fn took_vote_request(&mut self, heard: &Heard, before: &Standing, after: &Standing) {
         let Heard::RequestVote { from, term, last } = heard else { return };
         if before.abstaining {
             self.marks.see(Mark::AbstainerAskedForVote, *term >= before.term);
@@ -401,14 +401,14 @@ impl Watch {
         }
     }
 
-    fn took_vote(&mut self, node: usize, from: Member, term: Term, before: &Status) {
+    fn took_vote(&mut self, node: usize, from: Member, term: Term, before: &Standing) {
         let is_new = self.nodes[node].votes.insert((term, from));
         self.marks.see(Mark::VoteAnswerDoubled, !is_new);
         let is_late = term < before.term || before.role != RoleName::Candidate;
         self.marks.see(Mark::VoteAnswerLate, is_new && is_late);
     }
 
-    fn took_chunk(&mut self, node: usize, heard: &Heard, before: &Status, after: &Status) {
+    fn took_chunk(&mut self, node: usize, heard: &Heard, before: &Standing, after: &Standing) {
         let Heard::Chunk { term, last, offset, end, length } = heard else { return };
         if *term < before.term {
             return;
@@ -433,7 +433,7 @@ impl Watch {
     }
 
     /// A node's disk or a message may have completed an incoming snapshot.
-    pub(crate) fn installed(&mut self, node: usize, before: &Status, after: &Status) {
+    pub(crate) fn installed(&mut self, node: usize, before: &Standing, after: &Standing) {
         if after.snapshot.index > before.snapshot.index {
             let memory = &mut self.nodes[node];
             memory.transfer = None;
@@ -449,14 +449,14 @@ impl Watch {
     }
 
     /// A node's disk finished a batch.
-    pub(crate) fn batch_done(&mut self, before: &Status, after: &Status) {
+    pub(crate) fn batch_done(&mut self, before: &Standing, after: &Standing) {
         if before.role == RoleName::Candidate {
             self.marks.see(Mark::ElectedByOwnDisk, after.role == RoleName::Leader);
         }
     }
 
     /// A node handled a tick.
-    pub(crate) fn ticked(&mut self, before: &Status, after: &Status) {
+    pub(crate) fn ticked(&mut self, before: &Standing, after: &Standing) {
         match before.role {
             RoleName::Leader => {
                 self.marks.see(Mark::LeaderLostQuorum, after.role != RoleName::Leader);

@@ -9,7 +9,7 @@ use raft_core::{ClusterId, Configuration, Epoch, Identity, Index, Member, RoleCh
 
 use crate::disk::VirtualDisk;
 use crate::disk_ops;
-use crate::erased::AnyReplica;
+use crate::erased::Remembered;
 use crate::store::{Disk, Remains};
 use crate::swarm::Setup;
 
@@ -60,7 +60,7 @@ pub(crate) enum Process<'s> {
 /// A process that runs.
 #[derive(Clone, Debug)]
 pub(crate) struct Running<'s> {
-    pub(crate) replica: Box<dyn AnyReplica + 's>,
+    pub(crate) replica: Remembered<'s>,
     pub(crate) encoder: Encoder,
     pub(crate) decoder: Decoder,
     /// When the earliest tick event is due.

@@ -146,7 +146,7 @@ impl Scene<'_> {
             };
             parts.push(format!("n{}: {what}", node + 1));
         }
-        if self.env.setup.has_changes() {
+        if self.env.has_changes {
             parts.push(self.cluster.roll.to_string());
         }
         parts.join("; ")

@@ -149,8 +149,7 @@ impl Scene<'_> {
 
     /// Whether a node knows that it votes no more.
     pub(crate) fn is_removed(&self, node: usize) -> bool {
-        let Some(running) = self.cluster.nodes[node].running().filter(|_| self.env.setup.has_changes())
-        else {
+        let Some(running) = self.cluster.nodes[node].running().filter(|_| self.env.has_changes) else {
             return false;
         };
         let (log, commit) = (running.replica.raft().configurations(), self.commit_of(node));

@@ -21,6 +21,7 @@ pub(crate) struct View {
 
 impl Scene<'_> {
     /// None if no process runs on the node.
+    #[inline]
     pub(crate) fn view(&self, node: usize) -> Option<View> {
         let running = self.cluster.nodes[node].running()?;
         let (term, first, last, commit) = self.cluster.oracles.by_paper(node)?;

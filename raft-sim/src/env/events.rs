@@ -1,39 +1,60 @@
 //! The events of a world, and the times for which they are planned.
 
-use std::cmp::Reverse;
+use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 /// The planned events, ordered by time, and then by the order in which they were planned.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
-    /// The time, the number, and the event.
-    heap: BinaryHeap<Reverse<(u64, u64, Event)>>,
+    heap: BinaryHeap<Planned>,
     /// Events planned so far.
     planned: u64,
+}
+
+/// The earliest one is the greatest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Planned {
+    at: u64,
+    number: u64,
+    event: Event,
+}
+
+impl Ord for Planned {
+    fn cmp(&self, other: &Planned) -> Ordering {
+        // One comparison needs no branch, and the branches in a heap can't be predicted.
+        let key = |planned: &Planned| u128::from(planned.at) << 64 | u128::from(planned.number);
+        key(other).cmp(&key(self))
+    }
+}
+
+impl PartialOrd for Planned {
+    fn partial_cmp(&self, other: &Planned) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Queue {
     pub(super) fn push(&mut self, at: u64, event: Event) {
         self.planned += 1;
-        self.heap.push(Reverse((at, self.planned, event)));
+        self.heap.push(Planned { at, number: self.planned, event });
     }
 
     /// The next event, and its time.
     pub(crate) fn pop(&mut self) -> Option<(u64, Event)> {
-        self.heap.pop().map(|Reverse((at, _, event))| (at, event))
+        self.heap.pop().map(|Planned { at, event, .. }| (at, event))
     }
 
     /// Drops events. They are looked at from the last one back, and not in the order of the heap.
     pub(super) fn retain(&mut self, mut stays: impl FnMut(Event) -> bool) {
         let mut all = std::mem::take(&mut self.heap).into_sorted_vec();
-        all.retain(|Reverse((_, _, event))| stays(*event));
+        all.retain(|planned| stays(planned.event));
         self.heap = all.into();
     }
 
     /// Plans some events for this time instead of their own.
     pub(super) fn move_to(&mut self, to: u64, moves: impl Fn(Event) -> bool) {
         let moved =
-            |Reverse((at, number, event))| Reverse((if moves(event) { to } else { at }, number, event));
+            |planned: Planned| if moves(planned.event) { Planned { at: to, ..planned } } else { planned };
         self.heap = std::mem::take(&mut self.heap).into_iter().map(moved).collect();
     }
 }

@@ -165,7 +165,9 @@ impl Clock {
 
     /// The reading at a true time.
     pub(crate) fn at(self, now: u64) -> u64 {
-        ((u128::from(now) * self.rate() / 1_000_000) as u64).saturating_add_signed(self.offset)
+        // In two parts, since a division of 128 bits is slow.
+        let rate = self.rate() as u64;
+        (now / PPM * rate + now % PPM * rate / PPM).saturating_add_signed(self.offset)
     }
 
     /// The first true time at which the reading is at least `shown`.

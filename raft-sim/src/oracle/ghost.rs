@@ -13,7 +13,7 @@ use super::quorum::is_quorum;
 /// An entry that was sent or durable, whatever its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Known {
-    /// XXH3-64 of its postcard bytes.
+    /// A hash of all of it.
     pub(crate) digest: u64,
     /// The term of the entry before it.
     pub(crate) previous: Term,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use raft_core::snapshot::{Discard, SnapshotMeta};
-use raft_core::{Boot, Entry, HardState, Index, LogId, Member, Term};
+use raft_core::{Boot, Entry, HardState, Index, LogId, Member, Payload, Term};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// An entry, as the oracles store it.
@@ -11,17 +11,23 @@ use xxhash_rust::xxh3::xxh3_64;
 pub(crate) struct Held {
     /// Its term.
     pub(crate) term: Term,
-    /// XXH3-64 of its postcard bytes.
+    /// A hash of all of it.
     pub(crate) digest: u64,
 }
 
 impl Held {
     /// The stored form of an entry.
     pub(crate) fn of(entry: &Entry) -> Held {
-        let bytes = postcard::to_extend(entry, Vec::with_capacity(64));
+        let content = match &entry.payload {
+            Payload::Command(command) => xxh3_64(command),
+            Payload::Noop | Payload::Configuration(_) => {
+                let bytes = postcard::to_allocvec(&entry.payload);
+                !xxh3_64(&bytes.expect("an entry in memory always encodes into a Vec"))
+            }
+        };
         Held {
             term: entry.term,
-            digest: xxh3_64(&bytes.expect("an entry in memory always encodes into a Vec")),
+            digest: xxh3_64([entry.term.0, entry.index.0, content].map(u64::to_le_bytes).as_flattened()),
         }
     }
 }

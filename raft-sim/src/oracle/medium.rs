@@ -73,10 +73,13 @@ impl LogReader {
             return (hard_record(Some(bytes), None), Vec::new());
         }
         let mut changes = Vec::new();
-        if !self.segments.contains_key(file) {
-            self.segments.extend(SegmentReader::open(bytes).map(|reader| (file.to_owned(), reader)));
-        }
-        let Some(reader) = self.segments.get_mut(file) else { return (None, changes) };
+        let reader = match self.segments.get_mut(file) {
+            Some(reader) => reader,
+            None => match SegmentReader::open(bytes) {
+                Some(reader) => self.segments.entry(file.to_owned()).or_insert(reader),
+                None => return (None, changes),
+            },
+        };
         if reader.header().number < self.tail {
             return (None, changes);
         }
@@ -109,7 +112,7 @@ impl LogReader {
         let entries = found.entries.iter().map(Held::of).collect();
         let is_configuration = |entry: &&Entry| matches!(entry.payload, Payload::Configuration(_));
         let configurations = found.entries.iter().filter(is_configuration).cloned().collect();
-        let segments = names.iter().filter_map(|name| {
+        let segments = names.iter().filter(|name| may_have_records(name)).filter_map(|name| {
             let reader = SegmentReader::open(medium.bytes(name)?)?;
             Some(((*name).to_owned(), reader))
         });
@@ -143,6 +146,11 @@ impl LogReader {
         let found = snapshot_of(&view, reader.header().identity, file)?;
         if found == *snapshot { Ok(()) } else { Err(format!("it is a snapshot of {}", found.last)) }
     }
+}
+
+/// Whether a recovery would look for records in this file.
+pub(crate) fn may_have_records(file: &str) -> bool {
+    file.starts_with("segment-") || HARD_STATE_FILES.contains(&file)
 }
 
 fn hard_record(a: Option<&[u8]>, b: Option<&[u8]>) -> Option<HardRecord> {

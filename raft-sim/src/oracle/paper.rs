@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use raft_core::message::{Envelope, Message as CoreMessage};
-use raft_core::{Configuration, Index, LogId, Member, MemberSet, Payload, Raft, RoleName, Status, Term};
+use raft_core::{Configuration, Index, LogId, Member, MemberSet, Payload, Raft, RoleName, Standing, Term};
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::comparison::Comparison;
@@ -49,12 +49,11 @@ impl Oracles {
     pub fn handled(&mut self, node: usize, raft: &Raft) {
         let paper = &mut self.papers[node];
         // Between two messages, only the log can change: a new leader takes the commands that waited.
-        let is_last =
-            |last: LogId| raft.id_at(last.index) == Some(last) && raft.id_at(last.index.next()).is_none();
-        if paper.compared.is_some_and(is_last) {
+        let status = raft.standing();
+        if paper.compared == Some(status.last) {
             return;
         }
-        let (status, received) = (raft.status(), paper.received.take());
+        let received = paper.received.take();
         let state = state(&status);
         paper.compared = Some(status.last);
         if let Some(comparison) = &mut paper.comparison {
@@ -67,6 +66,7 @@ impl Oracles {
     }
 
     /// The term of the server of the paper beside a node, the first and the last entry of its log, and its commit index.
+    #[inline]
     pub(crate) fn by_paper(&self, node: usize) -> Option<(Term, Index, LogId, Index)> {
         let server = &self.papers[node].comparison.as_ref()?.server;
         let Place { term, index } = server.log.last();
@@ -103,7 +103,7 @@ impl Paper {
 }
 
 /// The server of the paper for a node that has just started. What the node has read from its disk is taken as it is.
-fn started(raft: &Raft, status: &Status, state: &State) -> Server {
+fn started(raft: &Raft, status: &Standing, state: &State) -> Server {
     let first = status.log_start;
     let included = raft.id_at(first.previous()).map_or(Place::default(), place);
     let terms = (first.0..=status.last.index.0).filter_map(|index| Some(raft.id_at(Index(index))?.term.0));
@@ -123,7 +123,7 @@ fn started(raft: &Raft, status: &Status, state: &State) -> Server {
     }
 }
 
-fn state(status: &Status) -> State {
+fn state(status: &Standing) -> State {
     State {
         role: match status.role {
             // The paper has no pre-votes: a server that only asks for them follows.

@@ -8,7 +8,7 @@ use raft_core::{Member, Restored};
 use super::durability::{self, Recovered};
 use super::ghost::Ghost;
 use super::image::{HardRecord, Held, Image, Log, LogChange};
-use super::medium::{LogReader, Medium, Whole};
+use super::medium::{LogReader, Medium, Whole, may_have_records};
 use super::member_model::MemberModel;
 use super::paper::Paper;
 use super::read_state::Reads;
@@ -45,7 +45,7 @@ impl Oracles {
     /// # Errors
     /// The errors of [`Oracles::synced`].
     pub fn directory_synced(&mut self, node: usize, medium: &impl Medium) -> Result<(), Failure> {
-        for file in medium.files() {
+        for file in medium.files().into_iter().filter(|file| may_have_records(file)) {
             self.synced(node, file, medium)?;
         }
         Ok(())

@@ -78,7 +78,7 @@ fn rot_follower(host: &mut Host<'_, '_>, core: u16) -> Result<(), Breach> {
 /// Draws the core: a quorum of undamaged nodes, perhaps more of them, and perhaps some nodes under repair. In a cluster with
 /// an even number of nodes, one node of the quorum may be under repair, since its vote counts.
 fn draw_core(host: &mut Host<'_, '_>, late_voter: Option<usize>) -> u16 {
-    if host.env.setup.has_changes() || !host.scene().can_elect_among(u16::MAX) {
+    if host.env.has_changes || !host.scene().can_elect_among(u16::MAX) {
         return draw_core_of_changes(host, late_voter);
     }
     let stream = host.env.fault_stream;

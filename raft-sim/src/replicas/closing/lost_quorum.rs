@@ -74,7 +74,7 @@ fn hide_founder(host: &mut Host<'_, '_>, members: u16, lost: u16) {
 fn grow_again(host: &mut Host<'_, '_>, left: usize, lost: u16) -> Result<(), Breach> {
     let most = host.env.choices.below(host.env.fault_stream, u64::from(lost.count_ones()) + 1);
     let renewed = nodes_of(lost).take(most as usize).fold(0, |mask, node| mask | 1u16 << node);
-    if renewed == 0 || !host.env.setup.has_changes() {
+    if renewed == 0 || !host.env.has_changes {
         return Ok(());
     }
     for node in nodes_of(renewed) {

@@ -44,7 +44,7 @@ pub(in crate::replicas) fn found_on(
 
 /// All disks but that of this node are lost.
 pub(super) fn found_in_chaos(host: &mut Host<'_, '_>, left: usize) -> Result<(), Breach> {
-    if !host.env.setup.has_changes() {
+    if !host.env.has_changes {
         return Ok(()); // It has no operator.
     }
     host.crash(left, Crash::Kill { down: None })?;

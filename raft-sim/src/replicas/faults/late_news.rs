@@ -51,7 +51,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 /// # Errors
 /// An oracle or a check failed.
 fn want_late_news(host: &mut Host<'_, '_>) -> Result<(), Breach> {
-    let is_time = host.env.events >= host.env.setup.events / 8 * 7 && host.env.setup.has_changes();
+    let is_time = host.env.events >= host.env.setup.events / 8 * 7 && host.env.has_changes;
     if host.faults.late_news.step != Step::Early || !is_time {
         return Ok(());
     }

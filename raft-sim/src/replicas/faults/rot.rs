@@ -86,7 +86,7 @@ fn was_alone(host: &Host<'_, '_>, node: usize) -> bool {
     let me = host.cluster().members[node];
     // Its directory has the founding configuration for ever, unless the whole disk was lost since.
     let has_founded_alone = host.env.setup.voters == 1 && me == first_member(1);
-    host.env.setup.has_changes()
+    host.env.has_changes
         && (has_founded_alone
             || host.cluster().nodes[node].running().is_none_or(|running| {
                 let log = running.replica.raft().configurations();

@@ -21,6 +21,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         for number in 0.. {
             self.check(Fact::Polled { node, number })?;
             let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
+            if running.replica.is_drained() {
+                break;
+            }
             let action = running.replica.poll_action();
             self.record_changes(node);
             self.update_view(node);
@@ -48,6 +51,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 Action::ChangeEnded(id, outcome) => self.change_ended(node, id, outcome)?,
                 Action::RoleChanged(change) => self.role_changed(node, &change)?,
             }
+        }
+        if let Some(running) = self.cluster.nodes[node].running_mut() {
+            running.replica.note_drained();
         }
         self.cluster.oracles.check_paper(node).map_err(blame(node, || Act::new("handled")))?;
         self.note_stop(node)?;
@@ -235,9 +241,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let is_set_back = std::mem::take(&mut running.is_set_back);
         let due = is_set_back || running.replica.next_tick().is_some_and(|due| due <= reading);
         if due {
-            let before = running.replica.status();
+            let before = running.replica.raft().standing();
             running.replica.tick(reading);
-            self.watch.ticked(&before, &running.replica.status());
+            self.watch.ticked(&before, &running.replica.raft().standing());
             self.env.count_event(event, 0);
         }
         if is_sealed {

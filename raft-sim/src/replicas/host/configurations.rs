@@ -1,6 +1,6 @@
 //! The host follows the configurations in the logs of its nodes.
 
-use raft_core::Member;
+use raft_core::{Configuration, Member};
 
 use super::{Cue, Hooks, Host};
 use crate::cluster::Cluster;
@@ -21,7 +21,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let Some(running) = nodes[node].running() else { return Ok(()) };
         let raft = running.replica.raft();
         let log = raft.configurations();
-        let is_news = |latest: &Placed| latest.0 > roll.committed.0 || *latest != roll.latest[node];
+        let is_news = |latest: &Placed| latest.0 > roll.committed.0 || !is_same(latest, &roll.latest[node]);
         let Some(latest) = log.last().filter(|latest| is_news(latest)) else { return Ok(()) };
         let before = &roll.latest[node];
         let is_left = before.1.is_joint() && !latest.1.is_joint() && latest.0 > before.0;
@@ -84,4 +84,12 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         roll.note(node, members, running.replica.raft().configurations(), commit);
     }
+}
+
+/// Addresses are slow to compare, and here they follow from the members.
+fn is_same((index, one): &Placed, (other_index, other): &Placed) -> bool {
+    let Configuration { voters, outgoing, learners, addresses, epoch, feature_level } = one;
+    (index, epoch, feature_level, addresses.len())
+        == (other_index, &other.epoch, &other.feature_level, other.addresses.len())
+        && (voters, outgoing, learners) == (&other.voters, &other.outgoing, &other.learners)
 }

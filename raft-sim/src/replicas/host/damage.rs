@@ -77,9 +77,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(in crate::replicas) fn read_clock(&mut self, node: usize) {
         let shown = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return };
-        let before = running.replica.status();
+        let before = running.replica.raft().standing();
         running.replica.tick(shown);
-        self.watch.ticked(&before, &running.replica.status());
+        self.watch.ticked(&before, &running.replica.raft().standing());
     }
 
     /// Ticks that were planned by the old clock are void. The host ticks the replica soon, as a host does that can't trust its clock, and

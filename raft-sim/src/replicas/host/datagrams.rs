@@ -150,13 +150,12 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let Some(running) = nodes[to].running_mut() else { return Ok(false) };
         let raft = running.replica.raft();
         watch.took_envelope(to, envelope, raft.boot(), raft.is_leader());
-        let (heard, before) = (Heard::of(envelope), raft.status());
+        let (heard, before) = (Heard::of(envelope), raft.standing());
         let sender = envelope.from;
-        let acknowledged = acknowledged(envelope).filter(|_| self.env.setup.has_set_backs());
+        let acknowledged = acknowledged(envelope).filter(|_| self.env.has_set_backs);
         let compares = |digest: &StateDigest| running.replica.digest_at(digest.last.index).is_some();
         let is_compared = matches!(&envelope.message, Message::StateDigest(digest) if compares(digest));
-        let is_promise =
-            envelope.message.promised_term().is_some() && !is_foreign && self.env.setup.has_set_backs();
+        let is_promise = envelope.message.promised_term().is_some() && !is_foreign && self.env.has_set_backs;
         let commit = commit_index(&envelope.message);
         let result = running.replica.handle_message(now, envelope.clone());
         let raft = running.replica.raft();
@@ -190,7 +189,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Violation::Misaddressed => self.env.counts.add(Effect::MisaddressedRefused),
             Violation::BootWentBack { .. } => self.env.counts.add(Effect::Violations),
             // Two incarnations of a node: one of them is no member, and does not know it.
-            Violation::Stranger(_) if self.env.setup.has_changes() => self.env.counts.add(Effect::Strangers),
+            Violation::Stranger(_) if self.env.has_changes => self.env.counts.add(Effect::Strangers),
             // A late digest may be from before that node stopped.
             Violation::StatesDiffer { .. } if self.cluster.has_diverged => {}
             // The operator could not reach it to raise the limit.

@@ -135,10 +135,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Process::Down => Ok(()),
             Process::Recovering(_) => self.recovered(node),
             Process::Running(running) => {
-                let before = running.replica.status();
+                let before = running.replica.raft().standing();
                 running.seal_from = Some(self.env.now);
                 running.replica.handle_batch_done(now);
-                self.watch.batch_done(&before, &running.replica.status());
+                self.watch.batch_done(&before, &running.replica.raft().standing());
                 Ok(())
             }
         }

@@ -13,6 +13,7 @@ use crate::counts::{Effect, Tally};
 use crate::disk::VirtualDisk;
 use crate::disk_ops::{SNAPSHOTS, Unreadable};
 use crate::env::{Crash, Event};
+use crate::erased::Remembered;
 use crate::exemptions::Exemption;
 use crate::failure::{Act, Breach, blame};
 use crate::marks::{Mark, Situation};
@@ -87,7 +88,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 match Recovery::start(config, &self.env.machines[node].disk, OnDamage::Abstain) {
                     // The rest of its log ends when it was alone. The operator does what the error says, and gives it a new disk.
                     Err(RestoreError::SoleVoterDamaged { .. })
-                        if self.env.setup.has_changes() || self.env.setup.voters == 1 =>
+                        if self.env.has_changes || self.env.setup.voters == 1 =>
                     {
                         self.replace_disk(node);
                         self.note_quorum();
@@ -202,7 +203,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         };
         let wire = self.env.setup.settings.wire();
         self.cluster.nodes[node].process = Process::Running(Box::new(Running {
-            replica,
+            replica: Remembered::new(replica),
             encoder: Encoder::new(wire.clone()),
             decoder: Decoder::new(wire),
             tick_at: None,

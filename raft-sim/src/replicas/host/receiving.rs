@@ -80,9 +80,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             self.plan_receiving(node);
             return Ok(());
         }
-        let before = running.replica.status();
+        let before = running.replica.raft().standing();
         running.replica.handle_receive_done(now);
-        let after = running.replica.status();
+        let after = running.replica.raft().standing();
         if after.snapshot.index > before.snapshot.index {
             self.env.counts.add(Effect::Installs);
             self.watch.marks.see(Mark::InstalledInChange, self.cluster.changes.is_busy());

@@ -220,7 +220,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Whether a node that answers another one has heard its clone first. A member that was removed and added again is forgotten, so nothing
     /// is expected where the members change.
     fn has_heard_twin(&self, by: usize, of: usize) -> bool {
-        if self.env.setup.has_changes() {
+        if self.env.has_changes {
             return false;
         }
         let boot = self.cluster.nodes[of].running().map(|running| running.replica.raft().boot());

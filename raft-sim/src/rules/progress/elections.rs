@@ -216,7 +216,7 @@ impl Elections {
         let Message::PreVoteAnswer(answer) = &envelope.message else { return Ok(()) };
         let is_own = (envelope.to, envelope.to_boot) == (scene.cluster.members[to], raft.boot())
             && !scene.is_foreign(envelope);
-        if !is_own || scene.env.setup.has_set_backs() {
+        if !is_own || scene.env.has_set_backs {
             return Ok(());
         }
         self.check_advised(scene, (from, to), answer.round)

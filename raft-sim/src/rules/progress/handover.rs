@@ -67,11 +67,11 @@ impl Handovers {
 
     /// Checks that the log of a leader that hands over does not grow.
     fn check_handover(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<(), Breach> {
+        let Some(handover) = self.nodes[node] else { return Ok(()) };
         let reading = scene.reading(node);
         let (last, further) =
             (scene.end_of(node), FURTHER_HALVES * scene.cluster.nodes[node].election_timeout / 2);
         let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
-        let Some(handover) = self.nodes[node] else { return Ok(()) };
         let raft = running.replica.raft();
         let leads = raft.is_leader() && raft.term() == handover.term;
         let goes_on = reading >= handover.until && last > handover.last;

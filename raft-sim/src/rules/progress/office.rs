@@ -300,8 +300,7 @@ impl Offices {
 
     /// A node handled a tick. If it leads on, it must not have a reason to step down since an election timeout.
     fn check_outstayed(&mut self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
-        let (now, is_removed, clock) =
-            (scene.env.now, scene.is_removed(node), scene.env.machines[node].clock);
+        let (now, clock) = (scene.env.now, scene.env.machines[node].clock);
         let timeout = scene.cluster.nodes[node].election_timeout;
         let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
         let Some(office) = self.nodes[node].as_mut() else { return Ok(()) };
@@ -309,7 +308,7 @@ impl Offices {
         if office.is_excused || office.hides_time || running.is_quiet {
             return Ok(());
         }
-        office.removed = is_removed.then(|| office.removed.unwrap_or(now));
+        office.removed = scene.is_removed(node).then(|| office.removed.unwrap_or(now));
         let is_long = |since: u64| clock.span(now - since) > timeout + 2;
         let raft = running.replica.raft();
         office.had_quorum = office.quorum_heard(node, now, raft.configuration(), &scene.cluster.members);

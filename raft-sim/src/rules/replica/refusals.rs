@@ -23,6 +23,8 @@ const FORWARDS_MAX: u64 = 4_096;
 pub(crate) struct Refusals {
     /// When they must end, by the node's clock, and whether they are queries.
     deadlines: ByNode<BTreeMap<Ticket, (Instant, bool)>>,
+    /// None of them must end before then.
+    earliest: ByNode<Instant>,
 }
 
 impl Refusals {
@@ -37,7 +39,9 @@ impl Refusals {
         match fact {
             Fact::Started { node, .. } | Fact::ClockSetBack { node } => self.deadlines[node].clear(),
             Fact::Asked { node, ticket, timeout, is_query } => {
-                _ = self.deadlines[node].insert(ticket, (scene.reading(node).plus(timeout), is_query))
+                let end = scene.reading(node).plus(timeout);
+                self.deadlines[node].insert(ticket, (end, is_query));
+                self.earliest[node] = self.earliest[node].min(end);
             }
             Fact::Replied { node, ticket, outcome } => {
                 if let Outcome::Refused(why) = outcome {
@@ -120,12 +124,18 @@ impl Refusals {
     }
 
     /// A node has no action left. It must want a tick by the deadline of each open request, since nothing else may happen until then.
-    fn check_deadlines(&self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
+    fn check_deadlines(&mut self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
         let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
+        let tick = running.replica.next_tick();
+        if tick.is_some_and(|tick| tick <= self.earliest[node]) {
+            return Ok(());
+        }
+        self.earliest[node] =
+            self.deadlines[node].values().map(|(end, _)| *end).min().unwrap_or(Instant(u64::MAX));
         // A command that is committed waits for its response, however long the state machine takes.
         let timed = self.deadlines[node].values().filter(|(_, is_query)| *is_query || running.work.is_none());
         let Some(deadline) = timed.map(|(end, _)| end).min() else { return Ok(()) };
-        let (now, tick) = (scene.reading(node), running.replica.next_tick());
+        let now = scene.reading(node);
         if tick.is_some_and(|tick| tick <= now.max(*deadline)) {
             return Ok(());
         }
