@@ -19,10 +19,12 @@ pub(crate) mod canonical;
 mod datagram;
 mod joining;
 mod numbers;
+mod parity;
 
 use datagram::{Datagram, PREFIX_BYTES, PieceHeader};
 use joining::Joining;
 use numbers::Numbers;
+use parity::Groups;
 
 pub use joining::{JOINING_MESSAGES_MAX, JOINING_PEERS_MAX, JOINING_SPAN};
 
@@ -42,6 +44,9 @@ pub struct WireConfig {
 
 /// Room for the header of a piece and a little of its content.
 pub const DATAGRAM_BYTES_MIN: usize = 128;
+
+/// The highest loss for [`Encoder::expect_loss`].
+pub const LOSS_PERCENT_MAX: u8 = 25;
 
 impl Default for WireConfig {
     fn default() -> WireConfig {
@@ -102,6 +107,7 @@ impl WireConfig {
 pub struct Encoder {
     config: WireConfig,
     numbers: Numbers,
+    loss_percent: u8,
     /// The prefix and the message. Kept between calls for its capacity.
     whole: Vec<u8>,
     /// One piece. Kept between calls for its capacity.
@@ -116,7 +122,23 @@ impl Encoder {
     #[must_use]
     pub fn new(config: WireConfig) -> Encoder {
         assert_eq!(config.validate(), Ok(()));
-        Encoder { config, numbers: Numbers::default(), whole: Vec::new(), piece: Vec::new() }
+        Encoder { config, numbers: Numbers::default(), loss_percent: 0, whole: Vec::new(), piece: Vec::new() }
+    }
+
+    /// From now on, a message of several datagrams gets so many more that it arrives although the links lose this share of them by
+    /// chance. 0, the default, adds none. For 64 KiB, 1 % costs 9 % more datagrams, and 5 % costs 19 % more.
+    ///
+    /// It does not help a link that loses datagrams because it is full. A decoder of release 0.1.0 takes the additional datagrams
+    /// for [malformed](WireError::Malformed), and reads the others as before.
+    ///
+    /// # Errors
+    /// The loss is above [`LOSS_PERCENT_MAX`]. Nothing is changed.
+    pub fn expect_loss(&mut self, percent: u8) -> Result<(), ConfigError> {
+        if percent > LOSS_PERCENT_MAX {
+            return Err(ConfigError { setting: "loss_percent", rule: "must be at most 25" });
+        }
+        self.loss_percent = percent;
+        Ok(())
     }
 
     /// Calls `send` for each datagram of the message: in order, but a repeat begins in the middle.
@@ -152,6 +174,7 @@ impl Encoder {
             from: envelope.from,
             from_boot: envelope.from_boot,
             number,
+            is_parity: false,
             ordinal: 0,
             count: narrow(count),
             total_bytes: narrow(message.len()),
@@ -162,6 +185,14 @@ impl Encoder {
         let pieces = (0..header.count).zip(message.chunks(piece_bytes));
         for (ordinal, content) in pieces.clone().skip(first).chain(pieces.take(first)) {
             datagram::write_piece(&mut self.piece, &PieceHeader { ordinal, ..header }, content);
+            send(&self.piece);
+        }
+        let groups = Groups::of(header.count);
+        for ordinal in 0..groups.parities(self.loss_percent) {
+            let piece = |at: u32| message.chunks(piece_bytes).nth(at as usize).map(|piece| (at, piece));
+            let mut sum = alloc::vec![0; piece_bytes];
+            groups.add(ordinal, &mut sum, groups.pieces_beside(ordinal).filter_map(piece));
+            datagram::write_piece(&mut self.piece, &PieceHeader { ordinal, is_parity: true, ..header }, &sum);
             send(&self.piece);
         }
         self.piece.clear();

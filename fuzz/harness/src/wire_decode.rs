@@ -41,7 +41,22 @@ fn content(input: &[u8]) {
     }
     assert_eq!(decoder.handle_datagram(Instant(0), &sent[0]), Ok(Some(envelope.clone())));
     assert_eq!((decoder.joining_messages(), decoder.joining_bytes()), (0, 0));
-    shuffled(&envelope, &sent, config);
+    shuffled(&envelope, &sent, config.clone());
+    repaired(&envelope, sent.len(), config);
+}
+
+/// With parity, a message of several pieces does without any one of them.
+fn repaired(envelope: &Envelope, pieces: usize, config: WireConfig) {
+    let (mut encoder, mut decoder) = (Encoder::new(config.clone()), Decoder::new(config));
+    assert_eq!(encoder.expect_loss(1), Ok(()));
+    let mut sent = Vec::new();
+    assert_eq!(encoder.encode(envelope, &mut |datagram| sent.push(datagram.to_vec())), Ok(()));
+    if pieces > 1 {
+        sent.remove(xxh3_64(&sent[0]) as usize % pieces);
+    }
+    let take =
+        |datagram: &Vec<u8>| decoder.handle_datagram(Instant(0), datagram).expect("an honest datagram");
+    assert_eq!(sent.iter().find_map(take).as_ref(), Some(envelope));
 }
 
 /// The pieces of two messages at once, in an order and with losses and a flipped bit that the message's own bytes

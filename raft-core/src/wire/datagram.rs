@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::parity::Groups;
 use super::{DATAGRAM_BYTES_MIN, WireError};
 use crate::types::{Boot, Incarnation, Member, NodeId};
 
@@ -11,6 +12,7 @@ use crate::types::{Boot, Incarnation, Member, NodeId};
 pub(super) const VERSION: u16 = 1;
 const KIND_WHOLE: u8 = 1;
 const KIND_PIECE: u8 = 2;
+const KIND_PARITY: u8 = 3;
 
 /// Version and kind.
 pub(super) const PREFIX_BYTES: usize = 3;
@@ -43,7 +45,9 @@ pub(super) struct PieceHeader {
     pub(super) from_boot: Boot,
     /// The message's number in that boot.
     pub(super) number: u64,
-    /// The number of the piece, from 0. Below `count`.
+    /// It is no part of the message, but [parity](super::parity) of the parts.
+    pub(super) is_parity: bool,
+    /// The number of the piece, from 0. Below `count`; parity pieces have numbers of their own.
     pub(super) ordinal: u32,
     /// The number of pieces.
     pub(super) count: u32,
@@ -75,8 +79,8 @@ fn parse_version_1(datagram: &[u8]) -> Result<Datagram<'_>, WireError> {
     let (prefix, rest) = content.split_at(PREFIX_BYTES);
     match prefix[2] {
         KIND_WHOLE => Ok(Datagram::Whole(rest)),
-        KIND_PIECE => {
-            let (header, content) = PieceHeader::parse(rest).ok_or(WireError::Length)?;
+        kind @ (KIND_PIECE | KIND_PARITY) => {
+            let (header, content) = PieceHeader::parse(rest, kind == KIND_PARITY).ok_or(WireError::Length)?;
             Ok(Datagram::Piece(header, content))
         }
         _ => Err(WireError::Malformed),
@@ -90,7 +94,7 @@ pub(super) fn start_whole(out: &mut Vec<u8>) {
 
 /// Writes a whole datagram with a piece.
 pub(super) fn write_piece(out: &mut Vec<u8>, header: &PieceHeader, content: &[u8]) {
-    start(out, KIND_PIECE);
+    start(out, if header.is_parity { KIND_PARITY } else { KIND_PIECE });
     out.extend_from_slice(&header.from.id.0.to_le_bytes());
     out.extend_from_slice(&header.from.incarnation.0.to_le_bytes());
     out.extend_from_slice(&header.from_boot.0.to_le_bytes());
@@ -121,7 +125,7 @@ fn start(out: &mut Vec<u8>, kind: u8) {
 }
 
 impl PieceHeader {
-    fn parse(bytes: &[u8]) -> Option<(PieceHeader, &[u8])> {
+    fn parse(bytes: &[u8], is_parity: bool) -> Option<(PieceHeader, &[u8])> {
         let mut rest = bytes;
         let header = PieceHeader {
             from: Member {
@@ -130,6 +134,7 @@ impl PieceHeader {
             },
             from_boot: Boot(u64::from_le_bytes(take(&mut rest)?)),
             number: u64::from_le_bytes(take(&mut rest)?),
+            is_parity,
             ordinal: u32::from_le_bytes(take(&mut rest)?),
             count: u32::from_le_bytes(take(&mut rest)?),
             total_bytes: u32::from_le_bytes(take(&mut rest)?),
@@ -145,19 +150,27 @@ impl PieceHeader {
             return Err(WireError::TooLarge);
         }
         // A split has at least two pieces. All pieces but the last are equally long, and the last is not empty.
-        if self.count < 2 || self.ordinal >= self.count {
+        if self.count < 2 || (!self.is_parity && self.ordinal >= self.count) {
             return Err(WireError::Malformed);
         }
         let piece_bytes = self.total_bytes.div_ceil(self.count);
         if (piece_bytes as usize) < PIECE_BYTES_MIN || self.total_bytes.div_ceil(piece_bytes) != self.count {
             return Err(WireError::Malformed);
         }
-        let before = self.ordinal * piece_bytes;
-        let expected = piece_bytes.min(self.total_bytes - before);
-        if content_bytes != expected as usize {
+        if self.is_parity && self.ordinal >= Groups::of(self.count).parities_max() {
+            return Err(WireError::Malformed);
+        }
+        // Parity is as long as the first piece.
+        if content_bytes != self.bytes_of(if self.is_parity { 0 } else { self.ordinal }) {
             return Err(WireError::Length);
         }
         Ok(())
+    }
+
+    /// The length of a piece of the same message.
+    pub(super) fn bytes_of(&self, ordinal: u32) -> usize {
+        let piece_bytes = self.total_bytes.div_ceil(self.count);
+        piece_bytes.min(self.total_bytes - ordinal * piece_bytes) as usize
     }
 }
 

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use super::WireError;
 use super::datagram::{self, PieceHeader};
+use super::parity::Groups;
 use crate::types::{Boot, Instant, Member, Span};
 
 /// Senders of half-joined messages at most; the sender that was silent for longest is discarded first. The limit is above the
@@ -55,6 +56,9 @@ struct Half {
     header: PieceHeader,
     /// The pieces that arrived, by ordinal. The map grows with them, because the total is only a claim.
     pieces: BTreeMap<u32, Box<[u8]>>,
+    /// Parity pieces of the groups that are not complete. Invariant: fewer than a group lacks, so all pieces together are shorter
+    /// than the message.
+    parities: BTreeMap<u32, Box<[u8]>>,
     bytes: usize,
     arrival: u64,
     /// When a piece last arrived, new or not.
@@ -87,11 +91,17 @@ impl Joining {
     ) -> Result<Option<Vec<u8>>, WireError> {
         assert!(header.total_bytes as usize <= self.bytes_max, "validate() makes room for one message");
         self.sweep(now);
+        let name = (header.from_boot, header.number);
+        // Parity follows the other pieces, and most of it finds its message joined already.
+        if header.is_parity
+            && !self.peers.get(&header.from).is_some_and(|peer| peer.messages.contains_key(&name))
+        {
+            return Ok(None);
+        }
         self.make_room_for_peer(header.from);
         self.arrivals += 1;
         let peer = self.peers.entry(header.from).or_default();
         peer.heard = self.arrivals;
-        let name = (header.from_boot, header.number);
         if !peer.messages.contains_key(&name) {
             while peer.messages.len() >= JOINING_MESSAGES_MAX {
                 self.abandoned += peer.abandon_oldest_but(name);
@@ -100,11 +110,12 @@ impl Joining {
         }
         let half = peer.messages.get_mut(&name).expect("inserted above");
         half.heard = now;
+        let before = half.bytes;
         if !half.add(header, content)? {
             return Ok(None);
         }
-        peer.bytes += content.len();
-        if half.bytes < header.total_bytes as usize {
+        peer.bytes = peer.bytes - before + half.bytes;
+        if half.pieces.len() < header.count as usize {
             // The loop ends: no single message is above the limit, and all others can be discarded.
             while peer.bytes > self.bytes_max {
                 self.abandoned += peer.abandon_oldest_but(name);
@@ -172,20 +183,48 @@ impl Peer {
 
 impl Half {
     fn new(header: &PieceHeader, arrival: u64, heard: Instant) -> Half {
-        Half { header: *header, pieces: BTreeMap::new(), bytes: 0, arrival, heard }
+        Half { header: *header, pieces: BTreeMap::new(), parities: BTreeMap::new(), bytes: 0, arrival, heard }
     }
 
     /// Adds a piece. Returns whether it is new.
     fn add(&mut self, header: &PieceHeader, content: &[u8]) -> Result<bool, WireError> {
-        if (PieceHeader { ordinal: self.header.ordinal, ..*header }) != self.header {
+        if (PieceHeader { ordinal: self.header.ordinal, is_parity: false, ..*header }) != self.header {
             return Err(WireError::Inconsistent);
         }
-        if let Some(known) = self.pieces.get(&header.ordinal) {
+        let pieces = if header.is_parity { &mut self.parities } else { &mut self.pieces };
+        if let Some(known) = pieces.get(&header.ordinal) {
             return if **known == *content { Ok(false) } else { Err(WireError::Inconsistent) };
         }
         self.bytes += content.len();
-        self.pieces.insert(header.ordinal, content.into());
+        pieces.insert(header.ordinal, content.into());
+        if !self.parities.is_empty() {
+            self.repair_group_of(header.ordinal);
+        }
         Ok(true)
+    }
+
+    /// If the group has as many parity pieces as it lacks pieces, the latter take the place of the former.
+    fn repair_group_of(&mut self, ordinal: u32) {
+        let groups = Groups::of(self.header.count);
+        let lost: Vec<u32> =
+            groups.pieces_beside(ordinal).filter(|at| !self.pieces.contains_key(at)).collect();
+        let parities: Vec<u32> =
+            self.parities.keys().copied().filter(|at| groups.are_together(*at, ordinal)).collect();
+        if parities.len() < lost.len() {
+            return;
+        }
+        let mut sums: Vec<_> = parities.iter().filter_map(|at| self.parities.remove_entry(at)).collect();
+        self.bytes -= sums.iter().map(|(_, sum)| sum.len()).sum::<usize>();
+        sums.truncate(lost.len());
+        for (parity, sum) in &mut sums {
+            let known = groups.pieces_beside(ordinal).filter_map(|at| Some((at, &**self.pieces.get(&at)?)));
+            groups.add(*parity, sum, known);
+        }
+        for (at, piece) in lost.iter().zip(groups.solve(&lost, sums)) {
+            let piece = &piece[..self.header.bytes_of(*at)];
+            self.bytes += piece.len();
+            self.pieces.insert(*at, piece.into());
+        }
     }
 
     /// Joins the pieces. All of them arrived, so the allocation is no larger than the received bytes.

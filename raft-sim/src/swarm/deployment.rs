@@ -1,6 +1,7 @@
 //! A deployment: what a [`Plan`](crate::Plan) adds to its setup. `environment.rs` draws it.
 
 use raft_core::ConfigError;
+use raft_core::wire::LOSS_PERCENT_MAX;
 use serde::{Deserialize, Serialize};
 
 use super::Setup;
@@ -22,6 +23,9 @@ pub(crate) struct Deployment {
     pub(crate) far: u16,
     /// A datagram between one of them and another node takes so much longer.
     pub(crate) far_distance: u64,
+    /// Hosts add parity to long messages, for a loss of so many percent.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) loss_percent: u8,
     /// Only so many commands in a million have the whole padding of the setup. 0: all may have it.
     pub(crate) long_ppm: u32,
     /// Each snapshot has at least so many bytes.
@@ -79,6 +83,11 @@ pub(crate) struct Deployment {
     pub(crate) faults: Vec<FurtherFault>,
 }
 
+/// Without the field, an earlier release can read the plan.
+fn is_zero(number: &u8) -> bool {
+    *number == 0
+}
+
 /// A fault that [`FaultKind`](crate::schedule::FaultKind) does not have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -115,6 +124,7 @@ impl Deployment {
             (self.disk_bytes != Some(0), "deployment.disk_bytes", "must be above zero"),
             (last <= SPAN_MAX, "deployment.faults", span),
             (self.faults.len() <= 1_000, "deployment.faults", "must be at most 1,000"),
+            (self.loss_percent <= LOSS_PERCENT_MAX, "deployment.loss_percent", "must be at most 25"),
             (self.long_ppm <= 1_000_000, "deployment.long_ppm", "must be at most 1,000,000"),
             (self.state_bytes <= STATE_BYTES_MAX, "deployment.state_bytes", bytes),
             (self.catch_up_bytes <= STATE_BYTES_MAX, "deployment.catch_up_bytes", bytes),
@@ -168,6 +178,7 @@ impl Deployment {
         let mut all = vec![
             (format!("links {} us longer", self.distance), Deployment { distance: 0, ..same() }),
             ("far nodes".to_owned(), Deployment { far: 0, far_distance: 0, ..same() }),
+            ("parity".to_owned(), Deployment { loss_percent: 0, ..same() }),
             ("rare long commands".to_owned(), Deployment { long_ppm: 0, ..same() }),
             (format!("a state of {} bytes", self.state_bytes), Deployment { state_bytes: 0, ..same() }),
             ("a limit for snapshots".to_owned(), Deployment { snapshot_bytes_max: None, ..same() }),

@@ -6,6 +6,8 @@
 //! | 3 of 24 | every limit from its minimum up | from here |
 //! | the others | every limit from its minimum up | as fast and short as such limits need: `swarm.rs` |
 
+use raft_core::wire::LOSS_PERCENT_MAX;
+
 use raft_core::journal::JournalConfig;
 
 use super::deployment::{Deployment, Further, FurtherFault};
@@ -18,6 +20,8 @@ const ROUND_TRIP_MAX: u64 = 300_000;
 
 /// In each of these seeds, the state machines run beside their replicas.
 const ALL_DETACHED: std::ops::Range<u64> = 7_000_000_000..8_000_000_000;
+/// In each of these, hosts add parity to long messages.
+const WITH_PARITY: std::ops::Range<u64> = 8_000_000_000..9_000_000_000;
 
 /// Where the environment of a seed comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +54,10 @@ pub(super) fn many_voters(choices: &mut Choices, origin: Origin, wishes: &Wishes
 /// Draws the deployment of a seed, after all of its setup, and replaces the parts of the setup that were fitted to the settings.
 pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wishes: &Wishes) -> Deployment {
     let mut deployment = Deployment::default();
+    if WITH_PARITY.contains(&setup.seed) {
+        let stream = choices.stream("environment", 5, 0);
+        deployment.loss_percent = choices.log_uniform(stream, 1, LOSS_PERCENT_MAX.into()) as u8;
+    }
     if matches!(setup.mode, Mode::Losses | Mode::Jam) {
         // Clients that wait for answers leave pauses, in which a follower without a reorder buffer recovers by itself.
         let is_unbuffered = setup.mode == Mode::Losses && setup.settings.reorder_bytes_max == 0;

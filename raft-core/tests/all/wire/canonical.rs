@@ -99,7 +99,7 @@ fn a_kind_of_message_payload_or_datagram_that_is_unknown_is_refused() {
     unknown[payload_at] = 5;
     assert_eq!(decode(&unknown), Err(WireError::Malformed));
 
-    for kind in [0, 3, 255] {
+    for kind in [0, 4, 255] {
         let datagram = framed(kind, &heartbeat);
         assert_eq!(
             Decoder::new(smallest()).handle_datagram(Instant(0), &datagram),

@@ -202,9 +202,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             replica => replica.map_err(|error| errors::refused(node, &error))?,
         };
         let wire = self.env.setup.settings.wire();
+        let mut encoder = Encoder::new(wire.clone());
+        encoder.expect_loss(self.env.deployment.loss_percent).expect("the deployment is valid");
         self.cluster.nodes[node].process = Process::Running(Box::new(Running {
             replica: Remembered::new(replica),
-            encoder: Encoder::new(wire.clone()),
+            encoder,
             decoder: Decoder::new(wire),
             tick_at: None,
             is_set_back: false,

@@ -1,0 +1,138 @@
+//! Parity pieces, from which a receiver computes the pieces that were lost: a Reed-Solomon code with a Cauchy matrix over GF(256).
+//!
+//! A long message hardly ever crosses a lossy link whole, and on a long link each repeat costs a round trip. With parity, any `k`
+//! datagrams of a group of `k` pieces will do. `docs/formats.md` defines the bytes, and `docs/decisions.md` says why no library does.
+
+use alloc::boxed::Box;
+use alloc::vec;
+use alloc::vec::Vec;
+
+/// The most pieces of a group, and the most parity pieces: together they have the 256 elements of the field for names.
+const GROUP_MAX: u32 = 128;
+
+/// How the pieces of a message, and its parity pieces, are dealt to groups: in turn, so that a burst of losses is spread over all.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Groups {
+    pieces: u32,
+    count: u32,
+}
+
+impl Groups {
+    pub(super) fn of(pieces: u32) -> Groups {
+        Groups { pieces, count: pieces.div_ceil(GROUP_MAX) }
+    }
+
+    /// The ordinals of parity pieces are below this.
+    pub(super) fn parities_max(self) -> u32 {
+        self.count * GROUP_MAX
+    }
+
+    /// How many parity pieces the message needs, so that about one group in 10,000 is lost.
+    pub(super) fn parities(self, loss_percent: u8) -> u32 {
+        if loss_percent == 0 {
+            return 0;
+        }
+        // The expected losses, four times their deviation, and one more; in hundredths.
+        let loss = u32::from(loss_percent);
+        let expected = self.pieces.div_ceil(self.count) * loss * 100 / (100 - loss);
+        self.count * (expected + 4 * (100 * expected).isqrt() + 100).div_ceil(100)
+    }
+
+    /// The ordinals below `end` that are in the group of this one.
+    fn beside(self, ordinal: u32, end: u32) -> impl Iterator<Item = u32> {
+        (ordinal % self.count..end).step_by(self.count as usize)
+    }
+
+    /// The pieces in the group of a piece or a parity piece.
+    pub(super) fn pieces_beside(self, ordinal: u32) -> impl Iterator<Item = u32> {
+        self.beside(ordinal, self.pieces)
+    }
+
+    pub(super) fn are_together(self, one: u32, other: u32) -> bool {
+        one % self.count == other % self.count
+    }
+
+    /// With what a piece counts in a parity piece of its group.
+    fn weight(self, parity: u32, piece: u32) -> u8 {
+        inverse(((GROUP_MAX + parity / self.count) ^ (piece / self.count)) as u8)
+    }
+
+    /// Adds the share of some pieces to a parity piece. In this field that also takes it away.
+    pub(super) fn add<'a>(self, parity: u32, sum: &mut [u8], pieces: impl Iterator<Item = (u32, &'a [u8])>) {
+        for (ordinal, piece) in pieces {
+            add_times(sum, self.weight(parity, ordinal), piece);
+        }
+    }
+
+    /// The lost pieces of a group, from as many parity pieces from which the share of all others was taken away.
+    pub(super) fn solve(self, lost: &[u32], sums: Vec<(u32, Box<[u8]>)>) -> Vec<Box<[u8]>> {
+        assert_eq!(lost.len(), sums.len(), "one equation for each unknown");
+        let equation = |(parity, sum): (u32, Box<[u8]>)| -> Vec<u8> {
+            lost.iter().map(|piece| self.weight(parity, *piece)).chain(sum).collect()
+        };
+        let mut rows: Vec<Vec<u8>> = sums.into_iter().map(equation).collect();
+        // Gauss-Jordan elimination. Each square part of a Cauchy matrix has an inverse, so no pivot is zero.
+        for at in 0..rows.len() {
+            let mut pivot = vec![0; rows[at].len()];
+            add_times(&mut pivot, inverse(rows[at][at]), &rows[at]);
+            for row in &mut rows {
+                let factor = row[at];
+                add_times(row, factor, &pivot);
+            }
+            rows[at] = pivot;
+        }
+        rows.iter().map(|row| row[lost.len()..].into()).collect()
+    }
+}
+
+/// The product modulo x^8 + x^4 + x^3 + x + 1. Without a table or a branch, so that the compiler can multiply many bytes at once.
+#[inline(always)]
+const fn times(mut a: u8, b: u8) -> u8 {
+    let (mut product, mut bit) = (0, 0);
+    while bit < 8 {
+        product ^= a & (b >> bit & 1).wrapping_neg();
+        a = a << 1 ^ 0x1b & (a >> 7).wrapping_neg();
+        bit += 1;
+    }
+    product
+}
+
+fn inverse(a: u8) -> u8 {
+    // The powers of 3 are all elements but zero, and 0xf6 is its inverse.
+    const INVERSES: [u8; 256] = {
+        let (mut inverses, mut up, mut down) = ([0; 256], 3, 0xf6);
+        while inverses[up as usize] == 0 {
+            inverses[up as usize] = down;
+            (up, down) = (times(up, 3), times(down, 0xf6));
+        }
+        inverses
+    };
+    INVERSES[usize::from(a)]
+}
+
+/// A shorter piece counts as filled with zeros.
+fn add_times(sum: &mut [u8], factor: u8, piece: &[u8]) {
+    for (sum, byte) in sum.iter_mut().zip(piece) {
+        *sum ^= times(factor, *byte);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The field is that of AES. The products are the examples of FIPS 197, section 4.2.
+    #[test]
+    fn the_field_is_that_of_the_standard() {
+        assert_eq!([0x83, 0x13, 0x02].map(|b| times(0x57, b)), [0xc1, 0xfe, 0xae]);
+        assert!((1..=255).all(|a| times(a, inverse(a)) == 1));
+    }
+
+    #[test]
+    fn parity_grows_with_the_loss_and_fits_the_field() {
+        assert_eq!([0, 1, 5, 25].map(|loss| Groups::of(58).parities(loss)), [0, 5, 11, 38]);
+        for groups in [2, 128, 129, 1_845].map(Groups::of) {
+            assert!(groups.parities(crate::wire::LOSS_PERCENT_MAX) <= groups.parities_max());
+        }
+    }
+}
