@@ -42,6 +42,7 @@ mod reorder;
 mod role;
 mod rtt;
 mod sending;
+mod short_queue;
 mod snapshot;
 mod snapshot_request;
 mod status;

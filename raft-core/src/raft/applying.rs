@@ -5,7 +5,7 @@ use alloc::boxed::Box;
 use serde::{Deserialize, Serialize};
 
 use super::Node;
-use super::queue::Queue;
+use super::short_queue::ShortQueue;
 use crate::action::Action;
 use crate::config::Config;
 use crate::entry::{Entries, entries_size};
@@ -36,7 +36,7 @@ enum Phase {
     Damaged,
     /// Entries, while the batches that are not confirmed leave room for more.
     Entries {
-        unconfirmed: Queue<Batch>,
+        unconfirmed: ShortQueue<Batch>,
         /// Entries that were read back from the disk, and are handed out next.
         loaded: Option<Box<Entries>>,
     },
@@ -49,7 +49,7 @@ struct Batch {
     bytes: u64,
 }
 
-const ENTRIES: Phase = Phase::Entries { unconfirmed: Queue::new(), loaded: None };
+const ENTRIES: Phase = Phase::Entries { unconfirmed: ShortQueue::new(), loaded: None };
 
 impl Applying {
     /// For an empty state machine. It receives the snapshot first, if there is one.

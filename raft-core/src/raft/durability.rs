@@ -15,6 +15,7 @@ use crate::heard::News;
 use crate::message::Envelope;
 use crate::raft::log::Log;
 use crate::raft::queue::Queue;
+use crate::raft::short_queue::ShortQueue;
 use crate::snapshot::{Discard, SnapshotMeta};
 use crate::types::{Boot, Index, Instant, Span, Term};
 use crate::write::{Durable, HardState, Persist, Write, WriteNumber};
@@ -74,7 +75,7 @@ pub(crate) struct Durability {
     snapshots: Option<Box<Snapshots>>,
     /// The last index of the log that was submitted; while an install is pending, the index of the snapshot's last entry.
     submitted_through: Index,
-    unsynced: Queue<Unsynced>,
+    unsynced: ShortQueue<Unsynced>,
     unsynced_bytes: u64,
     /// The log is durable through here. Invariant: never above the end of the log.
     log_durable: Index,
@@ -96,7 +97,7 @@ impl Durability {
             truncate_from: None,
             snapshots: None,
             submitted_through: log_end,
-            unsynced: Queue::default(),
+            unsynced: ShortQueue::default(),
             unsynced_bytes: 0,
             log_durable: log_end,
             held: Queue::default(),

@@ -269,7 +269,10 @@ impl Log {
     /// Frees spare capacity.
     pub(crate) fn shrink_to_fit(&mut self) {
         self.term_starts.shrink_to_fit();
-        self.cache.shrink_to_fit();
+        // Without any room, each command after a pause would move all entries to a larger block.
+        if self.cache.capacity() > 2 * self.cache.len() {
+            self.cache.shrink_to_fit();
+        }
         self.recent.clear();
     }
 

@@ -73,10 +73,6 @@ impl<T> Queue<T> {
         }
     }
 
-    pub(crate) fn clear(&mut self) {
-        self.0 = None;
-    }
-
     pub(crate) fn iter(&self) -> vec_deque::Iter<'_, T> {
         self.0.as_ref().map_or_else(vec_deque::Iter::default, |items| items.iter())
     }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::entry::Entries;
-use crate::raft::queue::Queue;
+use crate::raft::short_queue::ShortQueue;
 use crate::types::Index;
 
 /// How many runs are kept: enough for the appends of one turn, and for the write of the turn before, whose entries are applied
@@ -13,7 +13,7 @@ const RUNS_MAX: usize = 8;
 /// Runs of entries that the log also has in memory. The disk, each follower and the state machine mostly need the same run: it is
 /// copied once, and shared.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Recent(Queue<Run>);
+pub(crate) struct Recent(ShortQueue<Run>);
 
 /// Consecutive entries between two indexes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -36,7 +36,8 @@ impl Recent {
     /// One of the two newest runs, if it is just the entry at an index. The older one is applied while the newer one is written.
     #[inline(always)]
     pub(crate) fn single(&self, index: Index) -> Option<&Entries> {
-        let run = self.0.iter().rev().take(2).find(|run| run.first == index && run.last == index);
+        let is_it = |run: &&Run| run.first == index && run.last == index;
+        let run = self.0.back().filter(is_it).or_else(|| self.0.iter().nth_back(1).filter(is_it));
         run.map(|run| &run.entries)
     }
 
