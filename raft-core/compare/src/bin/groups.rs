@@ -1,5 +1,5 @@
-//! 10,000 idle groups of three nodes in one process: bytes, CPU time for each second of idleness, and the time until all of them have
-//! committed a command. raft-core is measured awake, as raft-rs always is, and quiet.
+//! 10,000 idle groups of three nodes in one process: bytes, CPU time for each second of idleness, and the time for a
+//! command after it. raft-core is measured awake, as raft-rs always is, and quiet.
 //!
 //! A tick is a heartbeat interval, and ten of them are a second and an election timeout: the defaults of etcd. The host ticks every node,
 //! except quiet ones: [`Raft::next_tick`](raft_core::Raft::next_tick) says that they need none.
@@ -10,33 +10,42 @@ use raft_compare::cluster::{Cluster, Node};
 use raft_compare::cpu_time;
 use raft_compare::ours::Ours;
 use raft_compare::raft_rs::RaftRs;
-use raft_compare::table::Samples;
+use raft_compare::table::{Pairs, Unit, heading, line};
 
 const GROUPS: usize = 10_000;
 const NODES: usize = 3;
 const HEARTBEAT_TICKS: u64 = 1;
 const ELECTION_TICKS: u64 = 10;
 const TICKS_A_SECOND: u64 = 10;
-const REPETITIONS: usize = 7;
+const REPETITIONS: usize = 15;
 
 fn main() {
-    println!("{GROUPS} groups of {NODES} nodes; medians of {REPETITIONS} repetitions (lowest to highest)");
+    let (mut ours, our_bytes) = Groups::<Ours>::elected();
+    let (mut theirs, their_bytes) = Groups::<RaftRs>::elected();
     println!(
-        "{:<18} {:>12}  {:<34} {:<34}",
-        "", "MB in all", "ms of CPU for a second idle", "ms until all have committed"
+        "{GROUPS} groups of {NODES} nodes: {} MB, and {} MB with raft-rs",
+        our_bytes / 1_000_000,
+        their_bytes / 1_000_000
     );
-    let (mut groups, bytes) = Groups::<Ours>::elected();
-    groups.print("raft-core, awake", bytes);
-    for group in &mut groups.all {
+    println!(
+        "CPU time for each group; medians of {REPETITIONS} pairs (lowest to highest)\n{}",
+        heading(RaftRs::NAME)
+    );
+    compare("awake", &mut ours, &mut theirs);
+    for group in &mut ours.all {
         Ours::allow_quiet(group, HEARTBEAT_TICKS, ELECTION_TICKS);
     }
-    groups.idle();
+    ours.idle();
     let is_quiet = |node: &Ours| node.raft.is_quiet() && node.raft.next_tick().is_none();
-    assert!(groups.all.iter().flatten().all(is_quiet), "all groups are quiet");
-    groups.print("raft-core, quiet", bytes);
-    drop(groups);
-    let (mut groups, bytes) = Groups::<RaftRs>::elected();
-    groups.print("raft-rs", bytes);
+    assert!(ours.all.iter().flatten().all(is_quiet), "all groups are quiet");
+    compare("quiet", &mut ours, &mut theirs);
+}
+
+fn compare(name: &str, ours: &mut Groups<Ours>, theirs: &mut Groups<RaftRs>) {
+    let pairs = Pairs::measure(REPETITIONS, || ours.idle(), || theirs.idle());
+    println!("{}", line(&format!("ns a second of idleness, {name}"), Unit::Nanoseconds, &pairs));
+    let pairs = Pairs::measure(REPETITIONS, || ours.commit(), || theirs.commit());
+    println!("{}", line(&format!("ns a command, {name}"), Unit::Nanoseconds, &pairs));
 }
 
 /// All groups. They share the one network, since each is settled before the next one moves.
@@ -60,7 +69,7 @@ impl<N: Node> Groups<N> {
         (Groups { all, network }, held.bytes_current.unsigned_abs())
     }
 
-    /// Does something with each group, and returns the CPU time in milliseconds.
+    /// Does something with each group, and returns the nanoseconds of CPU time for each.
     fn each(&mut self, mut act: impl FnMut(&mut Cluster<N>)) -> f64 {
         let start = cpu_time();
         for group in &mut self.all {
@@ -68,7 +77,7 @@ impl<N: Node> Groups<N> {
             act(&mut self.network);
             std::mem::swap(&mut self.network.nodes, group);
         }
-        (cpu_time() - start).as_secs_f64() * 1_000.0
+        (cpu_time() - start).as_secs_f64() * 1e9 / GROUPS as f64
     }
 
     /// A second without requests.
@@ -82,24 +91,11 @@ impl<N: Node> Groups<N> {
         })
     }
 
-    /// One command in each group.
+    /// One command in each group. A second of idleness follows, and is not counted.
     fn commit(&mut self) -> f64 {
         let command = Bytes::from_static(&[7; 16]);
-        self.each(|group| group.commit(1, &command, 1))
-    }
-
-    fn print(&mut self, name: &str, bytes: u64) {
-        let mut idle = Vec::new();
-        let mut commit = Vec::new();
-        for _ in 0..REPETITIONS {
-            idle.push(self.idle());
-            commit.push(self.commit());
-            self.idle();
-        }
-        let show = |samples: Vec<f64>| {
-            let samples = Samples::new(samples);
-            format!("{:>8.1} ({:.1} to {:.1})", samples.median(), samples.min(), samples.max())
-        };
-        println!("{name:<18} {:>12.1}  {:<34} {:<34}", bytes as f64 / 1e6, show(idle), show(commit));
+        let spent = self.each(|group| group.commit(1, &command, 1));
+        self.idle();
+        spent
     }
 }
