@@ -82,7 +82,7 @@ fn in_own_process(row: usize, size: u64) -> Cost {
 
 /// Prints the cost of one run.
 fn run((_, _, set): &Row, size: u64) {
-    let mut setup = Setup { events: 100_000, ..common::setup(3, 1 << 36) };
+    let mut setup = Setup { events: 100_000, spares: 0, priorities: Vec::new(), ..common::setup(3, 1 << 36) };
     (setup.load.clients, setup.load.keys, setup.load.weights) = (32, 256, [2, 0, 0, 0, 1]);
     setup.settings.snapshot_after_bytes = 256 << 10;
     set(&mut setup, size);

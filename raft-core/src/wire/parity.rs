@@ -27,7 +27,8 @@ impl Groups {
         self.count * GROUP_MAX
     }
 
-    /// How many parity pieces the message needs, so that about one group in 10,000 is lost.
+    /// How many parity pieces the message needs, so that about one group in 10,000 is lost. It gets no more than it has pieces:
+    /// a full link makes messages short, and must not be left with nothing but parity.
     pub(super) fn parities(self, loss_percent: u8) -> u32 {
         if loss_percent == 0 {
             return 0;
@@ -35,7 +36,7 @@ impl Groups {
         // The expected losses, four times their deviation, and one more; in hundredths.
         let loss = u32::from(loss_percent);
         let expected = self.pieces.div_ceil(self.count) * loss * 100 / (100 - loss);
-        self.count * (expected + 4 * (100 * expected).isqrt() + 100).div_ceil(100)
+        self.pieces.min(self.count * (expected + 4 * (100 * expected).isqrt() + 100).div_ceil(100))
     }
 
     /// The ordinals below `end` that are in the group of this one.
@@ -131,6 +132,7 @@ mod tests {
     #[test]
     fn parity_grows_with_the_loss_and_fits_the_field() {
         assert_eq!([0, 1, 5, 25].map(|loss| Groups::of(58).parities(loss)), [0, 5, 11, 38]);
+        assert_eq!(Groups::of(2).parities(25), 2);
         for groups in [2, 128, 129, 1_845].map(Groups::of) {
             assert!(groups.parities(crate::wire::LOSS_PERCENT_MAX) <= groups.parities_max());
         }
