@@ -126,7 +126,7 @@ impl Encoder {
     }
 
     /// From now on, a message of several datagrams gets so many more that it arrives although the links lose this share of them by
-    /// chance. 0, the default, adds none. For 64 KiB, 1 % costs 9 % more datagrams, and 5 % costs 19 % more. A short
+    /// chance. 0, the default, adds none. For 64 KiB, 1 % costs 9 % more datagrams, and 5 % costs 21 % more. A short
     /// message gets at most twice as many.
     ///
     /// It does not help a link that loses datagrams because it is full. A decoder of release 0.1.0 takes the additional datagrams

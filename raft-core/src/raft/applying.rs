@@ -179,11 +179,6 @@ impl Applying {
             unconfirmed.shrink_to_fit();
         }
     }
-
-    #[cfg(test)]
-    pub(super) fn has_room(&self) -> bool {
-        matches!(&self.phase, Phase::Entries { unconfirmed, .. } if unconfirmed.has_room())
-    }
 }
 
 impl Node {

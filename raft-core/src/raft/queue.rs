@@ -33,11 +33,6 @@ impl<T> Queue<T> {
         }
     }
 
-    #[cfg(test)]
-    pub(crate) fn has_room(&self) -> bool {
-        self.0.is_some()
-    }
-
     pub(crate) fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |items| items.len())
     }

@@ -30,11 +30,6 @@ impl<T> ShortQueue<T> {
         self.older.shrink_to_fit();
     }
 
-    #[cfg(test)]
-    pub(crate) fn has_room(&self) -> bool {
-        self.older.has_room()
-    }
-
     pub(crate) fn len(&self) -> usize {
         self.older.len() + usize::from(self.newest.is_some())
     }

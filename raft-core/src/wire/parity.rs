@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn parity_grows_with_the_loss_and_fits_the_field() {
-        assert_eq!([0, 1, 5, 25].map(|loss| Groups::of(58).parities(loss)), [0, 5, 11, 38]);
+        assert_eq!([0, 1, 5, 25].map(|loss| Groups::of(58).parities(loss)), [0, 5, 12, 38]);
         assert_eq!(Groups::of(2).parities(25), 2);
         for groups in [2, 128, 129, 1_845].map(Groups::of) {
             assert!(groups.parities(crate::wire::LOSS_PERCENT_MAX) <= groups.parities_max());
