@@ -85,9 +85,15 @@ impl Raft {
         let (mut skipped, last) = (self.clone(), self.node.reading.plus(Span(idle)));
         skipped.tick(last);
         asked_again.run_timers(last);
+        // No tick changes an entry, and the log may have many megabytes.
+        let state = |mut raft: Raft| {
+            let (cached_from, log) = (raft.node.log.cached_from(), &mut raft.node.log);
+            log.evict(log.last().index, 0);
+            (cached_from, postcard::to_allocvec(&raft))
+        };
         match asked_again.poll_action() {
             Some(action) => Err(format!("an idle node skips a tick that causes {action:?}")),
-            None if postcard::to_allocvec(&skipped) == postcard::to_allocvec(&asked_again) => Ok(()),
+            None if state(skipped) == state(asked_again) => Ok(()),
             None => Err("an idle node skips a tick that changes it".into()),
         }
     }
