@@ -14,6 +14,11 @@ pub struct Reply {
     pub body: Vec<u8>,
 }
 
+/// The text of a request.
+pub fn request(method: &str, path: &str, body: &str) -> String {
+    format!("{method} {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}", body.len())
+}
+
 impl Connection {
     pub fn open(port: u16) -> std::io::Result<Connection> {
         let stream = TcpStream::connect(("127.0.0.1", port))?;
@@ -31,9 +36,17 @@ impl Connection {
     }
 
     fn ask(&mut self, method: &str, path: &str, text: &str) -> std::io::Result<Reply> {
-        let head =
-            format!("{method} {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n", text.len());
-        self.0.get_mut().write_all((head + text).as_bytes())?;
+        self.send(&request(method, path, text))?;
+        self.receive()
+    }
+
+    /// Sends the text of any number of requests.
+    pub fn send(&mut self, requests: &str) -> std::io::Result<()> {
+        self.0.get_mut().write_all(requests.as_bytes())
+    }
+
+    /// The next answer.
+    pub fn receive(&mut self) -> std::io::Result<Reply> {
         let (mut line, mut status, mut length, mut has_advice) = (String::new(), 0, 0, false);
         loop {
             line.clear();
