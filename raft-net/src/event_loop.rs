@@ -31,6 +31,7 @@ use raft_core::wire::{Decoder, Encoder, WireConfig};
 use raft_core::{Boot, Member, Restored};
 use tokio::sync::{mpsc, watch};
 
+use crate::alarm::Alarm;
 use crate::clock::Clock;
 use crate::config::{NodeConfig, RecordConfig};
 use crate::contact::Contact;
@@ -273,8 +274,7 @@ where
 
     /// Runs rounds until the node stops. Returns the reason.
     async fn serve(&mut self) -> StopReason {
-        let timer = tokio::time::sleep(Duration::ZERO);
-        tokio::pin!(timer);
+        let mut alarm = Alarm::new();
         let mut shutting_down = false;
         loop {
             self.engine.drain(&self.disk, &self.jobs);
@@ -292,10 +292,7 @@ where
             }
             self.engine.flush();
             self.applying.end_round();
-            let wake = self.engine.next_wake();
-            if timer.deadline() != wake {
-                timer.as_mut().reset(wake);
-            }
+            alarm.ring_by(self.engine.next_wake());
 
             tokio::select! {
                 biased;
@@ -322,7 +319,7 @@ where
                 request = self.requests.recv(), if !shutting_down => {
                     shutting_down = self.handle_request(request);
                 }
-                () = &mut timer => {}
+                () = poll_fn(|context| alarm.poll(context)) => {}
             }
             // The other sources of events get their turn in the same round.
             shutting_down = self.take_waiting(shutting_down);

@@ -64,6 +64,7 @@
 //! `examples/embed_node.rs` starts three nodes in one process.
 #![forbid(unsafe_code)]
 
+mod alarm;
 mod client;
 mod clock;
 #[doc(hidden)]

@@ -4,15 +4,14 @@ mod handshakes;
 mod sending;
 
 use std::io;
-use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use raft_core::{Epoch, Instant, Member, Span};
-use tokio::time::Sleep;
 
 use self::handshakes::Handshakes;
 use self::sending::Sending;
 use super::{Endpoint, Figures, Inbox, Opening, Transport};
+use crate::alarm::Alarm;
 use crate::clock::Clock;
 use crate::error::StartError;
 use crate::secure::{Connection, Peer, Secure, SecureConfig, SessionLimits, Transmit};
@@ -61,7 +60,7 @@ impl Transport for Noise {
             udp,
             handshakes,
             clock,
-            timer: Box::pin(tokio::time::sleep_until(clock.when(clock.now()))),
+            alarm: Alarm::new(),
             outbox: Vec::new(),
             paused_until: None,
             sending: Sending::default(),
@@ -75,8 +74,8 @@ struct Sessions {
     udp: UdpTransport,
     handshakes: Handshakes,
     clock: Clock,
-    /// Ends when the next flush has work of its own.
-    timer: Pin<Box<Sleep>>,
+    /// Rings by the time that a flush has work of its own.
+    alarm: Alarm,
     /// Stored only to reuse its capacity.
     outbox: Vec<Transmit>,
     /// No datagram is sent before this time.
@@ -109,10 +108,7 @@ impl Endpoint for Sessions {
             self.send_burst();
         }
         let next = self.secure.next_tick().into_iter().chain(self.paused_until).min();
-        let wake = self.clock.when(next.unwrap_or(Instant(u64::MAX)));
-        if self.timer.deadline() != wake {
-            self.timer.as_mut().reset(wake);
-        }
+        self.alarm.ring_by(self.clock.when(next.unwrap_or(Instant(u64::MAX))));
     }
 
     fn poll_receive(&mut self, context: &mut Context<'_>, inbox: &mut Inbox) -> Poll<io::Result<()>> {
@@ -132,7 +128,7 @@ impl Endpoint for Sessions {
             Poll::Ready(Ok(_)) => {}
             // This socket may be fine: the error may be an unreachable port of a peer, for example.
             Poll::Ready(Err(error)) => inbox.note_error(error),
-            Poll::Pending => return self.timer.as_mut().poll(context).map(Ok),
+            Poll::Pending => return self.alarm.poll(context).map(Ok),
         }
         Poll::Ready(Ok(()))
     }
