@@ -28,6 +28,7 @@ mod program;
 mod recover;
 mod replay;
 mod report;
+mod runtime;
 mod serve;
 mod service;
 mod status;
@@ -47,7 +48,7 @@ use print::{check_said, complain};
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse_from(args::translated(std::env::args_os().collect()));
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match runtime::for_action(&arguments.action) {
         Ok(runtime) => runtime,
         Err(error) => {
             complain(format!("raft-kv: the runtime can't start: {error}"));
