@@ -48,7 +48,7 @@ pub(crate) use applying::{Stale, StaleAsker};
 use engine::{Engine, Parts};
 use network::Network;
 use peers::Peers;
-pub(crate) use request::Request;
+pub(crate) use request::{Proposal, Request};
 use room::Room;
 use watchdog::Watchdog;
 

@@ -81,6 +81,7 @@ mod members;
 pub mod node;
 mod recording;
 pub mod secure;
+mod sequence;
 pub mod status;
 pub mod transport;
 pub mod udp;
@@ -93,6 +94,8 @@ pub use error::{ChangeError, DirectoryError, ProposeError, QueryError, StartErro
 pub use leaders::{Leaders, Leadership};
 pub use members::MemberError;
 pub use node::{Consistency, FeatureLevels, Node};
+#[doc(hidden)]
+pub use sequence::Sequence;
 pub use status::{DiskFigures, LogLine, NetworkFigures, NodeStatus, SafetyProof};
 
 // With these, a program needs no dependency on raft-core of its own.

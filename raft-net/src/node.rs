@@ -8,16 +8,20 @@ use std::time::Duration;
 
 use raft_core::compat::Translate;
 use raft_core::replica::{SessionId, SessionRequest, StateMachine};
-use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Member, NodeId, Target};
+use raft_core::{
+    Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Limit, Member, NodeId, Refused, Target,
+};
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use crate::config::NodeConfig;
 use crate::contact::Contact;
 use crate::directory::FoundingRecord;
 use crate::error::{ChangeError, ProposeError, QueryError, StartError, StopReason, Stopped};
-use crate::event_loop::{self, Request, Stale, StaleAsker};
+use crate::event_loop::{self, Proposal, Request, Stale, StaleAsker};
 use crate::leaders::Leaders;
 use crate::secure::Connection;
+use crate::sequence::Sequence;
 use crate::status::{LogLine, NodeStatus};
 use crate::transport::{Noise, Transport};
 
@@ -161,7 +165,7 @@ where
     /// # Errors
     /// [`ProposeError`]. After [`UnknownOutcome`](ProposeError::UnknownOutcome) the command may still be applied.
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, ProposeError> {
-        self.command(|reply| Request::Propose { request: None, command, reply }).await
+        self.command(|reply| Request::Propose(Proposal { request: None, command, reply })).await
     }
 
     /// Opens a session. Each numbered command of a session is applied at most once.
@@ -189,7 +193,31 @@ where
         request: SessionRequest,
         command: S::Command,
     ) -> Result<S::Response, ProposeError> {
-        self.command(|reply| Request::Propose { request: Some(request), command, reply }).await
+        self.command(|reply| Request::Propose(Proposal { request: Some(request), command, reply })).await
+    }
+
+    /// Adds a command to a [`Sequence`], if this node leads. The order is that of the calls: the future only waits for
+    /// the outcome. It serves raft-kv, and is no part of the API.
+    #[doc(hidden)]
+    pub fn propose_next(
+        &self,
+        sequence: &Sequence,
+        request: Option<SessionRequest>,
+        command: S::Command,
+    ) -> impl Future<Output = Result<S::Response, ProposeError>> + use<S> {
+        let (reply, answer) = oneshot::channel();
+        let next = Request::ProposeNext(sequence.clone(), Proposal { request, command, reply });
+        let sent = self.requests.try_send(next).map_err(|error| {
+            sequence.end();
+            match error {
+                TrySendError::Full(_) => ProposeError::Refused(Refused::Busy(Limit::Tickets)),
+                TrySendError::Closed(_) => ProposeError::Stopped,
+            }
+        });
+        async move {
+            sent?;
+            answer.await.unwrap_or(Err(ProposeError::UnknownOutcome))
+        }
     }
 
     /// Sends a query to the state machine.

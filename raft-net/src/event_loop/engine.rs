@@ -4,6 +4,7 @@ mod amendments;
 mod applying;
 mod members;
 mod messages;
+mod proposing;
 mod publishing;
 mod room;
 
@@ -14,7 +15,7 @@ use std::time::Duration;
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{OutcomeOf, ReplicaAction, StateMachine, Ticket};
 use raft_core::wire::{Decoder, Encoder};
-use raft_core::{ChangeId, FeatureLevel, Index, Instant, Limit, Member, Refused, RoleChange, RoleName, Span};
+use raft_core::{ChangeId, FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span};
 use tokio::sync::watch;
 
 use self::amendments::Amendments;
@@ -34,7 +35,7 @@ use crate::config::DiskConfig;
 use crate::contact::Contact;
 use crate::counters::Counters;
 use crate::disk::{Answer, BatchReport, Disk, JobDone, Jobs};
-use crate::error::{ChangeError, ProposeError, StopReason};
+use crate::error::{ChangeError, StopReason};
 use crate::recording::Recording;
 use crate::status::{DiskFigures, LogLine, NetworkFigures, NodeStatus};
 
@@ -194,13 +195,8 @@ impl<S: StateMachine> Engine<S> {
         self.is_published = false;
         let now = self.clock.now();
         match request {
-            Request::Propose { reply, .. } if self.refuses && !self.takes(0) => {
-                drop(reply.send(Err(ProposeError::Refused(Refused::Busy(Limit::DiskReserve)))));
-            }
-            Request::Propose { request, command, reply } => {
-                let ticket = self.replica.propose(now, request, command);
-                self.waiters.insert(ticket, Waiter::Propose(reply));
-            }
+            Request::Propose(proposal) => self.propose(now, proposal),
+            Request::ProposeNext(sequence, proposal) => self.propose_next(now, &sequence, proposal),
             Request::Open { reply } => {
                 let ticket = self.replica.open_session(now);
                 self.waiters.insert(ticket, Waiter::Open(reply));

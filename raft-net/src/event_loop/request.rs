@@ -12,6 +12,7 @@ use crate::error::{ChangeError, ProposeError, QueryError};
 use crate::members::{Amendment, Progress};
 use crate::node::FeatureLevels;
 use crate::secure::Connection;
+use crate::sequence::Sequence;
 use crate::status::LogLine;
 
 /// The channel for an answer. Its receiver may be dropped by then, which is not an error.
@@ -20,76 +21,35 @@ type Reply<T> = oneshot::Sender<T>;
 /// Makes the members that a cluster should have from those that it has.
 pub(crate) type Edit = Box<dyn FnOnce(&Configuration) -> Target + Send>;
 
+/// A command of a handle.
+pub(crate) struct Proposal<S: StateMachine> {
+    pub(crate) request: Option<SessionRequest>,
+    pub(crate) command: S::Command,
+    pub(crate) reply: Reply<Result<S::Response, ProposeError>>,
+}
+
 /// A request of a handle.
 pub(crate) enum Request<S: StateMachine> {
-    Propose {
-        request: Option<SessionRequest>,
-        command: S::Command,
-        reply: Reply<Result<S::Response, ProposeError>>,
-    },
-    Open {
-        reply: Reply<Result<SessionId, ProposeError>>,
-    },
-    Close {
-        session: SessionId,
-        reply: Reply<Result<(), ProposeError>>,
-    },
-    Query {
-        query: S::Query,
-        reply: Reply<Result<S::Answer, QueryError>>,
-    },
+    Propose(Proposal<S>),
+    ProposeNext(Sequence, Proposal<S>),
+    Open { reply: Reply<Result<SessionId, ProposeError>> },
+    Close { session: SessionId, reply: Reply<Result<(), ProposeError>> },
+    Query { query: S::Query, reply: Reply<Result<S::Answer, QueryError>> },
     Stale(Stale<S>),
-    ChangeMembership {
-        edit: Edit,
-        reply: Reply<Result<ChangeOutcome, ChangeError>>,
-    },
-    Amend {
-        call: u64,
-        amendment: Amendment,
-        tell: mpsc::Sender<Progress>,
-    },
-    ChangeFeatureLevel {
-        level: FeatureLevel,
-        reply: Reply<Result<ChangeOutcome, ChangeError>>,
-    },
-    FeatureLevels {
-        reply: Reply<FeatureLevels>,
-    },
-    Advice {
-        reply: Reply<Option<Advice>>,
-    },
-    CancelChange {
-        newcomer: NodeId,
-        reply: Reply<Result<(), ChangeError>>,
-    },
-    Transfer {
-        to: Option<NodeId>,
-        reply: Reply<Result<(), ChangeError>>,
-    },
-    Record {
-        reply: Reply<FoundingRecord>,
-    },
-    Ignore {
-        id: NodeId,
-    },
-    SetAddress {
-        id: NodeId,
-        address: SocketAddr,
-    },
-    Publish {
-        reply: Reply<()>,
-    },
-    Connections {
-        reply: Reply<Vec<Connection>>,
-    },
-    Dropped {
-        reply: Reply<Vec<(&'static str, u64)>>,
-    },
-    Log {
-        from: Index,
-        limit: usize,
-        reply: Reply<Vec<LogLine>>,
-    },
+    ChangeMembership { edit: Edit, reply: Reply<Result<ChangeOutcome, ChangeError>> },
+    Amend { call: u64, amendment: Amendment, tell: mpsc::Sender<Progress> },
+    ChangeFeatureLevel { level: FeatureLevel, reply: Reply<Result<ChangeOutcome, ChangeError>> },
+    FeatureLevels { reply: Reply<FeatureLevels> },
+    Advice { reply: Reply<Option<Advice>> },
+    CancelChange { newcomer: NodeId, reply: Reply<Result<(), ChangeError>> },
+    Transfer { to: Option<NodeId>, reply: Reply<Result<(), ChangeError>> },
+    Record { reply: Reply<FoundingRecord> },
+    Ignore { id: NodeId },
+    SetAddress { id: NodeId, address: SocketAddr },
+    Publish { reply: Reply<()> },
+    Connections { reply: Reply<Vec<Connection>> },
+    Dropped { reply: Reply<Vec<(&'static str, u64)>> },
+    Log { from: Index, limit: usize, reply: Reply<Vec<LogLine>> },
     Shutdown,
 }
 
@@ -103,7 +63,9 @@ impl<S: StateMachine> Request<S> {
     /// Answers that the node has stopped, and that the request had no effect.
     pub(super) fn refuse(self) {
         match self {
-            Request::Propose { reply, .. } => drop(reply.send(Err(ProposeError::Stopped))),
+            Request::Propose(proposal) | Request::ProposeNext(_, proposal) => {
+                drop(proposal.reply.send(Err(ProposeError::Stopped)));
+            }
             Request::Open { reply } => drop(reply.send(Err(ProposeError::Stopped))),
             Request::Close { reply, .. } => drop(reply.send(Err(ProposeError::Stopped))),
             Request::Query { reply, .. } => {

@@ -21,6 +21,7 @@ mod released;
 mod secure_hostile;
 mod secure_recovery;
 mod secure_sessions;
+mod sequence;
 mod slow;
 mod snapshots;
 mod tls_credentials;
