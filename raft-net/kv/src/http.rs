@@ -9,6 +9,7 @@ mod keys;
 mod many;
 mod members;
 mod observe;
+mod pipeline;
 mod server;
 mod streams;
 

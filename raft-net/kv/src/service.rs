@@ -9,6 +9,7 @@ pub(crate) mod members;
 pub(crate) mod names;
 mod observe;
 pub(crate) mod setup;
+pub(crate) mod turn;
 pub(crate) mod watch;
 
 use std::sync::{Arc, Mutex, PoisonError};
@@ -24,6 +25,7 @@ use tokio::sync::watch as flag;
 use tokio::time::Instant;
 
 use self::elections::Elections;
+use self::turn::Turn;
 use crate::command::{self, Ask, RequestId, Wants};
 use crate::config::Settings;
 use crate::failure::{Failure, Kind};
@@ -120,9 +122,30 @@ impl Service {
     }
 
     /// Applies a command. With a request id, it is applied at most once, even if it is sent several times.
-    pub(crate) async fn change(&self, id: Option<RequestId>, command: Command) -> Result<Reply, Failure> {
+    pub(crate) async fn change(
+        &self,
+        id: Option<RequestId>,
+        command: Command,
+        turn: Option<&Turn>,
+    ) -> Result<Reply, Failure> {
         let began = Instant::now();
-        let deadline = began + LEADER_PATIENCE;
+        let ahead = match turn {
+            Some(turn) => self.try_ahead(turn, id, &command).await,
+            None => None,
+        };
+        let response = match ahead {
+            Some(result) => result.map_err(|error| self.propose_failure(error).1)?,
+            None => self.propose(id, &command).await?,
+        };
+        let mut writes = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
+        writes.count += 1;
+        writes.us += u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
+        drop(writes);
+        reply_to(command, response)
+    }
+
+    async fn propose(&self, id: Option<RequestId>, command: &Command) -> Result<Response, Failure> {
+        let deadline = Instant::now() + LEADER_PATIENCE;
         loop {
             self.check_member()?;
             let result = match id {
@@ -130,13 +153,7 @@ impl Service {
                 Some(id) => self.node.propose_in(id.request(), command.clone()).await,
             };
             match result {
-                Ok(response) => {
-                    let mut writes = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
-                    writes.count += 1;
-                    writes.us += u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
-                    drop(writes);
-                    return reply_to(command, response);
-                }
+                Ok(response) => return Ok(response),
                 Err(error) => self.wait_or_fail(self.propose_failure(error), deadline).await?,
             }
         }
@@ -144,16 +161,19 @@ impl Service {
 
     /// Runs a command of one line.
     pub(crate) async fn run(&self, line: &str) -> Result<(Wants, Reply), Failure> {
-        self.answer(command::parse(line)?).await
+        self.answer(command::parse(line)?, None).await
     }
 
     /// Runs a parsed command.
-    pub(crate) async fn answer(&self, ask: Ask) -> Result<(Wants, Reply), Failure> {
+    pub(crate) async fn answer(&self, ask: Ask, turn: Option<&Turn>) -> Result<(Wants, Reply), Failure> {
         let wants = ask.wants();
         let reply = match ask {
-            Ask::Change(id, command) => self.change(id, command).await?,
-            Ask::Get(key) => self.get(key, Consistency::Linearizable).await?,
-            Ask::OpenSession => self.open_session().await?,
+            Ask::Change(id, command) => self.change(id, command, turn).await?,
+            Ask::Get(key) => self.get(key, Consistency::Linearizable, turn).await?,
+            Ask::OpenSession => {
+                wait_for(turn).await;
+                self.open_session().await?
+            }
         };
         Ok((wants, reply))
     }
@@ -191,11 +211,18 @@ impl Service {
     }
 
     /// Reads a key.
-    pub(crate) async fn get(&self, key: String, consistency: Consistency) -> Result<Reply, Failure> {
-        let query = Query::Get { key: key.clone() };
-        let Answer::Held(Some(Held { value, version })) = self.query(query, consistency).await? else {
-            return Err(Failure::absent());
+    pub(crate) async fn get(
+        &self,
+        key: String,
+        consistency: Consistency,
+        turn: Option<&Turn>,
+    ) -> Result<Reply, Failure> {
+        wait_for(turn).await;
+        let answer = match turn.filter(|_| consistency == Consistency::Linearizable) {
+            Some(turn) => Answer::Held(self.read_in_run(turn, &key).await?),
+            None => self.query(Query::Get { key: key.clone() }, consistency).await?,
         };
+        let Answer::Held(Some(Held { value, version })) = answer else { return Err(Failure::absent()) };
         Ok(Reply { key: Some(key), value: Some(value), version: Some(version), ..Reply::default() })
     }
 
@@ -229,6 +256,12 @@ impl Service {
         // After a change or the timeout, the request is tried again.
         let _ = tokio::time::timeout_at(again, status.changed()).await;
         Ok(())
+    }
+}
+
+async fn wait_for(turn: Option<&Turn>) {
+    if let Some(turn) = turn {
+        turn.wait().await;
     }
 }
 

@@ -152,6 +152,11 @@ impl Store {
         self.keys.iter().map(|(_, held)| held.version).max().unwrap_or(0)
     }
 
+    /// What a key holds.
+    pub(crate) fn get(&self, key: &str) -> Option<&Held> {
+        self.keys.get(key)
+    }
+
     /// The number of keys.
     pub(crate) fn len(&self) -> usize {
         self.keys.size()

@@ -29,6 +29,7 @@ mod members;
 mod names;
 mod overload;
 mod page;
+mod pipelining;
 mod recording;
 mod released;
 mod safety;

@@ -12,14 +12,15 @@ use super::conditions::{OfRead, of_change, request_id};
 use super::{answer, body, set_etag};
 use crate::command::{self, Ask, ParseError, Wants};
 use crate::failure::{Failure, Kind};
+use crate::service::turn::Turn;
 use crate::service::{Reply, Service};
 use crate::store::{Command, Condition};
 
 /// `POST /command`.
 pub(super) async fn run(State(service): State<Arc<Service>>, request: Request) -> Response {
-    let (Parts { headers, .. }, content) = request.into_parts();
+    let (Parts { headers, extensions, .. }, content) = request.into_parts();
     let wants_json = wants_json(&headers);
-    match run_text(&service, &headers, content).await {
+    match run_text(&service, &headers, content, extensions.get()).await {
         Ok((wants, reply)) => {
             let response = if wants_json { answer(&reply) } else { as_text(wants, &reply) };
             if wants == Wants::Value { OfRead::new(&headers).apply(response, false) } else { response }
@@ -40,12 +41,17 @@ fn as_text(wants: Wants, reply: &Reply) -> Response {
     response
 }
 
-async fn run_text(service: &Service, headers: &HeaderMap, content: Body) -> Result<(Wants, Reply), Failure> {
+async fn run_text(
+    service: &Service,
+    headers: &HeaderMap,
+    content: Body,
+    turn: Option<&Turn>,
+) -> Result<(Wants, Reply), Failure> {
     let bytes = body(content).await?;
     let text = std::str::from_utf8(&bytes).map_err(|_| {
         Failure::new(Kind::BadRequest, "the command is not UTF-8", "send text: curl -d 'SET k v' .../command")
     })?;
-    service.answer(with_headers(command::parse(text)?, headers)?).await
+    service.answer(with_headers(command::parse(text)?, headers)?, turn).await
 }
 
 /// Gives a command the condition and the request id of its headers.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query, Request, State};
-use axum::http::HeaderMap;
+use axum::http::request::Parts;
 use axum::response::Response;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer as _, Serialize};
@@ -26,7 +26,7 @@ pub(super) async fn set(State(service): State<Arc<Service>>, request: Request) -
     let id = request_id(&parts.headers)?;
     let (key, value) = pair(&body(content).await?)?;
     let command = Command::Set { key: checked(key)?, value, condition };
-    let reply = service.change(id, command).await?;
+    let reply = service.change(id, command, parts.extensions.get()).await?;
     Ok(pair_answer(reply.key, reply.value, reply.version))
 }
 
@@ -42,13 +42,16 @@ pub(super) async fn get(
     State(service): State<Arc<Service>>,
     path: Result<Path<String>, PathRejection>,
     query: Result<Query<ReadQuery>, QueryRejection>,
+    request: Request,
 ) -> Result<Response, Failure> {
     let key = path_key(path)?;
     let Query(query) = query.map_err(|rejection| {
         let hint = "use ?consistency=linearizable (the default) or ?consistency=stale";
         Failure::new(Kind::BadRequest, rejection.body_text(), hint)
     })?;
-    let reply = service.get(key, query.consistency.unwrap_or(Consistency::Linearizable)).await?;
+    let (parts, _) = request.into_parts();
+    let consistency = query.consistency.unwrap_or(Consistency::Linearizable);
+    let reply = service.get(key, consistency, parts.extensions.get()).await?;
     Ok(pair_answer(reply.key, reply.value, reply.version))
 }
 
@@ -56,7 +59,7 @@ pub(super) async fn get(
 pub(super) async fn delete(
     State(service): State<Arc<Service>>,
     path: Result<Path<String>, PathRejection>,
-    headers: HeaderMap,
+    Parts { headers, extensions, .. }: Parts,
 ) -> Result<Response, Failure> {
     #[derive(Serialize)]
     struct Deleted {
@@ -64,7 +67,7 @@ pub(super) async fn delete(
     }
     let key = path_key(path)?;
     let command = Command::Delete { key, condition: of_change(&headers)? };
-    let reply = service.change(request_id(&headers)?, command).await?;
+    let reply = service.change(request_id(&headers)?, command, extensions.get()).await?;
     Ok(json(&Deleted { deleted: reply.key }))
 }
 

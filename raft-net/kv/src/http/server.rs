@@ -1,20 +1,22 @@
 //! Serves HTTP connections, with a time limit for headers.
 
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::routing::get_service;
+use axum::{BoxError, Router};
+use futures_util::future::maybe_done;
 use hyper::body::{Frame, SizeHint};
 use hyper::server::conn::http1;
-use hyper::service::{Service as _, service_fn};
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
+use super::pipeline::{Pipeline, Socket};
 use crate::accept::{Door, Guest, told};
 use crate::failure::{Failure, Kind};
 
@@ -32,29 +34,15 @@ pub(crate) async fn serve(door: Door, router: Router) {
     let mut server = http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT).max_buf_size(BUFFER_BYTES_MAX);
     while let Some((stream, guest)) = door.next().await {
-        let routes = if guest.is_in_lobby() { &lobby } else { &router };
-        let (host, router) = (Arc::clone(&guest), TowerToHyperService::new(routes.clone()));
-        let (asked, mut stop) = (Arc::new(Notify::new()), door.stop_flag());
-        let asks = Arc::clone(&asked);
-        let service = service_fn(move |request| {
-            asks.notify_one();
-            let (busy, answer, guest) = (host.work(), router.call(request), Arc::clone(&host));
-            async move {
-                let answer = answer.await;
-                drop(busy);
-                answer.map(|answer| answer.map(|body| Sending { body, guest }))
-            }
-        });
-        let connection =
-            server.keep_alive(!guest.is_in_lobby()).serve_connection(TokioIo::new(stream), service);
-        let served = async move {
-            let mut connection = pin!(connection);
-            tokio::select! {
-                ended = &mut connection => return ended,
-                _ = async { tokio::join!(asked.notified(), told(&mut stop)) } => connection.as_mut().graceful_shutdown(),
-            }
-            connection.await
-        };
+        let is_kept = !guest.is_in_lobby();
+        let (socket, routes) = (Socket::new(stream, is_kept), if is_kept { &router } else { &lobby });
+        let served = converse(
+            server.keep_alive(is_kept).clone(),
+            socket,
+            routes.clone(),
+            Arc::clone(&guest),
+            door.stop_flag(),
+        );
         tokio::spawn(async move {
             tokio::select! {
                 ended = served => if let Err(error) = ended {
@@ -67,6 +55,47 @@ pub(crate) async fn serve(door: Door, router: Router) {
     if !door.wait_empty(GRACE).await {
         tracing::warn!("requests were still under way after 2 s");
     }
+}
+
+/// Serves one connection. After the stop flag is set, it ends with the last answer to a request that has begun.
+async fn converse(
+    server: http1::Builder,
+    socket: Socket,
+    routes: Router,
+    guest: Arc<Guest>,
+    mut stop: watch::Receiver<bool>,
+) -> Result<(), BoxError> {
+    let (pipeline, asked) = (Mutex::new(Pipeline::new(socket.clone(), routes)), Notify::new());
+    let pipeline = || pipeline.lock().unwrap_or_else(PoisonError::into_inner);
+    let service = service_fn(|request| {
+        asked.notify_one();
+        let (busy, answer, guest) = (guest.work(), pipeline().answer(request), Arc::clone(&guest));
+        async move {
+            let answer = answer.await;
+            drop(busy);
+            answer.map(|answer| answer.map(|body| Sending { body, guest }))
+        }
+    });
+    let mut connection = pin!(server.serve_connection(TokioIo::new(socket.clone()), service));
+    let mut stopped = pin!(maybe_done(async { tokio::join!(asked.notified(), told(&mut stop)) }));
+    let mut is_ending = false;
+    let ended = poll_fn(|context| {
+        let mut polled = connection.as_mut().poll(context);
+        if polled.is_pending()
+            && !is_ending
+            && stopped.as_mut().poll(context).is_ready()
+            && pipeline().close()
+        {
+            is_ending = true;
+            connection.as_mut().graceful_shutdown();
+            polled = connection.as_mut().poll(context);
+        }
+        let _ = socket.poll_send(context)?;
+        polled.map_err(BoxError::from)
+    });
+    let ended = ended.await;
+    poll_fn(|context| socket.poll_send(context)).await?;
+    ended
 }
 
 /// The routes while all connections are busy: a supervisor must not take a node for dead because it has many clients.
@@ -115,7 +144,6 @@ impl hyper::body::Body for Sending {
 mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::{TcpListener, TcpStream};
-    use tokio::sync::watch;
 
     use super::*;
 

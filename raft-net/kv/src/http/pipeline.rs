@@ -1,0 +1,99 @@
+//! Pipelined requests for keys overlap. hyper hands over a request only after the answer to the one before, so the
+//! later ones are begun here, from a copy of their bytes. hyper still reads each request and writes each answer.
+//!
+//! [`crate::service::turn`] keeps their effects in order.
+
+mod arrivals;
+mod socket;
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+
+use axum::Router;
+use axum::extract::Request;
+use axum::response::Response;
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use hyper::service::Service as _;
+use hyper_util::service::TowerToHyperService;
+
+use crate::service::turn::Run;
+
+pub(super) use socket::Socket;
+
+type Answer = Pin<Box<dyn Future<Output = Result<Response, Infallible>> + Send>>;
+
+/// The requests of one connection.
+pub(super) struct Pipeline {
+    socket: Socket,
+    router: TowerToHyperService<Router>,
+    run: Run,
+    /// The requests of the run that hyper has not reached: first `begun`, then `waiting`. Each has its place.
+    begun: VecDeque<(usize, Answer)>,
+    waiting: VecDeque<(usize, Request)>,
+    is_closing: bool,
+}
+
+impl Pipeline {
+    pub(super) fn new(socket: Socket, router: Router) -> Pipeline {
+        Pipeline {
+            socket,
+            router: TowerToHyperService::new(router),
+            run: Run::default(),
+            begun: VecDeque::new(),
+            waiting: VecDeque::new(),
+            is_closing: false,
+        }
+    }
+
+    /// The answer to the next request that hyper has read.
+    pub(super) fn answer(&mut self, request: Request<Incoming>) -> Answer {
+        if self.begun.is_empty() && self.waiting.is_empty() {
+            self.waiting.extend(self.socket.next_run().into_iter().enumerate());
+        }
+        if self.begun.is_empty() {
+            self.begin();
+        }
+        let Some((place, answer)) = self.begun.pop_front() else {
+            return Box::pin(self.router.call(request));
+        };
+        self.run.advance_to(place);
+        if self.begun.is_empty() && self.waiting.is_empty() {
+            // The run may have a copy of the store, which an idle connection must not keep.
+            self.run = Run::default();
+        }
+        Box::pin(async move {
+            // hyper may close a connection after a body that nobody has read. This one is in its buffer.
+            let _ = request.into_body().collect().await;
+            answer.await
+        })
+    }
+
+    /// No further request begins before its turn. Returns whether the connection may end after the present answer.
+    pub(super) fn close(&mut self) -> bool {
+        self.is_closing = true;
+        self.begun.is_empty()
+    }
+
+    /// Begins the request that is due, and each further one that follows a proposed change.
+    fn begin(&mut self) {
+        while let Some((place, mut request)) = self.waiting.pop_front() {
+            if self.begun.is_empty() {
+                self.run.advance_to(place);
+            }
+            let turn = self.run.turn(place);
+            request.extensions_mut().insert(turn.clone());
+            let mut answer: Answer = Box::pin(self.router.call(request));
+            // hyper polls it again in its turn, with a real waker.
+            if let Poll::Ready(ready) = answer.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+                answer = Box::pin(std::future::ready(ready));
+            }
+            self.begun.push_back((place, answer));
+            if self.is_closing || !turn.is_proposed() {
+                return;
+            }
+        }
+    }
+}
