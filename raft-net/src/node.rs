@@ -329,6 +329,18 @@ where
         self.send(Request::SetAddress { id, address }).await
     }
 
+    /// Adds parity to long messages until the node stops, for links that lose so many percent of their datagrams by chance: see
+    /// [`Encoder::expect_loss`](raft_core::wire::Encoder::expect_loss). 0, the default, adds none. Call it on each node. It has no effect
+    /// on a node that has stopped.
+    ///
+    /// # Errors
+    /// The loss is above [`LOSS_PERCENT_MAX`](raft_core::wire::LOSS_PERCENT_MAX).
+    pub async fn expect_loss(&self, percent: u8) -> Result<(), raft_core::ConfigError> {
+        let (reply, answer) = oneshot::channel();
+        let _ = self.send(Request::ExpectLoss { percent, reply }).await;
+        answer.await.unwrap_or(Ok(()))
+    }
+
     /// Does not listen to a member any more, nor send to it, until this node stops: for a member that disturbs the others, because it is
     /// broken or in wrong hands. To the others this is a network failure, so it is always safe. Then remove the member.
     ///

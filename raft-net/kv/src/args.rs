@@ -228,6 +228,9 @@ pub(crate) struct ServeArguments {
     /// What a leader sends to a follower before it waits for an answer. Writes get no faster than this in each round trip.
     #[arg(long, value_name = "KIB")]
     pub(crate) window_kib: Option<u64>,
+    /// The share of datagrams that the links lose by chance. Long messages get parity for it, and need no repeats.
+    #[arg(long, value_name = "PERCENT")]
+    pub(crate) loss_percent: Option<u64>,
     /// A write whose outcome is not known after this time is answered as unknown.
     #[arg(long, value_name = "MS")]
     pub(crate) write_timeout_ms: Option<u64>,

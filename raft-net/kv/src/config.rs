@@ -85,6 +85,9 @@ pub(crate) struct FileConfig {
     /// What a leader sends to a follower before it waits for an answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) window_kib: Option<u64>,
+    /// The share of datagrams that the links lose by chance.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) loss_percent: Option<u64>,
     /// A write whose outcome is not known after this time is answered as unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) write_timeout_ms: Option<u64>,

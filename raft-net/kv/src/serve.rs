@@ -241,6 +241,9 @@ async fn start(settings: &Settings) -> Result<(Node<Store>, ClusterSecrets), Fat
         StartError::Socket(_) => Fatal::new(Exit::Address, error.to_string()),
         StartError::System(what) => Fatal::new(Exit::Other, what),
     })?;
+    node.expect_loss(settings.links.loss_percent())
+        .await
+        .map_err(|error| Fatal::new(Exit::Usage, error.to_string()))?;
     Ok((node, secrets))
 }
 

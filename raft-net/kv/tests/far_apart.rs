@@ -193,3 +193,18 @@ fn long_a_voter_is_added_over_long_lossy_links_under_steady_writes() {
         assert_eq!((&state["digest"], number(&state["keys"])), (&states[0]["digest"], keys + CLIENTS));
     }
 }
+
+#[test]
+fn nodes_that_expect_losses_send_parity() {
+    let mut cluster = Cluster::init(2);
+    cluster.newer.fill(vec![String::from("--loss-percent=25")]);
+    let relay = Relay::between(&cluster, 1);
+    cluster.launch_all();
+    let leader = cluster.settled();
+    let bytes = || relay.bytes_to(1) + relay.bytes_to(2);
+    let (before, long) = (bytes(), format!("SET k {}", "x".repeat(30_000)));
+    eventually("a write succeeds", || (cluster.command(leader, &long).status == 200).then_some(()));
+    // Heartbeats would need far longer than this to make up for the parity, which is about 25,000 bytes.
+    std::thread::sleep(Duration::from_millis(500));
+    assert!(bytes() - before > 50_000, "{} bytes", bytes() - before);
+}

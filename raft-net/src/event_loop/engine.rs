@@ -228,6 +228,7 @@ impl<S: StateMachine> Engine<S> {
             }
             Request::Ignore { id } => self.peers.ignore(id),
             Request::SetAddress { id, address } => self.peers.set_address(id, address),
+            Request::ExpectLoss { percent, reply } => _ = reply.send(self.encoder.expect_loss(percent)),
             Request::Publish { reply } => {
                 self.publish(now);
                 let _ = reply.send(());

@@ -46,6 +46,7 @@ pub(crate) enum Request<S: StateMachine> {
     Record { reply: Reply<FoundingRecord> },
     Ignore { id: NodeId },
     SetAddress { id: NodeId, address: SocketAddr },
+    ExpectLoss { percent: u8, reply: Reply<Result<(), raft_core::ConfigError>> },
     Publish { reply: Reply<()> },
     Connections { reply: Reply<Vec<Connection>> },
     Dropped { reply: Reply<Vec<(&'static str, u64)>> },
@@ -82,6 +83,7 @@ impl<S: StateMachine> Request<S> {
             | Request::Advice { .. }
             | Request::Ignore { .. }
             | Request::SetAddress { .. }
+            | Request::ExpectLoss { .. }
             | Request::Stale(_)
             | Request::Publish { .. }
             | Request::Connections { .. }

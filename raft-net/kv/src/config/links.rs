@@ -1,6 +1,7 @@
-//! The settings for links that are long or narrow.
+//! The settings for links that are long, narrow or lossy.
 
 use raft_core::Span;
+use raft_core::wire::LOSS_PERCENT_MAX;
 use raft_net::NodeConfig;
 use raft_net::secure::{DATAGRAM_BYTES_LIMIT, DATAGRAM_BYTES_MIN};
 
@@ -11,6 +12,7 @@ use super::{ConfigError, Source};
 pub(crate) struct Links {
     datagram_bytes_max: Option<u64>,
     window_kib: Option<u64>,
+    loss_percent: Option<u64>,
     write_timeout_ms: Option<u64>,
     read_timeout_ms: Option<u64>,
 }
@@ -21,6 +23,7 @@ impl Source {
         Ok(Links {
             datagram_bytes_max: self.within("datagram_bytes_max", config.datagram_bytes_max, datagrams)?,
             window_kib: self.within("window_kib", config.window_kib, 64..=16 << 10)?,
+            loss_percent: self.within("loss_percent", config.loss_percent, 0..=LOSS_PERCENT_MAX.into())?,
             write_timeout_ms: self.within("write_timeout_ms", config.write_timeout_ms, 10..=3_600_000)?,
             read_timeout_ms: self.within("read_timeout_ms", config.read_timeout_ms, 10..=3_600_000)?,
         })
@@ -28,6 +31,11 @@ impl Source {
 }
 
 impl Links {
+    /// For [`Node::expect_loss`](raft_net::Node::expect_loss).
+    pub(crate) fn loss_percent(&self) -> u8 {
+        self.loss_percent.unwrap_or(0) as u8
+    }
+
     /// Puts them into the configuration of a node.
     pub(crate) fn apply(&self, config: &mut NodeConfig) {
         let raft = &mut config.replica.raft;

@@ -49,7 +49,7 @@ impl Source {
             pinned_mib,
             disk_reserve_mib
         );
-        flags!(datagram_bytes_max, window_kib, write_timeout_ms, read_timeout_ms);
+        flags!(datagram_bytes_max, window_kib, loss_percent, write_timeout_ms, read_timeout_ms);
         config.data = arguments.directory.or(config.data.take());
         if arguments.no_forwarding {
             config.forwarding = Some(false);
