@@ -6,8 +6,7 @@
 //! | a snapshot | the pieces in flight in each cycle | a quarter of that speed, from one snapshot for each leader |
 //! | the log, alone or after it | one window in each cycle | a quarter of that speed, beside the new writes |
 //!
-//! A link carries less in a cycle if its rate or its queue says so, and repairs one lost datagram in each cycle. Where hosts add
-//! parity, that may take half of the rate and of the queue.
+//! A link carries less in a cycle if its rate or its queue says so, and repairs one lost datagram in each cycle.
 
 use raft_core::Index;
 
@@ -176,7 +175,6 @@ fn carried(scene: Scene<'_>, under_way: u64) -> u64 {
     let between_losses = (scene.env.setup.settings.datagram_bytes_max * PPM).checked_div(late);
     let limited = network.bytes_per_second > 0;
     let link = limited.then(|| network.queue_bytes.min(network.bytes_per_second * scene.cycle() / PPM));
-    let link = link.map(|bytes| if scene.env.deployment.loss_percent > 0 { bytes / 2 } else { bytes });
     [between_losses, link].into_iter().flatten().fold(under_way, u64::min).max(1)
 }
 
