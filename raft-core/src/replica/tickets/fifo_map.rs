@@ -2,6 +2,7 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::fmt;
+use core::panic::{RefUnwindSafe, UnwindSafe};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -17,6 +18,10 @@ pub(super) struct FifoMap<K, V> {
     tree: BTreeMap<K, V>,
     queue: VecDeque<(K, V)>,
 }
+
+// The conditions of a tree alone. They are part of the API of `Replica`, to which a queue would add some for the user's queries.
+impl<K, V> Unpin for FifoMap<K, V> {}
+impl<K: RefUnwindSafe, V: RefUnwindSafe> UnwindSafe for FifoMap<K, V> {}
 
 impl<K: Ord + Copy, V> FifoMap<K, V> {
     pub(super) fn new() -> FifoMap<K, V> {
