@@ -51,6 +51,7 @@ mod targets;
 mod term;
 mod transfer;
 mod votes;
+mod window;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

@@ -4,6 +4,7 @@ mod action;
 mod applier;
 mod apply;
 mod begin_with;
+mod clients;
 pub mod command;
 mod config;
 mod detached;
@@ -32,8 +33,6 @@ mod work;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-
 pub use self::action::{ActionOf, ReplicaAction};
 pub use self::applier::Applier;
 pub use self::begin_with::begin_with;
@@ -52,18 +51,17 @@ pub use self::time::{Now, Time};
 pub use self::work::{Work, Worked};
 
 use self::applier::Glance;
-use self::command::ReplicaCommand;
 use self::detached::Backlog;
 use self::digests::Digests;
 use self::forward::dedup::ForwardDedup;
 use self::sessions::Sessions;
 use self::snapshots::Form;
 use self::store::{Misfit, Owner};
-use self::tickets::{Tickets, Waiting};
+use self::tickets::Tickets;
 use self::time::Stamps;
 use crate::action::{Action, Status};
 use crate::config::ConfigError;
-use crate::error::{Limit, Refused, RestoreError, Violation};
+use crate::error::{RestoreError, Violation};
 use crate::journal::Journal;
 use crate::message::{Envelope, Message};
 use crate::raft::Raft;
@@ -323,56 +321,6 @@ impl<S: StateMachine> Replica<S> {
         self.journal.is_idle()
     }
 
-    /// Opens a session; ends in [`Outcome::Opened`].
-    ///
-    /// A client that does not learn the outcome opens another session. The first one, if it exists, expires unused.
-    pub fn open_session(&mut self, now: Instant) -> Ticket {
-        let ticket = self.tickets.issue();
-        let result = self.submit(now, ticket, &ReplicaCommand::Open { origin: None });
-        self.refuse_on_error(ticket, result)
-    }
-
-    /// Closes a session that its client needs no more; ends in [`Outcome::Closed`]. A session that is not closed expires some day. Until
-    /// then, it takes memory on each member, and the place of another one.
-    ///
-    /// A retry of one of the session's commands then ends in [`Outcome::Expired`].
-    pub fn close_session(&mut self, now: Instant, session: SessionId) -> Ticket {
-        let ticket = self.tickets.issue();
-        let session = session.in_log(self.raft.identity().epoch);
-        let result = self.submit(now, ticket, &ReplicaCommand::Close { session, origin: None });
-        self.refuse_on_error(ticket, result)
-    }
-
-    /// Proposes a command, here or at the leader; ends in [`Outcome::Done`] once it is applied *here*.
-    ///
-    /// A command of a session is applied at most once, however often it is proposed under one sequence number.
-    pub fn propose(&mut self, now: Instant, request: Option<SessionRequest>, command: S::Command) -> Ticket {
-        self.propose_encoded(now, request, encode_command::<S>(&command))
-    }
-
-    fn propose_encoded(
-        &mut self,
-        now: Instant,
-        request: Option<SessionRequest>,
-        body: Result<Bytes, Refused>,
-    ) -> Ticket {
-        let ticket = self.tickets.issue();
-        let epoch = self.raft.identity().epoch;
-        let request =
-            request.map(|request| SessionRequest { session: request.session.in_log(epoch), ..request });
-        let result = body.and_then(|body| {
-            self.submit(now, ticket, &ReplicaCommand::Command { session: request, origin: None, body: &body })
-        });
-        self.refuse_on_error(ticket, result)
-    }
-
-    /// A linearizable query, on any member; ends in [`Outcome::Answer`].
-    pub fn query(&mut self, now: Instant, query: S::Query) -> Ticket {
-        let ticket = self.tickets.issue();
-        let result = self.start_read(now, ticket, query);
-        self.refuse_on_error(ticket, result)
-    }
-
     /// The next action for the host. Each action may be performed the moment it is seen.
     #[must_use]
     pub fn poll_action(&mut self) -> Option<ActionOf<S>> {
@@ -520,68 +468,6 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Proposes a command to the core, or plans to send it to the leader. `Err` means neither, and no effect.
-    fn submit(&mut self, now: Instant, ticket: Ticket, command: &ReplicaCommand<'_>) -> Result<(), Refused> {
-        self.check_room()?;
-        self.advance(now);
-        let needed = command.feature_level();
-        if needed > self.raft.feature_level() {
-            return Err(Refused::FeatureLevel(needed));
-        }
-        if self.raft.is_leader() {
-            let bytes = self.encode(command)?;
-            self.check_pace()?;
-            let id = self.propose_to_core(now, bytes)?;
-            self.tickets.insert(ticket, Waiting::Logged(id));
-            return Ok(());
-        }
-        let leader = self.raft.leader();
-        let other = leader.filter(|leader| *leader != self.raft.identity().member);
-        match other {
-            Some(to) if self.config.forwarding => {
-                self.check_pace().and_then(|()| self.check_disk_for(command))?;
-                self.forward(self.now, ticket, to, command)
-            }
-            Some(_) | None => {
-                self.raft.wake(now); // The leader may be gone, and the client will ask again.
-                Err(Refused::NotLeader(leader))
-            }
-        }
-    }
-
-    fn start_read(&mut self, now: Instant, ticket: Ticket, query: S::Query) -> Result<(), Refused> {
-        self.check_room()?;
-        self.advance(now);
-        let read = self.raft.read(now)?;
-        let deadline = self.now.plus(self.config.raft.read_timeout);
-        self.tickets.insert(ticket, Waiting::Reading { read, query, deadline });
-        Ok(())
-    }
-
-    fn check_room(&self) -> Result<(), Refused> {
-        if self.stopped.is_some() {
-            return Err(Refused::Stopped);
-        }
-        if self.tickets.has_room() { Ok(()) } else { Err(Refused::Busy(Limit::Tickets)) }
-    }
-
-    fn encode(&self, command: &ReplicaCommand<'_>) -> Result<Bytes, Refused> {
-        let bytes = Bytes::from(command.encode().map_err(|_| Refused::Unencodable)?);
-        let (length, bytes_max) =
-            (bytes.len() as u64 + self.stamp_bytes(), self.config.raft.command_bytes_max);
-        if length > bytes_max {
-            return Err(Refused::TooLarge { bytes: length, bytes_max });
-        }
-        Ok(bytes)
-    }
-
-    fn refuse_on_error(&mut self, ticket: Ticket, result: Result<(), Refused>) -> Ticket {
-        if let Err(refused) = result {
-            self.reply(ticket, Outcome::Refused(refused));
-        }
-        ticket
-    }
-
     /// Ends an open request.
     fn end(&mut self, ticket: Ticket, outcome: OutcomeOf<S>) {
         let closed = self.tickets.close(ticket);
@@ -592,11 +478,4 @@ impl<S: StateMachine> Replica<S> {
     fn reply(&mut self, ticket: Ticket, outcome: OutcomeOf<S>) {
         self.out.push_back(ReplicaAction::Reply(ticket, outcome));
     }
-}
-
-/// Encodes a command, and checks that it can be decoded. An undecodable command in the log would stop every member.
-fn encode_command<S: StateMachine>(command: &S::Command) -> Result<Bytes, Refused> {
-    let bytes = S::COMMANDS.encode(command).map_err(|_| Refused::Unencodable)?;
-    S::COMMANDS.decode(&bytes).map_err(|_| Refused::Unencodable)?;
-    Ok(Bytes::from(bytes))
 }

@@ -1,7 +1,6 @@
 //! A leader's record of one peer (Raft figure 2: nextIndex and matchIndex).
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -11,6 +10,7 @@ use super::doubling::Doubling;
 use super::pace::Pace;
 use super::rtt::{REPEATS_MAX, RoundTrip};
 use super::transfer::Transfer;
+use super::window::{Sent, Took, Window};
 use crate::config::Config;
 use crate::entry::Entries;
 use crate::message::{Reception, SnapshotChunkAnswer};
@@ -28,41 +28,6 @@ pub(crate) enum Mode {
     Pipeline(Window),
     /// The log no longer has the entries that the peer needs: the peer gets a snapshot.
     Snapshot(Box<Transfer>),
-}
-
-/// Appends under way, oldest first.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Window {
-    appends: VecDeque<Sent>,
-    bytes: u64,
-    gap: Option<Gap>,
-    /// When an append was last sent again. Appends that left before then may have waited in the peer's reorder buffer for the
-    /// lost one.
-    repeated: Instant,
-}
-
-/// Entries that the peer reported as missing less than a round trip after they were sent: they may only be late.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Gap {
-    after: Index,
-    through: Index,
-    /// When the oldest append of the gap counts as lost.
-    due: Instant,
-}
-
-/// An append under way: its entries, their bytes, and when it was last sent.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Sent {
-    first: Index,
-    last: Index,
-    bytes: u64,
-    at: Instant,
-    /// When its first copy was sent.
-    first_at: Instant,
-    /// How often it was sent again. A repeated append does not measure the round trip.
-    repeats: u32,
-    /// It counts as lost, and must be sent again.
-    is_lost: bool,
 }
 
 /// Something read back from the disk for a peer.
@@ -130,42 +95,6 @@ pub(crate) struct Progress {
     pub(crate) doubling: Doubling,
 }
 
-impl Window {
-    fn push(&mut self, sent: Sent) {
-        self.bytes += sent.bytes;
-        self.appends.push_back(sent);
-    }
-
-    fn has_room(&self, appends_max: usize, config: &Config) -> bool {
-        // Behind a lost append, the peer drops what its reorder buffer can't hold. If new appends followed, each would be dropped
-        // behind the one before, and be sent twice, for as long as clients write.
-        let lost = self.appends.front().filter(|oldest| oldest.is_lost || oldest.repeats > 0);
-        let is_kept = lost.is_none_or(|lost| self.bytes - lost.bytes < config.reorder_bytes_max);
-        is_kept && self.appends.len() < appends_max && self.bytes < config.window_bytes_max
-    }
-
-    /// The appends without an acknowledgement, and their bytes.
-    pub(crate) fn under_way(&self) -> (usize, u64) {
-        (self.appends.len(), self.bytes)
-    }
-
-    #[inline(always)]
-    fn has_lost(&self) -> bool {
-        match self.appends.len() {
-            0 => false,
-            1 => self.appends[0].is_lost,
-            _ => self.appends.iter().any(|sent| sent.is_lost),
-        }
-    }
-
-    /// The next lost append to send again. The oldest append may always be sent: without it, no later one can be acknowledged.
-    fn next_lost(&self, appends_max: usize) -> Option<&Sent> {
-        let place = self.appends.iter().position(|sent| sent.is_lost)?;
-        let may = place == 0 || self.appends.iter().filter(|sent| !sent.is_lost).count() < appends_max;
-        may.then(|| &self.appends[place])
-    }
-}
-
 impl Progress {
     /// A peer without an answer yet: probing starts at `next`.
     pub(crate) fn new(next: Index, now: Instant) -> Progress {
@@ -227,7 +156,7 @@ impl Progress {
     /// Frees spare capacity.
     pub(crate) fn shrink_to_fit(&mut self) {
         if let Mode::Pipeline(window) = &mut self.mode {
-            window.appends.shrink_to_fit();
+            window.shrink_to_fit();
         }
     }
 
@@ -244,7 +173,7 @@ impl Progress {
 
     /// Whether nothing is under way, and no timer runs.
     pub(crate) fn is_at_rest(&self) -> bool {
-        matches!(&self.mode, Mode::Pipeline(window) if window.appends.is_empty() && window.gap.is_none())
+        matches!(&self.mode, Mode::Pipeline(window) if window.is_at_rest())
     }
 
     /// The entries to send now, if there are any. Their bytes are limited when they are sent.
@@ -277,27 +206,12 @@ impl Progress {
 
     /// Notes an append from `want.first` through `last`.
     pub(crate) fn sent(&mut self, want: Want, last: Index, bytes: u64, at: Instant) {
-        let append = Sent { first: want.first, last, bytes, at, first_at: at, repeats: 0, is_lost: false };
+        let append = Sent::new(want.first, last, bytes, at);
         match &mut self.mode {
             Mode::Probe { sent } => (*sent, self.round_probed) = (Some(append), self.round_asked),
             Mode::Pipeline(window) if want.is_repeat => {
-                let lost = window.appends.iter_mut().find(|sent| sent.is_lost);
-                let sent = lost.expect("a repeat is wanted only while one is lost");
                 self.doubling.handle_loss(at);
-                sent.repeats += 1;
-                sent.at = at;
-                window.repeated = at;
-                // The repeat may carry only the first part of the append. The rest still counts as lost.
-                if last < sent.last {
-                    let (rest, whole) = (Sent { first: last.next(), ..*sent }, sent.bytes);
-                    *sent = Sent { last, bytes, is_lost: false, ..*sent };
-                    let rest = Sent { bytes: whole.saturating_sub(bytes), ..rest };
-                    let place = window.appends.iter().position(|sent| sent.last == last);
-                    window.appends.insert(place.map_or(0, |place| place + 1), rest);
-                    window.bytes = window.appends.iter().map(|sent| sent.bytes).sum();
-                } else {
-                    sent.is_lost = false;
-                }
+                window.repeat(last, bytes, at);
             }
             Mode::Pipeline(window) => {
                 window.push(append);
@@ -345,33 +259,18 @@ impl Progress {
                 self.next = next;
                 // A peer answers a repeat without news if it has the entries, and its disk is still writing them. So the repeats
                 // were not lost, and the path is not full.
-                if is_same
-                    && self.round_trip.has_timed_out()
-                    && let Some(oldest) = window.appends.front_mut()
-                {
-                    oldest.repeats = oldest.repeats.min(1);
+                if is_same && self.round_trip.has_timed_out() && window.take_back_repeats() {
                     self.budget.take_back_loss();
                     self.round_trip.note_writing();
                 }
-                // The peer acknowledges an early append late: together with the append that filled the gap, or after it, since
-                // its disk may need several batches for them. So only appends that left after the last repeat measure the round
-                // trip (Karn's rule for a window), and the newest of them counts.
-                let (mut newest, mut first_at) = (None, None);
-                let mut is_clean = true;
-                while window.appends.front().is_some_and(|sent| sent.last <= matched) {
-                    self.pace.handle_arrival(window.appends.len());
-                    let Some(sent) = window.appends.pop_front() else { break };
-                    window.bytes -= sent.bytes;
-                    is_clean &= sent.repeats == 0 && !sent.is_lost;
-                    self.budget.handle_arrival(sent.bytes);
-                    newest = Some(sent.at);
-                    first_at.get_or_insert(sent.first_at);
-                }
-                window.gap = window.gap.filter(|gap| gap.through > matched);
-                if let Some(at) = newest.filter(|at| is_clean && *at > window.repeated) {
-                    self.round_trip.measure(now.since(at));
-                } else if let Some(at) = first_at {
-                    self.round_trip.note_repeated(now.since(at));
+                let took = window.acknowledge(matched, now, |bytes, under_way| {
+                    self.pace.handle_arrival(under_way);
+                    self.budget.handle_arrival(bytes);
+                });
+                match took {
+                    Some(Took::Once(span)) => self.round_trip.measure(span),
+                    Some(Took::WithRepeats(span)) => self.round_trip.note_repeated(span),
+                    None => {}
                 }
                 if news {
                     self.round_trip.handle_progress();
@@ -437,24 +336,14 @@ impl Progress {
     fn note_gap(&mut self, after: Index, through: Index, now: Instant, config: &Config) -> bool {
         let age = self.round_trip.gap_age(config);
         let Mode::Pipeline(window) = &mut self.mode else { return false };
-        if window.gap.is_some_and(|gap| gap.after > after) {
+        if window.gap().is_some_and(|gap| gap.after > after) {
             return true; // The answer is late: a newer one has reported a later gap.
         }
-        let (mut is_under_way, mut lost) = (false, 0);
-        let under_way = window.appends.len();
-        window.gap = None;
-        for sent in window.appends.iter_mut().filter(|sent| sent.last > after && sent.first <= through) {
-            is_under_way = true;
-            // An append that is older than a round trip is lost, not only late.
-            let due = sent.at.plus(age);
-            if due > now {
-                let due = window.gap.map_or(due, |gap| gap.due.min(due));
-                window.gap = Some(Gap { after, through, due });
-            } else if !sent.is_lost {
-                (sent.is_lost, lost) = (true, lost + 1);
-                note_loss((&mut self.budget, &mut self.pace), sent, under_way, now, config);
-            }
-        }
+        let (under_way, mut lost) = (window.under_way().0, 0);
+        let is_under_way = window.note_gap(after, through, age, now, |sent| {
+            lost += 1;
+            note_loss((&mut self.budget, &mut self.pace), sent, under_way, now, config);
+        });
         self.doubling.handle_gap(lost, self.round_trip.link(), now, config);
         is_under_way
     }
@@ -464,11 +353,7 @@ impl Progress {
         let timeout = self.round_trip.timeout(config);
         match &self.mode {
             Mode::Probe { sent } => sent.as_ref().map(|sent| sent.at.plus(timeout)),
-            Mode::Pipeline(window) => {
-                let waiting = window.appends.front().filter(|sent| !sent.is_lost);
-                let overdue = waiting.map(|sent| sent.at.plus(timeout));
-                overdue.into_iter().chain(window.gap.map(|gap| gap.due)).min()
-            }
+            Mode::Pipeline(window) => window.retransmit_at(timeout),
             Mode::Snapshot(transfer) => transfer.retransmit_at(timeout),
         }
     }
@@ -476,11 +361,10 @@ impl Progress {
     /// Marks overdue messages for retransmission. After a timeout, that is only the oldest append: the later ones may be in the
     /// peer's reorder buffer.
     pub(crate) fn retransmit(&mut self, now: Instant, config: &Config) {
-        if let Mode::Pipeline(Window { gap: Some(gap), .. }) = &self.mode
-            && gap.due <= now
+        if let Mode::Pipeline(window) = &self.mode
+            && let Some(gap) = window.gap().filter(|gap| gap.due <= now)
         {
-            let Gap { after, through, .. } = *gap;
-            self.note_gap(after, through, now, config);
+            self.note_gap(gap.after, gap.through, now, config);
         }
         if self.retransmit_at(config).is_none_or(|at| now < at) {
             return;
@@ -489,17 +373,12 @@ impl Progress {
         match &mut self.mode {
             Mode::Probe { .. } => self.probe(),
             Mode::Pipeline(window) => {
-                let under_way = window.appends.len();
-                if let Some(sent) = window.appends.front() {
-                    note_loss((&mut self.budget, &mut self.pace), sent, under_way, now, config);
+                if let Some(sent) = window.oldest() {
+                    note_loss((&mut self.budget, &mut self.pace), sent, window.under_way().0, now, config);
                 }
-                let oldest = window.appends.front_mut().filter(|sent| sent.repeats < REPEATS_MAX);
-                match oldest {
-                    Some(sent) => sent.is_lost = true,
-                    None => {
-                        self.next = self.matched.next();
-                        self.probe();
-                    }
+                if !window.lose_oldest() {
+                    self.next = self.matched.next();
+                    self.probe();
                 }
             }
             Mode::Snapshot(transfer) => self.budget.handle_loss(transfer.retransmit(now)),
@@ -564,7 +443,7 @@ mod tests {
         peer.sent(want, Index(1), 100, Instant(1));
         peer.acknowledge(Index(1), Instant(2));
         peer.shrink_to_fit();
-        assert!(matches!(&peer.mode, Mode::Pipeline(window) if window.appends.capacity() == 0));
+        assert!(matches!(&peer.mode, Mode::Pipeline(window) if window.capacity() == 0));
     }
 
     /// A link that drops everything, and a peer that names the gap again and again: fewer are under way each time, down to

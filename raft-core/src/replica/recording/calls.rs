@@ -10,8 +10,9 @@ use crate::error::{Refused, Violation};
 use crate::journal::WrittenSnapshot;
 use crate::membership::Target;
 use crate::message::Envelope;
+use crate::replica::clients::encode_command;
 use crate::replica::{
-    LoadOutcome, RestoreJob, RestoredState, SessionId, SessionRequest, StateMachine, Ticket, encode_command,
+    LoadOutcome, RestoreJob, RestoredState, SessionId, SessionRequest, StateMachine, Ticket,
 };
 use crate::snapshot::SourceError;
 use crate::types::{ChangeId, FeatureLevel, Instant, Member, NodeId};
