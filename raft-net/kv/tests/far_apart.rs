@@ -202,9 +202,13 @@ fn nodes_that_expect_losses_send_parity() {
     cluster.launch_all();
     let leader = cluster.settled();
     let bytes = || relay.bytes_to(1) + relay.bytes_to(2);
-    let (before, long) = (bytes(), format!("SET k {}", "x".repeat(30_000)));
-    eventually("a write succeeds", || (cluster.command(leader, &long).status == 200).then_some(()));
-    // Heartbeats would need far longer than this to make up for the parity, which is about 25,000 bytes.
-    std::thread::sleep(Duration::from_millis(500));
-    assert!(bytes() - before > 50_000, "{} bytes", bytes() - before);
+    let long = format!("SET k {}", "x".repeat(30_000));
+    // A repeat has as many bytes as the parity, but not each write is repeated.
+    for _ in 0..5 {
+        let before = bytes();
+        eventually("a write succeeds", || (cluster.command(leader, &long).status == 200).then_some(()));
+        // Heartbeats would need far longer than this to make up for the parity, which is about 25,000 bytes.
+        std::thread::sleep(Duration::from_millis(500));
+        assert!(bytes() - before > 50_000, "{} bytes", bytes() - before);
+    }
 }

@@ -53,6 +53,8 @@ fn long_a_cluster_of_the_last_release_is_upgraded_node_by_node_under_load() {
         let text = std::fs::read_to_string(cluster.config(id)).unwrap();
         std::fs::write(cluster.config(id), format!("snapshot_after_kib = 16\n{text}")).unwrap();
     }
+    // The release must get along with the parity that upgraded nodes send.
+    cluster.newer.fill(vec![String::from("--loss-percent=5")]);
     cluster.launch_all();
     let writers = Writers::start(&cluster.http, short_or_full(2, 6));
 

@@ -20,13 +20,13 @@ impl<S: StateMachine> Engine<S> {
     /// A command of a sequence is never forwarded: forwards may overtake each other.
     pub(super) fn propose_next(&mut self, now: Instant, sequence: &Sequence, proposal: Proposal<S>) {
         let raft = self.replica.raft();
-        let last = self.replica.status().last;
+        let last = raft.standing().last;
         if raft.is_leader() && sequence.goes_on_in(raft.term()) {
             self.propose(now, proposal);
         } else {
             drop(proposal.reply.send(Err(ProposeError::Refused(Refused::LeaderChanged))));
         }
-        if self.replica.status().last == last {
+        if self.replica.raft().standing().last == last {
             sequence.end();
         }
     }
