@@ -16,8 +16,15 @@ const GROWTH_PART: u64 = 32;
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Budget {
     bytes: u64,
-    /// When a lost append last lowered it, and what it was before.
+    /// When a loss last lowered it, and what it was before the losses that came in a row, without an answer between them.
     lowered: (Instant, u64),
+}
+
+/// When a loss is noticed, and when the peer last answered.
+#[derive(Clone, Copy)]
+pub(crate) struct When {
+    pub(crate) heard: Instant,
+    pub(crate) now: Instant,
 }
 
 impl Default for Budget {
@@ -43,14 +50,21 @@ impl Budget {
 
     /// The same for an append that left at `sent`. A full queue drops many at once, short ones too. So what left before the bound was
     /// lowered does not lower it again, and one loss leaves a quarter at least.
-    pub(crate) fn handle_lost_append(&mut self, bytes: u64, bytes_max: u64, sent: Instant, now: Instant) {
+    pub(crate) fn handle_lost_append(&mut self, bytes: u64, bytes_max: u64, sent: Instant, when: When) {
         if sent >= self.lowered.0 && bytes > FLOOR_BYTES {
-            self.lowered = (now, self.bytes);
-            self.handle_loss(bytes.max(self.bytes(bytes_max) / 2));
+            self.handle_lost_piece(bytes.max(self.bytes(bytes_max) / 2), when);
         }
     }
 
-    /// The last append that counted as lost had arrived: the peer's disk was slow.
+    /// A loss that can be [taken back](Budget::take_back_loss).
+    pub(crate) fn handle_lost_piece(&mut self, bytes: u64, When { heard, now }: When) {
+        if bytes > FLOOR_BYTES {
+            self.lowered = (now, if heard < self.lowered.0 { self.lowered.1 } else { self.bytes });
+            self.handle_loss(bytes);
+        }
+    }
+
+    /// The last losses say nothing about lengths: the appends had arrived at a slow disk, or no message of any length arrived.
     pub(crate) fn take_back_loss(&mut self) {
         self.bytes = self.bytes.max(core::mem::take(&mut self.lowered.1));
     }
@@ -95,10 +109,10 @@ mod tests {
     fn a_burst_of_losses_counts_once_and_a_slow_disk_not_at_all() {
         let mut budget = Budget::default();
         for bytes in [2_000, MAX, 3_000] {
-            budget.handle_lost_append(bytes, MAX, Instant(1), Instant(2));
+            budget.handle_lost_append(bytes, MAX, Instant(1), When { heard: Instant(2), now: Instant(2) });
         }
         assert_eq!(budget.bytes(MAX), MAX / 4);
-        budget.handle_lost_append(MAX / 4, MAX, Instant(2), Instant(3));
+        budget.handle_lost_append(MAX / 4, MAX, Instant(2), When { heard: Instant(2), now: Instant(3) });
         assert_eq!(budget.bytes(MAX), MAX / 8);
         budget.take_back_loss();
         assert_eq!(budget.bytes(MAX), MAX / 4);

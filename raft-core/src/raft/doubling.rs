@@ -43,6 +43,11 @@ impl Doubling {
         self.lost = Some(now);
     }
 
+    /// The last losses were an outage.
+    pub(crate) fn take_back_loss(&mut self) {
+        self.lost = None;
+    }
+
     /// The peer lacks so many appends in a row, and has a later one. Unless they were doubled, that says nothing against doubling.
     pub(crate) fn handle_gap(&mut self, appends: usize, link: Span, now: Instant, config: &Config) {
         if appends >= OVERFLOW_APPENDS && self.is_on(link, now, config) {

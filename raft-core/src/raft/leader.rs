@@ -12,6 +12,7 @@ use super::lease::Lease;
 use super::membership::{Change, Removal};
 use super::progress::{Mode, Progress};
 use super::read::LeaderReads;
+use super::sending::is_silent;
 use super::snapshot_request::Requester;
 use super::{Node, Sender, earliest};
 use crate::entry::{Entry, Payload};
@@ -166,6 +167,9 @@ impl Leader {
             peer.boot = from.boot; // The first answer: no earlier boot is known.
         } else if from.boot > peer.boot {
             peer.handle_new_boot(from.boot);
+        }
+        if is_silent(node, peer) {
+            peer.handle_return(round);
         }
         peer.heard = node.now;
         // An answer to a round that was never sent confirms nothing.

@@ -5,7 +5,7 @@ use alloc::boxed::Box;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::budget::{Budget, FLOOR_BYTES};
+use super::budget::{Budget, FLOOR_BYTES, When};
 use super::doubling::Doubling;
 use super::pace::Pace;
 use super::rtt::{REPEATS_MAX, RoundTrip};
@@ -138,6 +138,19 @@ impl Progress {
         if core::mem::take(&mut self.is_starting) || is_overtaken {
             self.is_new = false;
             if matches!(self.mode, Mode::Probe { sent: Some(_) } | Mode::Snapshot(_)) {
+                self.probe();
+            }
+        }
+    }
+
+    /// The peer answers in this round, after it was silent for long. It was down or cut off, so what timed out meanwhile says nothing
+    /// about its link. A probe that the round has overtaken is repeated without a timeout.
+    #[cold]
+    pub(crate) fn handle_return(&mut self, round: Round) {
+        if self.round_trip.has_timed_out() {
+            self.budget.take_back_loss();
+            self.doubling.take_back_loss();
+            if matches!(self.mode, Mode::Probe { sent: Some(_) }) && self.round_probed < round {
                 self.probe();
             }
         }
@@ -342,7 +355,13 @@ impl Progress {
         let (under_way, mut lost) = (window.under_way().0, 0);
         let is_under_way = window.note_gap(after, through, age, now, |sent| {
             lost += 1;
-            note_loss((&mut self.budget, &mut self.pace), sent, under_way, now, config);
+            note_loss(
+                (&mut self.budget, &mut self.pace),
+                sent,
+                under_way,
+                When { heard: self.heard, now },
+                config,
+            );
         });
         self.doubling.handle_gap(lost, self.round_trip.link(), now, config);
         is_under_way
@@ -369,19 +388,20 @@ impl Progress {
         if self.retransmit_at(config).is_none_or(|at| now < at) {
             return;
         }
+        let when = When { heard: self.heard, now };
         self.round_trip.handle_timeout();
         match &mut self.mode {
             Mode::Probe { .. } => self.probe(),
             Mode::Pipeline(window) => {
                 if let Some(sent) = window.oldest() {
-                    note_loss((&mut self.budget, &mut self.pace), sent, window.under_way().0, now, config);
+                    note_loss((&mut self.budget, &mut self.pace), sent, window.under_way().0, when, config);
                 }
                 if !window.lose_oldest() {
                     self.next = self.matched.next();
                     self.probe();
                 }
             }
-            Mode::Snapshot(transfer) => self.budget.handle_loss(transfer.retransmit(now)),
+            Mode::Snapshot(transfer) => self.budget.handle_lost_piece(transfer.retransmit(now), when),
         }
         self.doubling.handle_loss(now);
     }
@@ -393,12 +413,12 @@ fn note_loss(
     (budget, pace): (&mut Budget, &mut Pace),
     sent: &Sent,
     under_way: usize,
-    now: Instant,
+    when: When,
     config: &Config,
 ) {
-    budget.handle_lost_append(sent.bytes, config.append_bytes_max, sent.at, now);
+    budget.handle_lost_append(sent.bytes, config.append_bytes_max, sent.at, when);
     if sent.repeats >= REPEATS_MAX {
-        pace.handle_repeats_lost(sent.at, under_way, now);
+        pace.handle_repeats_lost(sent.at, under_way, when.now);
     }
 }
 

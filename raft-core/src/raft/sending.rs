@@ -211,7 +211,10 @@ fn take_fetched(node: &Node, peer: &mut Progress, want: Want) -> Option<Entries>
     };
     let count = (0..).zip(&entries[start..]).take_while(fits).count();
     if count == 0 {
-        peer.fetched = Fetched::Nothing;
+        // After a loss, new entries wait for these to arrive. Otherwise each further loss would cost two reads of a window.
+        if want.is_repeat || !matches!(&peer.mode, Mode::Pipeline(window) if window.is_recovering()) {
+            peer.fetched = Fetched::Nothing;
+        }
         return None;
     }
     Some(entries.part(start, count))

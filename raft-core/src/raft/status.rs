@@ -11,7 +11,7 @@ use crate::membership::Configuration;
 use crate::types::{Boot, Index, LogId, Member, Term};
 use crate::write::Identity;
 
-/// The fields of a [`Status`] that need no search and no allocation. The simulator reads them after each event.
+/// The fields of a [`Status`] that need no search and no allocation, for hosts that read them after each event.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]

@@ -92,6 +92,11 @@ impl Window {
         may.then(|| &self.appends[place])
     }
 
+    /// Whether an append is under way that left before the last repeat.
+    pub(super) fn is_recovering(&self) -> bool {
+        self.appends.front().is_some_and(|oldest| oldest.first_at <= self.repeated)
+    }
+
     pub(super) fn oldest(&self) -> Option<&Sent> {
         self.appends.front()
     }

@@ -301,3 +301,37 @@ fn a_bound_below_the_floor_stays() {
     node.sent();
     assert_eq!(sizes(&propose(&mut node, 6)), [512; 3]);
 }
+
+/// Nothing at all arrives while a follower is cut off. That says nothing about how long an append may be.
+#[test]
+fn a_follower_that_is_back_from_an_outage_gets_long_appends_at_once() {
+    let mut node = leader_of_short_appends();
+    propose(&mut node, 32);
+    for _ in 0..6 {
+        node.hear(3, heartbeat_answer(2, 1));
+        node.wait(Span::from_millis(100));
+    }
+    node.wait(steady().heartbeat_interval);
+    let round = node.sent().into_iter().rev().find_map(|(_, message)| match message {
+        Message::Heartbeat(heartbeat) => Some(heartbeat.round.0),
+        _ => None,
+    });
+    node.hear(2, heartbeat_answer(2, round.expect("heartbeats go on")));
+    assert_eq!(sizes(&node.appends_to(2)), [1_024], "a new probe leaves without a timeout");
+    node.hear(2, acknowledgement(2, 1, 6));
+    assert_eq!(sizes(&node.appends_to(2)), [7_168]);
+}
+
+/// Heartbeats arrive and long appends don't: their length is to blame.
+#[test]
+fn a_follower_that_answers_heartbeats_keeps_getting_short_appends() {
+    let mut node = leader_of_short_appends();
+    propose(&mut node, 32);
+    for _ in 0..10 {
+        [2, 3].into_iter().for_each(|peer| node.hear(peer, heartbeat_answer(2, 1)));
+        node.wait(Span::from_millis(100));
+    }
+    node.sent();
+    node.hear(2, acknowledgement(2, 1, 6));
+    assert_eq!(sizes(&node.appends_to(2)), [1_024; 2], "and few at a time");
+}
