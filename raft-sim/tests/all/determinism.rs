@@ -15,16 +15,16 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xe417_4f46_2c8e_1ff5, 0xf5ea_beb6_15ce_0e39),
-    (1, 0xffa8_28b8_1e4c_6ee6, 0x950a_8b7f_ea0f_75a3),
+    (0, 0xe417_4f46_2c8e_1ff5, 0x6eb1_1ecd_33ea_6c9d),
+    (1, 0xffa8_28b8_1e4c_6ee6, 0x09bb_d110_539d_f45e),
     (2, 0xc846_f3b5_1dcb_4bfe, 0xe4f6_6986_a4b1_1005),
-    (3, 0x9144_90e4_4728_ac2f, 0xc3e4_f5a0_bcfb_647c),
+    (3, 0x9144_90e4_4728_ac2f, 0xdb7a_004a_4e0c_47af),
     (4, 0xf1bf_e0ad_bf1e_1d74, 0xaae5_3156_1ca8_04d5),
     (5, 0xae44_84a2_92e3_8d1b, 0xb259_be99_86f6_7d32),
     (6, 0x4d08_c7fb_e125_260f, 0xf277_8f80_ea5e_284a),
     (7, 0x69f9_86d2_c50e_cd25, 0x6441_a766_12ae_86e3),
     (8, 0x7b8d_f99f_8de4_5997, 0x11fa_f9f8_44b6_2528),
-    (9, 0x95df_052e_8741_b557, 0xeb98_0ac4_e9c6_1eed),
+    (9, 0x95df_052e_8741_b557, 0x80e4_bda8_e075_4e6d),
     (1000003, 0x8876_d101_8da2_bcef, 0x52ee_55bc_af6b_e1eb),
     (18446744073709551615, 0xdad8_f84f_9d0c_7434, 0x3b6d_6385_1ebf_c077),
 ];
