@@ -134,7 +134,7 @@ fn majority_value<T: Ord + Copy + Default>(half: &MemberSet, value: &mut impl Fn
         [a] => value(a),
         [a, b, c] => median(value(a), value(b), value(c)),
         [a, b, c, d, e] => {
-            let [a, b, c, d, e] = [a, b, c, d, e].map(value);
+            let [a, b, c, d, e] = [value(a), value(b), value(c), value(d), value(e)];
             // Neither the lowest nor the highest of four is the median of five.
             median(a.min(b).max(c.min(d)), a.max(b).min(c.max(d)), e)
         }

@@ -202,6 +202,7 @@ impl Raft {
             reported: RoleChange { role: RoleName::Follower, term: hard_state.term, leader: None },
             next_output: Output::Message,
             idle_until: Instant(0),
+            leads_idly: false,
             stopped: None,
         };
         node.check_log()?;
@@ -216,6 +217,9 @@ impl Raft {
     /// A [`Violation`] means that a peer broke a rule of Raft, or that the message is not for this node. The message is dropped.
     /// Report the violation and continue.
     pub fn handle_message(&mut self, now: Instant, envelope: Envelope) -> Result<(), Violation> {
+        if self.node.leads_idly && self.take_idle_answer(now, &envelope) {
+            return Ok(());
+        }
         let result = self.dispatch(now, &envelope);
         if let Err(Violation::CommittedConflict { ours, theirs }) = result
             && ours.index <= self.node.restored_commit
@@ -345,7 +349,7 @@ impl Raft {
         self.node.expire_proposals();
         self.expire_reads();
         self.tick_role();
-        self.node.idle_until = self.idle_until().unwrap_or_default();
+        self.note_idleness();
     }
 
     /// A write and all writes before it are synced. Calls are cumulative and idempotent.
@@ -402,6 +406,7 @@ impl Raft {
     }
 
     /// The host has applied the entries through this index, which makes room for more.
+    #[inline]
     pub fn handle_applied(&mut self, through: Index) {
         self.node.applying.confirm(through);
         self.node.evict();

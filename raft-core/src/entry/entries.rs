@@ -36,6 +36,16 @@ impl Entries {
         let start = self.start + from;
         Entries { block: self.block.clone().filter(|_| count > 0), start, end: start + count }
     }
+
+    /// A run of just this entry; in the same block, if that has one entry and no other owner.
+    #[inline]
+    pub(crate) fn replaced_by(mut self, entry: Entry) -> Entries {
+        if let Some([only]) = self.block.as_mut().and_then(Arc::get_mut) {
+            *only = entry;
+            return self;
+        }
+        Entries { block: Some(Arc::new([entry])), start: 0, end: 1 }
+    }
 }
 
 impl Deref for Entries {
@@ -133,6 +143,20 @@ mod tests {
     #[should_panic(expected = "a part lies within its run")]
     fn a_part_does_not_begin_before_its_run() {
         let _ = run(10).part(2, 3).part(usize::MAX, 2);
+    }
+
+    #[test]
+    fn a_block_is_used_again_only_if_nobody_else_can_see_it() {
+        let (first, next) = (run(1), run(2).part(1, 1));
+        let address = first.as_ptr();
+        assert_eq!(first.clone().replaced_by(next[0].clone()), next);
+        assert_eq!(first, run(1), "the other owner keeps its entry");
+        let again = first.replaced_by(next[0].clone());
+        assert_eq!((&again, again.as_ptr()), (&next, address));
+        let part = run(3).part(2, 1);
+        for other in [run(0), run(3), part] {
+            assert_eq!(other.replaced_by(next[0].clone()), next);
+        }
     }
 
     #[test]

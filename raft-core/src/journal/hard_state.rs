@@ -186,8 +186,11 @@ pub(super) fn read(files: &View<'_>, identity_digest: u64) -> Result<Both, Resto
     let mut lost = Vec::new(); // slots that are damaged in both
     for number in 0..SLOTS {
         let mut bad = 0;
-        for (copy, file) in copies.iter().enumerate() {
-            match slot(file, number) {
+        // The copies are nearly always the same, and a comparison costs less than a checksum.
+        let [a, b] = copies.map(|file| sector::sector(file, number as usize * SECTOR));
+        let first = slot(copies[0], number);
+        for (copy, found) in [(0, first), (1, if a == b { first } else { slot(copies[1], number) })] {
+            match found {
                 Slot::Zero => {}
                 Slot::Damaged => {
                     bad += 1;

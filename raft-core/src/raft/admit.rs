@@ -14,6 +14,7 @@ impl Raft {
     ///
     /// # Errors
     /// The message is for another cluster, epoch or member, or its sender, boot or term is impossible.
+    #[inline]
     pub fn admit(&mut self, envelope: &Envelope) -> Result<bool, Violation> {
         let Identity { cluster, epoch, member } = self.node.identity;
         if envelope.cluster != cluster || envelope.from == member {
@@ -36,11 +37,11 @@ impl Raft {
         // Candidates and leaders are never refused, since this node's configuration may be old. Neither are answers: this node asked.
         // A member that has started asks whoever it knows.
         let is_request = envelope.message.class() == MessageClass::Request;
-        let is_named = self.node.configuration().names(envelope.from);
-        if is_request && !is_named && self.node.configuration().member(envelope.from.id).is_some() {
+        let is_named = || self.node.configuration().names(envelope.from);
+        if is_request && !is_named() && self.node.configuration().member(envelope.from.id).is_some() {
             return Err(Violation::Stranger(envelope.from));
         }
-        if is_named && !self.node.has_heard_all(envelope) {
+        if !self.node.has_heard_all(envelope) && is_named() {
             self.note_boot(envelope)?;
             self.node.note_promise(envelope);
         }
@@ -87,7 +88,8 @@ impl Raft {
 
 impl Node {
     /// Whether a message can tell nothing new about its sender, like nearly all: its boot and its term are known, and it is no vote.
-    fn has_heard_all(&self, envelope: &Envelope) -> bool {
+    #[inline(always)]
+    pub(super) fn has_heard_all(&self, envelope: &Envelope) -> bool {
         let heard = self.heard.iter().find(|(of, _)| *of == envelope.from);
         heard.is_some_and(|(_, heard)| {
             heard.boot == envelope.from_boot && heard.term >= envelope.message.term()

@@ -117,6 +117,7 @@ impl Applying {
     }
 
     /// How many bytes of entries may be handed out now; none if there is no room.
+    #[inline]
     pub(super) fn room(&self, bytes_max: u64) -> Option<u64> {
         let Phase::Entries { unconfirmed, .. } = &self.phase else { return None };
         let queued: u64 = unconfirmed.iter().map(|batch| batch.bytes).sum();
@@ -130,6 +131,7 @@ impl Applying {
     }
 
     /// Notes entries that are handed out.
+    #[inline]
     fn note_batch(&mut self, last: Index, bytes: u64) {
         if let Phase::Entries { unconfirmed, .. } = &mut self.phase {
             unconfirmed.push_back(Batch { last, bytes });
@@ -139,6 +141,7 @@ impl Applying {
     }
 
     /// The host has applied or restored the state through this index.
+    #[inline]
     pub(super) fn confirm(&mut self, through: Index) {
         self.applied = self.applied.max(through.min(self.handed_out));
         match &mut self.phase {
@@ -257,7 +260,9 @@ impl Node {
     pub(super) fn evict_uncommitted(&mut self) {
         let Config { cache_bytes_max, apply_bytes_max, uncommitted_bytes_max, .. } = *self.config;
         let bytes_max = cache_bytes_max.saturating_add(apply_bytes_max).saturating_add(uncommitted_bytes_max);
-        self.log.evict(self.durability.log_durable(), bytes_max);
+        if self.log.bytes() > bytes_max {
+            self.log.evict(self.durability.log_durable(), bytes_max);
+        }
     }
 
     /// Whether the next committed entry can't be handed out from memory now.

@@ -54,6 +54,7 @@ impl Raft {
     }
 
     /// Recognises the sender as the leader of this term (Raft §5.2: there is only one).
+    #[inline(always)]
     pub(super) fn follow(&mut self, from: Sender) -> Result<(&mut Node, &mut Follower), Violation> {
         match self.leader() {
             Some(known) if known != from.member => {

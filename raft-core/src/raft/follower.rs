@@ -144,7 +144,7 @@ impl Follower {
             appended += 1;
         }
         if appended == entries.len() {
-            node.log.remember(entries);
+            node.log.remember(entries, node.applying.handed_out);
         }
         self.repeat_owed |= last.index <= self.confirmed;
         self.confirmed = self.confirmed.max(last.index);
@@ -201,7 +201,7 @@ impl Follower {
     }
 
     /// Whether this node may have another message than an [`Answer`].
-    #[inline]
+    #[inline(always)]
     pub(super) fn may_send_more(&self, node: &Node) -> bool {
         self.chunk_answer_owed.is_some()
             || node.reads.len() > 0

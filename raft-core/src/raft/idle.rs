@@ -1,14 +1,49 @@
-//! Makes idle nodes cheap, since a host may have thousands of them: they free their memory, and their ticks do nothing.
+//! Makes idle nodes cheap, since a host may have thousands of them: they free their memory, their ticks do nothing, and answers
+//! to their heartbeats do little.
 
 use super::leader::Leader;
 use super::role::Role;
-use super::{Node, Raft};
+use super::{Node, Raft, Sender};
+use crate::message::{Envelope, Message};
 use crate::types::Instant;
+use crate::write::Identity;
 
 impl Raft {
+    /// Right after a tick: notes which of the next events need no work.
+    pub(super) fn note_idleness(&mut self) {
+        let (until, node) = (self.idle_until(), &mut self.node);
+        node.idle_until = until.unwrap_or_default();
+        node.leads_idly = until.is_some()
+            && !node.is_quiet
+            && node.set_back.is_none()
+            && matches!(&self.role, Role::Leader(leader) if leader.has_no_step(node));
+    }
+
+    /// An idle leader takes a message, if it only says that a follower is still there. That causes no output, so nothing is polled for it.
+    /// Returns false for any other message, and changes nothing then.
+    #[inline(never)]
+    pub(super) fn take_idle_answer(&mut self, now: Instant, envelope: &Envelope) -> bool {
+        let (Role::Leader(leader), Message::HeartbeatAnswer(m)) = (&mut self.role, &envelope.message) else {
+            return false;
+        };
+        let (node, from) = (&mut self.node, Sender { member: envelope.from, boot: envelope.from_boot });
+        let to = Identity { cluster: envelope.cluster, epoch: envelope.epoch, member: envelope.to };
+        let is_expected = (to, envelope.to_boot, m.term) == (node.identity, node.boot, node.hard_state.term)
+            && node.stopped.is_none()
+            && node.time_at(now) < leader.heartbeat_due
+            && node.has_heard_all(envelope)
+            && leader.peer(from.member).is_some_and(|peer| peer.boot == from.boot);
+        if is_expected {
+            node.take_reading(now);
+            node.idle_until = Instant(0); // The next tick notes when a majority was heard.
+            leader.handle_heartbeat_answer(node, from, m);
+        }
+        is_expected
+    }
+
     /// Right after a tick: when the next one has an effect, if that is simple to say. It is if only the timers of the role run, and
     /// no output that is still to be polled can start another one.
-    pub(super) fn idle_until(&self) -> Option<Instant> {
+    fn idle_until(&self) -> Option<Instant> {
         let node = &self.node;
         let waits = node.proposals.len() > 0
             || node.reads.len() > 0
@@ -65,7 +100,6 @@ impl Node {
         self.loads.shrink_to_fit();
         self.configurations.shrink_to_fit();
         self.heard.shrink_to_fit();
-        self.heard_copy = None;
         self.applying.shrink_to_fit();
         self.notices.shrink_to_fit();
     }

@@ -116,6 +116,7 @@ impl Leader {
     }
 
     /// Appends an entry of this term.
+    #[inline(always)]
     pub(super) fn append(&mut self, node: &mut Node, payload: Payload) -> LogId {
         let entry = Entry { term: node.hard_state.term, index: node.log.last().index.next(), payload };
         let id = entry.id();
@@ -126,6 +127,7 @@ impl Leader {
     }
 
     /// Whether a proposal may enter the log now.
+    #[inline]
     pub(super) fn check_room(&self, node: &Node) -> Result<(), Refused> {
         if self.uncommitted_bytes >= node.config.uncommitted_bytes_max {
             return Err(Refused::Busy(Limit::UncommittedBytes));
@@ -154,6 +156,7 @@ impl Leader {
     }
 
     /// Notes a peer's answer of this term: the peer is alive and accepts this leader, but it may have restarted.
+    #[inline(always)]
     fn peer_answered(&mut self, node: &Node, from: Sender, round: Round) -> Option<&mut Progress> {
         let asked = self.round;
         if !self.requesters.is_empty() {
@@ -215,7 +218,7 @@ impl Leader {
         {
             peer.finish_snapshot();
         }
-        if is_news {
+        if is_news && node.commit < node.log.last().index {
             self.advance_commit(node);
         }
         self.confirm_reads(node);
@@ -268,7 +271,8 @@ impl Leader {
 
     /// Whether the leader must step down: no majority answered for an election timeout, its disk has stalled, or it gives up.
     pub(super) fn must_step_down(&self, node: &Node) -> bool {
-        let is_alone = node.now.since(self.quorum_heard(node)) >= node.config.election_timeout;
+        let is_old = |heard| node.now.since(heard) >= node.config.election_timeout;
+        let is_alone = is_old(self.quorum_heard) && is_old(self.quorum_heard(node));
         let due = [self.disk_stalls_at(node), self.leaves_at(node)];
         is_alone || due.into_iter().flatten().any(|due| due <= node.now)
     }
@@ -311,7 +315,7 @@ impl Leader {
 
     /// Whether there is certainly no step to take: nothing is under way, and this leader is a voter with a sound state and disk.
     #[inline(always)]
-    fn has_no_step(&self, node: &Node) -> bool {
+    pub(super) fn has_no_step(&self, node: &Node) -> bool {
         let configuration = node.configuration();
         self.handover.is_none()
             && self.change.is_none()

@@ -62,7 +62,7 @@ impl Log {
 
     /// Bytes of the entries in memory.
     pub(crate) fn bytes(&self) -> u64 {
-        self.sum_of(self.cache.len()) - self.sum_before
+        self.cache.back().map_or(0, |newest| newest.sum - self.sum_before)
     }
 
     /// How many terms the log has.
@@ -83,7 +83,7 @@ impl Log {
         if index < self.base.index || index > self.last.index {
             return None;
         }
-        if index == self.last.index {
+        if self.term_starts.last().is_some_and(|start| start.index <= index) {
             return Some(self.last.term);
         }
         let after = self.term_starts.partition_point(|start| start.index <= index);
@@ -172,15 +172,20 @@ impl Log {
         if let Some(run) = self.recent.find(from, count) {
             return (run, bytes);
         }
+        if start + 1 == all {
+            return (self.recent.copy_single(&self.cache[start].entry), bytes);
+        }
         let is_near = self.sum_of(all) - before <= ahead_bytes_max;
         let copied = self.cache.range(start..if is_near { all } else { end });
         let run: Entries = copied.map(|cached| cached.entry.clone()).collect();
         self.recent.remember(&run);
-        (run.part(0, count), bytes)
+        (if run.len() == count { run } else { run.part(0, count) }, bytes)
     }
 
-    /// Keeps a run in `recent` that was just appended to the log.
-    pub(crate) fn remember(&mut self, run: &Entries) {
+    /// Keeps a run in `recent` that a follower has just appended. It no longer needs those that its state machine has got.
+    #[inline(always)]
+    pub(crate) fn remember(&mut self, run: &Entries, handed_out: Index) {
+        self.recent.release_through(handed_out);
         self.recent.remember(run);
     }
 
@@ -215,6 +220,7 @@ impl Log {
     }
 
     /// Adds the next entry.
+    #[inline(always)]
     pub(crate) fn append(&mut self, entry: Entry) {
         assert!(entry.index == self.last.index.next(), "an append leaves no gap");
         assert!(entry.term >= self.last.term, "terms never fall along a log");

@@ -116,6 +116,9 @@ pub(super) struct Node {
     /// A tick before this time has no effect, unless another event comes first: see `idle.rs`.
     #[serde(skip)]
     pub(super) idle_until: Instant,
+    /// The last tick found a leader with nothing to do, and only answers to its heartbeats have come since: see `idle.rs`.
+    #[serde(skip)]
+    pub(super) leads_idly: bool,
     #[serde(skip)] // A node that has stopped has no image.
     pub(super) stopped: Option<StopCause>,
 }
@@ -145,7 +148,7 @@ impl Node {
 
     /// Any output may be ready now, and any timer may run.
     pub(super) fn expect_anything(&mut self) {
-        (self.next_output, self.idle_until) = (Output::Message, Instant(0));
+        (self.next_output, self.idle_until, self.leads_idly) = (Output::Message, Instant(0), false);
     }
 
     /// The node's time at a reading of the host's clock that is not below the last one.
@@ -231,7 +234,17 @@ impl Node {
     }
 
     /// Appends an entry. A configuration in it is in force from now on.
+    #[inline(always)]
     pub(super) fn append_entry(&mut self, entry: Entry) {
+        if entry.index == Index(1) || matches!(entry.payload, Payload::Configuration(_)) {
+            self.note_configuration(&entry);
+        }
+        self.log.append(entry);
+    }
+
+    /// The log gets its first entry, or one with a configuration.
+    #[cold]
+    fn note_configuration(&mut self, entry: &Entry) {
         if entry.index == Index(1) {
             // A damaged node may have started without this check: its log was lost, and could have begun later.
             let founding = self.configurations[0].1.clone();
@@ -241,7 +254,6 @@ impl Node {
             self.knows_level_of(configuration);
             self.configurations.push((entry.index, (**configuration).clone()));
         }
-        self.log.append(entry);
     }
 
     /// Removes an entry and all after it, configurations included.

@@ -190,6 +190,7 @@ impl Progress {
     }
 
     /// The entries to send now, if there are any. Their bytes are limited when they are sent.
+    #[inline(always)]
     pub(crate) fn wants(&self, config: &Config, log_end: Index) -> Option<Want> {
         let fresh = Want { first: self.next, through: log_end, is_repeat: false };
         match &self.mode {
@@ -369,6 +370,9 @@ impl Progress {
 
     /// When the oldest append under way must be sent again.
     pub(crate) fn retransmit_at(&self, config: &Config) -> Option<Instant> {
+        if self.is_at_rest() {
+            return None;
+        }
         let timeout = self.round_trip.timeout(config);
         match &self.mode {
             Mode::Probe { sent } => sent.as_ref().map(|sent| sent.at.plus(timeout)),
@@ -456,14 +460,14 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_window_frees_its_memory() {
+    fn an_idle_window_keeps_room_for_one_append() {
         let mut peer = Progress::new(Index(1), Instant(0));
         peer.acknowledge(Index(0), Instant(0));
         let want = peer.wants(&Config::default(), Index(1)).expect("there is room");
         peer.sent(want, Index(1), 100, Instant(1));
         peer.acknowledge(Index(1), Instant(2));
         peer.shrink_to_fit();
-        assert!(matches!(&peer.mode, Mode::Pipeline(window) if window.capacity() == 0));
+        assert!(matches!(&peer.mode, Mode::Pipeline(window) if window.capacity() == 1));
     }
 
     /// A link that drops everything, and a peer that names the gap again and again: fewer are under way each time, down to

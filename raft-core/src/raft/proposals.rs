@@ -22,9 +22,9 @@ impl Proposals {
         self.open.len()
     }
 
-    /// Frees spare capacity.
+    /// Frees spare capacity, but for one proposal.
     pub(crate) fn shrink_to_fit(&mut self) {
-        self.open.shrink_to_fit();
+        self.open.shrink_to(1);
     }
 
     pub(crate) fn add(&mut self, id: LogId, deadline: Instant) {

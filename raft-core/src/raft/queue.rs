@@ -49,10 +49,12 @@ impl<T> Queue<T> {
         self.0.as_ref()?.back()
     }
 
+    #[inline]
     pub(crate) fn push_back(&mut self, item: T) {
         self.0.get_or_insert_default().push_back(item);
     }
 
+    #[inline]
     pub(crate) fn pop_front(&mut self) -> Option<T> {
         self.0.as_mut()?.pop_front()
     }

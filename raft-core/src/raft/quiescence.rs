@@ -34,10 +34,13 @@ impl Raft {
 
     /// Wakes a quiet node, and with it its cluster: the host will want something of it soon. The methods that request something do so by
     /// themselves.
+    #[inline]
     pub fn wake(&mut self, now: Instant) {
         self.node.advance(now);
         self.node.is_wanted = self.node.config.quiescence;
-        self.rouse(false);
+        if self.node.is_quiet {
+            self.rouse(false);
+        }
     }
 
     /// Wakes a quiet node. A follower tells its leader, unless a present leader woke it.

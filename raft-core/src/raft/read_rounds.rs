@@ -50,10 +50,15 @@ impl Leader {
     }
 
     /// Answers the reads whose round a majority has answered.
+    #[inline]
     pub(super) fn confirm_reads(&mut self, node: &mut Node) {
-        if self.reads.len() == 0 {
-            return;
+        if self.reads.len() > 0 {
+            self.confirm_open_reads(node);
         }
+    }
+
+    #[inline(never)]
+    fn confirm_open_reads(&mut self, node: &mut Node) {
         let me = node.identity.member;
         let answered = |member: Member| {
             if member == me { self.round } else { self.peer(member).map_or(Round(0), |peer| peer.round) }

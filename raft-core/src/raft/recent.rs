@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::entry::Entries;
+use crate::entry::{Entries, Entry};
 use crate::raft::short_queue::ShortQueue;
 use crate::types::Index;
 
@@ -25,6 +25,7 @@ struct Run {
 
 impl Recent {
     /// Keeps a run, and discards the oldest run if there are too many.
+    #[inline(always)]
     pub(crate) fn remember(&mut self, entries: &Entries) {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
         if self.0.len() == RUNS_MAX {
@@ -33,11 +34,28 @@ impl Recent {
         self.0.push_back(Run { first: first.index, last: last.index, entries: entries.clone() });
     }
 
+    /// Copies one entry into a run, and keeps it. If the run that it displaces is a single entry without another owner, it takes that
+    /// memory. So one proposal at a time needs no allocation.
+    pub(crate) fn copy_single(&mut self, entry: &Entry) -> Entries {
+        let displaced = if self.0.len() == RUNS_MAX { self.0.pop_front() } else { None };
+        let entries = displaced.map(|run| run.entries).unwrap_or_default().replaced_by(entry.clone());
+        self.0.push_back(Run { first: entry.index, last: entry.index, entries: entries.clone() });
+        entries
+    }
+
+    /// Discards the oldest runs, as far as they end at an index or before it.
+    #[inline(always)]
+    pub(crate) fn release_through(&mut self, index: Index) {
+        while self.0.front().is_some_and(|run| run.last <= index) {
+            self.0.pop_front();
+        }
+    }
+
     /// One of the two newest runs, if it is just the entry at an index. The older one is applied while the newer one is written.
     #[inline(always)]
     pub(crate) fn single(&self, index: Index) -> Option<&Entries> {
         let is_it = |run: &&Run| run.first == index && run.last == index;
-        let run = self.0.back().filter(is_it).or_else(|| self.0.iter().nth_back(1).filter(is_it));
+        let run = self.0.back().filter(is_it).or_else(|| self.0.before_back().filter(is_it));
         run.map(|run| &run.entries)
     }
 

@@ -57,6 +57,7 @@ impl ReorderBuffer {
     }
 
     /// Takes a run that starts at or before the end of the log.
+    #[inline]
     pub(crate) fn take_through(&mut self, log_end: Index) -> Option<(LogId, Entries)> {
         let early = self.early.as_mut()?;
         let first = early.runs.first_entry().filter(|first| *first.key() <= log_end);

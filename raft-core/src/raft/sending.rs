@@ -46,9 +46,12 @@ impl Leader {
             };
             let keeps_up = matches!(peer.mode, Mode::Pipeline(_));
             let want = peer.wants(&node.config, node.log.last().index);
-            return want
-                .filter(|want| keeps_up && is_new(want))
-                .map_or(Due::Other, |want| Due::Append(at, want));
+            match want {
+                Some(want) if keeps_up && is_new(&want) => return Due::Append(at, want),
+                // Its probe is under way, or its window is full.
+                None if !matches!(peer.mode, Mode::Snapshot(_)) && !is_commit_owed(node, peer) => {}
+                Some(_) | None => return Due::Other,
+            }
         }
         if self.requesters.is_empty() && self.handover.is_none() { Due::Nothing } else { Due::Other }
     }

@@ -42,12 +42,18 @@ impl<T> ShortQueue<T> {
         self.newest.as_ref()
     }
 
+    pub(crate) fn before_back(&self) -> Option<&T> {
+        self.older.back()
+    }
+
+    #[inline(always)]
     pub(crate) fn push_back(&mut self, item: T) {
         if let Some(before) = self.newest.replace(item) {
             self.older.push_back(before);
         }
     }
 
+    #[inline(always)]
     pub(crate) fn pop_front(&mut self) -> Option<T> {
         self.older.pop_front().or_else(|| self.newest.take())
     }
@@ -114,6 +120,7 @@ mod tests {
                     }
                 }
                 prop_assert_eq!((ours.front(), ours.back(), ours.len()), (plain.front(), plain.back(), plain.len()));
+                prop_assert_eq!(ours.before_back(), plain.iter().nth_back(1));
                 let bytes = postcard::to_allocvec(&Some(&plain).filter(|plain| !plain.is_empty())).expect("it can be written");
                 prop_assert_eq!(&postcard::to_allocvec(&ours).expect("so can ours"), &bytes);
                 ours = postcard::from_bytes(&bytes).expect("it was written");

@@ -110,8 +110,9 @@ impl Window {
         self.appends.is_empty() && self.gap.is_none()
     }
 
+    /// Room for one append stays, so that a command now and then needs no allocation.
     pub(super) fn shrink_to_fit(&mut self) {
-        self.appends.shrink_to_fit();
+        self.appends.shrink_to(1);
     }
 
     #[cfg(test)]

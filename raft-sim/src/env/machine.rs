@@ -173,7 +173,11 @@ impl Clock {
     /// The first true time at which the reading is at least `shown`.
     pub(crate) fn when(self, shown: u64) -> u64 {
         let span = (i128::from(shown) - i128::from(self.offset)).max(0) as u128;
-        (span * 1_000_000).div_ceil(self.rate()).min(u128::from(u64::MAX)) as u64
+        let (scaled, rate) = (span * 1_000_000, self.rate());
+        match u64::try_from(scaled) {
+            Ok(scaled) => scaled.div_ceil(rate as u64),
+            Err(_) => scaled.div_ceil(rate).min(u128::from(u64::MAX)) as u64,
+        }
     }
 
     /// The length of a span of true time, measured by this clock.
@@ -216,7 +220,7 @@ mod tests {
         for ppm in [0, 100_000, -100_000, 37] {
             let mut clock = Clock::new(5_000, ppm);
             assert!(clock.set_back(0, 3_000) == 3_000 && clock.at(0) == 2_000);
-            for shown in [5_000, 5_001, 77_777, 1_000_000_007] {
+            for shown in [5_000, 5_001, 77_777, 1_000_000_007, 1 << 50] {
                 let when = clock.when(shown);
                 assert!(clock.at(when) >= shown);
                 assert!(when == 0 || clock.at(when - 1) < shown);

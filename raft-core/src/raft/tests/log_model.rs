@@ -138,7 +138,7 @@ proptest! {
                     let run: Vec<Entry> =
                         (next..next + b).map(|index| command(last.term.0.max(1) + a % 2, index)).collect();
                     run.iter().for_each(|entry| log.append(entry.clone()));
-                    log.remember(&run.clone().into());
+                    log.remember(&run.clone().into(), near);
                     model.entries.extend(run);
                 }
                 2 | 3 => {
