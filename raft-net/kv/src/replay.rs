@@ -50,7 +50,8 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<(), Fatal> {
 
 /// Shows a replay. One that failed is an error.
 fn judge(path: &Path, mut replay: Replay, before: Option<&Replay>) -> Result<Replay, Fatal> {
-    if let Some(before) = before {
+    // An image includes caches, which another build may fill in another way.
+    if let Some(before) = before.filter(|before| before.head.build == RecordConfig::build()) {
         replay.check_follows(before);
     }
     say(format!("{}{replay}\n", describe(path, &replay.head)));

@@ -5,7 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
+use raft_core::replica::recording::Head;
 use raft_net_support::form::short_or_full;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::support::cluster::{Cluster, eventually, run};
 
@@ -142,4 +144,33 @@ fn another_file_in_the_way_is_left_alone_and_the_node_runs_without_a_recording()
     assert_eq!(cluster.command(1, "SET a 1").status, 200);
     eventually("the log tells of it", || cluster.log(1).contains("is in the way").then_some(()));
     assert_eq!(fs::read_to_string(&file).unwrap(), "not a recording");
+}
+
+/// A recording with another head. The first frame follows 12 bytes: its length, its checksum, its kind and the head.
+fn with_head(file: &[u8], change: impl Fn(&mut Head)) -> Vec<u8> {
+    let (mut head, rest) = postcard::take_from_bytes(&file[25..]).unwrap();
+    change(&mut head);
+    let body = [vec![file[24]], postcard::to_allocvec(&head).unwrap()].concat();
+    [&file[..12], &(body.len() as u32).to_le_bytes(), &xxh3_64(&body).to_le_bytes(), &body, rest].concat()
+}
+
+#[test]
+fn only_the_build_that_recorded_must_reach_the_image_of_the_next_part() {
+    let mut cluster = recorded();
+    write(&cluster, NODES, 0);
+    cluster.terminate(1);
+    assert_eq!(cluster.wait_end(1), Some(0), "{}", cluster.log(1));
+    let (bytes, file) = (fs::read(recording(&cluster, 1)).unwrap(), cluster.directory.path().join("twice"));
+    for is_own in [true, false] {
+        // The second part begins where the first one began, and not where it ended.
+        let first = with_head(&bytes, |head| head.build ^= u64::from(!is_own));
+        fs::write(&file, with_head(&first, |head| head.number += 1)).unwrap();
+        fs::write(file.with_extension("1"), first).unwrap();
+        let (output, text) = replay(&file);
+        assert_eq!(
+            (text.contains("leads to another state"), output.status.success()),
+            (is_own, !is_own),
+            "{text}"
+        );
+    }
 }
