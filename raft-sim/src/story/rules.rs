@@ -41,7 +41,7 @@ pub const RULES: &[Rule] = &[
         "At most one leader is elected in a term, by a majority of votes.",
         "Raft figure 3, §5.2", "oracle/election_safety.rs"),
     rule("outcome", "An answer that is not true",
-        "A command that is done was applied, one that is refused or lost never is, and no two clients get one session.",
+        "A command that is done was applied, one that is refused or lost never is, and a session belongs to one client and one epoch.",
         OWN, "rules/replica/outcomes.rs"),
     rule("session-table", "A session expired or repeated against the log",
         "A command of a session is applied, repeated or expired as a model of the session table says.",

@@ -1,8 +1,9 @@
 //! An answer says what happened: a command that is done was applied, and one that is refused or lost never is. A session is opened for
-//! one client. And a session expires only when the model of the session table says so (`oracle/sessions.rs`).
+//! one client, in one epoch. And a session expires only when the model of the session table says so (`oracle/sessions.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raft_core::Epoch;
 use raft_core::replica::{Outcome, SessionId, SessionRequest};
 
 use crate::cluster::Scene;
@@ -31,7 +32,8 @@ pub(crate) struct Outcomes {
     /// By client and token.
     open: BTreeMap<(u32, u32), u64>,
     applied: BTreeSet<OperationHandle>,
-    sessions: BTreeSet<SessionId>,
+    /// Each session, with the epoch of the node that opened it.
+    sessions: BTreeMap<SessionId, Option<Epoch>>,
 }
 
 impl Outcomes {
@@ -64,12 +66,12 @@ impl Outcomes {
     pub(in crate::rules) fn see(
         &mut self,
         fact: Fact<'_>,
-        _: Scene<'_>,
+        scene: Scene<'_>,
         notes: &mut Notes<'_>,
     ) -> Result<(), Breach> {
         match fact {
             Fact::Applied { node, applied } => self.note_applied(notes, node, applied)?,
-            Fact::Answers { node, asker, outcome } => self.check_outcome(node, asker, outcome)?,
+            Fact::Answers { node, asker, outcome } => self.check_outcome(scene, node, asker, outcome)?,
             Fact::Founded => self.begin_epoch(),
             _ => {}
         }
@@ -97,12 +99,15 @@ impl Outcomes {
     /// A node answers a request.
     fn check_outcome<R, A>(
         &mut self,
+        scene: Scene<'_>,
         node: usize,
         asker: (u32, u32),
         outcome: &Outcome<R, A>,
     ) -> Result<(), Breach> {
+        let epoch =
+            scene.cluster.nodes[node].running().map(|running| running.replica.raft().identity().epoch);
         if let Outcome::Opened(session) = outcome
-            && !self.sessions.insert(*session)
+            && self.sessions.insert(*session, epoch).is_some()
         {
             return Err(untrue(format!(
                 "n{} opens session {}, which another client has",
@@ -113,7 +118,7 @@ impl Outcomes {
         let Some(attempt) = self.open.remove(&asker).and_then(|number| self.get_mut(number)) else {
             return Ok(());
         };
-        let Attempt { operation, is_applied, .. } = *attempt;
+        let Attempt { operation, request, is_applied, .. } = *attempt;
         attempt.denial = match outcome {
             Outcome::Refused(_) => Some("refused"),
             Outcome::Lost => Some("lost"),
@@ -134,6 +139,16 @@ impl Outcomes {
             return Err(untrue(format!(
                 "n{} says that operation {operation} is done, and nobody applied it",
                 node + 1
+            )));
+        }
+        // The new epoch may have lost what the session did, and may give its id to another client.
+        if let (Outcome::Done(_), Some(SessionRequest { session, .. })) = (outcome, request)
+            && self.sessions.get(&session).is_some_and(|opened_in| *opened_in != epoch)
+        {
+            return Err(untrue(format!(
+                "n{} serves session {}, which is of another epoch",
+                node + 1,
+                session.0
             )));
         }
         Ok(())
