@@ -26,6 +26,8 @@ impl Matters {
         match (of, field) {
             // The same for all states of a server.
             ("Node", "config")
+            // Copies of entries that the log has too.
+            | ("Log", "recent")
             // The random part of timeouts: the search lets every timer end at any moment.
             | ("Node", "jitter")
             | ("Follower", "election_deadline")
