@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds the fastest simulator, target/pgo/raft-sim, with profile-guided optimisation. A seed means the same run as in any other build.
+# Builds the simulator, target/pgo/raft-sim, with profile-guided optimisation. A seed means the same run as in any other build.
 #
 #     rustup component add llvm-tools
 #     raft-sim/fleet/pgo.sh
