@@ -31,7 +31,7 @@ use std::time::Duration;
 use raft_net_support::form::{is_full, short_or_full};
 use raft_sim::check::{self, Budget, kv::KvModel};
 
-use crate::support::cluster::{eventually, http};
+use crate::support::cluster::{eventually, http, version_of};
 use crate::support::gate;
 use crate::support::relay::Weather;
 use clients::{Clients, Reads};
@@ -75,7 +75,9 @@ fn long_nothing_acknowledged_is_lost_and_the_history_is_linearizable() {
     fill_logs(&nodes);
     let clients = Clients::start(&nodes, CLIENTS, seed, Reads::Linearizable);
     // Release 0.1.0 loses changes of a watch that is cut.
-    let watchers = std::env::var_os("RAFT_KV_TORTURE_OTHER").is_none().then(|| Watchers::start(&nodes, seed));
+    let loses_changes =
+        std::env::var("RAFT_KV_TORTURE_OTHER").is_ok_and(|other| version_of(&other) == "0.1.0");
+    let watchers = (!loses_changes).then(|| Watchers::start(&nodes, seed));
     let is_enough =
         |faults: &FaultCounts, fates: &Fates| missing(seconds, clients.told(), faults, fates).is_none();
     let (mut faults, mut recoveries) =

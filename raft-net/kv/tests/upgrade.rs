@@ -1,10 +1,12 @@
-//! A cluster of release 0.1.0 is upgraded to this version, node by node, while clients write; and a node goes
+//! A cluster of a release is upgraded to this version, node by node, while clients write; and a node goes
 //! back for a while.
 //!
-//! `RAFT_KV_RELEASE` is the path of the release's `raft-kv`. `.ci/release` builds it and prints the path:
+//! `RAFT_KV_RELEASE` is the path of the release's `raft-kv`. `.ci/release` builds that of the newest release, or
+//! of the one whose commit it is given, and prints the path:
 //!
 //! ```sh
 //! RAFT_TESTS=full RAFT_KV_RELEASE=$(.ci/release) cargo test -p raft-net --test kv upgrade -- --nocapture
+//! RAFT_TESTS=full RAFT_KV_RELEASE=$(.ci/release b0c71e6) cargo test -p raft-net --test kv upgrade -- --nocapture
 //! ```
 //!
 //! Without the variable, the short form does the same rolling restart with this build on both sides.
@@ -15,25 +17,36 @@ use raft_core::FeatureLevel;
 use raft_net_support::form::{is_full, short_or_full};
 use serde_json::Value;
 
-use crate::support::cluster::{Cluster, PROGRAM, eventually, run};
+use crate::support::cluster::{Cluster, PROGRAM, eventually, run, version_of};
 use crate::support::writers::Writers;
 
 const NODES: usize = 3;
-/// The feature level of a cluster that the release founds.
-const RELEASE_LEVEL: u32 = 1;
 /// Writes while a node is away, in the full form. Nodes keep fewer entries behind a snapshot, so it gets the
 /// snapshot of another version.
 const WRITES_MISSED: u64 = 1_500;
 
 /// The program that the cluster starts with.
 fn release() -> String {
-    const CURE: &str = "set it to the path that .ci/release prints, which builds raft-kv 0.1.0 from git";
+    const CURE: &str =
+        "set it to the path that .ci/release prints, which builds raft-kv of a release from git";
     let Some(path) = std::env::var_os("RAFT_KV_RELEASE") else {
         assert!(!is_full(), "RAFT_TESTS=full needs RAFT_KV_RELEASE: {CURE}");
         return String::from(PROGRAM);
     };
     assert!(Path::new(&path).is_file(), "RAFT_KV_RELEASE is {path:?}, which is no file: {CURE}");
     path.display().to_string()
+}
+
+/// The feature level of a cluster that a program founds.
+fn founding_level(program: &str) -> u32 {
+    if program == PROGRAM {
+        return FeatureLevel::LATEST.0;
+    }
+    match version_of(program).as_str() {
+        "0.1.0" => 1,
+        "0.1.1" => 2,
+        other => panic!("{program} has version {other}, which is no release that this test knows"),
+    }
 }
 
 /// What `raft-kv feature-level` answers.
@@ -45,10 +58,10 @@ fn feature_level(cluster: &Cluster, id: usize, arguments: &[&str]) -> Value {
 }
 
 #[test]
-fn long_a_cluster_of_the_last_release_is_upgraded_node_by_node_under_load() {
+fn long_a_cluster_of_a_release_is_upgraded_node_by_node_under_load() {
     let release = release();
     let mut cluster = Cluster::init_by(&release, NODES).for_long_test();
-    let founded_at = if release == PROGRAM { FeatureLevel::LATEST.0 } else { RELEASE_LEVEL };
+    let founded_at = founding_level(&release);
     for id in 1..=NODES {
         let text = std::fs::read_to_string(cluster.config(id)).unwrap();
         std::fs::write(cluster.config(id), format!("snapshot_after_kib = 16\n{text}")).unwrap();
