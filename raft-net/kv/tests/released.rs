@@ -7,7 +7,7 @@ use raft_net_support::archives::{expected, unpack};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::support::cluster::{Cluster, eventually, refused, run};
+use crate::support::cluster::{Cluster, eventually, refused, run, said};
 
 /// A file that only raft-kv reads.
 fn path(name: &str) -> PathBuf {
@@ -138,18 +138,21 @@ fn the_last_node_of_a_cluster_of_b2acc02_is_recovered() {
     }
 }
 
-#[test]
-fn a_cluster_of_b0c71e6_is_served_with_all_keys_members_and_sessions() {
+/// Serves the three directories of a release, which have this feature level.
+fn check_cluster_of(release: &str, level: u32) {
     let mut cluster = Cluster::unfounded(3);
-    (1..=3).for_each(|id| unpack(&format!("b0c71e6/node-{id}.tar.gz"), cluster.directory.path()));
+    (1..=3).for_each(|id| unpack(&format!("{release}/node-{id}.tar.gz"), cluster.directory.path()));
     serve(&mut cluster);
-    let expected = expected("b0c71e6/expected.json");
+    let expected = expected(&format!("{release}/expected.json"));
     for id in 1..=3 {
         for retry in expected["retries"].as_array().unwrap() {
             let answer = cluster.command(id, retry["command"].as_str().unwrap());
             assert_eq!(json!(answer.status), retry["status"], "{retry}");
-            // The words of a refusal are for people.
+            // The words of a refusal are for people. That of a `CAS` also has what the key held.
             assert!(answer.status != 200 || answer.json() == retry["answer"], "{retry}: {}", answer.body);
+            for field in ["value", "version"] {
+                assert_eq!(answer.json()[field], retry["answer"][field], "{retry}: {}", answer.body);
+            }
         }
         assert_eq!(listed(&cluster, id), expected["keys"]);
         assert_eq!(cluster.ask(id, "GET", "/state", "").json()["digest"], expected["digest"]);
@@ -157,7 +160,7 @@ fn a_cluster_of_b0c71e6_is_served_with_all_keys_members_and_sessions() {
         let ids: Vec<&Value> = members.as_array().unwrap().iter().map(|member| &member["id"]).collect();
         assert_eq!(json!(ids), expected["members"]);
     }
-    assert_eq!(cluster.ask(1, "GET", "/feature-level", "").json()["level"], 1);
+    assert_eq!(cluster.ask(1, "GET", "/feature-level", "").json()["level"], level);
     // A follower would name the leader by the address that it had when the directories were made.
     let raised = cluster.ask(cluster.settled(), "PUT", "/feature-level", r#"{"level":"latest"}"#);
     assert_eq!(raised.json()["level"], 2, "{raised:?}");
@@ -165,15 +168,51 @@ fn a_cluster_of_b0c71e6_is_served_with_all_keys_members_and_sessions() {
 }
 
 #[test]
-fn a_backup_of_b0c71e6_is_restored_with_all_keys_and_versions() {
+fn a_cluster_of_b0c71e6_is_served_with_all_keys_members_and_sessions() {
+    check_cluster_of("b0c71e6", 1);
+}
+
+#[test]
+fn a_cluster_of_d62c3969_is_served_with_all_keys_members_and_sessions() {
+    check_cluster_of("d62c3969", 2);
+}
+
+fn check_backup_of(release: &str) {
     let mut cluster = Cluster::unfounded(1);
-    let (backup, data) = (path("b0c71e6/backup.jsonl"), cluster.data(1));
+    let (backup, data) = (path(&format!("{release}/backup.jsonl")), cluster.data(1));
     let raft = format!("127.0.0.1:{}", cluster.raft[0]);
     let restored =
         run(&["restore", backup.to_str().unwrap(), "--data", data.to_str().unwrap(), "--raft", &raft]);
     assert!(restored.status.success(), "{restored:?}");
+    let keys = expected(&format!("{release}/expected.json"))["keys"].take();
+    let count = format!("{} keys", keys.as_array().unwrap().len());
+    assert!(String::from_utf8_lossy(&restored.stdout).contains(&count), "{restored:?}");
     serve(&mut cluster);
-    assert_eq!(listed(&cluster, 1), expected("b0c71e6/expected.json")["keys"]);
+    assert_eq!(listed(&cluster, 1), keys);
+}
+
+#[test]
+fn a_backup_of_b0c71e6_is_restored_with_all_keys_and_versions() {
+    check_backup_of("b0c71e6");
+}
+
+#[test]
+fn a_backup_of_d62c3969_is_restored_with_all_keys_and_versions() {
+    check_backup_of("d62c3969");
+}
+
+/// A build whose core has a state of another form need only name the one that recorded, as for b0c71e6.
+#[test]
+fn a_recording_of_d62c3969_is_replayed_whole() {
+    let shown = said(&["replay", path("d62c3969/node-1.recording").to_str().unwrap()]);
+    for words in [
+        "by raft-kv 0.1.1 (another build)",
+        "3543 events, 1521 rounds of actions",
+        "5 checkpoints equal",
+        "ok: the same actions, and the oracles are silent",
+    ] {
+        assert!(shown.contains(words), "no `{words}` in: {shown}");
+    }
 }
 
 #[test]

@@ -97,19 +97,28 @@ async fn a_node_of_b2acc02_without_a_snapshot_starts() {
     assert_eq!(keys[0].keys().collect::<Vec<_>>(), ["colour"]);
 }
 
-#[tokio::test]
-async fn nodes_of_b0c71e6_start_with_all_keys_and_versions() {
+async fn check_nodes_of(release: &str) {
     let root = TempDir::new().unwrap();
     let directories = [1, 2, 3].map(|id| {
-        unpack(&format!("b0c71e6/node-{id}.tar.gz"), root.path());
+        unpack(&format!("{release}/node-{id}.tar.gz"), root.path());
         root.path().join(format!("node-{id}"))
     });
-    let listed = expected("b0c71e6/expected.json")["keys"].take();
+    let listed = expected(&format!("{release}/expected.json"))["keys"].take();
     let pair = |key: &serde_json::Value| {
         (key["key"].as_str().unwrap().to_owned(), serde_json::from_value(key.clone()).unwrap())
     };
     let wanted: store::Keys = listed.as_array().unwrap().iter().map(pair).collect();
     assert_eq!(keys_of(&directories).await, [wanted.clone(), wanted.clone(), wanted]);
+}
+
+#[tokio::test]
+async fn nodes_of_b0c71e6_start_with_all_keys_and_versions() {
+    check_nodes_of("b0c71e6").await;
+}
+
+#[tokio::test]
+async fn nodes_of_d62c3969_start_with_all_keys_and_versions() {
+    check_nodes_of("d62c3969").await;
 }
 
 /// On real files. `crashes` has the losses of power.
