@@ -101,11 +101,20 @@ impl Drop for Folder {
 
 /// The path of a file that release 0.1.0 wrote, from the folder of the package.
 pub(crate) fn released(file: &str) -> String {
-    format!("tests/released/b0c71e6/{file}")
+    released_by("b0c71e6", file)
 }
 
 pub(crate) fn released_text(file: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(released(file));
+    text_released_by("b0c71e6", file)
+}
+
+/// The same, for the release of any commit.
+pub(crate) fn released_by(commit: &str, file: &str) -> String {
+    format!("tests/released/{commit}/{file}")
+}
+
+pub(crate) fn text_released_by(commit: &str, file: &str) -> String {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(released_by(commit, file));
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{file}: {error}"))
 }
 

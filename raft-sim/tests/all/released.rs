@@ -1,11 +1,11 @@
-//! The files that release 0.1.0 wrote still open, whole. A seed may mean another run in a later release, so
+//! The files that earlier releases wrote still open, whole. A seed may mean another run in a later release, so
 //! nothing here depends on how a run goes.
 
-use raft_sim::explore;
 use raft_sim::swarm::Setup;
+use raft_sim::{Plan, explore};
 use serde_json::json;
 
-use crate::program::{Folder, json, raft_sim, released, released_text};
+use crate::program::{Ended, Folder, json, raft_sim, released, released_by, released_text, text_released_by};
 
 #[test]
 fn a_setup_is_read_whole_and_runs() {
@@ -30,20 +30,58 @@ fn shrunk_runs_are_read_whole_and_run() {
 }
 
 #[test]
+fn a_plan_is_read_whole_and_runs() {
+    let text = text_released_by("d62c3969", "plan.json");
+    let plan: Plan = serde_json::from_str(&text).expect("it is a plan");
+    assert_eq!(json!(plan), json(&text));
+    let ended = raft_sim(&["replay", &released_by("d62c3969", "plan.json")]).exits(0);
+    ended.assert_says(&["seed 32: 2 voters, Swarm, 623 faults planned", &plan.additions().join(", ")]);
+}
+
+#[test]
+fn a_shrunk_plan_is_read_whole_and_runs() {
+    let text = text_released_by("d62c3969", "shrunk-far.json");
+    let plan: Plan = serde_json::from_str(&text).expect("it is a plan");
+    assert_eq!(json(&plan.to_text()), json(&text));
+    let ended = raft_sim(&["replay", &released_by("d62c3969", "shrunk-far.json")]);
+    ended.assert_says(&["seed 17: 3 voters, Swarm, 1 fault planned", "far nodes", "\nfingerprint "]);
+}
+
+/// Merges the two shards of a release, which must name its build.
+fn merge_shards_of(commit: &str, flags: &[&str]) -> Ended {
+    let [first, second] = ["shard-0.jsonl", "shard-1.jsonl"].map(|file| released_by(commit, file));
+    let merged = raft_sim(&[&["merge", &first, &second], flags].concat()).exits(0);
+    let header = json(text_released_by(commit, "shard-0.jsonl").lines().next().expect("a header"));
+    merged.assert_says(&[header["build"].as_str().expect("a hash is text")]);
+    merged
+}
+
+#[test]
 fn shards_are_merged_with_their_figures_and_name_their_build() {
-    let (first, second) = (released("shard-0.jsonl"), released("shard-1.jsonl"));
-    let merged = raft_sim(&["merge", &first, &second]).exits(0);
-    let header = json(released_text("shard-0.jsonl").lines().next().expect("a header"));
-    merged.assert_says(&[
+    merge_shards_of("b0c71e6", &[]).assert_says(&[
         "4 seeds in 8.7 s, added up over 2 of 2 shards",
         "110,291 events, 65 elections, 1,145 client operations",
         "851 processes killed, 114 power losses",
-        header["build"].as_str().expect("a hash is text"),
     ]);
     let failed = raft_sim(&["merge", &released("shard-failed.jsonl")]).exits(3);
     failed.assert_says(&["FAILED [invariant] paper-log: the log of n2 ended at entry 7"]);
     // Each build may give a seed another meaning.
-    raft_sim(&["merge", &first, &released("shard-failed.jsonl")]).assert_refused(&["run by build"]);
+    for other in [released("shard-failed.jsonl"), released_by("d62c3969", "shard-1.jsonl")] {
+        raft_sim(&["merge", &released("shard-0.jsonl"), &other]).assert_refused(&["run by build"]);
+    }
+}
+
+#[test]
+fn shards_with_tallies_and_exemptions_are_merged_with_them() {
+    let merged = merge_shards_of("d62c3969", &["--details"]);
+    merged.assert_says(&[
+        "4 seeds in 1.3 s, added up over 2 of 2 shards",
+        "127,302 events, 73 elections, 1,249 client operations",
+        "427 processes killed, 118 power losses",
+    ]);
+    let exemption = merged.out.lines().find(|line| line.ends_with("clocks-beyond-bound"));
+    assert!(exemption.is_some_and(|line| line.contains(" 0 / 4 ")), "{}", merged.out);
+    assert!(merged.line("2,138 ").ends_with("commands of clients that do not wait"), "{}", merged.out);
 }
 
 #[test]
