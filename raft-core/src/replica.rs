@@ -9,6 +9,8 @@ pub mod command;
 mod config;
 mod detached;
 mod digests;
+#[doc(hidden)]
+pub mod erased;
 mod format;
 mod forward;
 mod found_ahead;
@@ -51,12 +53,13 @@ pub use self::time::{Now, Time};
 pub use self::work::{Work, Worked};
 
 use self::applier::Glance;
+use self::clients::CommandChecks;
 use self::detached::Backlog;
 use self::digests::Digests;
 use self::forward::dedup::ForwardDedup;
 use self::sessions::Sessions;
 use self::snapshots::Form;
-use self::store::{Misfit, Owner};
+use self::store::Misfit;
 use self::tickets::Tickets;
 use self::time::Stamps;
 use crate::action::{Action, Status};
@@ -89,6 +92,7 @@ pub struct Replica<S: StateMachine> {
     applier: Option<Applier<S>>,
     /// None unless the replica is detached.
     backlog: Option<Backlog>,
+    checks: CommandChecks,
     glance: Glance,
     stamps: Stamps,
     raft: Raft,
@@ -161,15 +165,29 @@ impl<S: StateMachine> Replica<S> {
         now: Instant,
         seed: u64,
     ) -> Result<(Replica<S>, Applier<S>), RestoreError> {
+        let (replica, sessions) =
+            Replica::without_applier(config, journal, disk, CommandChecks::of::<S>(), now, seed)?;
+        let applier = Applier::new(RestoredState { state, sessions }, LogId::default(), replica.owner());
+        Ok((replica, applier))
+    }
+
+    /// Returns the empty session table too, with which an applier begins.
+    fn without_applier(
+        config: ReplicaConfig,
+        journal: Journal,
+        disk: Restored,
+        checks: CommandChecks,
+        now: Instant,
+        seed: u64,
+    ) -> Result<(Replica<S>, Sessions), RestoreError> {
         config.validate().map_err(RestoreError::Config)?;
         let raft = Raft::new(config.raft.clone(), disk, now, seed)?;
         let (term, sessions) = (raft.term(), Sessions::new(config.sessions_max, config.session_bytes_max));
         let digests = Digests::new(raft.snapshot_last().index);
-        let owner = Owner { cluster: raft.identity().cluster, member: raft.identity().member };
-        let applier = Applier::new(RestoredState { state, sessions }, LogId::default(), owner);
         let replica = Replica {
             applier: None,
             backlog: None,
+            checks,
             glance: Glance::default(),
             stamps: Stamps::new(now),
             raft,
@@ -194,7 +212,7 @@ impl<S: StateMachine> Replica<S> {
             stopped: None,
             config,
         };
-        Ok((replica, applier))
+        Ok((replica, sessions))
     }
 
     /// Takes a message from the network.

@@ -1,5 +1,7 @@
 //! How a replica takes the requests of clients: each gets a ticket, and is started or refused.
 
+use core::fmt;
+
 use bytes::Bytes;
 
 use super::command::ReplicaCommand;
@@ -127,4 +129,29 @@ pub(super) fn encode_command<S: StateMachine>(command: &S::Command) -> Result<By
     let bytes = S::COMMANDS.encode(command).map_err(|_| Refused::Unencodable)?;
     S::COMMANDS.decode(&bytes).map_err(|_| Refused::Unencodable)?;
     Ok(Bytes::from(bytes))
+}
+
+/// What a replica asks about an encoded command. These are values, since the type of an [erased](super::erased) replica does not
+/// tell its commands.
+#[derive(Clone, Copy)]
+pub(super) struct CommandChecks {
+    pub(super) is_readable: fn(&[u8]) -> bool,
+    /// See [`StateMachine::frees_room`].
+    pub(super) frees_room: fn(&[u8]) -> bool,
+}
+
+impl CommandChecks {
+    pub(super) fn of<S: StateMachine>() -> CommandChecks {
+        CommandChecks {
+            is_readable: |body| S::COMMANDS.decode(body).is_ok(),
+            frees_room: |body| S::COMMANDS.decode(body).is_ok_and(|command| S::frees_room(&command)),
+        }
+    }
+}
+
+/// Without the addresses of the functions, which differ from run to run.
+impl fmt::Debug for CommandChecks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("CommandChecks")
+    }
 }

@@ -11,14 +11,15 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::applier::{Applied, Applier, Rules};
-use super::store::{Misfit, StoreError};
+use super::applier::{Applied, Applier, Glance, Rules};
+use super::sessions::Sessions;
+use super::store::{Misfit, StoreError, Stored};
 use super::work::{Done, Task, Work, Worked};
 use super::{Outcome, Replica, ReplicaConfig, RestoreJob, StateMachine, StopReason, Ticket};
 use crate::entry::Entry;
 use crate::error::{Limit, Refused, RestoreError};
 use crate::journal::Journal;
-use crate::types::{Instant, Span};
+use crate::types::{Instant, LogId, Span};
 use crate::write::Restored;
 
 /// The most entries in one work, and the most queries.
@@ -89,6 +90,19 @@ impl Backlog {
     }
 }
 
+/// Compares a store with the log. Returns the last entry of its state, and its sessions.
+pub(super) type TakeStore<'a> = dyn FnMut(&Stored) -> Result<(LogId, Sessions), Misfit> + 'a;
+
+impl<S: StateMachine> Applier<S> {
+    /// Opens the store, if the state has one.
+    pub(super) fn open(&mut self, take: &mut TakeStore<'_>) -> Result<Glance, Misfit> {
+        if let Some(store) = self.state.store() {
+            (self.last, self.sessions) = take(&store.open().map_err(Misfit::Failed)?)?;
+        }
+        Ok(self.whole_glance())
+    }
+}
+
 impl<S: StateMachine> Replica<S> {
     /// As [`new`](Replica::new), but the replica never calls the state machine. So heartbeats, votes and appends do not wait for it.
     /// A state [on disk](super::store) needs such a replica, which opens its store here.
@@ -142,13 +156,19 @@ impl<S: StateMachine> Replica<S> {
     ) -> Result<(Replica<S>, Applier<S>), DetachError> {
         let (mut replica, mut applier) =
             Replica::with_applier(config, journal, disk, state, now, seed).map_err(DetachError::Restore)?;
-        replica.backlog = Some(Backlog::default());
-        if let Some(store) = applier.state.store() {
-            let opened = store.open().map_err(Misfit::Failed).and_then(|stored| replica.take_store(&stored));
-            (applier.last, applier.sessions) = opened.map_err(DetachError::Misfit)?;
-        }
-        replica.glance = applier.whole_glance();
+        replica.detach(|take| applier.open(take))?;
         Ok((replica, applier))
+    }
+
+    /// Leaves the applier to the host. `open` calls [`Applier::open`].
+    pub(super) fn detach(
+        &mut self,
+        open: impl FnOnce(&mut TakeStore<'_>) -> Result<Glance, Misfit>,
+    ) -> Result<(), DetachError> {
+        self.backlog = Some(Backlog::default());
+        let glance = open(&mut |stored| self.take_store(stored));
+        self.glance = glance.map_err(DetachError::Misfit)?;
+        Ok(())
     }
 
     /// The next work for the applier, unless it has one. Call it whenever all actions are polled. It causes no action.

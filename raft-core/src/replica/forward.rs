@@ -216,7 +216,7 @@ impl<S: StateMachine> Replica<S> {
         let origin = Origin { member: request.from, boot: request.boot, request: request.number };
         let is_readable = match command {
             ReplicaCommand::Open { .. } | ReplicaCommand::Close { .. } => true,
-            ReplicaCommand::Command { body, .. } => S::COMMANDS.decode(body).is_ok(),
+            ReplicaCommand::Command { body, .. } => (self.checks.is_readable)(body),
         };
         if command.origin() != Some(origin) || !is_readable {
             return Err(ForwardRefusal::Malformed);

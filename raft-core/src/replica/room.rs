@@ -47,7 +47,7 @@ impl<S: StateMachine> Replica<S> {
     /// Proposes an encoded [`ReplicaCommand`] to the core; or no bytes, for a wake-up.
     pub(super) fn propose_to_core(&mut self, now: Instant, command: Bytes) -> Result<LogId, Refused> {
         let is_low = self.raft.check_disk_reserve().is_err();
-        let frees_room = || ReplicaCommand::decode(&command).is_ok_and(|command| frees_room::<S>(&command));
+        let frees_room = || ReplicaCommand::decode(&command).is_ok_and(|command| self.frees_room(&command));
         let passes = is_low && (command.is_empty() || frees_room());
         self.raft.handle_disk_low(is_low && !passes);
         let proposed = self.propose_stamped(now, command);
@@ -59,17 +59,15 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn check_disk_for(&self, command: &ReplicaCommand<'_>) -> Result<(), Refused> {
         self.raft
             .check_disk_reserve()
-            .or_else(|refused| if frees_room::<S>(command) { Ok(()) } else { Err(refused) })
+            .or_else(|refused| if self.frees_room(command) { Ok(()) } else { Err(refused) })
     }
-}
 
-fn frees_room<S: StateMachine>(command: &ReplicaCommand<'_>) -> bool {
-    match command {
-        ReplicaCommand::Open { .. } => false,
-        // A session keeps its last response.
-        ReplicaCommand::Close { .. } => true,
-        ReplicaCommand::Command { body, .. } => {
-            S::COMMANDS.decode(body).is_ok_and(|command| S::frees_room(&command))
+    fn frees_room(&self, command: &ReplicaCommand<'_>) -> bool {
+        match command {
+            ReplicaCommand::Open { .. } => false,
+            // A session keeps its last response.
+            ReplicaCommand::Close { .. } => true,
+            ReplicaCommand::Command { body, .. } => (self.checks.frees_room)(body),
         }
     }
 }

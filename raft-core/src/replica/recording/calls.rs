@@ -2,6 +2,8 @@
 
 use alloc::borrow::Cow;
 
+use bytes::Bytes;
+
 use super::event::Event;
 use super::part::Content;
 use super::recorder::{Recorder, freeze};
@@ -83,7 +85,15 @@ impl<S: StateMachine> Recorder<S> {
 
     /// See [`Replica::propose`](crate::replica::Replica::propose).
     pub fn propose(&mut self, now: Instant, request: Option<SessionRequest>, command: S::Command) -> Ticket {
-        let body = encode_command::<S>(&command);
+        self.propose_encoded(now, request, encode_command::<S>(&command))
+    }
+
+    pub(super) fn propose_encoded(
+        &mut self,
+        now: Instant,
+        request: Option<SessionRequest>,
+        body: Result<Bytes, Refused>,
+    ) -> Ticket {
         self.note(now, || Event::Propose(request, body.as_ref().ok().cloned()));
         self.replica.propose_encoded(now, request, body)
     }

@@ -9,19 +9,29 @@ use super::image::Image;
 use super::part::{Content, State};
 use super::recorder::{Recorder, Tape};
 use crate::replica::applier::Rules;
+use crate::replica::erased::{AnyApplier, AnyCommand, AnyImage, Erased};
 use crate::replica::store::StoreError;
-use crate::replica::work::{Done, Look, Task};
-use crate::replica::{Applier, StateMachine, Work, Worked};
+use crate::replica::work::{Done, Look, Seen, Task};
+use crate::replica::{Applier, SessionRequest, StateMachine, Ticket, Work, Worked};
 use crate::types::Instant;
 
 impl<S: StateMachine> Recorder<S> {
     /// As [`record`](Recorder::record), for a detached replica whose applier has no work. A state on disk is not recorded: each
     /// recording would begin with a copy of it. Returns whether the recording has begun.
     pub fn record_detached(&mut self, head: Head, tape: Tape<S::Image>, applier: &Applier<S>) -> bool {
+        self.record_seen(head, tape, || applier.see(Look::State))
+    }
+
+    fn record_seen(
+        &mut self,
+        head: Head,
+        tape: Tape<S::Image>,
+        see: impl FnOnce() -> Seen<S::Image>,
+    ) -> bool {
         if self.replica.raft.uses_checkpoints() {
             return false;
         }
-        self.seen = Some(Box::new(applier.see(Look::State)));
+        self.seen = Some(Box::new(see()));
         self.record(head, tape);
         true
     }
@@ -83,5 +93,25 @@ impl<S: StateMachine> Recorder<S> {
     pub fn handle_applier_failed(&mut self, now: Instant, error: StoreError) {
         self.note(now, || Further::ApplierFailed.into());
         self.replica.handle_applier_failed(now, error);
+    }
+}
+
+#[doc(hidden)]
+impl Recorder<Erased> {
+    /// As [`record_detached`](Recorder::record_detached).
+    #[inline]
+    pub fn record_any(&mut self, head: Head, tape: Tape<AnyImage>, applier: &AnyApplier) -> bool {
+        self.record_seen(head, tape, || applier.see(Look::State))
+    }
+
+    /// As [`propose`](Recorder::propose).
+    #[inline]
+    pub fn propose_any(
+        &mut self,
+        now: Instant,
+        request: Option<SessionRequest>,
+        command: AnyCommand,
+    ) -> Ticket {
+        self.propose_encoded(now, request, command.encode())
     }
 }

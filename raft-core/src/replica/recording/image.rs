@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::journal::Journal;
 use crate::raft::Raft;
 use crate::replica::applier::{Applier, Glance};
+use crate::replica::clients::CommandChecks;
 use crate::replica::detached::Backlog;
 use crate::replica::digests::Digests;
 use crate::replica::forward::dedup::ForwardDedup;
@@ -100,6 +101,7 @@ impl Image {
             config: self.config,
             applier: Some(Applier::new(content, last, owner)),
             backlog: self.backlog,
+            checks: CommandChecks::of::<S>(),
             glance: self.glance,
             stamps: self.stamps,
             raft: self.raft,

@@ -1,0 +1,396 @@
+//! Hides the types of a state machine from a host, so that the host and its replica are compiled once, and not again for each
+//! state machine. It serves raft-net, and is no part of the API.
+//!
+//! ```text
+//! Replica<Erased> ── Work<Erased> ──> AnyApplier ── Work<S> ──> Applier<S>
+//! ```
+//!
+//! Only the applier and the constructors in this file are compiled for `S`. A function that calls a `Replica<Erased>` is
+//! `#[inline]`: then that replica is compiled in the host's crate, and programs without such a host do not build it.
+//!
+//! A value must be opened as the type that it was made of. Anything else panics.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::any::Any;
+
+use bytes::Bytes;
+use serde::ser::SerializeTuple;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
+
+use super::applier::{Applied, Glance};
+use super::clients::{CommandChecks, encode_command};
+use super::detached::TakeStore;
+use super::sessions::Sessions;
+use super::store::{Misfit, Owner, StoreError};
+use super::work::{Done, Look, Seen, Task};
+use super::{
+    Applier, DetachError, Outcome, Replica, ReplicaConfig, RestoredState, StateMachine, Work, Worked,
+};
+use crate::error::Refused;
+use crate::journal::{Journal, ReadBytes};
+use crate::snapshot::{Sink, Source, SourceError};
+use crate::types::{Index, Instant, LogId};
+use crate::write::Restored;
+
+/// Takes the place of any state machine in the type of a detached replica. It has no value, since such a replica has no state.
+#[derive(Debug)]
+pub enum Erased {}
+
+impl StateMachine for Erased {
+    /// Commands come as [`AnyCommand`], which has its own format.
+    type Command = ();
+    type Response = AnyResponse;
+    type Query = AnyQuery;
+    type Answer = AnyAnswer;
+    type Image = AnyImage;
+
+    fn apply(&mut self, _: Index, (): ()) -> AnyResponse {
+        match *self {}
+    }
+
+    fn query(&self, _: AnyQuery) -> AnyAnswer {
+        match *self {}
+    }
+
+    fn freeze(&self) -> AnyImage {
+        match *self {}
+    }
+
+    fn write(image: &AnyImage, out: &mut dyn Sink) {
+        (image.write)(&image.value, out);
+    }
+
+    fn restore(_: &mut dyn Source) -> Result<Erased, SourceError> {
+        unreachable!("the applier of a detached replica restores")
+    }
+
+    fn try_write(image: &AnyImage, out: &mut dyn Sink) -> Result<(), StoreError> {
+        (image.try_write)(&image.value, out)
+    }
+}
+
+/// A state machine whose replica has not started yet.
+pub struct AnyMachine {
+    into_applier: Box<dyn FnOnce(Sessions, Owner) -> AnyApplier + Send>,
+    checks: CommandChecks,
+    is_quick: bool,
+}
+
+impl AnyMachine {
+    #[must_use]
+    pub fn new<S>(state: S) -> AnyMachine
+    where
+        S: StateMachine<Response: Send, Answer: Send> + Send + 'static,
+    {
+        let into_applier = Box::new(|sessions, owner| {
+            AnyApplier(Box::new(Applier::new(RestoredState { state, sessions }, LogId::default(), owner)))
+        });
+        AnyMachine { into_applier, checks: CommandChecks::of::<S>(), is_quick: S::IS_QUICK }
+    }
+
+    /// See [`StateMachine::IS_QUICK`].
+    #[must_use]
+    pub fn is_quick(&self) -> bool {
+        self.is_quick
+    }
+
+    /// See [`Replica::detached`].
+    ///
+    /// # Errors
+    /// As there.
+    #[inline]
+    pub fn detach(
+        self,
+        config: ReplicaConfig,
+        journal: Journal,
+        disk: Restored,
+        now: Instant,
+        seed: u64,
+    ) -> Result<(Replica<Erased>, AnyApplier), DetachError> {
+        let (mut replica, sessions) = Replica::without_applier(config, journal, disk, self.checks, now, seed)
+            .map_err(DetachError::Restore)?;
+        let mut applier = (self.into_applier)(sessions, replica.owner());
+        replica.detach(|take| applier.0.open(take))?;
+        Ok((replica, applier))
+    }
+}
+
+/// An [`Applier`] of any state machine, with the methods of that type.
+pub struct AnyApplier(Box<dyn Applies>);
+
+impl AnyApplier {
+    pub fn run(
+        &mut self,
+        work: Work<Erased>,
+        read: &mut ReadBytes<'_>,
+        is_time_up: &mut dyn FnMut() -> bool,
+    ) -> Worked<Erased> {
+        self.0.run(work, read, is_time_up)
+    }
+
+    pub fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError> {
+        self.0.query(query)
+    }
+
+    pub fn sync(&mut self) -> Result<(), StoreError> {
+        self.0.sync()
+    }
+
+    #[must_use]
+    pub fn applied(&self) -> Index {
+        self.0.applied()
+    }
+
+    pub(super) fn see(&self, look: Look) -> Seen<AnyImage> {
+        self.0.see(look)
+    }
+}
+
+trait Applies: Send {
+    fn open(&mut self, take: &mut TakeStore<'_>) -> Result<Glance, Misfit>;
+    fn run(
+        &mut self,
+        work: Work<Erased>,
+        read: &mut ReadBytes<'_>,
+        is_time_up: &mut dyn FnMut() -> bool,
+    ) -> Worked<Erased>;
+    fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError>;
+    fn sync(&mut self) -> Result<(), StoreError>;
+    fn applied(&self) -> Index;
+    fn see(&self, look: Look) -> Seen<AnyImage>;
+}
+
+impl<S> Applies for Applier<S>
+where
+    S: StateMachine<Response: Send, Answer: Send> + Send + 'static,
+{
+    fn open(&mut self, take: &mut TakeStore<'_>) -> Result<Glance, Misfit> {
+        Applier::open(self, take)
+    }
+
+    fn run(
+        &mut self,
+        Work { task, rules, look }: Work<Erased>,
+        read: &mut ReadBytes<'_>,
+        is_time_up: &mut dyn FnMut() -> bool,
+    ) -> Worked<Erased> {
+        let work = Work { task: open_task::<S>(task), rules, look };
+        let Worked { done, failure, glance, steps, seen } = Applier::run(self, work, read, is_time_up);
+        Worked { done: erase_done::<S>(done), failure, glance, steps, seen: seen.map(erase_seen::<S>) }
+    }
+
+    fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError> {
+        Applier::query(self, query.0.open()).map(AnyAnswer::new)
+    }
+
+    fn sync(&mut self) -> Result<(), StoreError> {
+        Applier::sync(self)
+    }
+
+    fn applied(&self) -> Index {
+        Applier::applied(self)
+    }
+
+    fn see(&self, look: Look) -> Seen<AnyImage> {
+        erase_seen::<S>(Applier::see(self, look))
+    }
+}
+
+fn open_task<S: StateMachine + 'static>(task: Task<AnyQuery>) -> Task<S::Query> {
+    match task {
+        Task::Apply { entries, queries } => {
+            let queries = map_all(queries, |(index, ticket, query)| (index, ticket, query.0.open()));
+            Task::Apply { entries, queries }
+        }
+        Task::Freeze(due) => Task::Freeze(due),
+        Task::Restore(job) => Task::Restore(job),
+        Task::Sync => Task::Sync,
+        Task::Nothing => Task::Nothing,
+    }
+}
+
+fn erase_done<S>(done: Done<S::Response, S::Answer, S::Image>) -> Done<AnyResponse, AnyAnswer, AnyImage>
+where
+    S: StateMachine<Response: Send, Answer: Send> + 'static,
+{
+    match done {
+        Done::Applied { entries, answers } => Done::Applied {
+            entries: map_all(entries, |Applied { id, is_command, outcome, digest }| {
+                let outcome = outcome.map(|(origin, outcome)| (origin, erase_outcome::<S>(outcome)));
+                Applied { id, is_command, outcome, digest }
+            }),
+            answers: map_all(answers, |(ticket, answer)| (ticket, AnyAnswer::new(answer))),
+        },
+        Done::Frozen(due, content) => {
+            Done::Frozen(due, content.map(|content| Box::new((content.0, AnyImage::new::<S>(content.1)))))
+        }
+        Done::Restored(last, result) => Done::Restored(last, result),
+        Done::Nothing => Done::Nothing,
+    }
+}
+
+fn erase_outcome<S>(outcome: Outcome<S::Response, S::Answer>) -> Outcome<AnyResponse, AnyAnswer>
+where
+    S: StateMachine<Response: Send, Answer: Send> + 'static,
+{
+    match outcome {
+        Outcome::Done(response) => Outcome::Done(AnyResponse::new(response)),
+        Outcome::Opened(session) => Outcome::Opened(session),
+        Outcome::Closed => Outcome::Closed,
+        Outcome::Answer(answer, basis) => Outcome::Answer(AnyAnswer::new(answer), basis),
+        Outcome::Lost => Outcome::Lost,
+        Outcome::Unknown => Outcome::Unknown,
+        Outcome::Refused(refused) => Outcome::Refused(refused),
+        Outcome::Expired => Outcome::Expired,
+    }
+}
+
+fn erase_seen<S: StateMachine + 'static>(Seen { digests, frozen }: Seen<S::Image>) -> Seen<AnyImage> {
+    Seen { digests, frozen: frozen.map(|(sessions, image)| (sessions, AnyImage::new::<S>(image))) }
+}
+
+/// `collect` would try to reuse the allocation, which takes several times this code for each state machine.
+fn map_all<T, U>(items: Vec<T>, map: impl Fn(T) -> U) -> Vec<U> {
+    let mut mapped = Vec::with_capacity(items.len());
+    for item in items {
+        mapped.push(map(item));
+    }
+    mapped
+}
+
+/// A command of any state machine.
+#[derive(Clone)]
+pub struct AnyCommand {
+    value: Value,
+    encode: fn(&Value) -> Result<Bytes, Refused>,
+}
+
+impl AnyCommand {
+    #[must_use]
+    pub fn new<S: StateMachine<Command: Send> + 'static>(command: S::Command) -> AnyCommand {
+        AnyCommand { value: Value::new(command), encode: |value| encode_command::<S>(value.content()) }
+    }
+
+    pub(super) fn encode(&self) -> Result<Bytes, Refused> {
+        (self.encode)(&self.value)
+    }
+}
+
+/// A response of any state machine.
+#[derive(Clone)]
+pub struct AnyResponse {
+    value: Value,
+    encode: fn(&Value) -> postcard::Result<Vec<u8>>,
+}
+
+impl AnyResponse {
+    fn new<R: Serialize + Clone + Send + 'static>(response: R) -> AnyResponse {
+        AnyResponse {
+            value: Value::new(response),
+            encode: |value| crate::encode::to_vec(value.content::<R>()),
+        }
+    }
+
+    #[must_use]
+    pub fn open<R: 'static>(self) -> R {
+        self.value.open()
+    }
+}
+
+/// In postcard, a tuple of bytes is those bytes alone. So a recording has the same digest of a response as its replay, which
+/// knows the type.
+impl Serialize for AnyResponse {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let bytes = (self.encode)(&self.value).map_err(<S::Error as ser::Error>::custom)?;
+        let mut tuple = serializer.serialize_tuple(bytes.len())?;
+        bytes.iter().try_for_each(|byte| tuple.serialize_element(byte))?;
+        tuple.end()
+    }
+}
+
+impl<'de> Deserialize<'de> for AnyResponse {
+    fn deserialize<D: Deserializer<'de>>(_: D) -> Result<AnyResponse, D::Error> {
+        Err(de::Error::custom("only the applier knows the type of a response"))
+    }
+}
+
+/// A query of any state machine.
+#[derive(Clone)]
+pub struct AnyQuery(Value);
+
+impl AnyQuery {
+    #[must_use]
+    pub fn new<S: StateMachine<Query: Send> + 'static>(query: S::Query) -> AnyQuery {
+        AnyQuery(Value::new(query))
+    }
+}
+
+/// An answer of any state machine.
+pub struct AnyAnswer(Box<dyn Any + Send>);
+
+impl AnyAnswer {
+    fn new<A: Send + 'static>(answer: A) -> AnyAnswer {
+        AnyAnswer(Box::new(answer))
+    }
+
+    #[must_use]
+    pub fn open<A: 'static>(self) -> A {
+        *self.0.downcast().expect(SAME_TYPE)
+    }
+}
+
+/// An image of any state machine.
+#[derive(Clone)]
+pub struct AnyImage {
+    value: Value,
+    write: fn(&Value, &mut dyn Sink),
+    try_write: fn(&Value, &mut dyn Sink) -> Result<(), StoreError>,
+}
+
+impl AnyImage {
+    fn new<S: StateMachine + 'static>(image: S::Image) -> AnyImage {
+        AnyImage {
+            value: Value::new(image),
+            write: |value, out| S::write(value.content(), out),
+            try_write: |value, out| S::try_write(value.content(), out),
+        }
+    }
+}
+
+const SAME_TYPE: &str = "a value is opened as the type that it was made of";
+
+/// A value of any type that can be cloned.
+struct Value(Box<dyn Content>);
+
+trait Content: Any + Send {
+    fn copy(&self) -> Value;
+}
+
+impl<T: Clone + Send + 'static> Content for T {
+    fn copy(&self) -> Value {
+        Value::new(self.clone())
+    }
+}
+
+impl Value {
+    fn new<T: Clone + Send + 'static>(content: T) -> Value {
+        Value(Box::new(content))
+    }
+
+    fn content<T: 'static>(&self) -> &T {
+        let content: &dyn Any = &*self.0;
+        content.downcast_ref().expect(SAME_TYPE)
+    }
+
+    fn open<T: 'static>(self) -> T {
+        let content: Box<dyn Any> = self.0;
+        *content.downcast().expect(SAME_TYPE)
+    }
+}
+
+impl Clone for Value {
+    fn clone(&self) -> Value {
+        Content::copy(&*self.0)
+    }
+}
