@@ -13,7 +13,7 @@ const KEY_BYTES: usize = 32;
 const CHECKSUM_BYTES: usize = 4;
 
 /// A member's static X25519 key. It is overwritten when it is dropped, and never printed.
-#[derive(Clone, Zeroize, ZeroizeOnDrop)]
+#[derive(Clone)]
 pub struct PrivateKey([u8; KEY_BYTES]);
 
 /// A member's static public key. It proves to the others that a datagram comes from this member.
@@ -22,7 +22,7 @@ pub struct PublicKey([u8; KEY_BYTES]);
 
 /// The secret that all members of a cluster share. Members answer only senders that have it. It is overwritten when it is
 /// dropped, and never printed.
-#[derive(Clone, Zeroize, ZeroizeOnDrop)]
+#[derive(Clone)]
 pub struct ClusterSecret([u8; KEY_BYTES]);
 
 /// The cluster secrets of one member. There are two during a rotation.
@@ -254,6 +254,35 @@ fn from_text(word: &'static str, text: &str) -> Result<[u8; KEY_BYTES], KeyError
     }
     Ok(key)
 }
+
+// The derives of these traits would add a macro crate, and more of `syn`, to each user's build.
+impl Zeroize for PrivateKey {
+    fn zeroize(&mut self) {
+        self.0.zeroize();
+    }
+}
+
+impl Drop for PrivateKey {
+    fn drop(&mut self) {
+        self.zeroize();
+    }
+}
+
+impl ZeroizeOnDrop for PrivateKey {}
+
+impl Zeroize for ClusterSecret {
+    fn zeroize(&mut self) {
+        self.0.zeroize();
+    }
+}
+
+impl Drop for ClusterSecret {
+    fn drop(&mut self) {
+        self.zeroize();
+    }
+}
+
+impl ZeroizeOnDrop for ClusterSecret {}
 
 impl FromStr for PrivateKey {
     type Err = KeyError;
