@@ -2,15 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::marker::PhantomData;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use raft_core::Refused;
+use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyQuery, AnyResponse};
 use raft_core::replica::{SessionId, SessionRequest, StateMachine};
 use tokio::time::{sleep, timeout};
 
 use crate::error::{ProposeError, QueryError};
-use crate::node::{Consistency, Node};
+use crate::handle::{Boxed, Handle};
+use crate::node::Node;
 
 /// The pause before the second try. It doubles each time.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -27,9 +30,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(200);
 ///
 /// If a future is dropped, its command may still be applied, once.
 pub struct Client<S: StateMachine> {
-    node: Node<S>,
-    /// Locked while a session is being opened.
-    session: Arc<tokio::sync::Mutex<Option<Arc<Session<S>>>>>,
+    shared: Arc<Shared>,
+    node: PhantomData<Node<S>>,
     timeout: Duration,
 }
 
@@ -61,7 +63,7 @@ impl<S: StateMachine> Node<S> {
     /// A new client of this node, which applies each command once and tries again by itself.
     #[must_use]
     pub fn client(&self) -> Client<S> {
-        Client { node: self.clone(), session: Arc::default(), timeout: self.patience() }
+        Client { shared: Shared::new(&self.handle), node: PhantomData, timeout: self.handle.patience() }
     }
 }
 
@@ -84,9 +86,8 @@ where
     /// # Errors
     /// [`ClientError`].
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, ClientError> {
-        let mut tries = Tries::new();
-        let response = timeout(self.timeout, self.try_command(command, &mut tries)).await;
-        response.ok().flatten().ok_or_else(|| tries.error())
+        let command = AnyCommand::new::<S>(command);
+        self.shared.propose(command, self.timeout).await.map(AnyResponse::open)
     }
 
     /// Sends a linearizable query.
@@ -94,19 +95,58 @@ where
     /// # Errors
     /// [`ClientError::Refused`].
     pub async fn query(&self, query: S::Query) -> Result<S::Answer, ClientError> {
-        let mut tries = Tries::new();
-        let answer = timeout(self.timeout, self.try_query(query, &mut tries)).await;
-        answer.ok().flatten().ok_or_else(|| tries.error())
+        self.shared.query(AnyQuery::new::<S>(query), self.timeout).await.map(AnyAnswer::open)
+    }
+}
+
+impl<S: StateMachine> Clone for Client<S> {
+    fn clone(&self) -> Client<S> {
+        Client { shared: Arc::clone(&self.shared), node: PhantomData, timeout: self.timeout }
+    }
+}
+
+impl<S: StateMachine> fmt::Debug for Client<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client").field("timeout", &self.timeout).finish_non_exhaustive()
+    }
+}
+
+/// What the clones of a client share, without the types of the state machine.
+struct Shared {
+    node: Arc<Handle>,
+    /// Locked while a session is being opened.
+    session: tokio::sync::Mutex<Option<Arc<Session>>>,
+}
+
+impl Shared {
+    fn new(node: &Arc<Handle>) -> Arc<Shared> {
+        Arc::new(Shared { node: Arc::clone(node), session: tokio::sync::Mutex::default() })
     }
 
-    async fn try_command(&self, command: S::Command, tries: &mut Tries) -> Option<S::Response> {
+    fn propose(&self, command: AnyCommand, limit: Duration) -> Boxed<'_, Result<AnyResponse, ClientError>> {
+        Box::pin(async move {
+            let mut tries = Tries::new();
+            let response = timeout(limit, self.try_command(command, &mut tries)).await;
+            response.ok().flatten().ok_or_else(|| tries.error())
+        })
+    }
+
+    fn query(&self, query: AnyQuery, limit: Duration) -> Boxed<'_, Result<AnyAnswer, ClientError>> {
+        Box::pin(async move {
+            let mut tries = Tries::new();
+            let answer = timeout(limit, self.try_query(query, &mut tries)).await;
+            answer.ok().flatten().ok_or_else(|| tries.error())
+        })
+    }
+
+    async fn try_command(&self, command: AnyCommand, tries: &mut Tries) -> Option<AnyResponse> {
         loop {
             let number = Number::take(self.session(tries).await?);
             loop {
                 // If the time ends during this try, its outcome is unknown.
                 let was_uncertain = std::mem::replace(&mut tries.is_uncertain, true);
                 let (request, copy) = (number.request(), command.clone());
-                let error = match self.node.propose_in(request, copy).await {
+                let error = match self.node.propose(Some(request), copy).await {
                     Ok(response) => return Some(response),
                     Err(error) => error,
                 };
@@ -126,10 +166,10 @@ where
         }
     }
 
-    async fn try_query(&self, query: S::Query, tries: &mut Tries) -> Option<S::Answer> {
+    async fn try_query(&self, query: AnyQuery, tries: &mut Tries) -> Option<AnyAnswer> {
         loop {
             let copy = query.clone();
-            let refused = match self.node.query(copy, Consistency::Linearizable).await {
+            let refused = match self.node.query(copy).await {
                 Ok(answer) => return Some(answer),
                 Err(QueryError::Refused(refused)) => refused,
                 Err(QueryError::Stopped) => Refused::Stopped,
@@ -138,7 +178,7 @@ where
         }
     }
 
-    async fn session(&self, tries: &mut Tries) -> Option<Arc<Session<S>>> {
+    async fn session(&self, tries: &mut Tries) -> Option<Arc<Session>> {
         loop {
             let mut session = self.session.lock().await;
             if let Some(session) = &*session {
@@ -146,7 +186,8 @@ where
             }
             match self.node.open_session().await {
                 Ok(id) => {
-                    *session = Some(Arc::new(Session { id, node: self.node.clone(), open: Mutex::default() }))
+                    *session =
+                        Some(Arc::new(Session { id, node: Arc::clone(&self.node), open: Mutex::default() }))
                 }
                 Err(error) => {
                     drop(session);
@@ -154,18 +195,6 @@ where
                 }
             }
         }
-    }
-}
-
-impl<S: StateMachine> Clone for Client<S> {
-    fn clone(&self) -> Client<S> {
-        Client { node: self.node.clone(), session: Arc::clone(&self.session), timeout: self.timeout }
-    }
-}
-
-impl<S: StateMachine> fmt::Debug for Client<S> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Client").field("timeout", &self.timeout).finish_non_exhaustive()
     }
 }
 
@@ -209,20 +238,20 @@ fn refusal(error: ProposeError) -> Refused {
     }
 }
 
-struct Session<S: StateMachine> {
+struct Session {
     id: SessionId,
-    node: Node<S>,
+    node: Arc<Handle>,
     /// The last number that was given out, and those whose calls have not ended.
     open: Mutex<(u64, BTreeSet<u64>)>,
 }
 
-impl<S: StateMachine> Session<S> {
+impl Session {
     fn open(&self) -> MutexGuard<'_, (u64, BTreeSet<u64>)> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<S: StateMachine> Drop for Session<S> {
+impl Drop for Session {
     fn drop(&mut self) {
         // If this fails, the session expires some day.
         self.node.abandon_session(self.id);
@@ -230,13 +259,13 @@ impl<S: StateMachine> Drop for Session<S> {
 }
 
 /// The number of a command. The cluster keeps the command's response as long as this exists.
-struct Number<S: StateMachine> {
-    session: Arc<Session<S>>,
+struct Number {
+    session: Arc<Session>,
     sequence: u64,
 }
 
-impl<S: StateMachine> Number<S> {
-    fn take(session: Arc<Session<S>>) -> Number<S> {
+impl Number {
+    fn take(session: Arc<Session>) -> Number {
         let sequence = {
             let (last, open) = &mut *session.open();
             *last += 1;
@@ -252,7 +281,7 @@ impl<S: StateMachine> Number<S> {
     }
 }
 
-impl<S: StateMachine> Drop for Number<S> {
+impl Drop for Number {
     fn drop(&mut self) {
         self.session.open().1.remove(&self.sequence);
     }

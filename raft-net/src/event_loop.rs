@@ -6,6 +6,8 @@
 //! ```
 //!
 //! All events of one round share one batch and few messages, since the core builds them when it is polled.
+//!
+//! Architecture Invariant: nothing here is generic over the state machine, so the loop is compiled once, in this crate.
 
 mod advising;
 mod applying;
@@ -26,7 +28,8 @@ use std::time::Duration;
 
 use raft_core::compat::Translate;
 use raft_core::journal::{Journal, RecoveryReport};
-use raft_core::replica::{Applier, DetachError, Replica, ReplicaConfig, StateMachine};
+use raft_core::replica::erased::{AnyApplier, AnyMachine, Erased};
+use raft_core::replica::{DetachError, Replica, ReplicaConfig};
 use raft_core::wire::{Decoder, Encoder, WireConfig};
 use raft_core::{Boot, Member, Restored};
 use tokio::sync::{mpsc, watch};
@@ -36,12 +39,13 @@ use crate::clock::Clock;
 use crate::config::{NodeConfig, RecordConfig};
 use crate::contact::Contact;
 use crate::counters::Counters;
-use crate::directory::{self, Opened};
-use crate::disk::{self, Disk, Jobs};
+use crate::directory::{self, FoundingRecord, Opened};
+use crate::disk::{self, DataFiles, DataReader, Disk, Jobs};
 use crate::error::{StartError, StopReason};
 use crate::recording::Recording;
+use crate::secure::PrivateKey;
 use crate::status::NodeStatus;
-use crate::transport::{Inbox, Opening, Transport};
+use crate::transport::{Endpoint, Inbox, Opening};
 
 use applying::Applying;
 pub(crate) use applying::{Stale, StaleAsker};
@@ -58,33 +62,53 @@ const EVENTS_MAX: usize = 256;
 /// The pause after an error of the transport. A lasting error must not spin a core.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// Recovers the directory, opens the transport and starts the task. The status channel closes when the task ends.
-pub(crate) async fn start<S>(
+/// Opens the endpoint of a node: [`Transport::open`](crate::transport::Transport::open).
+pub(crate) type OpenTransport<'a> = Box<dyn FnOnce(Opening) -> Result<Box<dyn Endpoint>, StartError> + 'a>;
+
+/// A node whose directory is recovered, and whose replica has started.
+pub(crate) struct Recovered {
     config: NodeConfig,
-    state: S,
-    transport: impl Transport,
-    requests: mpsc::Receiver<Request<S>>,
-    contacts: watch::Sender<BTreeMap<Member, Contact>>,
+    files: DataFiles,
+    reader: DataReader,
+    key: PrivateKey,
+    founding: FoundingRecord,
+    /// The digest of the program, if there is to be a recording.
+    build: u64,
+    clock: Clock,
+    replica: Replica<Erased>,
+    applier: AnyApplier,
+    is_quick: bool,
+}
+
+/// Recovers the directory, and starts the replica.
+pub(crate) async fn recover(
+    config: NodeConfig,
+    state: AnyMachine,
     translate: Option<Translate>,
-) -> Result<watch::Receiver<NodeStatus>, StartError>
-where
-    S: StateMachine + Send + 'static,
-    S::Command: Send,
-    S::Response: Send,
-    S::Query: Send,
-    S::Answer: Send,
-{
+) -> Result<Recovered, StartError> {
     config.validate().map_err(StartError::Config)?;
     let (config, opened, build) = open(config, translate).await?;
     let Opened { files, reader, journal, restored, report, key, founding } = opened;
-    let (identity, boot) = (restored.identity(), restored.boot());
-    log_recovery(identity.member, boot, &report);
+    log_recovery(restored.identity().member, restored.boot(), &report);
 
-    let clock = Clock::start();
+    let (clock, is_quick) = (Clock::start(), state.is_quick());
+    let (replica, applier) =
+        detach(config.replica.clone(), (journal, restored), state, clock, config.directory.clone()).await?;
+    Ok(Recovered { config, files, reader, key, founding, build, clock, replica, applier, is_quick })
+}
+
+/// Opens the transport and starts the task. The status channel closes when the task ends.
+pub(crate) fn start(
+    recovered: Recovered,
+    transport: OpenTransport<'_>,
+    requests: mpsc::Receiver<Request>,
+    contacts: watch::Sender<BTreeMap<Member, Contact>>,
+) -> Result<watch::Receiver<NodeStatus>, StartError> {
+    let Recovered { config, files, reader, key, founding, build, clock, replica, applier, is_quick } =
+        recovered;
+    let (identity, boot) = (replica.raft().identity(), replica.raft().boot());
     let known_level = config.replica.raft.feature_level;
     let voters_timeout = config.replica.raft.election_timeout.min(config.replica.raft.read_timeout);
-    let (replica, applier) =
-        detach(config.replica, (journal, restored), state, clock, config.directory.clone()).await?;
     let now = clock.now();
     let own = Contact {
         public: key.public(),
@@ -144,7 +168,7 @@ where
     };
     let (engine, status) = Engine::new(parts);
     let span = tracing::info_span!("raft", node = identity.member.id.0);
-    let applying = Applying::start(applier, restoring, span.clone())
+    let applying = Applying::start(applier, is_quick, restoring, span.clone())
         .map_err(|error| StartError::System(format!("no thread for the state machine: {error}")))?;
     let event_loop = EventLoop {
         engine,
@@ -197,20 +221,16 @@ async fn open(
 }
 
 /// Starts the replica on a thread that may block: a state on disk is opened.
-async fn detach<S>(
+async fn detach(
     config: ReplicaConfig,
     (journal, restored): (Journal, Restored),
-    state: S,
+    state: AnyMachine,
     clock: Clock,
     directory: PathBuf,
-) -> Result<(Replica<S>, Applier<S>), StartError>
-where
-    S: StateMachine<Response: Send, Query: Send, Answer: Send> + Send + 'static,
-{
+) -> Result<(Replica<Erased>, AnyApplier), StartError> {
     let seed = getrandom::u64().map_err(|error| StartError::System(error.to_string()))?;
-    let task = tokio::task::spawn_blocking(move || {
-        Replica::detached(config, journal, restored, state, clock.now(), seed)
-    });
+    let task =
+        tokio::task::spawn_blocking(move || state.detach(config, journal, restored, clock.now(), seed));
     match task.await.map_err(|error| StartError::System(format!("the state machine died: {error}")))? {
         Ok((replica, applier)) => {
             if let Some(misfit) = replica.misfit() {
@@ -224,23 +244,20 @@ where
     }
 }
 
-struct EventLoop<S: StateMachine> {
-    engine: Engine<S>,
+struct EventLoop {
+    engine: Engine,
     recording: Recording,
-    requests: mpsc::Receiver<Request<S>>,
+    requests: mpsc::Receiver<Request>,
     disk: Disk,
-    jobs: Jobs<S>,
-    applying: Applying<S>,
+    jobs: Jobs,
+    applying: Applying,
     /// Stale queries that wait until a copy has replaced a state that does not fit its log.
-    held: Vec<Stale<S>>,
+    held: Vec<Stale>,
     /// Stored only to reuse its capacity.
     inbox: Inbox,
 }
 
-impl<S> EventLoop<S>
-where
-    S: StateMachine + Send + 'static,
-{
+impl EventLoop {
     async fn run(mut self) {
         let reason = self.serve().await;
         let EventLoop { mut engine, recording, mut requests, disk, jobs, applying, held, .. } = self;
@@ -286,7 +303,8 @@ where
                 return StopReason::Shutdown;
             }
             // The state machine comes before the system calls of the transport, since a client waits for it.
-            if let Some(report) = self.engine.poll_work().and_then(|turn| self.applying.run(turn)) {
+            let turn = self.engine.poll_work(self.applying.is_quick());
+            if let Some(report) = turn.and_then(|turn| self.applying.run(turn)) {
                 self.engine.handle_report(report);
                 continue;
             }
@@ -358,7 +376,7 @@ where
         shutting_down
     }
 
-    fn ask(&mut self, stale: Stale<S>) {
+    fn ask(&mut self, stale: Stale) {
         if self.engine.is_damaged() {
             self.held.push(stale);
         } else if let Some(report) = self.applying.ask(stale) {
@@ -367,7 +385,7 @@ where
     }
 
     /// Returns whether to shut down: the request is a shutdown, or all handles are dropped.
-    fn handle_request(&mut self, request: Option<Request<S>>) -> bool {
+    fn handle_request(&mut self, request: Option<Request>) -> bool {
         match request {
             Some(Request::Shutdown) | None => true,
             Some(Request::Stale(stale)) => {

@@ -76,6 +76,7 @@ pub mod directory;
 mod disk;
 pub mod error;
 mod event_loop;
+mod handle;
 mod leaders;
 mod members;
 pub mod node;

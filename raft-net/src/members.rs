@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::contact::Contact;
 use crate::directory::MemberRecord;
 use crate::event_loop::Request;
+use crate::handle::{Boxed, Handle};
 use crate::node::Node;
 
 /// How often the leader is asked, until the change has ended. Questions and answers may be lost, and the leader may change.
@@ -143,7 +144,7 @@ where
     /// # Errors
     /// [`MemberError`].
     pub async fn add_member(&self, newcomer: &MemberRecord) -> Result<(), MemberError> {
-        self.amend(Amendment { leaving: None, newcomer: Some(contact_of(newcomer)?) }).await
+        self.handle.amend(Amendment { leaving: None, newcomer: Some(contact_of(newcomer)?) }).await
     }
 
     /// Replaces a voter in one change, as [`add_member`](Node::add_member) adds one. The newcomer may have its number.
@@ -151,7 +152,7 @@ where
     /// # Errors
     /// [`MemberError`].
     pub async fn replace_member(&self, old: NodeId, newcomer: &MemberRecord) -> Result<(), MemberError> {
-        self.amend(Amendment { leaving: Some(old), newcomer: Some(contact_of(newcomer)?) }).await
+        self.handle.amend(Amendment { leaving: Some(old), newcomer: Some(contact_of(newcomer)?) }).await
     }
 
     /// Removes a member, as [`add_member`](Node::add_member) adds one. It may be the leader, or this node. If there is no such member,
@@ -160,10 +161,16 @@ where
     /// # Errors
     /// [`MemberError`].
     pub async fn remove_member(&self, id: NodeId) -> Result<(), MemberError> {
-        self.amend(Amendment { leaving: Some(id), newcomer: None }).await
+        self.handle.amend(Amendment { leaving: Some(id), newcomer: None }).await
+    }
+}
+
+impl Handle {
+    fn amend(&self, amendment: Amendment) -> Boxed<'_, Result<(), MemberError>> {
+        Box::pin(self.ask_until_amended(amendment))
     }
 
-    async fn amend(&self, amendment: Amendment) -> Result<(), MemberError> {
+    async fn ask_until_amended(&self, amendment: Amendment) -> Result<(), MemberError> {
         let call = self.next_call();
         let (tell, mut told) = mpsc::channel(8);
         let mut heard = Instant::now();

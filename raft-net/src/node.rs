@@ -1,32 +1,26 @@
 //! The handle of a node.
 
-use std::collections::BTreeMap;
+use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use raft_core::compat::Translate;
+use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyMachine, AnyQuery, AnyResponse};
 use raft_core::replica::{SessionId, SessionRequest, StateMachine};
-use raft_core::{
-    Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Limit, Member, NodeId, Refused, Target,
-};
-use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Member, NodeId, Target};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::config::NodeConfig;
 use crate::contact::Contact;
 use crate::directory::FoundingRecord;
 use crate::error::{ChangeError, ProposeError, QueryError, StartError, StopReason, Stopped};
-use crate::event_loop::{self, Proposal, Request, Stale, StaleAsker};
+use crate::event_loop::Request;
+use crate::handle::Handle;
 use crate::leaders::Leaders;
 use crate::secure::Connection;
 use crate::sequence::Sequence;
 use crate::status::{LogLine, NodeStatus};
 use crate::transport::{Noise, Transport};
-
-/// Calls that repeat themselves go on for ten election timeouts, and at least so long.
-const PATIENCE_MIN: Duration = Duration::from_secs(10);
 
 /// How fresh the answer to a query is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,46 +51,21 @@ pub struct FeatureLevels {
 /// Verbs are requests, nouns are getters. Dropping the future of a request cancels the wait, but not a command that was sent.
 #[derive(Debug)]
 pub struct Node<S: StateMachine> {
-    requests: mpsc::Sender<Request<S>>,
-    status: watch::Receiver<NodeStatus>,
-    contacts: watch::Receiver<BTreeMap<Member, Contact>>,
-    /// Numbers the calls of all handles that are passed to the leader.
-    calls: Arc<AtomicU64>,
-    /// Limits the stale queries that wait for the state machine.
-    stale: Arc<Semaphore>,
-    patience: Duration,
+    pub(crate) handle: Arc<Handle>,
+    /// A node has the auto traits of a channel for the values of its state machine.
+    types: PhantomData<mpsc::Sender<Values<S>>>,
 }
+
+type Values<S> = (
+    <S as StateMachine>::Command,
+    <S as StateMachine>::Response,
+    <S as StateMachine>::Query,
+    <S as StateMachine>::Answer,
+);
 
 impl<S: StateMachine> Clone for Node<S> {
     fn clone(&self) -> Node<S> {
-        Node {
-            requests: self.requests.clone(),
-            status: self.status.clone(),
-            contacts: self.contacts.clone(),
-            calls: Arc::clone(&self.calls),
-            stale: Arc::clone(&self.stale),
-            patience: self.patience,
-        }
-    }
-}
-
-impl<S: StateMachine> Node<S> {
-    /// How long a call that repeats itself goes on by default.
-    pub(crate) fn patience(&self) -> Duration {
-        self.patience
-    }
-
-    pub(crate) fn next_call(&self) -> u64 {
-        self.calls.fetch_add(1, Ordering::Relaxed)
-    }
-
-    pub(crate) async fn send(&self, request: Request<S>) -> Result<(), Stopped> {
-        self.requests.send(request).await.map_err(|_| Stopped)
-    }
-
-    /// Asks to close a session, unless that would have to wait.
-    pub(crate) fn abandon_session(&self, session: SessionId) {
-        let _ = self.requests.try_send(Request::Close { session, reply: oneshot::channel().0 });
+        Node { handle: Arc::clone(&self.handle), types: PhantomData }
     }
 }
 
@@ -143,19 +112,9 @@ where
         transport: impl Transport,
         translate: Option<Translate>,
     ) -> Result<Node<S>, StartError> {
-        let (requests, inbox) = mpsc::channel(config.requests_max.max(1));
-        let stale = Arc::new(Semaphore::new(requests.max_capacity()));
-        let (told, contacts) = watch::channel(BTreeMap::new());
-        let elections = Duration::from_micros(config.replica.raft.election_timeout.0).saturating_mul(10);
-        let status = event_loop::start(config, state, transport, inbox, told, translate).await?;
-        Ok(Node {
-            requests,
-            status,
-            contacts,
-            calls: Arc::default(),
-            stale,
-            patience: elections.max(PATIENCE_MIN),
-        })
+        let launch = Handle::recover(config, AnyMachine::new(state), translate).await?;
+        let handle = launch(Box::new(|opening| transport.open(opening)))?;
+        Ok(Node { handle, types: PhantomData })
     }
 
     /// Applies a command. A follower forwards it to the leader, unless forwarding is turned off.
@@ -165,7 +124,7 @@ where
     /// # Errors
     /// [`ProposeError`]. After [`UnknownOutcome`](ProposeError::UnknownOutcome) the command may still be applied.
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, ProposeError> {
-        self.command(|reply| Request::Propose(Proposal { request: None, command, reply })).await
+        self.handle.propose(None, AnyCommand::new::<S>(command)).await.map(AnyResponse::open)
     }
 
     /// Opens a session. Each numbered command of a session is applied at most once.
@@ -173,7 +132,7 @@ where
     /// # Errors
     /// [`ProposeError`]. After any of them it is safe to open another session.
     pub async fn open_session(&self) -> Result<SessionId, ProposeError> {
-        self.command(|reply| Request::Open { reply }).await
+        self.handle.open_session().await
     }
 
     /// Closes a session that is needed no more. One that is not closed expires some day.
@@ -181,7 +140,7 @@ where
     /// # Errors
     /// [`ProposeError`]. It is safe to try again after all of them.
     pub async fn close_session(&self, session: SessionId) -> Result<(), ProposeError> {
-        self.command(|reply| Request::Close { session, reply }).await
+        self.handle.close_session(session).await
     }
 
     /// Applies a command of a session, at most once, even if it is proposed several times with the same number.
@@ -193,7 +152,7 @@ where
         request: SessionRequest,
         command: S::Command,
     ) -> Result<S::Response, ProposeError> {
-        self.command(|reply| Request::Propose(Proposal { request: Some(request), command, reply })).await
+        self.handle.propose(Some(request), AnyCommand::new::<S>(command)).await.map(AnyResponse::open)
     }
 
     /// Adds a command to a [`Sequence`], if this node leads. The order is that of the calls: the future only waits for
@@ -205,19 +164,8 @@ where
         request: Option<SessionRequest>,
         command: S::Command,
     ) -> impl Future<Output = Result<S::Response, ProposeError>> + use<S> {
-        let (reply, answer) = oneshot::channel();
-        let next = Request::ProposeNext(sequence.clone(), Proposal { request, command, reply });
-        let sent = self.requests.try_send(next).map_err(|error| {
-            sequence.end();
-            match error {
-                TrySendError::Full(_) => ProposeError::Refused(Refused::Busy(Limit::Tickets)),
-                TrySendError::Closed(_) => ProposeError::Stopped,
-            }
-        });
-        async move {
-            sent?;
-            answer.await.unwrap_or(Err(ProposeError::UnknownOutcome))
-        }
+        let sent = self.handle.propose_next(sequence, request, AnyCommand::new::<S>(command));
+        async move { sent?.await.unwrap_or(Err(ProposeError::UnknownOutcome)).map(AnyResponse::open) }
     }
 
     /// Sends a query to the state machine.
@@ -225,12 +173,12 @@ where
     /// # Errors
     /// [`QueryError`]. A query changes nothing, so a retry is always safe.
     pub async fn query(&self, query: S::Query, consistency: Consistency) -> Result<S::Answer, QueryError> {
-        if consistency == Consistency::Stale {
-            return self.ask_state(query, StaleAsker::Query).await.map_err(|Stopped| QueryError::Stopped);
-        }
-        let (reply, answer) = oneshot::channel();
-        self.requests.send(Request::Query { query, reply }).await.map_err(|_| QueryError::Stopped)?;
-        answer.await.unwrap_or(Err(QueryError::Stopped))
+        let query = AnyQuery::new::<S>(query);
+        let answer = match consistency {
+            Consistency::Linearizable => self.handle.query(query).await,
+            Consistency::Stale => self.handle.query_stale(query).await.map_err(|Stopped| QueryError::Stopped),
+        };
+        answer.map(AnyAnswer::open)
     }
 
     /// Sends a query to the state of this node, which may be old, and returns the status of the same moment with the answer: the answer is
@@ -239,7 +187,8 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn inspect(&self, query: S::Query) -> Result<(S::Answer, NodeStatus), Stopped> {
-        self.ask_state(query, StaleAsker::Inspect).await
+        let (answer, status) = self.handle.inspect(AnyQuery::new::<S>(query)).await?;
+        Ok((answer.open(), status))
     }
 
     /// Changes the members of the cluster, if this node leads, and waits for the end of the change. `edit` makes the whole set of members
@@ -260,7 +209,7 @@ where
         &self,
         edit: impl FnOnce(&Configuration) -> Target + Send + 'static,
     ) -> Result<ChangeOutcome, ChangeError> {
-        self.change(|reply| Request::ChangeMembership { edit: Box::new(edit), reply }).await
+        self.handle.change(|reply| Request::ChangeMembership { edit: Box::new(edit), reply }).await
     }
 
     /// Gives up the change that brings this voter in, as long as it catches up. The change then ends as
@@ -269,7 +218,7 @@ where
     /// # Errors
     /// [`ChangeError`]: there is no such change, or it is too late.
     pub async fn cancel_change(&self, newcomer: NodeId) -> Result<(), ChangeError> {
-        self.change(|reply| Request::CancelChange { newcomer, reply }).await
+        self.handle.change(|reply| Request::CancelChange { newcomer, reply }).await
     }
 
     /// Raises or lowers the feature level of the cluster, if this node leads, and waits for the end of the
@@ -282,7 +231,7 @@ where
     /// [`ChangeError`]. [`OldVersion`](raft_core::MembershipRefused::OldVersion) names a member that does not
     /// know the level, or was not heard within an election timeout.
     pub async fn change_feature_level(&self, level: FeatureLevel) -> Result<ChangeOutcome, ChangeError> {
-        self.change(|reply| Request::ChangeFeatureLevel { level, reply }).await
+        self.handle.change(|reply| Request::ChangeFeatureLevel { level, reply }).await
     }
 
     /// The feature level in force, the highest one that this node knows, and the one that its log needs.
@@ -290,7 +239,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn feature_levels(&self) -> Result<FeatureLevels, Stopped> {
-        self.ask(|reply| Request::FeatureLevels { reply }).await
+        self.handle.ask(|reply| Request::FeatureLevels { reply }).await
     }
 
     /// The setting that does not fit the deployment, by what this node has met lately; usually none. Ask each node: some advice
@@ -299,7 +248,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn advice(&self) -> Result<Option<Advice>, Stopped> {
-        self.ask(|reply| Request::Advice { reply }).await
+        self.handle.ask(|reply| Request::Advice { reply }).await
     }
 
     /// The present members, with their keys and addresses. With the newcomer's own record added, it is what
@@ -308,7 +257,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn record(&self) -> Result<FoundingRecord, Stopped> {
-        self.ask(|reply| Request::Record { reply }).await
+        self.handle.ask(|reply| Request::Record { reply }).await
     }
 
     /// Hands the leadership over to a voter, or to the one that has the longest log. Returns when the handover has begun: the
@@ -317,7 +266,7 @@ where
     /// # Errors
     /// [`ChangeError`]: for example, this node does not lead.
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<(), ChangeError> {
-        self.change(|reply| Request::Transfer { to, reply }).await
+        self.handle.change(|reply| Request::Transfer { to, reply }).await
     }
 
     /// Tells where a member is reached from now on, if this is known better than before: for example, a host name has another address. It
@@ -326,7 +275,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn set_address(&self, id: NodeId, address: SocketAddr) -> Result<(), Stopped> {
-        self.send(Request::SetAddress { id, address }).await
+        self.handle.send(Request::SetAddress { id, address }).await
     }
 
     /// Adds parity to long messages until the node stops, for links that lose so many percent of their datagrams by chance: see
@@ -337,7 +286,7 @@ where
     /// The loss is above [`LOSS_PERCENT_MAX`](raft_core::wire::LOSS_PERCENT_MAX).
     pub async fn expect_loss(&self, percent: u8) -> Result<(), raft_core::ConfigError> {
         let (reply, answer) = oneshot::channel();
-        let _ = self.send(Request::ExpectLoss { percent, reply }).await;
+        let _ = self.handle.send(Request::ExpectLoss { percent, reply }).await;
         answer.await.unwrap_or(Ok(()))
     }
 
@@ -347,26 +296,26 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn ignore(&self, id: NodeId) -> Result<(), Stopped> {
-        self.send(Request::Ignore { id }).await
+        self.handle.send(Request::Ignore { id }).await
     }
 
     /// The current status. Waits for the event loop.
     pub async fn fresh_status(&self) -> NodeStatus {
         // A stopped node has published its last status.
-        let _ = self.ask(|reply| Request::Publish { reply }).await;
+        let _ = self.handle.ask(|reply| Request::Publish { reply }).await;
         self.status()
     }
 
     /// The last published status, at most some milliseconds old.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
-        self.status.borrow().clone()
+        self.handle.status()
     }
 
     /// The published status, with a notice of each change.
     #[must_use]
     pub fn watch_status(&self) -> watch::Receiver<NodeStatus> {
-        self.status.clone()
+        self.handle.watch_status()
     }
 
     /// Who leads now, and then each change of that.
@@ -381,24 +330,24 @@ where
     /// ```
     #[must_use]
     pub fn leaders(&self) -> Leaders {
-        Leaders::new(self.status.clone())
+        Leaders::new(self.handle.watch_status())
     }
 
     /// What another member last said of itself. After a member has moved, this is newer than its [`Contact`] in the configuration.
     /// Members that have a [`note`](NodeConfig::note) tell it each second, from feature level 2 on.
     #[must_use]
     pub fn contact_of(&self, member: Member) -> Option<Contact> {
-        self.contacts.borrow().get(&member).cloned()
+        self.handle.contact_of(member)
     }
 
     /// The peers and the sessions with them. Empty after the node has stopped.
     pub async fn connections(&self) -> Vec<Connection> {
-        self.ask(|reply| Request::Connections { reply }).await.unwrap_or_default()
+        self.handle.ask(|reply| Request::Connections { reply }).await.unwrap_or_default()
     }
 
     /// The number of dropped datagrams and messages, by reason. Empty after the node has stopped.
     pub async fn dropped(&self) -> Vec<(&'static str, u64)> {
-        self.ask(|reply| Request::Dropped { reply }).await.unwrap_or_default()
+        self.handle.ask(|reply| Request::Dropped { reply }).await.unwrap_or_default()
     }
 
     /// At most `limit` entries of the log from index `from` on, committed or not. Only entries in memory are returned: applied
@@ -407,7 +356,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn log(&self, from: Index, limit: usize) -> Result<Vec<LogLine>, Stopped> {
-        self.ask(|reply| Request::Log { from, limit, reply }).await
+        self.handle.ask(|reply| Request::Log { from, limit, reply }).await
     }
 
     /// Shuts the node down: it sends no more messages, finishes the writes under way, marks its last batch as durable and unlocks
@@ -417,48 +366,12 @@ where
     /// returns, and a store stays open until that call has ended.
     pub async fn shutdown(&self) {
         // A send fails only if the node has stopped already.
-        let _ = self.requests.send(Request::Shutdown).await;
+        let _ = self.handle.send(Request::Shutdown).await;
         self.stopped().await;
     }
 
     /// Waits until the node has stopped, and returns the reason.
     pub async fn stopped(&self) -> StopReason {
-        let mut status = self.status.clone();
-        match status.wait_for(|status| status.stopped.is_some()).await {
-            Ok(status) => status.stopped.clone().unwrap_or(StopReason::Broken),
-            Err(_) => StopReason::Broken,
-        }
-    }
-
-    async fn command<T>(
-        &self,
-        request: impl FnOnce(oneshot::Sender<Result<T, ProposeError>>) -> Request<S>,
-    ) -> Result<T, ProposeError> {
-        let (reply, answer) = oneshot::channel();
-        self.requests.send(request(reply)).await.map_err(|_| ProposeError::Stopped)?;
-        // The event loop ended without an answer. The command may be in the log.
-        answer.await.unwrap_or(Err(ProposeError::UnknownOutcome))
-    }
-
-    async fn change<T>(
-        &self,
-        request: impl FnOnce(oneshot::Sender<Result<T, ChangeError>>) -> Request<S>,
-    ) -> Result<T, ChangeError> {
-        self.ask(request).await.unwrap_or(Err(ChangeError::Stopped))
-    }
-
-    async fn ask_state<T>(
-        &self,
-        query: S::Query,
-        asker: fn(oneshot::Sender<T>) -> StaleAsker<S::Answer>,
-    ) -> Result<T, Stopped> {
-        let permit = Arc::clone(&self.stale).acquire_owned().await.map_err(|_| Stopped)?;
-        self.ask(|reply| Request::Stale(Stale { query, asker: asker(reply), _permit: permit })).await
-    }
-
-    async fn ask<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request<S>) -> Result<T, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        self.send(request(reply)).await?;
-        answer.await.map_err(|_| Stopped)
+        self.handle.stopped().await
     }
 }

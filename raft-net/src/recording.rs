@@ -18,8 +18,9 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use raft_core::replica::Replica;
+use raft_core::replica::erased::{AnyApplier, AnyImage, Erased};
 use raft_core::replica::recording::{Head, MAGIC, Part, Recorder, Tape};
-use raft_core::replica::{Applier, Replica, StateMachine};
 use raft_core::snapshot::Sink;
 use tokio::sync::oneshot;
 
@@ -43,15 +44,12 @@ pub(crate) struct Recording {
 impl Recording {
     /// Begins to record a replica that was told nothing yet, if the settings say so. Only the first failure matters, and it is logged: the node
     /// runs without a recording then.
-    pub(crate) fn start<S>(
+    pub(crate) fn start(
         config: Option<(RecordConfig, u64)>,
-        replica: Replica<S>,
-        applier: &Applier<S>,
+        replica: Replica<Erased>,
+        applier: &AnyApplier,
         clock: Clock,
-    ) -> (Recording, Recorder<S>)
-    where
-        S: StateMachine + 'static,
-    {
+    ) -> (Recording, Recorder<Erased>) {
         let mut recorder = Recorder::new(replica);
         let Some((config, build)) = config else { return (Recording::default(), recorder) };
         let head = Head {
@@ -77,14 +75,14 @@ impl Recording {
             tracing::warn!(%error, "there is no recording: no thread for it");
             return (Recording::default(), recorder);
         }
-        if !recorder.record_detached(head, tape(parts), applier) {
+        if !recorder.record_any(head, tape(parts), applier) {
             tracing::warn!("there is no recording: it would begin with a copy of the state on disk");
         }
         (Recording { is_full, done: Some(done) }, recorder)
     }
 
     /// Begins the next file if the present one is full. Call it after all actions were polled.
-    pub(crate) fn follow<S: StateMachine>(&self, recorder: &mut Recorder<S>) {
+    pub(crate) fn follow(&self, recorder: &mut Recorder<Erased>) {
         if self.is_full.load(Ordering::Relaxed) && recorder.begin_anew() {
             self.is_full.store(false, Ordering::Relaxed);
         }
@@ -99,7 +97,7 @@ impl Recording {
     }
 }
 
-fn tape<I: Send + 'static>(parts: SyncSender<Part<I>>) -> Tape<I> {
+fn tape(parts: SyncSender<Part<AnyImage>>) -> Tape<AnyImage> {
     Box::new(move |part| match parts.try_send(part) {
         Ok(()) => true,
         Err(TrySendError::Full(_)) => {
@@ -131,7 +129,7 @@ impl Files {
     }
 
     /// Writes all parts, until the node ends or a write fails.
-    fn write_all<I>(&mut self, parts: &Receiver<Part<I>>) -> Result<(), String> {
+    fn write_all(&mut self, parts: &Receiver<Part<AnyImage>>) -> Result<(), String> {
         let path = self.config.file.clone();
         let failed = |error: io::Error| format!("{}: {error}", path.display());
         while let Ok(part) = parts.recv() {

@@ -6,7 +6,8 @@ use std::sync::mpsc;
 use std::thread;
 
 use raft_core::journal::{DiskOp, ReceiveJob, SnapshotWriteError, WrittenSnapshot};
-use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob, StateMachine};
+use raft_core::replica::erased::AnyImage;
+use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob};
 use tokio::sync::mpsc as answers;
 
 use super::files::{DataFiles, DataReader};
@@ -46,21 +47,18 @@ impl Drop for Alarm {
 }
 
 /// The event loop's end of these threads. The replica limits how many jobs are open.
-pub(crate) struct Jobs<S: StateMachine> {
-    snapshots: mpsc::Sender<SnapshotJob<S::Image>>,
+pub(crate) struct Jobs {
+    snapshots: mpsc::Sender<SnapshotJob<AnyImage>>,
     incoming: mpsc::Sender<ReceiveJob>,
     reads: mpsc::Sender<LoadJob>,
     done: answers::UnboundedReceiver<JobDone>,
     activities: [Activity; 3],
 }
 
-impl<S> Jobs<S>
-where
-    S: StateMachine + Send + 'static,
-{
+impl Jobs {
     /// Starts the threads. The directory stays locked until both writing threads have ended. A long snapshot leaves `spare_bytes` of
     /// the disk to the log.
-    pub(crate) fn start(journal: &DataFiles, reader: DataReader, spare_bytes: u64) -> io::Result<Jobs<S>> {
+    pub(crate) fn start(journal: &DataFiles, reader: DataReader, spare_bytes: u64) -> io::Result<Jobs> {
         let mut files = journal.for_another_thread("raft-snapshots")?;
         let mut incoming_files = journal.for_another_thread("raft-incoming")?;
         let activities = [files.activity(), incoming_files.activity(), reader.activity()];
@@ -72,7 +70,7 @@ where
         thread::Builder::new().name(String::from("raft-snapshots")).spawn(move || {
             let _alarm = Alarm(written.clone());
             while let Ok(job) = to_write.recv() {
-                let done = write::<S>(&mut files, &job, spare_bytes);
+                let done = write(&mut files, &job, spare_bytes);
                 files.close_synced();
                 if written.send(done).is_err() {
                     break;
@@ -104,16 +102,14 @@ where
         })?;
         Ok(Jobs { snapshots, incoming, reads, done, activities })
     }
-}
 
-impl<S: StateMachine> Jobs<S> {
     /// Shows the operations of each thread.
     pub(crate) fn activities(&self) -> [Activity; 3] {
         self.activities.clone()
     }
 
     /// Writes a snapshot. This method and the next two do nothing if the thread has ended, since the node is stopping then.
-    pub(crate) fn write(&self, job: SnapshotJob<S::Image>) {
+    pub(crate) fn write(&self, job: SnapshotJob<AnyImage>) {
         let _ = self.snapshots.send(job);
     }
 
@@ -151,7 +147,7 @@ enum Unwritten {
     Failed(String),
 }
 
-fn write<S: StateMachine>(files: &mut DataFiles, job: &SnapshotJob<S::Image>, spare_bytes: u64) -> JobDone {
+fn write(files: &mut DataFiles, job: &SnapshotJob<AnyImage>, spare_bytes: u64) -> JobDone {
     let (mut name, mut length) = (String::new(), 0);
     let written = job.write(&mut |op| {
         if let DiskOp::Create { file, bytes } = &op {

@@ -1,5 +1,5 @@
 //! The thread of the state machine, so that a slow one slows its clients and nothing else. The event loop itself calls only one that
-//! says [`IS_QUICK`](StateMachine::IS_QUICK).
+//! says [`IS_QUICK`](crate::StateMachine::IS_QUICK).
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -10,8 +10,9 @@ use std::{io, thread};
 
 use raft_core::Index;
 use raft_core::journal::{ReadBytes, ReadFailed};
+use raft_core::replica::erased::{AnyAnswer, AnyApplier, AnyQuery, Erased};
 use raft_core::replica::store::StoreError;
-use raft_core::replica::{Applier, StateMachine, Work, Worked};
+use raft_core::replica::{Work, Worked};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Sleep;
@@ -31,47 +32,48 @@ const REST: Duration = Duration::from_millis(5);
 const STACK_BYTES: usize = 8 << 20;
 
 /// A query to the state as it is.
-pub(crate) struct Stale<S: StateMachine> {
-    pub(crate) query: S::Query,
-    pub(crate) asker: StaleAsker<S::Answer>,
+pub(crate) struct Stale {
+    pub(crate) query: AnyQuery,
+    pub(crate) asker: StaleAsker,
     /// Limits how many wait for the thread, also after their callers have gone.
     pub(crate) _permit: OwnedSemaphorePermit,
 }
 
-pub(crate) enum StaleAsker<A> {
-    Query(oneshot::Sender<A>),
-    Inspect(oneshot::Sender<(A, NodeStatus)>),
+pub(crate) enum StaleAsker {
+    Query(oneshot::Sender<AnyAnswer>),
+    Inspect(oneshot::Sender<(AnyAnswer, NodeStatus)>),
 }
 
 /// What a round of the event loop has for the thread.
-pub(super) struct Turn<S: StateMachine> {
-    pub(super) work: Option<Work<S>>,
+pub(super) struct Turn {
+    pub(super) work: Option<Work<Erased>>,
     /// A client waits, or so many entries that a rest would limit the throughput; or no thread has to wake.
     pub(super) is_urgent: bool,
 }
 
-enum Order<S: StateMachine> {
-    Work(Work<S>),
-    Stale(Stale<S>),
+enum Order {
+    Work(Work<Erased>),
+    Stale(Stale),
     Sync,
 }
 
 /// What the thread tells the event loop.
 #[allow(clippy::large_enum_variant, reason = "nearly all reports are of the large kind")]
-pub(super) enum Report<S: StateMachine> {
-    Worked(Worked<S>),
+pub(super) enum Report {
+    Worked(Worked<Erased>),
     /// An answer from the state at this index, which still needs its status.
-    Inspected(S::Answer, Index, oneshot::Sender<(S::Answer, NodeStatus)>),
+    Inspected(AnyAnswer, Index, oneshot::Sender<(AnyAnswer, NodeStatus)>),
     Failed(StoreError),
     Panicked,
 }
 
 /// The event loop's end of the thread.
-pub(super) struct Applying<S: StateMachine> {
+pub(super) struct Applying {
     /// The thread owns it.
-    applier: Weak<Mutex<Applier<S>>>,
-    orders: mpsc::Sender<Order<S>>,
-    reports: UnboundedReceiver<Report<S>>,
+    applier: Weak<Mutex<AnyApplier>>,
+    is_quick: bool,
+    orders: mpsc::Sender<Order>,
+    reports: UnboundedReceiver<Report>,
     /// Tells the thread that nobody waits for its orders any more.
     is_closing: Arc<AtomicBool>,
     /// How long the event loop has spent in the state machine in this round.
@@ -81,16 +83,14 @@ pub(super) struct Applying<S: StateMachine> {
     rest: Pin<Box<Sleep>>,
 }
 
-impl<S> Applying<S>
-where
-    S: StateMachine<Response: Send, Query: Send, Answer: Send> + Send + 'static,
-{
+impl Applying {
     /// The state machine finds the runtime and the span of the event loop on its thread.
     pub(super) fn start(
-        applier: Applier<S>,
+        applier: AnyApplier,
+        is_quick: bool,
         reader: DataReader,
         span: tracing::Span,
-    ) -> io::Result<Applying<S>> {
+    ) -> io::Result<Applying> {
         let ((orders, inbox), (outbox, reports)) = (mpsc::channel(), unbounded_channel());
         let (runtime, owned) = (tokio::runtime::Handle::current(), Arc::new(Mutex::new(applier)));
         let (applier, is_closing) = (Arc::downgrade(&owned), Arc::new(AtomicBool::new(false)));
@@ -102,6 +102,7 @@ where
         })?;
         Ok(Applying {
             applier,
+            is_quick,
             is_closing,
             spent: Duration::ZERO,
             orders,
@@ -110,28 +111,31 @@ where
             rest: Box::pin(tokio::time::sleep(REST)),
         })
     }
-}
 
-impl<S: StateMachine> Applying<S> {
+    /// Whether the state machine says [`IS_QUICK`](crate::StateMachine::IS_QUICK).
+    pub(super) fn is_quick(&self) -> bool {
+        self.is_quick
+    }
+
     /// Returns the report if the work is done already.
-    pub(super) fn run(&mut self, Turn { work, is_urgent }: Turn<S>) -> Option<Report<S>> {
+    pub(super) fn run(&mut self, Turn { work, is_urgent }: Turn) -> Option<Report> {
         self.is_resting = !is_urgent && (self.is_resting || work.is_some());
         let work = work?;
         if self.is_resting {
             self.rest.as_mut().reset(tokio::time::Instant::now() + REST);
         }
-        let is_quick = S::IS_QUICK && !work.is_restore();
+        let is_quick = self.is_quick && !work.is_restore();
         self.order(Order::Work(work), is_quick)
     }
 
     /// Returns a report if there is one already.
-    pub(super) fn ask(&mut self, stale: Stale<S>) -> Option<Report<S>> {
+    pub(super) fn ask(&mut self, stale: Stale) -> Option<Report> {
         self.is_resting = false;
-        self.order(Order::Stale(stale), S::IS_QUICK)
+        self.order(Order::Stale(stale), self.is_quick)
     }
 
     /// Performs a quick order here, unless the thread is at work. If the thread has died, `next` says so.
-    fn order(&mut self, order: Order<S>, is_quick: bool) -> Option<Report<S>> {
+    fn order(&mut self, order: Order, is_quick: bool) -> Option<Report> {
         if is_quick
             && self.spent < SLICE
             && let Some(applier) = self.applier.upgrade()
@@ -155,7 +159,7 @@ impl<S: StateMachine> Applying<S> {
     }
 
     /// The next report. Cancel safe.
-    pub(super) async fn next(&mut self) -> Report<S> {
+    pub(super) async fn next(&mut self) -> Report {
         if self.is_resting {
             self.rest.as_mut().await;
             self.is_resting = false;
@@ -163,7 +167,7 @@ impl<S: StateMachine> Applying<S> {
         self.reports.recv().await.unwrap_or(Report::Panicked)
     }
 
-    pub(super) fn try_next(&mut self) -> Option<Report<S>> {
+    pub(super) fn try_next(&mut self) -> Option<Report> {
         if self.is_resting { None } else { self.reports.try_recv().ok() }
     }
 
@@ -183,11 +187,11 @@ impl<S: StateMachine> Applying<S> {
     }
 }
 
-fn serve<S: StateMachine>(
-    applier: Arc<Mutex<Applier<S>>>,
+fn serve(
+    applier: Arc<Mutex<AnyApplier>>,
     reader: &DataReader,
-    orders: &mpsc::Receiver<Order<S>>,
-    reports: &UnboundedSender<Report<S>>,
+    orders: &mpsc::Receiver<Order>,
+    reports: &UnboundedSender<Report>,
     is_closing: &AtomicBool,
 ) {
     let is_open = || !is_closing.load(Ordering::Relaxed);
@@ -209,11 +213,7 @@ fn serve<S: StateMachine>(
     }
 }
 
-fn perform<S: StateMachine>(
-    applier: &mut Applier<S>,
-    order: Order<S>,
-    read: &mut ReadBytes<'_>,
-) -> Option<Report<S>> {
+fn perform(applier: &mut AnyApplier, order: Order, read: &mut ReadBytes<'_>) -> Option<Report> {
     match order {
         Order::Work(work) => {
             let began = Instant::now();

@@ -12,8 +12,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
-use raft_core::replica::{OutcomeOf, ReplicaAction, StateMachine, Ticket};
+use raft_core::replica::{OutcomeOf, ReplicaAction, Ticket};
 use raft_core::wire::{Decoder, Encoder};
 use raft_core::{ChangeId, FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span};
 use tokio::sync::watch;
@@ -49,8 +50,8 @@ const SEAL_AFTER: Span = Span(1_000_000);
 const LOG_LINES_MAX: usize = 10_000;
 
 /// The parts of an engine.
-pub(super) struct Parts<S: StateMachine> {
-    pub(super) replica: Recorder<S>,
+pub(super) struct Parts {
+    pub(super) replica: Recorder<Erased>,
     pub(super) network: Network,
     pub(super) peers: Peers,
     pub(super) known_level: FeatureLevel,
@@ -66,8 +67,8 @@ pub(super) struct Parts<S: StateMachine> {
 }
 
 /// Owns all state of a node.
-pub(super) struct Engine<S: StateMachine> {
-    replica: Recorder<S>,
+pub(super) struct Engine {
+    replica: Recorder<Erased>,
     network: Network,
     peers: Peers,
     /// The highest feature level that this node knows.
@@ -85,7 +86,7 @@ pub(super) struct Engine<S: StateMachine> {
     /// What the peers say of themselves, and when this node tells them next.
     contacts: watch::Sender<BTreeMap<Member, Contact>>,
     introduce_at: Instant,
-    waiters: BTreeMap<Ticket, Waiter<S>>,
+    waiters: BTreeMap<Ticket, Waiter>,
     changes: BTreeMap<ChangeId, Change>,
     attempts: Vec<Attempt>,
     amendments: Amendments,
@@ -113,8 +114,8 @@ pub(super) struct Engine<S: StateMachine> {
     is_closed: bool,
 }
 
-impl<S: StateMachine> Engine<S> {
-    pub(super) fn new(parts: Parts<S>) -> (Engine<S>, watch::Receiver<NodeStatus>) {
+impl Engine {
+    pub(super) fn new(parts: Parts) -> (Engine, watch::Receiver<NodeStatus>) {
         let Parts {
             replica,
             network,
@@ -191,7 +192,7 @@ impl<S: StateMachine> Engine<S> {
     }
 
     /// Handles a request of a handle.
-    pub(super) fn handle_request(&mut self, request: Request<S>) {
+    pub(super) fn handle_request(&mut self, request: Request) {
         self.is_published = false;
         let now = self.clock.now();
         match request {
@@ -333,7 +334,7 @@ impl<S: StateMachine> Engine<S> {
     }
 
     /// Performs all actions of the replica.
-    pub(super) fn drain(&mut self, disk: &Disk, jobs: &Jobs<S>) {
+    pub(super) fn drain(&mut self, disk: &Disk, jobs: &Jobs) {
         if self.stopped.is_some() || self.replica.stopped().is_some() {
             // A transport may send a payload at once, and nothing is sent after a failure.
             self.network.close();
@@ -377,7 +378,7 @@ impl<S: StateMachine> Engine<S> {
         self.replica.end();
     }
 
-    fn reply(&mut self, ticket: Ticket, outcome: OutcomeOf<S>) {
+    fn reply(&mut self, ticket: Ticket, outcome: OutcomeOf<Erased>) {
         self.counters.outcome(outcome_name(&outcome));
         if let Some(waiter) = self.waiters.remove(&ticket) {
             waiter.answer(outcome);

@@ -7,9 +7,10 @@ use std::task::{Context, Poll};
 use raft_core::Member;
 use raft_core::wire::DATAGRAM_BYTES_MIN;
 
+use super::OpenTransport;
 use crate::error::StartError;
 use crate::secure::{Connection, Peer};
-use crate::transport::{Endpoint, Figures, Inbox, Opening, Transport};
+use crate::transport::{Endpoint, Figures, Inbox, Opening};
 
 pub(super) struct Network {
     state: State,
@@ -25,9 +26,9 @@ enum State {
 }
 
 impl Network {
-    pub(super) fn open(transport: impl Transport, opening: Opening) -> Result<Network, StartError> {
+    pub(super) fn open(transport: OpenTransport<'_>, opening: Opening) -> Result<Network, StartError> {
         let peers = opening.peers.iter().map(|peer| peer.member).collect();
-        let endpoint = transport.open(opening)?;
+        let endpoint = transport(opening)?;
         let payload_bytes_max = endpoint.payload_bytes_max();
         if payload_bytes_max < DATAGRAM_BYTES_MIN {
             return Err(StartError::System(format!(

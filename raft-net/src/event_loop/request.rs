@@ -2,7 +2,8 @@
 
 use std::net::SocketAddr;
 
-use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest, StateMachine};
+use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyQuery, AnyResponse, Erased};
+use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest};
 use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Refused, Target};
 use tokio::sync::{mpsc, oneshot};
 
@@ -22,20 +23,20 @@ type Reply<T> = oneshot::Sender<T>;
 pub(crate) type Edit = Box<dyn FnOnce(&Configuration) -> Target + Send>;
 
 /// A command of a handle.
-pub(crate) struct Proposal<S: StateMachine> {
+pub(crate) struct Proposal {
     pub(crate) request: Option<SessionRequest>,
-    pub(crate) command: S::Command,
-    pub(crate) reply: Reply<Result<S::Response, ProposeError>>,
+    pub(crate) command: AnyCommand,
+    pub(crate) reply: Reply<Result<AnyResponse, ProposeError>>,
 }
 
 /// A request of a handle.
-pub(crate) enum Request<S: StateMachine> {
-    Propose(Proposal<S>),
-    ProposeNext(Sequence, Proposal<S>),
+pub(crate) enum Request {
+    Propose(Proposal),
+    ProposeNext(Sequence, Proposal),
     Open { reply: Reply<Result<SessionId, ProposeError>> },
     Close { session: SessionId, reply: Reply<Result<(), ProposeError>> },
-    Query { query: S::Query, reply: Reply<Result<S::Answer, QueryError>> },
-    Stale(Stale<S>),
+    Query { query: AnyQuery, reply: Reply<Result<AnyAnswer, QueryError>> },
+    Stale(Stale),
     ChangeMembership { edit: Edit, reply: Reply<Result<ChangeOutcome, ChangeError>> },
     Amend { call: u64, amendment: Amendment, tell: mpsc::Sender<Progress> },
     ChangeFeatureLevel { level: FeatureLevel, reply: Reply<Result<ChangeOutcome, ChangeError>> },
@@ -54,13 +55,13 @@ pub(crate) enum Request<S: StateMachine> {
     Shutdown,
 }
 
-impl<S: StateMachine> std::fmt::Debug for Request<S> {
+impl std::fmt::Debug for Request {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Request")
     }
 }
 
-impl<S: StateMachine> Request<S> {
+impl Request {
     /// Answers that the node has stopped, and that the request had no effect.
     pub(super) fn refuse(self) {
         match self {
@@ -95,16 +96,16 @@ impl<S: StateMachine> Request<S> {
 }
 
 /// The channel for the outcome of a ticket.
-pub(super) enum Waiter<S: StateMachine> {
-    Propose(Reply<Result<S::Response, ProposeError>>),
+pub(super) enum Waiter {
+    Propose(Reply<Result<AnyResponse, ProposeError>>),
     Open(Reply<Result<SessionId, ProposeError>>),
     Close(Reply<Result<(), ProposeError>>),
-    Query(Reply<Result<S::Answer, QueryError>>),
+    Query(Reply<Result<AnyAnswer, QueryError>>),
 }
 
-impl<S: StateMachine> Waiter<S> {
+impl Waiter {
     /// Sends the outcome.
-    pub(super) fn answer(self, outcome: OutcomeOf<S>) {
+    pub(super) fn answer(self, outcome: OutcomeOf<Erased>) {
         match self {
             Waiter::Propose(reply) => {
                 let result = if let Outcome::Done(response) = outcome { Ok(response) } else { Err(outcome) };
@@ -126,7 +127,7 @@ impl<S: StateMachine> Waiter<S> {
     }
 }
 
-fn propose_error<R, A>(outcome: Outcome<R, A>) -> ProposeError {
+fn propose_error(outcome: OutcomeOf<Erased>) -> ProposeError {
     match outcome {
         Outcome::Lost => ProposeError::Lost,
         Outcome::Expired => ProposeError::Expired,
@@ -140,7 +141,7 @@ fn propose_error<R, A>(outcome: Outcome<R, A>) -> ProposeError {
     }
 }
 
-fn query_error<R, A>(outcome: Outcome<R, A>) -> QueryError {
+fn query_error(outcome: OutcomeOf<Erased>) -> QueryError {
     match outcome {
         Outcome::Refused(Refused::Stopped) => QueryError::Stopped,
         Outcome::Refused(refused) => QueryError::Refused(refused),
@@ -155,7 +156,7 @@ fn query_error<R, A>(outcome: Outcome<R, A>) -> QueryError {
 }
 
 /// An outcome's name in metrics.
-pub(super) fn outcome_name<R, A>(outcome: &Outcome<R, A>) -> &'static str {
+pub(super) fn outcome_name(outcome: &OutcomeOf<Erased>) -> &'static str {
     match outcome {
         Outcome::Done(_) => "done",
         Outcome::Opened(_) => "opened",

@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use raft_core::replica::StateMachine;
 use raft_core::{Boot, ChangeOutcome, FeatureLevel, Member, MembershipRefused, Refused, Term};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
@@ -53,7 +52,7 @@ pub(super) struct Amendments {
     taken: VecDeque<(Call, Progress)>,
 }
 
-impl<S: StateMachine> Engine<S> {
+impl Engine {
     /// Asks the leader once. Without one, the call asks again later.
     pub(super) fn ask_leader(&mut self, number: u64, amendment: Amendment, tell: mpsc::Sender<Progress>) {
         let raft = self.replica.raft();

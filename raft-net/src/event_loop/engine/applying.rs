@@ -1,7 +1,6 @@
 //! What the engine gives the thread of the state machine, and takes from it.
 
 use raft_core::Status;
-use raft_core::replica::StateMachine;
 use raft_core::replica::store::StoreError;
 
 use super::Engine;
@@ -11,10 +10,10 @@ use crate::event_loop::applying::{Report, Turn};
 /// So many entries that wait for the state machine are worth a work at once.
 const WAITING_MAX: u64 = 1_024;
 
-impl<S: StateMachine> Engine<S> {
+impl Engine {
     /// What the thread of the state machine needs to be told, if anything. All actions were polled.
-    pub(in crate::event_loop) fn poll_work(&mut self) -> Option<Turn<S>> {
-        let is_urgent = S::IS_QUICK || !self.waiters.is_empty() || self.is_behind();
+    pub(in crate::event_loop) fn poll_work(&mut self, is_quick: bool) -> Option<Turn> {
+        let is_urgent = is_quick || !self.waiters.is_empty() || self.is_behind();
         let work = self.replica.poll_work();
         (work.is_some() || is_urgent).then_some(Turn { work, is_urgent })
     }
@@ -29,7 +28,7 @@ impl<S: StateMachine> Engine<S> {
         applying < commit.min(durable) || applying.0 - applied.0 >= WAITING_MAX
     }
 
-    pub(in crate::event_loop) fn handle_report(&mut self, report: Report<S>) {
+    pub(in crate::event_loop) fn handle_report(&mut self, report: Report) {
         self.is_published = false;
         let now = self.clock.now();
         match report {

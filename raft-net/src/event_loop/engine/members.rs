@@ -1,6 +1,5 @@
 //! The members of the cluster: changes of them, and the peers that follow.
 
-use raft_core::replica::StateMachine;
 use raft_core::{
     ChangeId, ChangeOutcome, Configuration, FeatureLevel, Instant, Member, MembershipRefused, NodeId,
     Refused, Span, Target,
@@ -54,7 +53,7 @@ pub(super) enum Asker {
     Call(Call),
 }
 
-impl<S: StateMachine> Engine<S> {
+impl Engine {
     /// Begins a change of the members. The asker is told at its end.
     pub(super) fn begin_change(&mut self, now: Instant, mut target: Target, asker: Asker) {
         let present = self.replica.raft().configuration();

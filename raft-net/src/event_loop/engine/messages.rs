@@ -4,7 +4,6 @@ use std::io;
 use std::task::{Context, Poll};
 
 use raft_core::message::{Envelope, Message};
-use raft_core::replica::StateMachine;
 use raft_core::{Boot, Instant, Member, Violation};
 
 use super::Engine;
@@ -14,7 +13,7 @@ use crate::secure::WentBack;
 use crate::status::{Proven, SafetyProof};
 use crate::transport::{Figures, Inbox};
 
-impl<S: StateMachine> Engine<S> {
+impl Engine {
     pub(in crate::event_loop) fn poll_receive(
         &mut self,
         context: &mut Context<'_>,

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use raft_core::replica::StateMachine;
 use raft_core::{Instant, Member, RoleName};
 
 use super::Engine;
@@ -10,7 +9,7 @@ use crate::error::StopReason;
 use crate::status::{NetworkFigures, NodeStatus};
 use crate::transport::Figures;
 
-impl<S: StateMachine> Engine<S> {
+impl Engine {
     /// Whether the configuration is another one than that of the status.
     pub(super) fn has_other_members(&self) -> bool {
         *self.status.borrow().configuration != *self.replica.raft().configuration()
@@ -72,7 +71,7 @@ impl<S: StateMachine> Engine<S> {
 }
 
 /// After a panic, or with its runtime, an engine ends without a last status.
-impl<S: StateMachine> Drop for Engine<S> {
+impl Drop for Engine {
     fn drop(&mut self) {
         self.status.send_modify(|status| {
             status.stopped.get_or_insert(StopReason::Broken);

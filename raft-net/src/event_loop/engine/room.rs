@@ -1,13 +1,12 @@
 //! What the engine does about a disk that fills. [`Room`](crate::event_loop::room::Room) says when.
 
 use raft_core::message::Message;
-use raft_core::replica::StateMachine;
 use raft_core::{Entry, Instant};
 
 use super::Engine;
 use super::members::LOW;
 
-impl<S: StateMachine> Engine<S> {
+impl Engine {
     /// Tells the replica and the leader when the disk is low, and makes room.
     pub(super) fn look_for_room(&mut self, now: Instant) {
         if !self.room.is_look_due(now) {

@@ -1,0 +1,195 @@
+//! What a [`Node`](crate::Node) does, without the types of its state machine.
+//!
+//! The body of an `async fn` is compiled in each crate that awaits it. So what `Node` awaits is [`Boxed`] here, and is compiled once.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use raft_core::compat::Translate;
+use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyMachine, AnyQuery, AnyResponse};
+use raft_core::replica::{SessionId, SessionRequest};
+use raft_core::{Limit, Member, Refused};
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+
+use crate::config::NodeConfig;
+use crate::contact::Contact;
+use crate::error::{ChangeError, ProposeError, QueryError, StartError, StopReason, Stopped};
+use crate::event_loop::{self, OpenTransport, Proposal, Request, Stale, StaleAsker};
+use crate::sequence::Sequence;
+use crate::status::NodeStatus;
+
+/// Calls that repeat themselves go on for ten election timeouts, and at least so long.
+const PATIENCE_MIN: Duration = Duration::from_secs(10);
+
+/// A future whose code is in this crate.
+pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// The second half of a start. A transport need not be `Send`, so the future of the first half can't hold it.
+type Launch = Box<dyn FnOnce(OpenTransport<'_>) -> Result<Arc<Handle>, StartError> + Send>;
+
+/// What all handles of a node share. When it is dropped, the node shuts down.
+#[derive(Debug)]
+pub(crate) struct Handle {
+    requests: mpsc::Sender<Request>,
+    status: watch::Receiver<NodeStatus>,
+    contacts: watch::Receiver<BTreeMap<Member, Contact>>,
+    /// Numbers the calls that are passed to the leader.
+    calls: AtomicU64,
+    /// Limits the stale queries that wait for the state machine.
+    stale: Arc<Semaphore>,
+    patience: Duration,
+}
+
+impl Handle {
+    /// The first half of a start: all that has to wait.
+    pub(crate) fn recover(
+        config: NodeConfig,
+        state: AnyMachine,
+        translate: Option<Translate>,
+    ) -> Boxed<'static, Result<Launch, StartError>> {
+        Box::pin(async move {
+            let (requests, inbox) = mpsc::channel(config.requests_max.max(1));
+            let stale = Arc::new(Semaphore::new(requests.max_capacity()));
+            let (told, contacts) = watch::channel(BTreeMap::new());
+            let elections = Duration::from_micros(config.replica.raft.election_timeout.0).saturating_mul(10);
+            let patience = elections.max(PATIENCE_MIN);
+            let recovered = event_loop::recover(config, state, translate).await?;
+            let launch: Launch = Box::new(move |transport| {
+                let status = event_loop::start(recovered, transport, inbox, told)?;
+                Ok(Arc::new(Handle { requests, status, contacts, calls: AtomicU64::new(0), stale, patience }))
+            });
+            Ok(launch)
+        })
+    }
+
+    /// How long a call that repeats itself goes on by default.
+    pub(crate) fn patience(&self) -> Duration {
+        self.patience
+    }
+
+    pub(crate) fn next_call(&self) -> u64 {
+        self.calls.fetch_add(1, Ordering::Relaxed)
+    }
+
+    pub(crate) fn status(&self) -> NodeStatus {
+        self.status.borrow().clone()
+    }
+
+    pub(crate) fn watch_status(&self) -> watch::Receiver<NodeStatus> {
+        self.status.clone()
+    }
+
+    pub(crate) fn contact_of(&self, member: Member) -> Option<Contact> {
+        self.contacts.borrow().get(&member).cloned()
+    }
+
+    pub(crate) fn send(&self, request: Request) -> Boxed<'_, Result<(), Stopped>> {
+        Box::pin(async move { self.requests.send(request).await.map_err(|_| Stopped) })
+    }
+
+    pub(crate) fn propose(
+        &self,
+        request: Option<SessionRequest>,
+        command: AnyCommand,
+    ) -> Boxed<'_, Result<AnyResponse, ProposeError>> {
+        Box::pin(self.command(move |reply| Request::Propose(Proposal { request, command, reply })))
+    }
+
+    /// Never waits, so the order of the commands is that of the calls.
+    pub(crate) fn propose_next(
+        &self,
+        sequence: &Sequence,
+        request: Option<SessionRequest>,
+        command: AnyCommand,
+    ) -> Result<oneshot::Receiver<Result<AnyResponse, ProposeError>>, ProposeError> {
+        let (reply, answer) = oneshot::channel();
+        let next = Request::ProposeNext(sequence.clone(), Proposal { request, command, reply });
+        self.requests.try_send(next).map(|()| answer).map_err(|error| {
+            sequence.end();
+            match error {
+                TrySendError::Full(_) => ProposeError::Refused(Refused::Busy(Limit::Tickets)),
+                TrySendError::Closed(_) => ProposeError::Stopped,
+            }
+        })
+    }
+
+    pub(crate) fn open_session(&self) -> Boxed<'_, Result<SessionId, ProposeError>> {
+        Box::pin(self.command(|reply| Request::Open { reply }))
+    }
+
+    pub(crate) fn close_session(&self, session: SessionId) -> Boxed<'_, Result<(), ProposeError>> {
+        Box::pin(self.command(move |reply| Request::Close { session, reply }))
+    }
+
+    /// Asks to close a session, unless that would have to wait.
+    pub(crate) fn abandon_session(&self, session: SessionId) {
+        let _ = self.requests.try_send(Request::Close { session, reply: oneshot::channel().0 });
+    }
+
+    /// A linearizable query.
+    pub(crate) fn query(&self, query: AnyQuery) -> Boxed<'_, Result<AnyAnswer, QueryError>> {
+        Box::pin(async move {
+            let (reply, answer) = oneshot::channel();
+            self.requests.send(Request::Query { query, reply }).await.map_err(|_| QueryError::Stopped)?;
+            answer.await.unwrap_or(Err(QueryError::Stopped))
+        })
+    }
+
+    pub(crate) fn query_stale(&self, query: AnyQuery) -> Boxed<'_, Result<AnyAnswer, Stopped>> {
+        Box::pin(self.ask_state(query, StaleAsker::Query))
+    }
+
+    pub(crate) fn inspect(&self, query: AnyQuery) -> Boxed<'_, Result<(AnyAnswer, NodeStatus), Stopped>> {
+        Box::pin(self.ask_state(query, StaleAsker::Inspect))
+    }
+
+    /// The future is `Sync` too, as that of [`Node::stopped`](crate::Node::stopped) must be.
+    pub(crate) fn stopped(&self) -> Pin<Box<dyn Future<Output = StopReason> + Send + Sync>> {
+        let mut status = self.status.clone();
+        Box::pin(async move {
+            match status.wait_for(|status| status.stopped.is_some()).await {
+                Ok(status) => status.stopped.clone().unwrap_or(StopReason::Broken),
+                Err(_) => StopReason::Broken,
+            }
+        })
+    }
+
+    pub(crate) async fn change<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<Result<T, ChangeError>>) -> Request,
+    ) -> Result<T, ChangeError> {
+        self.ask(request).await.unwrap_or(Err(ChangeError::Stopped))
+    }
+
+    pub(crate) async fn ask<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<T>) -> Request,
+    ) -> Result<T, Stopped> {
+        let (reply, answer) = oneshot::channel();
+        self.send(request(reply)).await?;
+        answer.await.map_err(|_| Stopped)
+    }
+
+    async fn command<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<Result<T, ProposeError>>) -> Request,
+    ) -> Result<T, ProposeError> {
+        let (reply, answer) = oneshot::channel();
+        self.requests.send(request(reply)).await.map_err(|_| ProposeError::Stopped)?;
+        // The event loop ended without an answer. The command may be in the log.
+        answer.await.unwrap_or(Err(ProposeError::UnknownOutcome))
+    }
+
+    async fn ask_state<T>(
+        &self,
+        query: AnyQuery,
+        asker: fn(oneshot::Sender<T>) -> StaleAsker,
+    ) -> Result<T, Stopped> {
+        let permit = Arc::clone(&self.stale).acquire_owned().await.map_err(|_| Stopped)?;
+        self.ask(|reply| Request::Stale(Stale { query, asker: asker(reply), _permit: permit })).await
+    }
+}
