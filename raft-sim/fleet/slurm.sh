@@ -3,7 +3,7 @@
 #
 #     cargo build --profile lto -p raft-sim
 #     sbatch raft-sim/fleet/slurm.sh                                  # seeds 0..8000 in 8 shards
-#     sbatch --array=0-99 raft-sim/fleet/slurm.sh 0..1000000 100      # as many shards as --array has
+#     sbatch --array=0-99 raft-sim/fleet/slurm.sh 0..100000 100       # as many shards as --array has
 #
 # See docs/simulator.md for the report.
 

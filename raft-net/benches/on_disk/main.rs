@@ -1,7 +1,7 @@
 //! Compares a small and a large state in redb, in processes with limited memory. It needs Linux.
 //!
 //! `cargo bench -p raft-net --bench on_disk -- [SMALL_MIB LARGE_MIB]`; the default is 40 and 4096. The files go to `TMPDIR`, which must
-//! be on a disk. `docs/on-disk.md` has the method and the figures.
+//! be on a disk. `docs/measurements.md` has the method.
 
 mod cluster;
 mod member;

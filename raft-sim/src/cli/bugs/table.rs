@@ -9,6 +9,9 @@ use crate::cli::output::Output;
 const HEAD: &str = "| mistake | caught by | seeds | seconds | events | after `shrink` | first mistake | lost at |\n\
                     |---|---|---|---|---|---|---|---|\n";
 
+/// The head of a table without the columns of `--shrink` and `--why`. A file that has such a table keeps its form.
+const SHORT_HEAD: &str = "| mistake | caught by | seeds | seconds |\n|---|---|---|---|\n";
+
 /// The cells of a row. The first one begins with the name of a bug and a colon.
 pub(super) type Row = [String; 8];
 
@@ -46,8 +49,9 @@ impl Table {
 
 /// All other rows and all other text stay. A text without the table gets it at its end.
 fn with_row(text: &str, row: &Row) -> String {
-    let gap = if text.is_empty() || text.contains(HEAD) { "" } else { "\n" };
-    let (before, rest) = text.split_once(HEAD).unwrap_or((text, ""));
+    let (head, row) = if text.contains(SHORT_HEAD) { (SHORT_HEAD, &row[..4]) } else { (HEAD, &row[..]) };
+    let gap = if text.is_empty() || text.contains(head) { "" } else { "\n" };
+    let (before, rest) = text.split_once(head).unwrap_or((text, ""));
     let length = rest.split_inclusive('\n').take_while(|line| line.starts_with('|')).map(str::len).sum();
     let (old, after) = rest.split_at(length);
     let new = format!("| {} |", row.join(" | "));
@@ -55,7 +59,7 @@ fn with_row(text: &str, row: &Row) -> String {
     for line in old.lines().chain([&*new]) {
         rows.insert(line.split(':').next(), line);
     }
-    format!("{before}{gap}{HEAD}{}\n{after}", Vec::from_iter(rows.into_values()).join("\n"))
+    format!("{before}{gap}{head}{}\n{after}", Vec::from_iter(rows.into_values()).join("\n"))
 }
 
 #[cfg(test)]
@@ -72,5 +76,12 @@ mod tests {
             text,
             format!("# Title\n\n{HEAD}{}{}\n| another | table |\n", line("B01: one"), line("B02: new"))
         );
+    }
+
+    #[test]
+    fn a_short_table_stays_short() {
+        let row = ["B01: new", "seal", "2", "0.5", "900", "40", "7", "9"].map(str::to_owned);
+        let text = with_row(&format!("{SHORT_HEAD}| B01: old | seal | 1 | 0.1 |\n"), &row);
+        assert_eq!(text, format!("{SHORT_HEAD}| B01: new | seal | 2 | 0.5 |\n"));
     }
 }
