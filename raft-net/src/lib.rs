@@ -1,7 +1,7 @@
 //! Runs [`raft_core`] on UDP sockets and files.
 //!
-//! A [`Node`] is a [`Replica`](raft_core::replica::Replica) with a socket, a data directory and a clock. This crate decides
-//! nothing: the core handles elections, replication, durability and the outcome of requests, and the simulator tests the same
+//! A [`Node`] is a [`Replica`](raft_core::replica::Replica) with a socket, a data directory and a clock. This crate has no rule
+//! of Raft: the core handles elections, replication, durability and the outcome of requests, and the simulator tests the same
 //! core.
 //!
 //! ```text
