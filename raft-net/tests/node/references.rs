@@ -19,6 +19,17 @@ fn the_page_of_settings_is_current() {
     keep_current("docs/settings.md", &settings::page());
 }
 
+#[test]
+fn the_manual_lists_each_metric() {
+    let read = |file| fs::read_to_string(in_repository(file)).unwrap();
+    let (page, source) = (read("raft-net/README.md"), read("raft-net/src/counters.rs"));
+    let names: Vec<&str> = source.split('"').filter(|text| text.starts_with("raft_")).collect();
+    assert!(!names.is_empty(), "no metric was found");
+    for name in names {
+        assert!(page.contains(&format!("| `{name}` |")), "raft-net/README.md does not list {name}");
+    }
+}
+
 fn keep_current(file: &str, page: &str) {
     let path = in_repository(file);
     let page = format!("<!-- Generated from the source. Do not edit; run: {REGENERATE} -->\n\n{page}");

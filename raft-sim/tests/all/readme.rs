@@ -76,6 +76,23 @@ fn the_manual_shows_the_test_of_your_own_state_machine() {
     );
 }
 
+/// Such a listing follows a line `<!-- From FILE -->`. Its indentation may differ.
+#[test]
+fn each_excerpt_is_in_its_file() {
+    let flat = |text: &str| text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
+    let mut checked = 0;
+    for page in pages(root()) {
+        for rest in read(&page).split("<!-- From ").skip(1) {
+            let (file, rest) = rest.split_once(" -->\n```rust\n").expect("a listing follows");
+            let (listing, _) = rest.split_once("```").expect("the listing ends");
+            let is_there = flat(&read(&root().join(file))).contains(&flat(listing));
+            assert!(is_there, "{}: {file} does not have this:\n{listing}", page.display());
+            checked += 1;
+        }
+    }
+    assert!(checked > 0, "no excerpt was found");
+}
+
 #[test]
 fn each_link_of_each_page_leads_to_a_file_and_a_heading() {
     let (mut checked, mut broken) = (0, Vec::new());

@@ -6,9 +6,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use raft_core::Index;
 use raft_core::snapshot::{Sink, Source, read_value, write_value};
 use raft_redb::redb::{ReadTransaction, ReadableTable, TableDefinition, WriteTransaction};
-use raft_redb::{RedbMachine, StateTable};
+use raft_redb::{Redb, RedbMachine, StateTable};
 use raft_sim::store::{Disk, DiskMachine, Mark, Simulated, StoreError, Stored, open_redb};
-use raft_sim::{Check, Clients, Draw, Now};
+use raft_sim::{Ask, Check, Clients, Draw, Now};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -47,6 +47,28 @@ impl RedbMachine for InRedb {
 fn long_redb_survives_the_virtual_disk() {
     let check = Check::on_disk(|disk| open_redb(disk, InRedb), add, |draw| draw.below(KEYS));
     assert!(check.events(3_000).seeds(0..short_or_full(2, 6)).run().crashes > 0);
+}
+
+/// Each client writes to a key of its own, and reads all keys.
+#[derive(Clone)]
+struct Owners;
+
+impl Clients<Simulated<Redb<InRedb>>> for Owners {
+    fn next(&mut self, draw: &mut Draw<'_>, client: u32) -> Ask<(u64, u64), u64> {
+        let own = u64::from(client) % KEYS;
+        if draw.below(2) == 0 { Ask::Query(draw.below(KEYS)) } else { Ask::Command((own, 1)) }
+    }
+}
+
+#[test]
+fn redb_takes_own_clients_and_an_invariant() {
+    let store = Simulated::new(|disk| open_redb(disk, InRedb));
+    let is_sound = |store: &Redb<InRedb>| store.query(KEYS) == Ok(0);
+    Check::with_clients(store, Owners)
+        .invariant("no other key has a sum", move |stores| stores.iter().all(|store| is_sound(store)))
+        .events(3_000)
+        .seeds(0..1)
+        .run();
 }
 
 #[derive(Clone, Copy, PartialEq)]
