@@ -36,7 +36,7 @@ pub struct FoundedAnew {
 impl fmt::Display for FoundedAnew {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let FoundedAnew { epoch, before, last, known_commit, abstained, ops: _ } = self;
-        writeln!(f, "the cluster is founded anew, in epoch {}, from what this member has", epoch.0)?;
+        writeln!(f, "a forced bootstrap begins epoch {}, from what this member has", epoch.0)?;
         writeln!(
             f,
             "kept: everything through entry {last}; later writes are lost, though clients may have got answers"
@@ -46,7 +46,7 @@ impl fmt::Display for FoundedAnew {
             "known to be committed: through entry {known_commit}; what comes after it counts as committed from now on"
         )?;
         if *abstained {
-            writeln!(f, "this disk was damaged, set back or out of date: it may lack earlier writes too")?;
+            writeln!(f, "this disk was damaged, rolled back or out of date: it may lack earlier writes")?;
         }
         write!(f, "members until now:")?;
         before.members().try_for_each(|member| write!(f, " {}", member.id.0))?;

@@ -17,7 +17,7 @@ pub enum StopReason {
     /// Data that was read back from the disk differs from the written data, or can't be read. After a restart, the node
     /// recovers as a damaged node, which its peers repair.
     Damaged,
-    /// The data directory was set back to an older state, or another process runs on a copy of it. The directory is marked. After a
+    /// The data directory was rolled back to an older state, or another process runs on a copy of it. The directory is marked. After a
     /// restart, the other members repair it.
     SetBack {
         /// A member that has heard more of this node than the directory holds.
@@ -84,15 +84,15 @@ impl fmt::Display for StopReason {
             StopReason::SetBack { witness } => {
                 write!(
                     f,
-                    "the data directory was set back to an older state, or another process runs on a copy of it: {witness} has heard \
+                    "the data directory was rolled back to an older state, or another process runs on a copy of it: {witness} has heard \
                      more of this node than the directory holds; make sure that no other process uses a copy, then restart the node \
                      to have it repaired; if most directories were restored from copies, they can't repair each other: keep the newest \
-                     one, and found the cluster anew from it"
+                     one, and force a bootstrap from it (found_anew, or raft-kv recover)"
                 )
             }
             StopReason::EpochOver { epoch } => write!(
                 f,
-                "the cluster was founded anew in epoch {}, without this member; keep the data directory if it has writes that were lost, \
+                "a forced bootstrap has begun epoch {}, without this member; keep the data directory if it has writes that were lost, \
                  then wipe it and add the server as a new member",
                 epoch.0
             ),

@@ -88,7 +88,7 @@ fn long_every_node_runs_again_after_kills_elections_and_snapshots() {
         );
         let (output, text) = replay(&file);
         assert!(output.status.success(), "node {id}: {text}");
-        parts += text.matches("the oracles are silent").count();
+        parts += text.matches("no rule is broken").count();
         assert!(text.contains("checkpoints equal"), "{text}");
         let events = run(&["replay", "--text", &file.display().to_string()]);
         restored += String::from_utf8_lossy(&events.stdout).matches(" Restored(").count();
@@ -122,7 +122,7 @@ fn a_damaged_recording_is_replayed_as_far_as_it_goes_and_other_files_are_refused
     fs::write(file.with_extension("1"), &bytes[..at]).unwrap();
     fs::write(&file, "").unwrap();
     let (output, text) = replay(&file);
-    let is_told = text.contains("nothing to replay") && text.contains("the oracles are silent");
+    let is_told = text.contains("nothing to replay") && text.contains("no rule is broken");
     assert!(output.status.success() && is_told, "{text}");
     fs::remove_file(file.with_extension("1")).unwrap();
 

@@ -181,7 +181,7 @@ fn check_control(control: &Planted<'_>) -> Result<bool, String> {
     let mut catch = Catch::default();
     control.hunt(RANGES[0]..RANGES[0] + SEEDS_MEDIAN_MAX, &mut catch)?;
     let silent = catch.oracle.is_none() && catch.panics == 0;
-    let verdict = if silent { "silent, as it must be" } else { "NOT SILENT" };
+    let verdict = if silent { "passes, as it must" } else { "FAILS" };
     let by = catch.oracle.unwrap_or_else(|| "-".into());
     let (seeds, seconds) = (catch.seeds, catch.took.as_secs_f32());
     out!("{:<6} {:<72} {by:<22} {seeds:>6} {seconds:>8.1}  {verdict}", "clean", "none: the control");

@@ -47,7 +47,7 @@ pub(crate) struct RunArguments {
     /// Write the results to this file as JUnit XML, for CI servers
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
-    /// Stop at the first failure that an oracle found; panics of the core are only counted
+    /// Stop at the first failure that a rule found; panics of the core are only counted
     #[arg(long)]
     until_caught: bool,
     /// Run one part of the seeds: 0/8 is the first of eight, 7/8 the last. `merge` puts the results together

@@ -139,7 +139,7 @@ impl fmt::Display for Cue {
             Cue::LoseLog => "it starts with a damaged log",
             Cue::LoseState => "its state is damaged, and it requests a snapshot",
             Cue::Rot => "its state is damaged, and nobody notices",
-            Cue::FoundAnew => "the cluster is founded anew from it",
+            Cue::FoundAnew => "a bootstrap is forced from it",
         })
     }
 }

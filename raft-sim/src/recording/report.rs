@@ -124,8 +124,8 @@ impl fmt::Display for Replay {
         }
         match &self.failure {
             Some(failure) => self.fmt_failure(failure, f),
-            None if self.is_checked => writeln!(f, "ok: the same actions, and the oracles are silent"),
-            None => writeln!(f, "ok: the same actions; the oracles could not tell the state of the disk"),
+            None if self.is_checked => writeln!(f, "ok: the same actions, and no rule is broken"),
+            None => writeln!(f, "ok: the same actions; the rules could not tell the state of the disk"),
         }
     }
 }

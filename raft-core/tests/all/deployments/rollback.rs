@@ -210,7 +210,7 @@ fn directories_that_are_all_restored_stop_although_the_check_is_turned_off() {
     copies.into_iter().for_each(|(id, copy)| cluster.start_from(id, copy));
     cluster.run(2_000);
     assert_eq!([1, 2, 3].map(|id| is_set_back(&mut cluster, id)), [true, true, false]);
-    assert!(cluster.at(1).stopped().unwrap().to_string().contains("found the cluster anew"));
+    assert!(cluster.at(1).stopped().unwrap().to_string().contains("force a bootstrap"));
 
     [1, 2].into_iter().for_each(|id| cluster.start(id));
     cluster.run(5_000);

@@ -47,7 +47,7 @@ fn rollback() -> Vec<Scripted> {
             Script { level: FeatureLevel(1), ..leader(SetBackOnceHeard) }, "leader-completeness"),
         control("rollback-unheard", "the leader is rolled back before a follower knows its commit index",
             leader(SetBack), "leader-completeness"),
-        control("rollback-alone", "the only witness does not answer in time",
+        control("rollback-alone", "the only member that knows does not answer in time",
             alone, "leader-completeness"),
     ]
 }
@@ -71,7 +71,7 @@ fn epochs() -> Vec<Scripted> {
         ..Script::default()
     };
     vec![
-        world("epoch", "a cluster is founded anew from one server, while the other two go on",
+        world("epoch", "a bootstrap is forced from one server, while the other two go on",
             &script, &[Commits, NewEpochCommits, EpochOver]),
         control("epoch-apart", "the two clusters never meet",
             apart, "epoch"),

@@ -43,7 +43,7 @@ impl RollbackChecks {
             return Ok(());
         }
         let what =
-            format!("the disk of n{} was set back, and it goes on without having asked anybody", node + 1);
+            format!("the disk of n{} was rolled back, and it goes on without having asked anybody", node + 1);
         Err(Breach::new(FailureKind::Invariant, "set-back", what))
     }
 }
