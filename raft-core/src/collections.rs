@@ -10,6 +10,13 @@ use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 /// The room for elements before the first one is read: enough for most appends, and little memory.
 const GROWING_START: usize = 8;
 
+/// Collects a B-tree by insertion. Its own `collect` sorts first, and so compiles a whole sort for each type of items.
+pub(crate) fn inserted<T, C: Default + Extend<T>>(items: impl IntoIterator<Item = T>) -> C {
+    let mut tree = C::default();
+    tree.extend(items);
+    tree
+}
+
 /// A vector that grows with its elements. serde's own allocates up to 1 MiB for a claimed length.
 pub(crate) fn growing_vec<'de, D, T>(deserializer: D) -> Result<Vec<T>, D::Error>
 where

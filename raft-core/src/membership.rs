@@ -3,7 +3,7 @@
 mod member_set;
 mod target;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -65,7 +65,9 @@ impl Configuration {
 
     /// All members in ascending order, each once.
     pub fn members(&self) -> impl Iterator<Item = Member> + '_ {
-        let all: BTreeSet<Member> = self.voters.iter().chain(&self.outgoing).chain(&self.learners).collect();
+        let mut all: Vec<Member> = self.voters.iter().chain(&self.outgoing).chain(&self.learners).collect();
+        all.sort_unstable();
+        all.dedup();
         all.into_iter()
     }
 

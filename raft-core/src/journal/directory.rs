@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::{DiskOp, Files, View};
+use crate::collections::inserted;
 use crate::error::RestoreError;
 
 /// The files of a data directory, for reading.
@@ -63,7 +64,7 @@ pub(super) fn slice(bytes: &[u8], offset: u64, length: u64) -> &[u8] {
 /// Borrows all files.
 #[must_use]
 pub fn view(files: &Files) -> View<'_> {
-    files.iter().map(|(name, bytes)| (name.as_str(), bytes.as_slice())).collect()
+    inserted(files.iter().map(|(name, bytes)| (name.as_str(), bytes.as_slice())))
 }
 
 impl Directory for Files {

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::{DiskOp, Journal};
+use crate::collections::inserted;
 use crate::entry::{Entry, Payload};
 use crate::heard::News;
 use crate::membership::Configuration;
@@ -117,7 +118,7 @@ pub(crate) fn found_anew_by(
     let (last, term) = (restored.last(), old.term.max(restored.last().term).next());
     let addresses = before.addresses.iter().filter(|(member, _)| **member == me);
     let configuration = Configuration {
-        addresses: addresses.map(|(member, address)| (*member, address.clone())).collect(),
+        addresses: inserted(addresses.map(|(member, address)| (*member, address.clone()))),
         epoch,
         feature_level: before.feature_level,
         ..Configuration::of_voters([me])

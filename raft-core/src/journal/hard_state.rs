@@ -235,8 +235,7 @@ fn is_short(file: &[u8]) -> bool {
 /// synced, because that destroys the records that it still holds.
 pub(super) fn repair_ops(files: &View<'_>, both: &Both, ops: &mut Vec<DiskOp>) {
     let copies = FILES.map(|file| files.get(file).copied().unwrap_or_default());
-    let mut order = [0, 1];
-    order.sort_by_key(|copy| is_short(copies[*copy]));
+    let order = if is_short(copies[0]) && !is_short(copies[1]) { [1, 0] } else { [0, 1] };
     for copy in order {
         let slots = || both.damaged.iter().filter(move |(file, _)| *file == copy).map(|(_, slot)| *slot);
         let repaired = |slot: u64| {

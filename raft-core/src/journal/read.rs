@@ -218,6 +218,7 @@ pub fn durable_log(files: &View<'_>) -> Result<Vec<LogId>, RestoreError> {
 
 /// The content of a directory in words: one line for each record, batch and fault.
 #[must_use]
+#[inline] // So only a crate that calls it compiles it.
 pub fn dump(files: &View<'_>) -> String {
     let mut out = String::new();
     let verdict = contents(files);

@@ -6,6 +6,7 @@ use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
 use super::{Configuration, MemberSet};
+use crate::collections::inserted;
 use crate::types::Member;
 
 /// The members that a cluster should have: the whole set, whatever it has now.
@@ -52,7 +53,7 @@ impl Target {
         let (voters, learners) = (self.voters.clone(), self.learners.clone());
         let is_named = |member: &Member| voters.contains(*member) || learners.contains(*member);
         let named = self.addresses.iter().filter(|(member, _)| is_named(member));
-        let addresses = named.map(|(member, address)| (*member, address.clone())).collect();
+        let addresses = inserted(named.map(|(member, address)| (*member, address.clone())));
         let outgoing = MemberSet::default();
         let Configuration { epoch, feature_level, .. } = *present;
         Configuration { voters, outgoing, learners, addresses, epoch, feature_level }

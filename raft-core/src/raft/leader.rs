@@ -2,7 +2,6 @@
 //! sends, and `read_rounds.rs` its reads.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -17,7 +16,7 @@ use super::snapshot_request::Requester;
 use super::{Node, Sender, earliest};
 use crate::entry::{Entry, Payload};
 use crate::error::{Limit, Refused, Violation};
-use crate::membership::Configuration;
+use crate::membership::{Configuration, MemberSet};
 use crate::message::{AppendAcknowledgement, AppendRejection, HeartbeatAnswer, Message, SnapshotChunkAnswer};
 use crate::types::{Boot, FeatureLevel, Index, Instant, LogId, Member, Round, Span};
 
@@ -73,8 +72,8 @@ impl Leader {
         assert!(node.durability.hard_state_is_durable(), "nobody leads before its own vote is durable");
         let me = node.identity.member;
         let next = node.log.last().index.next();
-        let members: BTreeSet<Member> = node.live_configurations().flat_map(Configuration::members).collect();
-        let others = members.into_iter().filter(|member| *member != me);
+        let members: MemberSet = node.live_configurations().flat_map(Configuration::members).collect();
+        let others = members.iter().filter(|member| *member != me);
         let peers = others.map(|member| (member, Progress::new(next, node.now))).collect();
         let inherited: u64 =
             node.log.iter().skip_while(|entry| entry.index <= node.commit).map(Entry::size).sum();

@@ -51,9 +51,8 @@ impl Loads {
 
     /// Whether two requests have the same purpose: a defect of this crate.
     pub(super) fn has_twice(&self) -> bool {
-        let mut purposes: Vec<Purpose> = self.under_way.iter().map(|(_, purpose)| *purpose).collect();
-        purposes.sort_unstable();
-        purposes.windows(2).any(|two| two[0] == two[1])
+        let purposes = || self.under_way.iter().map(|(_, purpose)| *purpose);
+        purposes().enumerate().any(|(place, one)| purposes().take(place).any(|other| other == one))
     }
 
     /// Whether a request for this purpose is under way. An obsolete request counts until it ends, so that a slow disk never has

@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::collections::inserted;
 use crate::membership::Configuration;
 use crate::message::VoteDecision;
 use crate::types::Member;
@@ -15,7 +16,7 @@ pub(crate) struct Votes(BTreeMap<Member, VoteDecision>);
 impl Votes {
     /// The candidate's own vote. It counts as compared, because a node that abstains does not campaign.
     pub(crate) fn of_candidate(candidate: Member) -> Votes {
-        Votes(BTreeMap::from([(candidate, VoteDecision::Granted)]))
+        Votes(inserted([(candidate, VoteDecision::Granted)]))
     }
 
     /// Adds a vote, which may be a repeated one. A vote with compared logs replaces one without, and never the reverse: if the

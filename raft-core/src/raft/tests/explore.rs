@@ -16,9 +16,9 @@ use alloc::format;
 use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt::{self, Write as _};
+use core::fmt::Write as _;
 
-use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::cluster::{Disk, identity, member, steady};
 use super::length::short_or_full;
@@ -426,11 +426,11 @@ fn hash(raft: &Raft, may_ask: bool) -> u64 {
     let disk = (&node.hard_state, node.boot, &node.log, &node.configurations);
     let progress =
         (node.commit, node.removed_as_of, &node.applying, &node.abstaining, node.questions, &boots);
-    let mut out = Hashed(Xxh3::new());
+    let mut out = String::with_capacity(4 << 10);
     let asking = may_ask.then_some((&node.recall, node.set_back, node.stopped, node.nonce, &node.heard));
     write!(out, "{disk:?} {progress:?} {role:?} {asking:?} {:?}", node.leader_heard)
-        .expect("a hash takes everything");
-    out.0.digest()
+        .expect("a string takes everything");
+    xxh3_64(out.as_bytes())
 }
 
 /// The disk as it was when its log had so many entries, before it gave a vote in that term.
@@ -439,16 +439,6 @@ fn older(disk: &Disk, kept: usize) -> Disk {
     let term = entries.last().map_or(Term(0), |last| last.term);
     let hard_state = HardState { term, ..HardState::default() };
     Disk { hard_state, entries, boot: disk.boot - 1, copied: disk.copied + 1, ..Disk::default() }
-}
-
-/// Hashes text as it is written.
-struct Hashed(Xxh3);
-
-impl fmt::Write for Hashed {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        self.0.update(text.as_bytes());
-        Ok(())
-    }
 }
 
 fn no_mistake(_: &mut Raft) {}

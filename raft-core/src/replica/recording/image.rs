@@ -84,6 +84,7 @@ impl Image {
     }
 
     /// A digest of all of it. Two replicas with equal images give the same actions from then on.
+    #[inline] // So only a crate that replays compiles it.
     pub(super) fn digest(&self) -> u64 {
         xxh3_64(&postcard::to_allocvec(self).expect("it is written in the same way"))
     }

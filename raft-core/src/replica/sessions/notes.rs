@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{Session, SessionId, Sessions};
+use crate::collections::inserted;
 use crate::replica::command::decode_all;
 
 /// A session, or its response with this sequence.
@@ -23,7 +24,7 @@ impl Sessions {
         let places = sessions.flat_map(|(id, session)| {
             session.responses.keys().map(|sequence| (*id, Some(*sequence))).chain([(*id, None)])
         });
-        self.changed = Some(places.collect());
+        self.changed = Some(inserted(places));
     }
 
     /// The notes that have changed since the last call.

@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::collections::inserted;
 use crate::replica::command::decode_all;
 use crate::types::{ClusterId, Index, LogId, Member};
 
@@ -72,7 +73,7 @@ pub struct Stored {
 impl Stored {
     /// From an index and the keys and values of all notes, in any order.
     pub fn new(index: Index, notes: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> Stored {
-        Stored { index, notes: notes.into_iter().collect() }
+        Stored { index, notes: inserted(notes) }
     }
 
     /// Adds a mark.

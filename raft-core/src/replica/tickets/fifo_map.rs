@@ -6,6 +6,8 @@ use core::panic::{RefUnwindSafe, UnwindSafe};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::collections::inserted;
+
 /// The room that an empty queue keeps, in items.
 const KEPT: usize = 64;
 
@@ -78,7 +80,7 @@ impl<K: Ord + Copy, V> FifoMap<K, V> {
 
 impl<K: Ord + Copy, V> FromIterator<(K, V)> for FifoMap<K, V> {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(items: I) -> FifoMap<K, V> {
-        FifoMap { tree: items.into_iter().collect(), queue: VecDeque::new() }
+        FifoMap { tree: inserted(items), queue: VecDeque::new() }
     }
 }
 
