@@ -124,7 +124,7 @@ impl Shared {
     }
 
     fn propose(&self, command: AnyCommand, limit: Duration) -> Boxed<'_, Result<AnyResponse, ClientError>> {
-        Box::pin(async move {
+        Boxed::new(async move {
             let mut tries = Tries::new();
             let response = timeout(limit, self.try_command(command, &mut tries)).await;
             response.ok().flatten().ok_or_else(|| tries.error())
@@ -132,7 +132,7 @@ impl Shared {
     }
 
     fn query(&self, query: AnyQuery, limit: Duration) -> Boxed<'_, Result<AnyAnswer, ClientError>> {
-        Box::pin(async move {
+        Boxed::new(async move {
             let mut tries = Tries::new();
             let answer = timeout(limit, self.try_query(query, &mut tries)).await;
             answer.ok().flatten().ok_or_else(|| tries.error())

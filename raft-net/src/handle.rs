@@ -4,8 +4,9 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use raft_core::compat::Translate;
@@ -26,7 +27,23 @@ use crate::status::NodeStatus;
 const PATIENCE_MIN: Duration = Duration::from_secs(10);
 
 /// A future whose code is in this crate.
-pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+///
+/// The mutex is never locked. It makes this future `Sync`, so that the public futures that hold one can be too.
+pub(crate) struct Boxed<'a, T>(Mutex<Pin<Box<dyn Future<Output = T> + Send + 'a>>>);
+
+impl<'a, T> Boxed<'a, T> {
+    pub(crate) fn new(future: impl Future<Output = T> + Send + 'a) -> Boxed<'a, T> {
+        Boxed(Mutex::new(Box::pin(future)))
+    }
+}
+
+impl<T> Future for Boxed<'_, T> {
+    type Output = T;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
+        self.0.get_mut().unwrap_or_else(PoisonError::into_inner).as_mut().poll(context)
+    }
+}
 
 /// The second half of a start. A transport need not be `Send`, so the future of the first half can't hold it.
 type Launch = Box<dyn FnOnce(OpenTransport<'_>) -> Result<Arc<Handle>, StartError> + Send>;
@@ -51,7 +68,7 @@ impl Handle {
         state: AnyMachine,
         translate: Option<Translate>,
     ) -> Boxed<'static, Result<Launch, StartError>> {
-        Box::pin(async move {
+        Boxed::new(async move {
             let (requests, inbox) = mpsc::channel(config.requests_max.max(1));
             let stale = Arc::new(Semaphore::new(requests.max_capacity()));
             let (told, contacts) = watch::channel(BTreeMap::new());
@@ -88,7 +105,7 @@ impl Handle {
     }
 
     pub(crate) fn send(&self, request: Request) -> Boxed<'_, Result<(), Stopped>> {
-        Box::pin(async move { self.requests.send(request).await.map_err(|_| Stopped) })
+        Boxed::new(async move { self.requests.send(request).await.map_err(|_| Stopped) })
     }
 
     pub(crate) fn propose(
@@ -96,7 +113,7 @@ impl Handle {
         request: Option<SessionRequest>,
         command: AnyCommand,
     ) -> Boxed<'_, Result<AnyResponse, ProposeError>> {
-        Box::pin(self.command(move |reply| Request::Propose(Proposal { request, command, reply })))
+        Boxed::new(self.command(move |reply| Request::Propose(Proposal { request, command, reply })))
     }
 
     /// Never waits, so the order of the commands is that of the calls.
@@ -118,11 +135,11 @@ impl Handle {
     }
 
     pub(crate) fn open_session(&self) -> Boxed<'_, Result<SessionId, ProposeError>> {
-        Box::pin(self.command(|reply| Request::Open { reply }))
+        Boxed::new(self.command(|reply| Request::Open { reply }))
     }
 
     pub(crate) fn close_session(&self, session: SessionId) -> Boxed<'_, Result<(), ProposeError>> {
-        Box::pin(self.command(move |reply| Request::Close { session, reply }))
+        Boxed::new(self.command(move |reply| Request::Close { session, reply }))
     }
 
     /// Asks to close a session, unless that would have to wait.
@@ -132,7 +149,7 @@ impl Handle {
 
     /// A linearizable query.
     pub(crate) fn query(&self, query: AnyQuery) -> Boxed<'_, Result<AnyAnswer, QueryError>> {
-        Box::pin(async move {
+        Boxed::new(async move {
             let (reply, answer) = oneshot::channel();
             self.requests.send(Request::Query { query, reply }).await.map_err(|_| QueryError::Stopped)?;
             answer.await.unwrap_or(Err(QueryError::Stopped))
@@ -140,17 +157,16 @@ impl Handle {
     }
 
     pub(crate) fn query_stale(&self, query: AnyQuery) -> Boxed<'_, Result<AnyAnswer, Stopped>> {
-        Box::pin(self.ask_state(query, StaleAsker::Query))
+        Boxed::new(self.ask_state(query, StaleAsker::Query))
     }
 
     pub(crate) fn inspect(&self, query: AnyQuery) -> Boxed<'_, Result<(AnyAnswer, NodeStatus), Stopped>> {
-        Box::pin(self.ask_state(query, StaleAsker::Inspect))
+        Boxed::new(self.ask_state(query, StaleAsker::Inspect))
     }
 
-    /// The future is `Sync` too, as that of [`Node::stopped`](crate::Node::stopped) must be.
-    pub(crate) fn stopped(&self) -> Pin<Box<dyn Future<Output = StopReason> + Send + Sync>> {
+    pub(crate) fn stopped(&self) -> Boxed<'static, StopReason> {
         let mut status = self.status.clone();
-        Box::pin(async move {
+        Boxed::new(async move {
             match status.wait_for(|status| status.stopped.is_some()).await {
                 Ok(status) => status.stopped.clone().unwrap_or(StopReason::Broken),
                 Err(_) => StopReason::Broken,

@@ -167,7 +167,7 @@ where
 
 impl Handle {
     fn amend(&self, amendment: Amendment) -> Boxed<'_, Result<(), MemberError>> {
-        Box::pin(self.ask_until_amended(amendment))
+        Boxed::new(self.ask_until_amended(amendment))
     }
 
     async fn ask_until_amended(&self, amendment: Amendment) -> Result<(), MemberError> {

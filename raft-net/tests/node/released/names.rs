@@ -59,3 +59,14 @@ fn old_functions_do_what_they_did() {
     assert_eq!(raft_core::entry::entries_size(&entries), raft_core::entry::ENTRY_OVERHEAD_BYTES);
     assert_eq!(raft_core::entry::last_id(raft_core::LogId::default(), &entries), entries[0].id());
 }
+
+/// `.ci/api` does not see the traits of a future either. This test fails by not compiling.
+#[test]
+fn futures_that_were_sync_stay_so() {
+    fn is_sync(_: impl Send + Sync) {}
+    let _ = |config, node: &raft_net::Node<raft_net_support::nodes::List>| {
+        is_sync(raft_net::Node::start(config, raft_net_support::nodes::List::default()));
+        is_sync(node.stopped());
+        is_sync(node.leaders().next());
+    };
+}
