@@ -1,9 +1,7 @@
 //! The command line of the simulator.
 
-mod cli;
-
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    cli::main()
+    raft_sim_cli::main()
 }

@@ -31,16 +31,16 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use raft_core::replica::{Plain, PlainMachine, StateMachine};
-
-use crate::choices::{Choices, Draw};
-use crate::failure::FailureKind;
-use crate::machine::Machine;
-use crate::run::{FailureReport, RunOptions, RunReport, run_with};
-use crate::store::{Disk, DiskMachine, Simulated, StoreError};
-use crate::swarm::plan::Plan;
-use crate::swarm::{Mode, Setup, Wishes, draw_as};
-use crate::why::{self, Moment, Why};
-use crate::workload::{AnswerOf, AskOf};
+use raft_sim_inspect::why::{self, Why};
+use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::choices::{Choices, Draw};
+use raft_sim_world::machine::Machine;
+use raft_sim_world::moment::Moment;
+use raft_sim_world::run::{FailureReport, RunOptions, RunReport, run_with};
+use raft_sim_world::store::{Disk, DiskMachine, Simulated, StoreError};
+use raft_sim_world::swarm::plan::Plan;
+use raft_sim_world::swarm::{Mode, Setup, Wishes, draw_as};
+use raft_sim_world::workload::{AnswerOf, AskOf};
 
 pub use clients::{Clients, Drawn, Mixed, Operation};
 pub use hunt::Hunt;
@@ -143,18 +143,6 @@ impl Faults {
             Faults::All => Some(Mode::Everything),
             Faults::None => Some(Mode::Control),
         }
-    }
-}
-
-impl Wishes {
-    fn want_nodes(&mut self, nodes: u8) {
-        assert!((1..=7).contains(&nodes), "a cluster can begin with 1 to 7 nodes, not with {nodes}");
-        self.voters = Some(nodes);
-    }
-
-    fn want_events(&mut self, events: u64) {
-        assert!(events >= 1_000, "a run needs at least 1,000 events, not {events}");
-        self.events = Some(events);
     }
 }
 

@@ -15,7 +15,6 @@ use raft_core::replica::StateMachine;
 use raft_core::{Index, LogId, NodeId, Term};
 use raft_net::directory;
 use raft_net::secure::ClusterSecret;
-use raft_sim::text_file;
 use serde::{Deserialize, Serialize};
 
 use crate::args::{BackupArguments, RestoreArguments};
@@ -119,7 +118,7 @@ pub(crate) fn index_after_loss(last: u64) -> Index {
 }
 
 fn read_file(file: &Path) -> Result<(Head, Store), String> {
-    read(&text_file::read_up_to(file, u64::MAX).map_err(|error| error.to_string())?)
+    read(&raft_check::text::read_up_to(file, u64::MAX).map_err(|error| error.to_string())?)
 }
 
 /// Reads a whole backup. The error names the line.

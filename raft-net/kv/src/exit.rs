@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use raft_core::RestoreError;
 use raft_net::DirectoryError;
-use raft_sim::failure::FailureKind;
+use raft_sim_oracles::failure::FailureKind;
 
 /// The exit codes. raft-net/kv/README.md lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

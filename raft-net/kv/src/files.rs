@@ -5,14 +5,12 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use raft_sim::text_file;
-
 /// The most bytes of a configuration, a token, a secret or a record.
 const TEXT_BYTES_MAX: u64 = 1 << 20;
 
 /// A short text in UTF-8 or UTF-16, with or without a byte order mark.
 pub(crate) fn read_text(file: &Path) -> io::Result<String> {
-    text_file::read_up_to(file, TEXT_BYTES_MAX)
+    raft_check::text::read_up_to(file, TEXT_BYTES_MAX)
 }
 
 /// The lines of a text that are not blank, without the white space around them.

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use raft_core::replica::recording::{Ending, FormatError, Head};
 use raft_net::RecordConfig;
-use raft_sim::recording::{self, Print, Replay};
+use raft_sim_oracles::recording::{self, Print, Replay};
 
 use crate::args::ReplayArguments;
 use crate::exit::{Exit, Fatal};

@@ -209,7 +209,7 @@ fn a_recording_of_d62c3969_is_replayed_whole() {
         "by raft-kv 0.1.1 (another build)",
         "3543 events, 1521 rounds of actions",
         "5 checkpoints equal",
-        "ok: the same actions, and the oracles are silent",
+        "ok: the same actions, and no rule is broken",
     ] {
         assert!(shown.contains(words), "no `{words}` in: {shown}");
     }

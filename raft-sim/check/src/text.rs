@@ -1,5 +1,28 @@
 //! The encodings of text files. The simulator and raft-kv read their own files with it too.
 
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+/// The text of a file, in one of the encodings of [`decode`].
+///
+/// # Errors
+/// The file can't be read, is no such text, or has more than `bytes_max` bytes.
+pub fn read_up_to(path: &Path, bytes_max: u64) -> io::Result<String> {
+    let (file, mut bytes) = (File::open(path)?, Vec::new());
+    // A device or a pipe does not tell its length.
+    if file.metadata()?.len() > bytes_max
+        || file.take(bytes_max.saturating_add(1)).read_to_end(&mut bytes)? as u64 > bytes_max
+    {
+        return Err(io::Error::new(
+            io::ErrorKind::FileTooLarge,
+            format!("it has more than {bytes_max} bytes, which is the limit"),
+        ));
+    }
+    decode(bytes)
+        .map_err(|(line, what)| io::Error::new(io::ErrorKind::InvalidData, format!("line {line} {what}")))
+}
+
 /// The text of a file's bytes, in UTF-8, with or without a byte order mark, or in UTF-16.
 ///
 /// # Errors

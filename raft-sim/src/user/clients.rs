@@ -1,10 +1,9 @@
 //! The clients of the user's state machine: what they ask, and what they must see.
 
+use raft_check::Record;
 use raft_core::replica::StateMachine;
-
-use crate::check::Record;
-use crate::choices::Draw;
-use crate::workload::{AnswerOf, Ask, AskOf};
+use raft_sim_world::choices::Draw;
+use raft_sim_world::workload::{AnswerOf, Ask, AskOf};
 
 /// An operation of a client: the process that called it, what it asked, when, and how that ended.
 pub type Operation<S> = Record<AskOf<S>, AnswerOf<S>>;

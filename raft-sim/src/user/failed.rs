@@ -9,13 +9,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant as WallClock};
 
+use raft_sim_inspect::page;
+use raft_sim_inspect::shrink::{Run, failure_line, shrink_with};
+use raft_sim_inspect::why::Why;
+use raft_sim_world::run::{RunOptions, RunReport};
+use raft_sim_world::swarm::plan::Plan;
+
 use super::Summary;
 use super::settings::REPLAY;
-use crate::page;
-use crate::run::{RunOptions, RunReport};
-use crate::shrink::{Run, failure_line, shrink_with};
-use crate::swarm::plan::Plan;
-use crate::why::Why;
 
 /// A failing run is made smaller for so long.
 const SHRINKING: Duration = Duration::from_secs(15);

@@ -2,11 +2,11 @@
 
 use raft_core::Index;
 use raft_core::replica::{Now, StateMachine};
+use raft_sim_oracles::failure::{Failure, FailureKind};
+use raft_sim_world::machine::Machine;
 
 use super::calls::call;
 use super::watched::{Seen, Step, digest_of};
-use crate::failure::{Failure, FailureKind};
-use crate::machine::Machine;
 
 /// What took effect, in order.
 #[derive(Clone)]

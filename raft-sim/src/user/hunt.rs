@@ -3,19 +3,15 @@
 use std::error::Error;
 use std::fmt;
 use std::ops::Range;
-use std::rc::Rc;
+
+use raft_sim_inspect::shrink::{Shrunk, shrink_with};
+use raft_sim_world::run::{RunOptions, RunReport, run_subject};
+use raft_sim_world::subject::{Capabilities, Io, Start, Subject};
+use raft_sim_world::swarm::Wishes;
+use raft_sim_world::swarm::plan::Plan;
 
 use super::panics::quietly;
 use super::{Faults, Summary, failed, seeds, settings};
-use crate::erased::Desk;
-use crate::kv::Kv;
-use crate::run::{RunOptions, RunReport, run_worlds};
-use crate::shrink::{Shrunk, shrink_with};
-use crate::subject::{Capabilities, Io, Start, Subject, Subjects};
-use crate::swarm::Wishes;
-use crate::swarm::plan::Plan;
-use crate::workload::kv::KvWorkload;
-use crate::world::World;
 
 /// Runs a [`Subject`] in many worlds. It checks the rules of Raft, that the answers are linearizable, and that a healed cluster makes progress.
 ///
@@ -173,17 +169,7 @@ impl<'s> Hunt<'s> {
     }
 
     fn run_plan(&self, plan: &Plan, options: &RunOptions) -> RunReport {
-        let desk = Desk::new(Kv::default());
-        let world = |env| {
-            let workload = desk.workload(KvWorkload::new(&plan.setup.load));
-            World::new(env, workload, |env| {
-                Subjects::new(env, &*self.start, &self.capabilities, Rc::clone(&desk))
-            })
-        };
-        let mut report =
-            run_worlds(plan.clone(), &self.plan(plan.setup.seed), plan.setup.choices(), options, &world);
-        report.trace.is_of_subject = true;
-        report
+        run_subject(&*self.start, &self.capabilities, plan, &self.plan(plan.setup.seed), options)
     }
 }
 

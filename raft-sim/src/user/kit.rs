@@ -4,6 +4,12 @@ use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use raft_check::{Outcome, ProcessId, Stamp};
+use raft_sim_oracles::failure::panic_message;
+use raft_sim_oracles::failure::{Failure, FailureKind};
+use raft_sim_world::choices::Draw;
+use raft_sim_world::machine::Machine;
+use raft_sim_world::workload::{Answer, AnswerOf, Ask, AskOf, At, OperationHandle, Witnessed, Workload};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -14,12 +20,6 @@ use super::order::{Itself, Specified, check_order};
 use super::panics::place;
 use super::replay::{is_determined, replay, short};
 use super::watched::{Numbered, Seen, Step, Watched};
-use crate::check::{Outcome, ProcessId, Stamp};
-use crate::choices::Draw;
-use crate::failure::panic_message;
-use crate::failure::{Failure, FailureKind};
-use crate::machine::Machine;
-use crate::workload::{Answer, AnswerOf, Ask, AskOf, At, OperationHandle, Witnessed, Workload};
 
 /// How many different queries are asked again when a log is replayed.
 const QUERIES: usize = 8;

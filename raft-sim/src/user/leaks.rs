@@ -2,12 +2,13 @@
 
 use std::fmt::Debug;
 
+use raft_sim_inspect::shrink::Run;
+use raft_sim_oracles::failure::{Failure, FailureKind};
+use raft_sim_world::run::RunOptions;
+use raft_sim_world::swarm::plan::Plan;
+
 use super::failed::{file_of, write_plan};
 use super::process::{identity, identity_in_new_process};
-use crate::failure::{Failure, FailureKind};
-use crate::run::RunOptions;
-use crate::shrink::Run;
-use crate::swarm::plan::Plan;
 
 /// What else a run depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

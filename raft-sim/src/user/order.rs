@@ -10,14 +10,14 @@
 //! also the right question for a specification: if the object fails in the order of the log, it fails too when one client sends the same
 //! commands alone, one after the other.
 
+use raft_check::{Outcome, Stamp};
 use raft_core::replica::{Now, StateMachine};
+use raft_sim_world::machine::Machine;
+use raft_sim_world::workload::{Answer, AnswerOf, Ask, AskOf};
 
 use super::clients::Operation;
 use super::history::Log;
 use super::watched::Step;
-use crate::check::{Outcome, Stamp};
-use crate::machine::Machine;
-use crate::workload::{Answer, AnswerOf, Ask, AskOf};
 
 /// An object that one client uses alone: it says what may be answered.
 pub(crate) trait Sequential<S: Machine> {

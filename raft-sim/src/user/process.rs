@@ -9,11 +9,11 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use raft_sim_world::run::RunReport;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::failed::test_name;
 use super::settings::REPLAY;
-use crate::run::RunReport;
 
 /// Tells a new process which check of its test is meant.
 const CHECK: &str = "RAFT_SIM_CHECK";

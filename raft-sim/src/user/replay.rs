@@ -8,11 +8,11 @@ use std::fmt::{Debug, Display};
 use raft_core::Index;
 use raft_core::replica::Time;
 use raft_core::replica::store::Mark;
+use raft_sim_oracles::failure::{Failure, FailureKind};
+use raft_sim_world::machine::{Machine, Unread};
 
 use super::calls::call;
 use super::watched::{Step, digest_of, snapshot_of};
-use crate::failure::{Failure, FailureKind};
-use crate::machine::{Machine, Unread};
 
 /// The name of the failure if two replicas do not answer the same.
 const DETERMINISM: &str = "deterministic-apply";

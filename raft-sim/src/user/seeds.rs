@@ -5,9 +5,10 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
+use raft_sim_world::run::RunReport;
+
 use super::Summary;
 use super::panics::quietly;
-use crate::run::RunReport;
 
 /// Runs a seed, on the thread that it was made for.
 pub(super) type Job<'a> = Box<dyn Fn(u64) -> RunReport + Send + 'a>;

@@ -4,8 +4,8 @@ use std::env;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use crate::swarm::plan::Plan;
-use crate::text_file;
+use raft_sim_world::swarm::plan::Plan;
+use raft_sim_world::text_file;
 
 /// The number of seeds, in the place of the number in the code.
 const SEEDS: &str = "RAFT_SIM_SEEDS";

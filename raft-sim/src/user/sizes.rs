@@ -1,16 +1,16 @@
 //! How long the user's commands and states are. A short rehearsal without a cluster tells.
 
+use raft_check::{Outcome, ProcessId, Stamp};
 use raft_core::Index;
 use raft_core::replica::Now;
+use raft_sim_world::choices::{Choices, Draw};
+use raft_sim_world::machine::Machine;
+use raft_sim_world::swarm::scale_of;
+use raft_sim_world::workload::{Answer, Ask};
 use serde::Serialize;
 
 use super::clients::{Clients, Operation};
 use super::watched::snapshot_of;
-use crate::check::{Outcome, ProcessId, Stamp};
-use crate::choices::{Choices, Draw};
-use crate::machine::Machine;
-use crate::swarm::scale_of;
-use crate::workload::{Answer, Ask};
 
 /// The operations of the rehearsal.
 const OPERATIONS: u64 = 200;

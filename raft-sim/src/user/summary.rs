@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::counts::Effect;
-use crate::run::RunReport;
+use raft_sim_world::counts::Effect;
+use raft_sim_world::run::RunReport;
 
 /// What a check ran. It prints as one line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

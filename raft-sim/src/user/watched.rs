@@ -4,11 +4,11 @@ use raft_core::Index;
 use raft_core::replica::store::{Mark, Store, StoreError, Stored};
 use raft_core::replica::{Now, StateMachine, Time};
 use raft_core::snapshot::{Sink, Source, SourceError};
+use raft_sim_world::machine::{Machine, Written};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::calls::call;
-use crate::machine::{Machine, Written};
 
 /// A command, and the number of the client's operation.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -15,7 +15,7 @@ const ORACLES: [&str; 79] = [
     "disk-use",
     "ruined-disk",
     "session-table",
-    // The ghost oracles, in raft-sim/src/oracle.
+    // The ghost oracles, in raft-sim/oracles.
     "abstaining",
     "ack-durable",
     "apply-order",
@@ -164,7 +164,7 @@ fn every_patch_fits_the_source() {
             let path = patch.modified().and_then(|path| path.strip_prefix("b/"));
             let path = path.unwrap_or_else(|| panic!("{name}: a diff without +++ b/..."));
             // Into the core, or into a host that misbehaves; an oracle that is patched away proves nothing.
-            let is_code = path.starts_with("raft-core/src/") || path.starts_with("raft-sim/src/");
+            let is_code = path.starts_with("raft-core/src/") || path.starts_with("raft-sim/world/src/");
             assert!(is_code && !path.contains("/oracle"), "{name} patches {path}");
             let text = fs::read_to_string(root().join(path))
                 .unwrap_or_else(|error| panic!("{name}: {path} is gone ({error}); make the patch anew"));
@@ -209,9 +209,10 @@ fn every_expected_oracle_exists() {
 /// The list above is the source's own.
 #[test]
 fn the_list_of_oracles_is_that_of_the_source() {
-    let source = root().join("raft-sim/src");
+    let sources = ["src", "cli/src", "explore/src", "inspect/src", "oracles/src", "world/src"];
+    let sources = sources.iter().flat_map(|source| files(&root().join("raft-sim").join(source), "rs"));
     let mut text = String::new();
-    for path in files(&source, "rs").iter().filter(|path| !path.ends_with("tests.rs")) {
+    for path in sources.filter(|path| !path.ends_with("tests.rs")) {
         text += &fs::read_to_string(path).expect("the source can be read");
     }
     for oracle in ORACLES {

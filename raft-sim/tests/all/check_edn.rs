@@ -116,3 +116,15 @@ fn an_increment_is_a_compare_and_set_if_its_sum_is_known() {
     assert!(jsonl.verdict.is_linearizable() && edn.verdict.is_linearizable(), "{edn}");
     assert!(check_history(&history, &KvModel::new()).verdict.is_linearizable());
 }
+
+#[test]
+fn the_verdicts_of_the_checker_have_the_exit_codes_of_their_kinds() {
+    use raft_sim::check::{HistoryFile, HistoryModel, Verdict};
+    use raft_sim::failure::FailureKind;
+
+    let text = "0 :invoke :read nil\n0 :ok :read 1\n";
+    let violation = HistoryFile::parse(text.into(), HistoryModel::Register).unwrap().check().verdict;
+    assert_eq!(violation.exit_code(), FailureKind::Linearizability.exit_code());
+    let unknown = Verdict::Unknown { spent: 0, partition: String::new() };
+    assert_eq!(unknown.exit_code(), FailureKind::Undecided.exit_code());
+}

@@ -39,9 +39,11 @@ fn imports(folder: &Path, name: &str, prefix: &str) -> BTreeSet<String> {
 fn no_folder_imports_itself_by_way_of_others() {
     for (source, prefix) in [
         ("raft-core/src", "crate::"),
-        ("raft-sim/src", "crate::"),
-        ("raft-sim/src/replicas", "crate::replicas::"),
-        ("raft-sim/src/rules", "crate::rules::"),
+        ("raft-sim/cli/src", "crate::"),
+        ("raft-sim/inspect/src", "crate::"),
+        ("raft-sim/world/src", "crate::"),
+        ("raft-sim/world/src/replicas", "crate::replicas::"),
+        ("raft-sim/world/src/rules", "crate::rules::"),
         ("raft-sim/check/src", "crate::"),
         ("raft-net/src", "crate::"),
         ("raft-net/kv/src", "crate::"),
@@ -75,14 +77,14 @@ fn no_folder_imports_itself_by_way_of_others() {
 #[test]
 fn the_environment_and_what_is_for_any_raft_name_no_type_of_the_core() {
     for module in ["env", "choices", "disk", "faults", "world", "rules/raft"] {
-        let code = code(&root().join("raft-sim/src").join(module));
+        let code = code(&root().join("raft-sim/world/src").join(module));
         assert!(!code.is_empty() && !code.contains("raft_core"), "{module}");
     }
 }
 
 #[test]
 fn no_rule_can_change_the_world() {
-    let code = code(&root().join("raft-sim/src/rules"));
+    let code = code(&root().join("raft-sim/world/src/rules"));
     for mutable in ["mut Env", "mut Cluster", "mut Clients", "Cell<", "crate::replicas"] {
         assert!(!code.contains(mutable), "{mutable}");
     }
@@ -91,7 +93,7 @@ fn no_rule_can_change_the_world() {
 /// The types keep a fault from writing the cluster. These methods of the host are there for the stages after the healing.
 #[test]
 fn no_fault_judges_or_talks_to_a_rule() {
-    let code = code(&root().join("raft-sim/src/replicas/faults"));
+    let code = code(&root().join("raft-sim/world/src/replicas/faults"));
     assert!(code.contains("host.crash("));
     for call in ["Breach::new", "crate::rules", ".rules()", "host.enter(", "host.finish("] {
         assert!(!code.contains(call), "{call}");
@@ -100,5 +102,5 @@ fn no_fault_judges_or_talks_to_a_rule() {
 
 #[test]
 fn only_rules_say_what_a_replica_has_broken() {
-    assert!(!code(&root().join("raft-sim/src/replicas")).contains("Breach::new"));
+    assert!(!code(&root().join("raft-sim/world/src/replicas")).contains("Breach::new"));
 }

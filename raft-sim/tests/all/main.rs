@@ -20,6 +20,7 @@ mod long_commands;
 mod marks;
 mod membership;
 mod page;
+mod plans;
 #[cfg(feature = "cli")]
 mod program;
 mod readme;

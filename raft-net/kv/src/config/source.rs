@@ -4,7 +4,6 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use raft_net::directory;
-use raft_sim::text_file;
 
 use super::addresses::{host_of, without_port};
 use super::{ConfigError, Source};
@@ -88,7 +87,7 @@ impl Source {
         if bytes.len() as u64 > FILE_BYTES_MAX {
             return Err(fault(None, String::from("is too long"), "a configuration has at most 1 MiB"));
         }
-        let text = text_file::decode(bytes).map_err(|(line, problem)| {
+        let text = raft_check::text::decode(bytes).map_err(|(line, problem)| {
             let (what, cure) = problem.split_once("; ").unwrap_or((problem, ""));
             fault(usize::try_from(line).ok(), String::from(what), cure)
         })?;

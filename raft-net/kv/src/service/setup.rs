@@ -1,6 +1,5 @@
 //! `POST /setup` and `POST /shutdown`, whose bodies name several nodes, as those of hraftd do.
 
-use raft_sim::text_file;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -43,8 +42,8 @@ impl SetupRequest {
     pub(crate) fn parse(bytes: &[u8]) -> Result<SetupRequest, Failure> {
         let hint = "send {\"leaderId\":1,\"clientAddrs\":[\"127.0.0.1:8002\",..]} to the node that leads first, or nothing";
         let bad = |error: String| Failure::new(Kind::BadRequest, format!("the setup: {error}"), hint);
-        let text =
-            text_file::decode(bytes.to_vec()).map_err(|(line, what)| bad(format!("line {line} {what}")))?;
+        let text = raft_check::text::decode(bytes.to_vec())
+            .map_err(|(line, what)| bad(format!("line {line} {what}")))?;
         let body = if text.is_empty() { Ok(Body::default()) } else { serde_json::from_str(&text) };
         let body = body.map_err(|error| bad(error.to_string()))?;
         let lengths = [body.client_ids.len(), body.client_addrs.len(), body.client_raft_addrs.len()];

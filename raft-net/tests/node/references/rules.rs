@@ -20,7 +20,7 @@ Bridging Theory and Practice*.
     );
     page += &header(&["name", "rule", "title of a failure", "source", "checked in"]);
     for rule in RULES {
-        let file = format!("[{0}](../raft-sim/src/{0})", rule.file);
+        let file = format!("[{}](../{})", rule.file, rule.path());
         page += &row(&[&format!("`{}`", rule.oracle), rule.sentence, rule.broken, rule.source, &file]);
     }
     page

@@ -1,0 +1,283 @@
+//! `bugs`: plants known bugs one by one into a copy of the source, and measures how soon the swarm of `run` catches each one. A
+//! simulator that never found a bug proves nothing.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use raft_sim_oracles::failure::FailureKind;
+
+use super::checkout::source_root;
+use super::workspace::{Build, Planted, Rejected, Workspace};
+use super::{EXIT_OK, hint, out, parse_duration};
+use catalogue::{Bug, read_catalogue};
+use simulator::Catch;
+use table::{Row, Table};
+
+mod catalogue;
+mod simulator;
+mod table;
+
+/// The first seeds of the three hunts for each bug. The median of the three is reported.
+const RANGES: [u64; 3] = [0, 1_000_000, 2_000_000];
+/// A bug must be caught within this many seeds at the median.
+const SEEDS_MEDIAN_MAX: u64 = 200;
+/// A hunt ends without a catch after this many seeds.
+const SEEDS_MAX: u64 = 300;
+/// `why` is right if the event that it names is so near to the first mistake.
+const EVENTS_NEAR: u64 = 20;
+
+/// Which bugs to plant.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct BugsArguments {
+    /// Bugs by name, as in B01 [default: all]
+    names: Vec<String>,
+    /// List the catalogue, plant nothing
+    #[arg(long)]
+    list: bool,
+    /// Look for them with `explore` instead of seeds: for each bug that names a small world. With --shrink: with both, to compare
+    #[arg(long)]
+    explore: bool,
+    /// Make a failing run of each bug small, for so long at most: 90s, 10m
+    #[arg(long, value_parser = parse_duration, value_name = "TIME")]
+    shrink: Option<Duration>,
+    /// Ask `why` when the small run was lost, for so long at most, and compare that with the first wrong result of the bug
+    #[arg(long, value_parser = parse_duration, value_name = "TIME", requires = "shrink")]
+    why: Option<Duration>,
+    /// Put the results into the table of this Markdown file; its other rows and its text stay
+    #[arg(long, value_name = "FILE", conflicts_with = "explore")]
+    table: Option<PathBuf>,
+}
+
+pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
+    let mut bugs = read_catalogue(&source_root()?.join("raft-sim/bugs"), &arguments.names)?;
+    if arguments.list {
+        for bug in &bugs {
+            out!("{}  {}  [{}]", bug.name, bug.title, bug.expected.join(", "));
+        }
+        return Ok(EXIT_OK);
+    }
+    let table = arguments.table.as_deref().map(Table::at).transpose()?;
+    if arguments.explore {
+        bugs.retain(|bug| bug.world.is_some());
+        if bugs.is_empty() {
+            return Err(
+                "none of these bugs names a world; `bugs --explore` alone takes all that do".to_owned()
+            );
+        }
+    }
+    for Bug { name, title, impossible, .. } in bugs.extract_if(.., |bug| bug.impossible.is_some()) {
+        out!("{name} ({title}) is impossible: {}\n", impossible.unwrap_or_default());
+    }
+    let workspace = Workspace::new("bugs")?;
+    let changes = bugs.iter().map(|bug| bug.change(&workspace)).collect::<Result<Vec<_>, String>>()?;
+    let build = workspace.build(&changes)?;
+    let all_good = if arguments.explore && arguments.shrink.is_none() {
+        explore_all(build, &bugs)?
+    } else {
+        hunt_all(build, &bugs, arguments, table.as_ref())?
+    };
+    Ok(if all_good { EXIT_OK } else { FailureKind::Gate.exit_code() })
+}
+
+/// Visits each bug with the simulator in which it is planted.
+fn plant_all(
+    build: Build<'_>,
+    bugs: &[Bug],
+    mut visit: impl FnMut(&Bug, &Planted<'_>) -> Result<(), String>,
+) -> Result<(), String> {
+    build.for_each(|number, planted| match planted {
+        Ok(planted) => visit(&bugs[number], planted),
+        Err(Rejected(error)) => Err(format!("{} does not compile:\n{error}", bugs[number].name)),
+    })
+}
+
+/// Searches the small world of each bug.
+fn explore_all(build: Build<'_>, bugs: &[Bug]) -> Result<bool, String> {
+    let mut all_found = true;
+    plant_all(build, bugs, |bug, planted| {
+        all_found &= explore(bug, planted)?;
+        Ok(())
+    })?;
+    Ok(all_found)
+}
+
+/// Returns whether the search found the bug.
+fn explore(bug: &Bug, planted: &Planted<'_>) -> Result<bool, String> {
+    let (table, is_found) = planted.explore(bug)?;
+    out!("\n{}: {}\n{table}", bug.name, bug.title);
+    Ok(is_found)
+}
+
+/// Looks for each bug with seeds. Returns whether all were caught soon enough, and the clean source was not.
+fn hunt_all(
+    build: Build<'_>,
+    bugs: &[Bug],
+    arguments: &BugsArguments,
+    table: Option<&Table>,
+) -> Result<bool, String> {
+    out!("{:<6} {:<72} {:<22} {:>6} {:>8}  verdict", "bug", "mistake", "caught by", "seeds", "seconds");
+    let control = build.control();
+    let mut all_good = check_control(&control)?;
+    let mut smalls = Vec::new();
+    plant_all(build, bugs, |bug, planted| {
+        let is_explored = arguments.explore && explore(bug, planted)?;
+        all_good &= is_explored == arguments.explore;
+        let mut catches = hunt(planted)?;
+        all_good &= report(bug, &catches);
+        let median = catches.swap_remove(1);
+        // The control has seen only the first range.
+        if let Some(seed) = median.caught
+            && !control.passes(seed.to_string())?
+        {
+            out!("       seed {seed} FAILS WITHOUT THE BUG: {} replay {seed}", hint::program());
+            all_good = false;
+        }
+        let small = match (median.caught, arguments.shrink) {
+            // A single run can't differ from itself.
+            (Some(seed), Some(time)) if median.oracle.as_deref() != Some("repeatable-run") => {
+                let (file, text) = planted.shrink(bug, seed, time, is_explored)?;
+                let small = Small::of([planted, &control], &file, &text, arguments.why)?;
+                all_good &= small.needs_bug;
+                Some(small)
+            }
+            (_, _) => None,
+        };
+        let row = row(bug, &median, small.as_ref().filter(|small| small.needs_bug));
+        smalls.extend(small);
+        table.map_or(Ok(()), |table| table.put(&row))
+    })?;
+    if arguments.why.is_some() {
+        let near = |event: fn(&Small) -> Option<u64>| {
+            smalls.iter().filter(|small| small.is_near(event(small))).count()
+        };
+        out!(
+            "\nWithin {EVENTS_NEAR} events of the first mistake, of {} runs: the event that `why` names in {}, the failure itself in {}",
+            smalls.len(),
+            near(|small| small.lost_at),
+            near(|small| small.after)
+        );
+    }
+    Ok(all_good)
+}
+
+/// Hunts in the three ranges by turns, until two of them have a catch: a later one could not be the median. Returns the hunts, the shortest
+/// first.
+fn hunt(planted: &Planted<'_>) -> Result<Vec<Catch>, String> {
+    let mut catches = vec![Catch::default(); RANGES.len()];
+    let mut seeds = 0;
+    while seeds < SEEDS_MAX && catches.iter().filter(|catch| catch.caught.is_some()).count() < 2 {
+        seeds = (seeds + seeds / 3 + 4).min(SEEDS_MAX);
+        for (catch, start) in catches.iter_mut().zip(RANGES).filter(|(catch, _)| catch.caught.is_none()) {
+            planted.hunt(start + catch.seeds..start + seeds, catch)?;
+        }
+    }
+    catches.sort_by_key(|catch| (catch.oracle.is_none(), catch.seeds));
+    Ok(catches)
+}
+
+/// The same build and hunt without a bug. It must find nothing; otherwise the catches prove nothing.
+fn check_control(control: &Planted<'_>) -> Result<bool, String> {
+    let mut catch = Catch::default();
+    control.hunt(RANGES[0]..RANGES[0] + SEEDS_MEDIAN_MAX, &mut catch)?;
+    let silent = catch.oracle.is_none() && catch.panics == 0;
+    let verdict = if silent { "passes, as it must" } else { "FAILS" };
+    let by = catch.oracle.unwrap_or_else(|| "-".into());
+    let (seeds, seconds) = (catch.seeds, catch.took.as_secs_f32());
+    out!("{:<6} {:<72} {by:<22} {seeds:>6} {seconds:>8.1}  {verdict}", "clean", "none: the control");
+    Ok(silent)
+}
+
+/// Prints a row for hunts that are in order. Returns whether the bug was caught soon enough.
+fn report(bug: &Bug, catches: &[Catch]) -> bool {
+    let median = &catches[catches.len() / 2];
+    let panics: u64 = catches.iter().map(|catch| catch.panics).sum();
+    let by = median.oracle.as_deref().unwrap_or("-");
+    let caught = median.oracle.is_some() && median.seeds <= SEEDS_MEDIAN_MAX;
+    let expected = bug.expected.iter().any(|oracle| oracle == by);
+    let verdict = match (caught, expected) {
+        (true, true) => "caught".to_owned(),
+        (true, false) => format!("caught, but {} was expected", bug.expected.join(" or ")),
+        (false, _) => "NOT CAUGHT".to_owned(),
+    };
+    let panics =
+        if panics > 0 { format!(" ({panics} panics of the core, not counted)") } else { String::new() };
+    out!(
+        "{:<6} {:<72} {by:<22} {:>6} {:>8.1}  {verdict}{panics}",
+        bug.name,
+        bug.title,
+        median.seeds,
+        median.took.as_secs_f32()
+    );
+    caught
+}
+
+/// What is left of a failing run.
+struct Small {
+    /// Its events at first.
+    before: Option<u64>,
+    /// Its events now.
+    after: Option<u64>,
+    /// Whether it passes without the bug. If not, `shrink` has made a run that no core can pass, or has found another bug.
+    needs_bug: bool,
+    /// The event at which it was lost, according to `why`.
+    lost_at: Option<u64>,
+    /// The first event in which the wrong code has a wrong result.
+    first_mistake: Option<u64>,
+}
+
+impl Small {
+    /// Tells what `shrink` printed, and looks at the file that it wrote.
+    fn of(
+        [planted, control]: [&Planted<'_>; 2],
+        file: &Path,
+        text: &str,
+        why: Option<Duration>,
+    ) -> Result<Small, String> {
+        // The commands after that need the planted simulator.
+        let is_command = |line: &str| line.starts_with("see it") || line.starts_with("the time was up");
+        for line in text.lines().take_while(|line| !is_command(line)) {
+            out!("       {line}");
+        }
+        let [before, after] = ["before:", "now:"].map(|name| {
+            let size = text.lines().find_map(|line| line.strip_prefix(name))?;
+            size.split(", ").find_map(|part| part.split_once(" event")?.0.parse().ok())
+        });
+        let needs_bug = control.passes(file)?;
+        if !needs_bug {
+            out!("       {} FAILS WITHOUT THE BUG", file.display());
+        }
+        let mut small = Small { before, after, needs_bug, lost_at: None, first_mistake: None };
+        if let Some(time) = why {
+            small.lost_at = planted.lost_at(file, time)?;
+            small.first_mistake = planted.first_mistake(file, control)?;
+            let event = |event: Option<u64>| event.map_or("none".to_owned(), |event| event.to_string());
+            let (lost_at, first_mistake) = (event(small.lost_at), event(small.first_mistake));
+            out!(
+                "       lost at event {lost_at}; the wrong code first has a wrong result at event {first_mistake}"
+            );
+        }
+        Ok(small)
+    }
+
+    /// Whether an event is near the first mistake.
+    fn is_near(&self, event: Option<u64>) -> bool {
+        event.zip(self.first_mistake).is_some_and(|(event, first)| event.abs_diff(first) <= EVENTS_NEAR)
+    }
+}
+
+fn row(bug: &Bug, median: &Catch, small: Option<&Small>) -> Row {
+    let cell = |event: fn(&Small) -> Option<u64>| {
+        small.and_then(event).map_or("-".to_owned(), |event| event.to_string())
+    };
+    [
+        format!("{}: {}", bug.name, bug.title),
+        median.oracle.clone().unwrap_or_else(|| "-".to_owned()),
+        median.seeds.to_string(),
+        format!("{:.1}", median.took.as_secs_f32()),
+        cell(|small| small.before),
+        cell(|small| small.after),
+        cell(|small| small.first_mistake),
+        cell(|small| small.lost_at),
+    ]
+}

@@ -1,0 +1,186 @@
+//! The commands of a simulator with a planted bug, and what they say.
+
+// Seconds until a catch, for people.
+#![allow(clippy::disallowed_types)]
+
+use std::ffi::OsStr;
+use std::fs;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+use std::time::{Duration, Instant as WallClock};
+
+use raft_sim_oracles::failure::FailureKind;
+use serde_json::Value;
+
+use super::catalogue::Bug;
+use crate::workspace::Planted;
+use crate::{setup, why};
+
+/// The result of one hunt.
+#[derive(Clone, Default)]
+pub(super) struct Catch {
+    pub(super) seeds: u64,
+    /// The seed that an oracle caught.
+    pub(super) caught: Option<u64>,
+    pub(super) oracle: Option<String>,
+    pub(super) panics: u64,
+    pub(super) took: Duration,
+}
+
+impl Planted<'_> {
+    /// Searches the world of a bug. Returns the table that it prints, and whether a rule was broken.
+    pub(super) fn explore(&self, bug: &Bug) -> Result<(String, bool), String> {
+        let output = self
+            .simulator()
+            .arg("explore")
+            .args(bug.world.iter().flat_map(|world| world.split(' ')))
+            .arg("--out")
+            .arg(self.shortest(bug))
+            .output()
+            .map_err(|error| format!("can't run the planted simulator: {error}"))?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        let table: Vec<&str> = text.lines().take_while(|line| !line.is_empty()).collect();
+        let found =
+            [FailureKind::Invariant, FailureKind::Panic].map(|kind| Some(i32::from(kind.exit_code())));
+        Ok((table.join("\n"), found.contains(&output.status.code())))
+    }
+
+    /// The file of the steps that the search found.
+    fn shortest(&self, bug: &Bug) -> PathBuf {
+        self.file(&format!("{}-explored.json", bug.name))
+    }
+
+    /// Makes a failing run small with the planted simulator, for so long at most. Returns the file of its setup, and what the simulator says of
+    /// it.
+    pub(super) fn shrink(
+        &self,
+        bug: &Bug,
+        seed: u64,
+        time: Duration,
+        is_explored: bool,
+    ) -> Result<(PathBuf, String), String> {
+        let file = self.file(&format!("{}.json", bug.name));
+        let seconds = format!("{}s", time.as_secs());
+        let mut shrink = self.simulator();
+        shrink.args(["shrink", &seed.to_string(), "--for", &seconds, "--out"]).arg(&file);
+        if is_explored {
+            shrink.arg("--shortest").arg(self.shortest(bug));
+        }
+        Ok((file, printed(&mut shrink)?))
+    }
+
+    /// Whether the run of a seed or a file keeps all rules.
+    pub(super) fn passes(&self, what: impl AsRef<OsStr>) -> Result<bool, String> {
+        let output = self.simulator().arg("replay").arg(what).output();
+        Ok(output.map_err(|error| format!("can't run the simulator: {error}"))?.status.success())
+    }
+
+    /// Asks the planted simulator at which event a run was lost.
+    pub(super) fn lost_at(&self, file: &Path, time: Duration) -> Result<Option<u64>, String> {
+        let output =
+            self.simulator().arg("why").arg(file).args(["--for", &format!("{}s", time.as_secs())]).output();
+        let output = output.map_err(|error| format!("can't run the planted simulator: {error}"))?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        Ok(text.lines().find_map(why::lost_at))
+    }
+
+    /// The first event in which the wrong code has a wrong result: without the bug, a node keeps something else in memory, or does something else.
+    pub(super) fn first_mistake(&self, file: &Path, control: &Planted<'_>) -> Result<Option<u64>, String> {
+        // A trace is that of the last life, which is another one without the bug.
+        if setup::read(file)?.setup().lives > 1 {
+            return Ok(None);
+        }
+        let effect = self.first_effect(file, control)?;
+        // Another build may have other fields, and then its memory differs from the start.
+        let Some(effect) = effect.filter(|_| self.is_switched()) else { return Ok(effect) };
+        // The events of which it is not known yet. In a long run, a difference that soon vanishes may be overlooked.
+        let mut open = 1..effect;
+        while !open.is_empty() {
+            let (planted, clean) = (self.memories(file, &open)?, control.memories(file, &open)?);
+            let same = planted.iter().zip(&clean).take_while(|(planted, clean)| planted == clean).count();
+            let Some((last, _)) = planted[..same].last() else { return Ok(Some(open.start)) };
+            open = last + 1..planted.get(same).map_or(open.end, |(event, _)| *event);
+        }
+        Ok(Some(open.end))
+    }
+
+    /// Some of these events, each with a hash over the memory of the nodes after it.
+    fn memories(&self, file: &Path, events: &Range<u64>) -> Result<Vec<(u64, String)>, String> {
+        let text =
+            printed(self.simulator().arg("why").arg(file).args(["--memories", &format!("{events:?}")]))?;
+        let pairs = text.lines().filter_map(|line| line.split_once(' '));
+        Ok(pairs.filter_map(|(event, hash)| Some((event.parse().ok()?, hash.to_owned()))).collect())
+    }
+
+    /// The first event whose trace differs between the planted simulator and the control.
+    fn first_effect(&self, file: &Path, control: &Planted<'_>) -> Result<Option<u64>, String> {
+        let trace = |mut simulator: Command, name: &str| {
+            let trace = self.file(name);
+            // The planted run fails, as it must.
+            let result = simulator.arg("replay").arg(file).arg("--jsonl").arg(&trace).output();
+            check_ended(&result.map_err(|error| format!("can't run the simulator: {error}"))?)?;
+            fs::read_to_string(&trace).map_err(|error| format!("can't read {}: {error}", trace.display()))
+        };
+        let (planted, clean) =
+            (trace(self.simulator(), "planted.jsonl")?, trace(control.simulator(), "clean.jsonl")?);
+        // The first line describes the whole run.
+        let mut pairs = planted.lines().zip(clean.lines()).skip(1);
+        let parted = pairs.find(|(planted, clean)| planted != clean);
+        Ok(parted.and_then(|(planted, _)| serde_json::from_str::<Value>(planted).ok()?["event"].as_u64()))
+    }
+
+    /// Goes on with a hunt, up to its first catch.
+    pub(super) fn hunt(&self, seeds: Range<u64>, catch: &mut Catch) -> Result<(), String> {
+        let json = self.file("hunt.jsonl");
+        let started = WallClock::now();
+        let output = self
+            .simulator()
+            .args(["run", "--until-caught", "--seeds", &format!("{seeds:?}"), "--json"])
+            .arg(&json)
+            .output()
+            .map_err(|error| format!("can't run the planted simulator: {error}"))?;
+        check_ended(&output)?;
+        let text = fs::read_to_string(&json).map_err(|error| {
+            format!(
+                "the planted simulator left no results ({error}): {}",
+                String::from_utf8_lossy(&output.stderr)
+            )
+        })?;
+        catch.took += started.elapsed();
+        for line in text.lines() {
+            let report: Value =
+                serde_json::from_str(line).map_err(|error| format!("the results can't be read: {error}"))?;
+            catch.seeds += 1;
+            match (report["failure"]["kind"].as_str(), report["failure"]["oracle"].as_str()) {
+                (Some("panic"), _) => catch.panics += 1,
+                (Some(_), Some(oracle)) => {
+                    (catch.oracle, catch.caught) = (Some(oracle.to_owned()), report["seed"].as_u64());
+                }
+                (Some(_) | None, _) => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A simulator that was killed, or refused its work, has proved nothing, and its files may be those of the bug before.
+fn check_ended(output: &Output) -> Result<(), String> {
+    match output.status.code() {
+        Some(0 | 3..=9) => Ok(()),
+        Some(_) | None => Err(format!(
+            "the planted simulator gave no verdict ({}): {}",
+            output.status,
+            String::from_utf8_lossy(&output.stderr)
+        )),
+    }
+}
+
+/// What a command printed, if it succeeded.
+fn printed(command: &mut Command) -> Result<String, String> {
+    let output = command.output().map_err(|error| format!("can't run the planted simulator: {error}"))?;
+    if !output.status.success() {
+        return Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr)));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}

@@ -1,0 +1,95 @@
+//! A folder with everything about a run: to attach to a report, or to keep.
+
+// The time is for people; no run reads this clock.
+#![allow(clippy::disallowed_types)]
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant as WallClock};
+
+use indicatif::ProgressBar;
+use raft_sim_inspect::page;
+use raft_sim_inspect::shrink::{Shrunk, shrink_plan};
+use raft_sim_inspect::story::Story;
+use raft_sim_world::run::RunReport;
+use raft_sim_world::swarm::plan::Plan;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::hint;
+use super::replay::{counters, lines_of};
+
+/// A failing run is made small for so long at most.
+const SHRINK: Duration = Duration::from_secs(60);
+
+/// Writes the folder for a run of this seed or file.
+pub(super) fn write(folder: &Path, what: &str, report: &RunReport) -> Result<(), String> {
+    let broken =
+        |error: std::io::Error| format!("can't write to {}: {error}; name another folder", folder.display());
+    fs::create_dir_all(folder).map_err(broken)?;
+    let story = Story::of(report).map_or_else(|| "nothing failed\n".to_owned(), |story| story.to_string());
+    let program = hint::program();
+    let again = |file| format!("{program} replay {file} runs it again");
+    let (of_steps, of_setup) = (again("steps.json"), again("setup.json"));
+    let of_history = format!("the clients' operations, for {program} check");
+    let mut files = vec![
+        ("page.html", "the run: open it in a browser", page::of_run(report)),
+        ("trace.jsonl", "all that happened, see docs/traces.md", lines_of(report)),
+    ];
+    if report.is_explored {
+        let steps = fs::read_to_string(what).map_err(|error| format!("can't read {what}: {error}"))?;
+        files.push(("steps.json", &of_steps, steps));
+    } else {
+        files.push(("setup.json", &of_setup, json(&report.plan())?));
+        let history = report.history.clone().unwrap_or_default();
+        files.push(("history.jsonl", &of_history, history));
+        if let Some(small) = small(report) {
+            let sentence = "what is left of it: a smaller run that fails in the same way";
+            files.push(("shrunk.json", sentence, small.report.plan().to_text()));
+        }
+    }
+    // An earlier bundle in this folder may have files that this one has not.
+    for name in ["steps.json", "setup.json", "history.jsonl", "shrunk.json"] {
+        if folder.join(name).exists() && files.iter().all(|(own, ..)| *own != name) {
+            return Err(format!(
+                "{} has a {name} that is not of this run; name another folder",
+                folder.display()
+            ));
+        }
+    }
+    let list: String = files.iter().map(|(name, sentence, _)| format!("{name:<14} {sentence}\n")).collect();
+    let about = format!("{}\n{list}\n{}{}\n{story}", about(report), report.headline(), counters(report));
+    files.push(("README.txt", "", about));
+    files.into_iter().try_for_each(|(name, _, text)| fs::write(folder.join(name), text)).map_err(broken)
+}
+
+fn json(plan: &Plan) -> Result<String, String> {
+    serde_json::to_string_pretty(plan).map_err(|error| format!("the setup can't be written as JSON: {error}"))
+}
+
+/// A smaller run with the same failure, if this one fails.
+fn small(report: &RunReport) -> Option<Shrunk> {
+    report.failure.as_ref()?;
+    let bar = ProgressBar::new_spinner().with_message("makes the run small, for a minute at most");
+    bar.enable_steady_tick(Duration::from_millis(200));
+    let began = WallClock::now();
+    let small = shrink_plan(&report.plan(), &|| began.elapsed() >= SHRINK, &mut |_| {});
+    bar.finish_and_clear();
+    small
+}
+
+/// What made the run.
+fn about(report: &RunReport) -> String {
+    let source = crate::checkout::package().join("..");
+    let git = ["describe", "--always", "--dirty", "--abbrev=40"];
+    let revision = Command::new("git").current_dir(&source).args(git).output();
+    let revision = revision.ok().filter(|output| output.status.success());
+    let revision = revision.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
+    let lock = fs::read(source.join("Cargo.lock")).map(|bytes| format!("{:016x}", xxh3_64(&bytes)));
+    format!(
+        "seed {}, revision {}, Cargo.lock {}\n",
+        report.seed,
+        revision.as_deref().unwrap_or("unknown"),
+        lock.as_deref().unwrap_or("unknown"),
+    )
+}

@@ -1,0 +1,50 @@
+//! `diff`: the first thing that two runs do differently.
+
+use clap::Args;
+use raft_sim_world::run::RunReport;
+
+use super::{EXIT_OK, out, replay};
+
+/// The runs to compare.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct DiffArguments {
+    /// A seed, or the file of a setup
+    #[arg(value_name = "SEED|FILE")]
+    one: String,
+    /// Another one
+    #[arg(value_name = "SEED|FILE")]
+    other: String,
+}
+
+/// How many lines are printed before the runs part, and after.
+const LINES: (usize, usize) = (8, 12);
+/// The exit code when the runs differ, as that of the program `diff`.
+const EXIT_DIFFERENT: u8 = 1;
+
+pub(crate) fn main(arguments: &DiffArguments) -> Result<u8, String> {
+    let (one, other) = (replay::run(&arguments.one, false)?, replay::run(&arguments.other, false)?);
+    let pairs = one.trace.records.iter().zip(&other.trace.records);
+    let same = pairs.take_while(|(one, other)| one == other).count();
+    if same == one.trace.records.len() && same == other.trace.records.len() {
+        out!("the runs are the same, event by event");
+        return Ok(EXIT_OK);
+    }
+    if same == 0 {
+        out!("the runs differ from the beginning on");
+    } else {
+        out!("the same for {same} lines, which end with");
+        print(&one, same.saturating_sub(LINES.0), same);
+    }
+    out!("\n{}:", arguments.one);
+    print(&one, same, same + LINES.1);
+    out!("\n{}:", arguments.other);
+    print(&other, same, same + LINES.1);
+    Ok(EXIT_DIFFERENT)
+}
+
+fn print(report: &RunReport, from: usize, to: usize) {
+    let records = &report.trace.records;
+    for record in &records[from.min(records.len())..to.min(records.len())] {
+        out!("{}", report.trace.line(record));
+    }
+}

@@ -1,0 +1,191 @@
+//! `raft-sim`: runs seeds, replays a seed or an edited setup, checks a history, plants bugs.
+//!
+//! This crate may use all other parts, and no part uses it. It is not optimised.
+
+mod bugs;
+mod bundle;
+mod check;
+mod checkout;
+mod diff;
+mod explore;
+mod failures;
+mod families;
+mod floors;
+mod hint;
+mod junit;
+mod labels;
+mod layout;
+mod merge;
+mod mutants;
+mod output;
+mod replay;
+mod results;
+mod run;
+mod setup;
+mod shard;
+mod shrink;
+mod spread;
+mod summary;
+mod why;
+mod workspace;
+
+use std::io::Write as _;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+
+const ABOUT: &str =
+    "A deterministic simulator for raft-core and your state machine, with a linearizability checker.";
+
+/// No failure. The exit codes of failures are in `FailureKind`.
+pub(crate) const EXIT_OK: u8 = 0;
+/// Wrong flags, or a file that can't be read.
+pub(crate) const EXIT_USAGE: u8 = 2;
+
+/// Tests a Raft cluster by deterministic simulation. Without a command: `run --seeds 0..1000`.
+///
+/// Exit codes: 0 ok, 1 two runs differ, 2 wrong usage or input, 3 invariant, 4 linearizability, 5 liveness,
+/// 6 a run or a recording is not reproducible, 7 panic, 8 coverage below its minimum or a planted bug or
+/// mutant that was not caught, 9 undecided.
+#[derive(Parser, Debug)]
+#[command(name = "raft-sim", version, about = ABOUT, args_conflicts_with_subcommands = true)]
+struct Arguments {
+    #[command(subcommand)]
+    command: Option<Command>,
+    /// Print the tables of all effects, situations and costs
+    #[arg(long)]
+    details: bool,
+}
+
+#[derive(Subcommand, Debug)]
+enum Command {
+    /// Runs many seeds: safety at every step, linearizability and liveness at the end of each.
+    Run(run::RunArguments),
+    /// Adds up the results of `run --shard` into one report; exit code 2 if a shard is missing.
+    Merge(merge::MergeArguments),
+    /// Runs one seed again, or an edited setup, and prints the results.
+    Replay(replay::ReplayArguments),
+    /// Makes a failing run small: fewer faults, nodes, clients and events.
+    Shrink(shrink::ShrinkArguments),
+    /// Estimates the event after which a failure was all but certain.
+    Why(why::WhyArguments),
+    /// Shows the first thing that two runs do differently.
+    Diff(diff::DiffArguments),
+    /// Model checking: tries every order of events in a small cluster of the production core.
+    Explore(explore::ExploreArguments),
+    /// Prints the setup of a seed, as a file to edit and replay.
+    Setup(setup::SetupArguments),
+    /// Checks a recorded client history for linearizability.
+    Check(check::CheckArguments),
+    /// Plants known bugs one by one and measures how soon each is caught.
+    Bugs(bugs::BugsArguments),
+    /// Mutation testing: measures how many of the changes that cargo-mutants makes to the core are caught.
+    Mutants(mutants::MutantsArguments),
+}
+
+/// Parses the command line and runs the command.
+#[must_use]
+pub fn main() -> ExitCode {
+    let matches = Arguments::command().bin_name(hint::program()).get_matches();
+    let Arguments { command, details } =
+        Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let command = command.unwrap_or_else(|| Command::Run(run::RunArguments::standard(details)));
+    let result = match command {
+        Command::Run(arguments) => run::main(&arguments),
+        Command::Merge(arguments) => merge::main(&arguments),
+        Command::Replay(arguments) => replay::main(&arguments),
+        Command::Shrink(arguments) => shrink::main(&arguments),
+        Command::Why(arguments) => why::main(&arguments),
+        Command::Diff(arguments) => diff::main(&arguments),
+        Command::Explore(arguments) => explore::main(&arguments),
+        Command::Setup(arguments) => setup::main(&arguments),
+        Command::Check(arguments) => check::main(&arguments),
+        Command::Bugs(arguments) => bugs::main(&arguments),
+        Command::Mutants(arguments) => mutants::main(&arguments),
+    };
+    ExitCode::from(result.unwrap_or_else(|error| {
+        complain(&format!("raft-sim: {error}"));
+        EXIT_USAGE
+    }))
+}
+
+/// Prints a line to the standard error output. If nobody reads that, the command still does its work.
+pub(crate) fn complain(line: &str) {
+    let _ = writeln!(std::io::stderr().lock(), "{line}");
+}
+
+/// A half-open range of seeds, `A..B`.
+pub(crate) fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
+    let number = |part: &str| {
+        part.parse::<u64>().map_err(|_| format!("`{part}` is not a number; seeds are a range like 0..1000"))
+    };
+    let (start, end) = text.split_once("..").ok_or("seeds are a range like 0..1000")?;
+    let seeds = number(start)?..number(end)?;
+    if seeds.is_empty() {
+        return Err(format!("{text} holds no seed; the end is exclusive and must be above the start"));
+    }
+    Ok(seeds)
+}
+
+/// A span of time with its unit.
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+    let split = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
+    let (number, unit) = text.split_at(split);
+    let number: u64 =
+        number.parse().map_err(|_| format!("`{text}` is not a duration like 90s, 10m or 8h"))?;
+    let unit_seconds = match unit {
+        "s" => 1,
+        "m" => 60,
+        "h" => 3_600,
+        _ => return Err(format!("`{text}` needs a unit: 90s, 10m or 8h")),
+    };
+    let seconds = number.checked_mul(unit_seconds).filter(|seconds| (1..=1 << 32).contains(seconds));
+    seconds.map(Duration::from_secs).ok_or_else(|| format!("`{text}` is out of range"))
+}
+
+/// Prints a line. If the reader has closed the output, as `head` does, this is no error.
+macro_rules! out {
+    ($($text:tt)*) => { $crate::print_line(format_args!($($text)*)) };
+}
+pub(crate) use out;
+
+pub(crate) fn print_line(line: std::fmt::Arguments<'_>) {
+    if let Err(error) = writeln!(std::io::stdout().lock(), "{line}")
+        && error.kind() != std::io::ErrorKind::BrokenPipe
+    {
+        complain(&format!("raft-sim: can't print the results: {error}"));
+        std::process::exit(i32::from(EXIT_USAGE));
+    }
+}
+
+/// Opens a file for writing, or returns a message with the reason.
+pub(crate) fn create(path: &PathBuf) -> Result<std::io::BufWriter<std::fs::File>, String> {
+    let file = std::fs::File::create(path).map_err(|error| {
+        format!("can't write {}: {error}; name a file in a folder that exists", path.display())
+    })?;
+    Ok(std::io::BufWriter::new(file))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seeds_are_a_half_open_range() {
+        assert_eq!(parse_seeds("3..5"), Ok(3..5));
+        for wrong in ["", "5", "5..", "..5", "5..5", "6..5", "a..b", "-1..4"] {
+            assert!(parse_seeds(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn durations_need_a_unit() {
+        assert_eq!(parse_duration("10m"), Ok(Duration::from_secs(600)));
+        for wrong in ["", "10", "m", "0s", "5d", "99999999999h"] {
+            assert!(parse_duration(wrong).is_err(), "{wrong}");
+        }
+    }
+}

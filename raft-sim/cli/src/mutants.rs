@@ -1,0 +1,192 @@
+//! `mutants`: measures how many mechanical changes of the core are noticed. Planted bugs are mistakes that somebody thought of; mutants show
+//! what nobody thought of.
+//!
+//! cargo-mutants makes the changes, as `.cargo/mutants.toml` says. A short hunt judges each one, and then the tests of the core judge what
+//! the hunt missed.
+
+mod watchdog;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use clap::Args;
+use raft_sim_oracles::failure::FailureKind;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::checkout::source_root;
+use super::shard::Shard;
+use super::workspace::{Change, Planted, Workspace, cargo};
+use super::{EXIT_OK, out, parse_duration, parse_seeds};
+use watchdog::{End, watch};
+
+/// Tests of the core that are left out: together they take twenty times as long as all others.
+const SLOW_TESTS: [&str; 3] = ["::explore::", "::slow_disks::", "however_many_disks_are_damaged"];
+
+/// Which mutants to judge, and how.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct MutantsArguments {
+    /// Only the mutants whose name contains one of these texts, as in raft/leader.rs [default: all]
+    #[arg(value_name = "TEXT")]
+    patterns: Vec<String>,
+    /// Every N-th mutant, from number I on: 0/25 is a sample of 4 %
+    #[arg(long, value_name = "I/N", default_value = "0/1")]
+    shard: Shard,
+    /// The hunt for each mutant; coverage below its minimum counts as a catch
+    #[arg(long, value_parser = parse_seeds, value_name = "A..B", default_value = "0..60")]
+    seeds: Range<u64>,
+    /// Do not run the tests of the core for what the hunt missed
+    #[arg(long)]
+    no_tests: bool,
+    /// A mutant hangs if no seed and no test ends for so long
+    #[arg(long, value_parser = parse_duration, value_name = "TIME", default_value = "60s")]
+    timeout: Duration,
+}
+
+/// One element of `cargo mutants --list --json`.
+#[derive(Deserialize)]
+struct Mutant {
+    name: String,
+    file: String,
+    diff: String,
+}
+
+/// What became of a mutant that compiles.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Fate {
+    Rule,
+    Panic,
+    Hang,
+    Test,
+    Missed,
+}
+
+impl Fate {
+    /// A word for its line, and a sentence for the summary.
+    fn words(self) -> (&'static str, &'static str) {
+        match self {
+            Fate::Rule => ("rule", "break a rule of the simulator"),
+            Fate::Panic => ("panic", "panic in the hunt"),
+            Fate::Hang => ("hang", "hang in the hunt, or take all memory"),
+            Fate::Test => ("test", "pass the hunt, and fail a test of the core"),
+            Fate::Missed => ("MISSED", "are not noticed"),
+        }
+    }
+}
+
+/// What noticed a mutant, and where.
+type Catch = (Fate, String);
+
+pub(crate) fn main(arguments: &MutantsArguments) -> Result<u8, String> {
+    let mutants = arguments.list()?;
+    let workspace = Workspace::new("mutants")?;
+    let change = |Mutant { name, file, diff }: &Mutant| match workspace.patched(file, diff) {
+        Ok(text) => Ok(Change::from([(file.clone(), text)])),
+        Err(error) => Err(format!("{name}: {error}")),
+    };
+    let changes = mutants.iter().map(change).collect::<Result<Vec<Change>, String>>()?;
+    let build = workspace.build(&changes)?;
+    let mut clean = Vec::new();
+    if let Some((_, how)) = arguments.judge(&build.control(), &mut clean)? {
+        return Err(format!("the core fails without a mutant ({how}); fix that first, or raise --timeout"));
+    }
+    let mut fates = BTreeMap::new();
+    build.for_each(|number, planted| {
+        let Ok(planted) = planted else { return Ok(()) };
+        let mut runs = Vec::new();
+        let (fate, how) = arguments.judge(planted, &mut runs)?.unwrap_or_else(|| {
+            let changed = runs.iter().zip(&clean).filter(|(run, clean)| run != clean).count();
+            (Fate::Missed, format!("changes {changed} of {} runs", clean.len()))
+        });
+        out!("{:<7} {}  [{how}]", fate.words().0, mutants[number].name);
+        *fates.entry(fate).or_insert(0) += 1;
+        Ok(())
+    })?;
+    let judged: usize = fates.values().sum();
+    if judged == 0 {
+        return Err("none of these mutants compiles; take more of them".to_owned());
+    }
+    out!("\n{judged} of {} mutants compile. Of these:", mutants.len());
+    for (fate, count) in &fates {
+        out!("{count:>7} {:>4} %  {}", (count * 100 + judged / 2) / judged, fate.words().1);
+    }
+    Ok(if fates.contains_key(&Fate::Missed) { FailureKind::Gate.exit_code() } else { EXIT_OK })
+}
+
+impl MutantsArguments {
+    fn list(&self) -> Result<Vec<Mutant>, String> {
+        let output = cargo()
+            .current_dir(source_root()?)
+            .args(["mutants", "--workspace", "--list", "--json", "--sharding", "round-robin"])
+            .arg(format!("--shard={}", self.shard))
+            .output()
+            .map_err(|error| format!("can't run cargo: {error}"))?;
+        let mut mutants: Vec<Mutant> = serde_json::from_slice(&output.stdout).map_err(|_| {
+            format!(
+                "cargo-mutants gave no list; if it is missing or older than version 27, run `cargo install cargo-mutants --locked`\n{}",
+                String::from_utf8_lossy(&output.stderr).trim_end()
+            )
+        })?;
+        // The filter of cargo-mutants 27 lets every deleted field through.
+        mutants
+            .retain(|it| self.patterns.is_empty() || self.patterns.iter().any(|text| it.name.contains(text)));
+        if mutants.is_empty() {
+            return Err("no mutant matches; `cargo mutants --workspace --list` prints their names".to_owned());
+        }
+        Ok(mutants)
+    }
+
+    /// Runs the hunt, and then the tests. Adds the fingerprint of each run that passes.
+    fn judge(&self, planted: &Planted<'_>, fingerprints: &mut Vec<Value>) -> Result<Option<Catch>, String> {
+        match self.hunt(planted, fingerprints)? {
+            None if !self.no_tests => self.test(planted),
+            catch => Ok(catch),
+        }
+    }
+
+    fn hunt(&self, planted: &Planted<'_>, fingerprints: &mut Vec<Value>) -> Result<Option<Catch>, String> {
+        let mut hunt = planted.simulator();
+        hunt.args(["run", "--json", "/dev/stdout", "--seeds", &format!("{:?}", self.seeds)]);
+        let end = watch(&hunt, self.timeout, |line| {
+            let report: Value = serde_json::from_str(line).ok()?;
+            let Some(oracle) = report["failure"]["oracle"].as_str() else {
+                fingerprints.push(report["fingerprint"].clone());
+                return None;
+            };
+            let fate = if report["failure"]["kind"] == "panic" { Fate::Panic } else { Fate::Rule };
+            Some((fate, format!("{oracle}, seed {}", report["seed"])))
+        })?;
+        let seed = self.seeds.start + fingerprints.len() as u64;
+        Ok(match end {
+            End::Found(catch) => Some(catch),
+            End::Hung => Some((Fate::Hang, format!("seed {seed} does not end"))),
+            End::Exited(status) => match status.code() {
+                Some(0) => None,
+                Some(code) if code == i32::from(FailureKind::Gate.exit_code()) => {
+                    Some((Fate::Rule, "coverage below its minimum".to_owned()))
+                }
+                Some(_) => Some((Fate::Panic, format!("{status}, near seed {seed}"))),
+                None => Some((Fate::Hang, format!("{status}, near seed {seed}"))),
+            },
+        })
+    }
+
+    fn test(&self, planted: &Planted<'_>) -> Result<Option<Catch>, String> {
+        for mut tests in planted.core_tests()? {
+            // A failure is enough: it is not made small, and nothing is kept of it.
+            tests.env("PROPTEST_MAX_SHRINK_ITERS", "0").env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "1");
+            tests.env("INSTA_UPDATE", "no").args(SLOW_TESTS.map(|name| format!("--skip={name}")));
+            let failed =
+                |line: &str| Some(line.strip_prefix("test ")?.strip_suffix(" ... FAILED")?.to_owned());
+            let how = match watch(&tests, self.timeout, failed)? {
+                End::Found(name) => name,
+                End::Hung => "a test does not end".to_owned(),
+                End::Exited(status) if status.success() => continue,
+                End::Exited(status) => status.to_string(),
+            };
+            return Ok(Some((Fate::Test, how)));
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,239 @@
+//! `replay`: runs one seed or an edited setup again, tells why it failed, and shows what happened: as text, as a page, or as files
+//! for other programs. Also takes the flight recording of a real node.
+
+mod report;
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use clap::Args;
+use raft_check::{export_edn, read_history};
+use raft_core::replica::recording::Head;
+use raft_sim_inspect::page;
+use raft_sim_oracles::recording;
+use raft_sim_world::run::{RunOptions, RunReport, run_plan, run_seed};
+use raft_sim_world::trace::{Kind, Record, header};
+
+use super::output::{Output, check_distinct};
+use super::workspace::cargo;
+use super::{EXIT_OK, EXIT_USAGE, bundle, checkout, complain, hint, out, setup};
+
+pub(super) use report::counters;
+
+/// The program whose recordings this workspace can replay.
+const KV: &str = "raft-kv";
+
+/// The run to repeat, and the output.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ReplayArguments {
+    /// A seed, the file of a setup that `setup` or `shrink` wrote, or the recording of `raft-kv serve --record`
+    #[arg(value_name = "SEED|FILE")]
+    what: String,
+    /// Write a page that shows the run; it opens in any browser, without a network
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
+    /// Print the whole trace, a sentence for each event
+    #[arg(long)]
+    text: bool,
+    /// Print all counters; after a failure also the state of each node, and the events before it
+    #[arg(long)]
+    details: bool,
+    #[command(flatten)]
+    part: Part,
+    /// Write what happened as JSON lines
+    #[arg(long, value_name = "FILE")]
+    jsonl: Option<PathBuf>,
+    /// Write the clients' operations, as `check` reads them; as EDN if the name ends in .edn
+    #[arg(long, value_name = "FILE.jsonl|FILE.edn")]
+    history: Option<PathBuf>,
+    /// Write a log for ShiViz, with vector clocks
+    #[arg(long, value_name = "FILE")]
+    shiviz: Option<PathBuf>,
+    /// Write a folder with all of that, to attach to a report
+    #[arg(long, value_name = "FOLDER")]
+    bundle: Option<PathBuf>,
+}
+
+/// The part of the text to print. Each of these prints the text without `--text` too.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Part {
+    /// Only these nodes, as in 1,3
+    #[arg(long, value_name = "N", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(1..))]
+    node: Vec<u8>,
+    /// Only these kinds: messages, raft, disk, clients, faults
+    #[arg(long, value_name = "KIND", value_delimiter = ',')]
+    kind: Vec<Kind>,
+    /// From this event on
+    #[arg(long, value_name = "EVENT")]
+    from: Option<u64>,
+    /// Up to this event
+    #[arg(long, value_name = "EVENT")]
+    to: Option<u64>,
+    /// Only the last lines of all that
+    #[arg(long, value_name = "LINES")]
+    last: Option<usize>,
+}
+
+pub(crate) fn main(arguments: &ReplayArguments) -> Result<u8, String> {
+    let file = Path::new(&arguments.what);
+    if let Some(head) = recording::head(file) {
+        let head = head.map_err(|error| format!("{}: {error}", file.display()))?;
+        return replay_node(file, &head, arguments);
+    }
+    let ReplayArguments { html, jsonl, history, shiviz, .. } = arguments;
+    let files = [html, jsonl, history, shiviz].map(|file| file.as_deref());
+    check_distinct(files.into_iter().chain([Some(file)]))?;
+    // A wrong path is reported at once, and not after a long run.
+    let open = |path: &Option<PathBuf>| path.as_deref().map(Output::at).transpose();
+    let (html, jsonl, shiviz) = (open(html)?, open(jsonl)?, open(shiviz)?);
+    let operations = open(history)?;
+    let report = run(&arguments.what, arguments.details)?;
+    if let Some(file) = html {
+        file.write(&page::of_run(&report))?;
+    }
+    if let Some(file) = jsonl {
+        file.write(&lines_of(&report))?;
+    }
+    if let (Some(file), Some(path)) = (operations, history) {
+        file.write(&history_for(path, &report)?)?;
+    }
+    if let Some(file) = shiviz {
+        file.write(&report.trace.shiviz())?;
+    }
+    if let Some(folder) = &arguments.bundle {
+        bundle::write(folder, &arguments.what, &report)?;
+    }
+    if arguments.text || arguments.part.is_wanted() {
+        arguments.part.print(&report);
+    }
+    report::print(&report, arguments);
+    Ok(match &report.failure {
+        Some(failure) => failure.kind.exit_code(),
+        None => EXIT_OK,
+    })
+}
+
+/// What happened, as lines of JSON.
+pub(super) fn lines_of(report: &RunReport) -> String {
+    let records = report.trace.records.iter().map(|record| report.trace.json(record));
+    std::iter::once(header(report)).chain(records).map(|line| line + "\n").collect()
+}
+
+/// The clients' operations, in the format of this file's name.
+fn history_for(file: &Path, report: &RunReport) -> Result<String, String> {
+    let text = report.history.clone().unwrap_or_default();
+    if text.is_empty() {
+        return Err("this run has no history: no client asked for anything in it".to_owned());
+    }
+    if file.extension().is_none_or(|extension| !extension.eq_ignore_ascii_case("edn")) {
+        return Ok(text);
+    }
+    let (history, _) = read_history(&text).map_err(|error| error.to_string())?;
+    Ok(export_edn(&history))
+}
+
+/// Runs a seed, the setup in a file, or the steps that `explore` found, and records it.
+pub(crate) fn run(what: &str, details: bool) -> Result<RunReport, String> {
+    if let Some(path) = setup::read_path(Path::new(what)) {
+        return path?.replay().map_err(|error| format!("{what}: {error}"));
+    }
+    let mut options = RunOptions { trace: true, ..RunOptions::default() };
+    let report = match what.parse() {
+        Ok(seed) => run_seed(seed, &options),
+        Err(_) => {
+            let plan = setup::read(Path::new(what))?;
+            options.lists_decisions = plan.setup().decisions.is_some();
+            run_plan(&plan, &options)
+        }
+    };
+    tell_unused(what, &report, details);
+    Ok(report)
+}
+
+/// Names the listed decisions that the run did not take: the first one, or with `details` one for each
+/// stream. That is no error: a run goes another way once the core is fixed.
+fn tell_unused(file: &str, report: &RunReport, details: bool) {
+    let mut unused = report.setup.decisions.iter().flatten().filter_map(|(stream, listed)| {
+        let taken = |number| report.decisions.as_ref()?.get(stream)?.get(number);
+        let (number, answer) = listed.iter().find(|(number, answer)| taken(*number) != Some(*answer))?;
+        Some(format!("{answer} as decision {number} of \"{stream}\""))
+    });
+    let named: Vec<String> = unused.by_ref().take(if details { usize::MAX } else { 1 }).collect();
+    let more = match unused.count() {
+        0 => String::new(),
+        streams => format!(", nor decisions in {streams} more of its streams"),
+    };
+    for decision in &named {
+        complain(&format!("{file}: the run did not take {decision}{more}"));
+    }
+    if !named.is_empty() {
+        complain(
+            "  no such decision came, or its answer is impossible or the default; see docs/simulator.md",
+        );
+    }
+}
+
+impl Part {
+    fn is_wanted(&self) -> bool {
+        let Part { node, kind, from, to, last } = self;
+        !node.is_empty() || !kind.is_empty() || from.is_some() || to.is_some() || last.is_some()
+    }
+
+    fn print(&self, report: &RunReport) {
+        let is_part = |record: &&Record| {
+            let is_of_node = record.node.is_some_and(|node| self.node.contains(&node));
+            (self.node.is_empty() || is_of_node)
+                && (self.kind.is_empty() || self.kind.contains(&record.what.kind()))
+                && self.from.is_none_or(|from| record.event >= from)
+                && self.to.is_none_or(|to| record.event <= to)
+        };
+        let shown: Vec<&Record> = report.trace.records.iter().filter(is_part).collect();
+        let skipped = self.last.map_or(0, |last| shown.len().saturating_sub(last));
+        for record in &shown[skipped..] {
+            out!("{}", report.trace.line(record));
+        }
+        if shown.is_empty() {
+            let last = report.trace.records.last().map_or(0, |record| record.event);
+            out!("nothing in these {last} events is of that kind, node and time");
+        }
+    }
+}
+
+/// Replays the recording of a real node. That needs its state machine, which only its program has.
+fn replay_node(file: &Path, head: &Head, arguments: &ReplayArguments) -> Result<u8, String> {
+    let ReplayArguments { html, jsonl, history, shiviz, bundle, part, .. } = arguments;
+    let has_output = [html, jsonl, history, shiviz, bundle].iter().any(|file| file.is_some());
+    if has_output || part.is_wanted() || arguments.details {
+        return Err("only --text works with a recording".to_owned());
+    }
+    if head.program != KV {
+        let Head { program, .. } = head;
+        return Err(format!(
+            "{program} recorded {}: replay it there, with raft_sim::recording::replay",
+            file.display()
+        ));
+    }
+    let mut command = kv_program();
+    command.arg("replay").arg(file);
+    if arguments.text {
+        command.arg("--text");
+    }
+    let status = command.status().map_err(|error| {
+        let (program, file) = (command.get_program().display(), hint::path(file));
+        format!("can't run {program}: {error}; install {KV}, and run: {KV} replay {file}")
+    })?;
+    Ok(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(EXIT_USAGE))
+}
+
+/// The service: that of the same checkout, or the installed one.
+fn kv_program() -> Command {
+    let Some(root) = checkout::own() else {
+        let name = format!("{KV}{}", std::env::consts::EXE_SUFFIX);
+        let beside = std::env::current_exe().map(|own| own.with_file_name(name));
+        return Command::new(beside.ok().filter(|program| program.exists()).unwrap_or_else(|| KV.into()));
+    };
+    let mut command = cargo();
+    command.args(["run", "--release", "--quiet", "-p", "raft-net", "--bin", KV, "--manifest-path"]);
+    command.arg(root.join("Cargo.toml")).arg("--");
+    command
+}

@@ -1,0 +1,94 @@
+//! What `replay` prints about a run. Scripts read the `fingerprint` line and the last line, so these keep
+//! their words.
+
+use std::path::Path;
+
+use raft_sim_inspect::story::{Fact, Story};
+use raft_sim_world::counts::{EFFECTS, TALLIES};
+use raft_sim_world::exemptions::EXEMPTIONS;
+use raft_sim_world::marks::MARKS;
+use raft_sim_world::run::RunReport;
+use raft_sim_world::trace::plain;
+
+use super::ReplayArguments;
+use crate::layout::{group, item, wrap};
+use crate::output::quoted;
+use crate::{families, hint, labels, out};
+
+pub(super) fn print(report: &RunReport, arguments: &ReplayArguments) {
+    out!("{}", report.headline());
+    if arguments.details && !report.is_explored {
+        out!("{}", counters(report));
+    }
+    let next = next_steps(report, arguments).join("\n");
+    match Story::of(report) {
+        Some(story) if arguments.details => out!("{story}\n{next}"),
+        Some(story) => out!("{}\n\n{next}", evidence(report, &story).join("\n")),
+        None => {
+            if !report.is_explored {
+                let reached = MARKS.iter().filter(|(mark, ..)| report.marks.hits(*mark) > 0).count();
+                out!("{}", families::lines(|effect| report.counts.get(effect)).join("\n"));
+                out!("{}\n", item("coverage", &format!("{reached} of {} situations reached", MARKS.len())));
+            }
+            let verdict = report.failure_line().map_or("ok".to_owned(), |line| hint::failed_line(&line));
+            out!("{next}\n\n{verdict}");
+        }
+    }
+}
+
+/// A line for each effect that happened in the run, and for each exemption that it needed.
+pub(crate) fn counters(report: &RunReport) -> String {
+    let counts = EFFECTS.iter().map(|(effect, _)| (report.counts.get(*effect), labels::of_effect(*effect)));
+    let tallies = TALLIES.iter().map(|(tally, name)| (report.counts.tallied(*tally), *name));
+    let exemptions = EXEMPTIONS.iter().filter(|(exemption, ..)| report.counts.is_exempt(*exemption));
+    counts
+        .chain(tallies)
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, name)| format!("{:>13} {name}\n", group(count)))
+        .chain(exemptions.map(|(_, name, ..)| format!("{:>13} {name}\n", "exemption")))
+        .collect()
+}
+
+/// The rule that was broken, and the facts that contradict each other.
+fn evidence(report: &RunReport, story: &Story<'_>) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some(failure) = &report.failure {
+        lines.push(format!(
+            "{} [{}]",
+            story.rule.map_or("The run failed", |rule| rule.broken),
+            failure.oracle
+        ));
+        let rule = story.rule.map(|rule| format!("{} ({})", rule.sentence, rule.source));
+        lines.extend(rule.map(|rule| wrap("  rule:  ", &rule, 2)));
+        lines.push(wrap("  found: ", &plain(&failure.what), 3));
+    }
+    lines.push(String::new());
+    for Fact { place, label } in &story.facts {
+        let record = &report.trace.records[*place];
+        let (line, sentence) = (report.trace.line(record), report.trace.sentence(record));
+        let when = line.strip_suffix(&sentence).unwrap_or_default();
+        lines.extend([format!("  {label}:"), wrap(when, &sentence, 2)]);
+    }
+    lines
+}
+
+fn next_steps(report: &RunReport, arguments: &ReplayArguments) -> Vec<String> {
+    let ReplayArguments { what, html, details, .. } = arguments;
+    let name = Path::new(what).file_stem().map_or_else(|| what.into(), |name| name.to_string_lossy());
+    let name = if what.parse::<u64>().is_ok() { format!("seed-{name}") } else { name.into_owned() };
+    let (program, what) = (hint::program(), quoted(what));
+    let see = match html {
+        Some(page) => format!("open {} in a browser", hint::path(page)),
+        None => format!("{program} replay {what} --html {}", quoted(&format!("{name}.html"))),
+    };
+    let mut lines = vec![hint::next("see it", &see)];
+    if report.failure.is_some() && !report.is_explored {
+        lines.push(hint::next("make it small", &format!("{program} shrink {what}")));
+    }
+    if !details && (report.failure.is_some() || !report.is_explored) {
+        let purpose = if report.failure.is_some() { "what led to it" } else { "all counters" };
+        lines.push(hint::next(purpose, &format!("{program} replay {what} --details")));
+    }
+    lines.push(hint::next("read it all", &format!("{program} replay {what} --text")));
+    lines
+}

@@ -1,0 +1,158 @@
+//! The results of a shard as JSON lines: what `run --results` writes, and `merge` reads.
+//! `docs/simulator.md` describes them.
+
+use std::fs::{self, File};
+use std::io::{BufWriter, Write as _};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use raft_sim_world::text_file;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::failures::FailedSeed;
+use super::shard::Shard;
+use super::summary::Totals;
+use super::{create, hint};
+
+const FORMAT: &str = "raft-sim-results";
+/// Grows when a reader of the version before would misunderstand a file.
+const VERSION: u32 = 1;
+
+/// The first line: which hunt this is, and which part of it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Header {
+    format: String,
+    version: u32,
+    /// A hash of the program.
+    pub(crate) build: String,
+    /// The seeds of the whole hunt.
+    pub(crate) seeds: Range<u64>,
+    pub(crate) shard: Shard,
+}
+
+/// All other lines.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Line {
+    /// A seed that failed. The line is written when the run ends.
+    Failure(FailedSeed),
+    /// The last line.
+    Totals(Totals),
+}
+
+/// The file of a shard that is being run.
+pub(crate) struct Writer {
+    file: BufWriter<File>,
+    path: PathBuf,
+}
+
+impl Writer {
+    /// Begins the file of a shard of `seeds`.
+    pub(crate) fn begin(path: &PathBuf, seeds: Range<u64>, shard: Shard) -> Result<Writer, String> {
+        let mut writer = Writer { file: create(path)?, path: path.clone() };
+        writer.write(&Header {
+            format: FORMAT.to_owned(),
+            version: VERSION,
+            build: build()?,
+            seeds,
+            shard,
+        })?;
+        Ok(writer)
+    }
+
+    /// Adds a seed that failed.
+    pub(crate) fn add(&mut self, failure: &FailedSeed) -> Result<(), String> {
+        self.write(&json!({ "failure": failure }))
+    }
+
+    /// Ends the file. Without this line, the shard counts as cut off.
+    pub(crate) fn end(mut self, totals: &Totals) -> Result<(), String> {
+        self.write(&json!({ "totals": totals }))
+    }
+
+    fn write(&mut self, line: &impl Serialize) -> Result<(), String> {
+        let text = serde_json::to_string(line).map_err(std::io::Error::from);
+        let written = text.and_then(|text| writeln!(self.file, "{text}")).and_then(|()| self.file.flush());
+        written.map_err(|error| format!("can't write {}: {error}", self.path.display()))
+    }
+}
+
+/// What tells two programs apart: each change of the source may give a seed another meaning.
+pub(crate) fn build() -> Result<String, String> {
+    let program = std::env::current_exe().and_then(fs::read);
+    let program = program.map_err(|error| format!("can't read the simulator's own file: {error}"))?;
+    Ok(format!("{:016x}", xxh3_64(&program)))
+}
+
+/// The file of a shard that was run.
+pub(crate) struct Found {
+    pub(crate) path: PathBuf,
+    pub(crate) header: Header,
+    /// Whether the file has its last line. If not, the run was cut off.
+    pub(crate) is_whole: bool,
+}
+
+/// Reads the file of a shard. If the run was cut off, the totals have only the seeds that failed.
+pub(crate) fn read(path: &Path) -> Result<(Found, Totals), String> {
+    let name = path.display();
+    let text = text_file::read(path).map_err(|error| {
+        format!("can't read {name}: {error}; name files of `{} run --results`", hint::program())
+    })?;
+    if text.is_empty() {
+        return Err(format!(
+            "{name} is empty: its shard never began, or the file was not copied; run it again"
+        ));
+    }
+    let mut lines = (1..).zip(text.split_inclusive('\n'));
+    let header = lines.next().map_or("", |(_, line)| line);
+    let header = read_header(header).map_err(|error| format!("{name}:1: {error}"))?;
+    let mut failures = Vec::new();
+    let mut end = None;
+    for (number, line) in lines {
+        if end.is_some() {
+            return Err(format!(
+                "{name}:{number}: something follows the last line; give each shard a file of its own"
+            ));
+        }
+        match serde_json::from_str(line) {
+            Ok(Line::Failure(failure)) => failures.push(failure),
+            Ok(Line::Totals(totals)) => end = Some(totals),
+            // The run ended in the middle of this line.
+            Err(_) if !line.ends_with('\n') => break,
+            Err(error) => {
+                return Err(format!(
+                    "{name}:{number}: this line is damaged, or of another version ({error}); copy the file again, or \
+                     merge with the program that ran the shard"
+                ));
+            }
+        }
+    }
+    let found = Found { path: path.to_owned(), header, is_whole: end.is_some() };
+    let mut totals = end.unwrap_or_else(|| Totals::cut_off(failures.len() as u64));
+    totals.failures = failures;
+    Ok((found, totals))
+}
+
+fn read_header(line: &str) -> Result<Header, String> {
+    /// What every version has.
+    #[derive(Deserialize)]
+    struct Begin {
+        format: String,
+        version: u32,
+    }
+    let foreign =
+        format!("these are not the results of a shard; `{} run --results FILE` writes them", hint::program());
+    let begin: Begin = serde_json::from_str(line).map_err(|error| format!("{foreign} ({error})"))?;
+    if begin.format != FORMAT {
+        return Err(foreign);
+    }
+    if begin.version != VERSION {
+        return Err(format!(
+            "these results have version {}, and this program reads version {VERSION}; merge with the program that ran the shards",
+            begin.version
+        ));
+    }
+    serde_json::from_str(line).map_err(|error| format!("this line is damaged: {error}"))
+}

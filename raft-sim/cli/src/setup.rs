@@ -1,0 +1,69 @@
+//! `setup`: prints the setup of a seed as JSON. `replay` runs an edited setup.
+
+use std::path::Path;
+
+use clap::Args;
+use raft_sim_explore::explore;
+use raft_sim_world::swarm::plan::Plan;
+use raft_sim_world::text_file;
+
+use super::{EXIT_OK, hint, out};
+
+/// The seed whose setup is printed.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct SetupArguments {
+    /// The seed
+    seed: u64,
+}
+
+pub(crate) fn main(arguments: &SetupArguments) -> Result<u8, String> {
+    let json = serde_json::to_string_pretty(&Plan::of_seed(arguments.seed));
+    let json = json.map_err(|error| format!("the setup can't be written as JSON: {error}"))?;
+    out!("{json}");
+    Ok(EXIT_OK)
+}
+
+/// Whether a file has the steps that `explore` found.
+fn is_explored(text: &str) -> bool {
+    text.contains("\"explored\"")
+}
+
+/// Reads the steps that `explore` wrote. None if the file is something else.
+pub(crate) fn read_path(path: &Path) -> Option<Result<explore::Path, String>> {
+    let text = text_file::read(path).ok().filter(|text| is_explored(text))?;
+    Some(text_file::parse(path, &text, "a file of steps"))
+}
+
+/// The command that repeats a run, if a `Check` wrote its file. Those of release 0.1.0 are known by their folder.
+fn command_of_check(path: &Path, text: &str) -> Option<String> {
+    let setup: serde_json::Value = serde_json::from_str(text).ok()?;
+    let path = std::path::absolute(path).ok()?;
+    let is_in_folder = path.parent().is_some_and(|folder| folder.ends_with("raft-sim-runs"));
+    let by_folder = || is_in_folder.then(|| format!("RAFT_SIM_REPLAY={} cargo test", hint::path(&path)));
+    setup["again"].as_str().map(str::to_owned).or_else(by_folder)
+}
+
+/// Reads a printed setup, which may have been edited.
+pub(crate) fn read(path: &Path) -> Result<Plan, String> {
+    let (file, program) = (path.display(), hint::program());
+    let compare = format!("`{program} setup SEED` prints a setup to compare with");
+    let text = text_file::read(path).map_err(|error| {
+        format!("can't read {file}: {error}; give a seed, or the file of a setup\n{compare}")
+    })?;
+    if is_explored(&text) {
+        return Err(format!(
+            "{file} has steps that `explore` found, and no setup: `{program} replay {}` shows them",
+            hint::path(path)
+        ));
+    }
+    if let Some(again) = command_of_check(path, &text) {
+        return Err(format!(
+            "{file} is a run of a `Check`, and only its test has the state machine for it; repeat it in that project:\n{again}"
+        ));
+    }
+    let plan = text_file::parse_plan(path, &text).map_err(|error| format!("{error}\n{compare}"))?;
+    match plan.validate() {
+        Ok(()) => Ok(plan),
+        Err(error) => Err(format!("{file}: {} {}; change it and run this again", error.setting, error.rule)),
+    }
+}

@@ -1,0 +1,151 @@
+//! `shrink`: makes a failing run small enough to be understood.
+
+// The time is for people; no run reads this clock.
+#![allow(clippy::disallowed_types)]
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant as WallClock};
+
+use clap::Args;
+use indicatif::ProgressBar;
+use raft_sim_explore::explore::{self, Verdict};
+use raft_sim_inspect::shrink::{Size, shrink_plan};
+use raft_sim_world::run::RunReport;
+use raft_sim_world::swarm::plan::Plan;
+
+use super::output::{Output, check_distinct};
+use super::{EXIT_OK, EXIT_USAGE, hint, out, parse_duration, setup};
+
+/// The memory of a search for fewer steps.
+const SEARCH_BYTES_MAX: usize = 2 << 30;
+
+/// The run to make small, and the output.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ShrinkArguments {
+    /// A failing seed, the file of a setup (that of an earlier `shrink` goes on from there), or a file of steps
+    #[arg(value_name = "SEED|FILE")]
+    what: String,
+    /// The smallest setup so far [default: shrunk-SEED.json, shrunk-FILE]
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// Stop after this time: 90s, 10m, 8h
+    #[arg(long = "for", value_parser = parse_duration, value_name = "TIME", default_value = "2m")]
+    time: Duration,
+    /// The steps that `explore` found for the same mistake: say how much longer the result is
+    #[arg(long, value_name = "FILE")]
+    shortest: Option<PathBuf>,
+}
+
+pub(crate) fn main(arguments: &ShrinkArguments) -> Result<u8, String> {
+    let file = arguments.out.clone().unwrap_or_else(|| default_output(&arguments.what));
+    check_distinct([Some(&*file), arguments.shortest.as_deref()])?;
+    let output = Output::at(&file)?;
+    let shortest = arguments.shortest.as_deref().map(shortest_steps).transpose()?;
+    let began = WallClock::now();
+    let is_over = || began.elapsed() >= arguments.time;
+    let input = Path::new(&arguments.what);
+    let left = match (arguments.what.parse(), setup::read_path(input)) {
+        (Ok(seed), _) => shrink_setup(&Plan::of_seed(seed), &is_over, &output)?,
+        (Err(_), None) => shrink_setup(&setup::read(input)?, &is_over, &output)?,
+        (Err(_), Some(path)) => shrink_steps(&path?, &is_over, &output)?,
+    };
+    let Some(Size { steps, .. }) = left else {
+        out!("the run does not fail: there is nothing to shrink");
+        return Ok(EXIT_USAGE);
+    };
+    if let Some((shortest, oracle)) = shortest {
+        let tenths = (10 * steps + shortest / 2) / shortest;
+        out!(
+            "steps:  {steps}, {}.{} times the {shortest} of the shortest path that `explore` found (to {oracle})",
+            tenths / 10,
+            tenths % 10
+        );
+    }
+    out!("seconds: {}", began.elapsed().as_secs());
+    let (program, name) = (hint::program(), hint::path(&file));
+    if is_over() {
+        out!("the time was up: `{program} shrink {name}` goes on from there");
+    }
+    out!("see it: {program} replay {name} --html {}", hint::path(&file.with_extension("html")));
+    Ok(EXIT_OK)
+}
+
+/// Writes each smaller setup, and tells what is left. None if the run does not fail.
+fn shrink_setup(start: &Plan, is_over: &dyn Fn() -> bool, output: &Output) -> Result<Option<Size>, String> {
+    let bar = ProgressBar::new_spinner();
+    bar.enable_steady_tick(Duration::from_millis(200));
+    let mut on_progress = |report: &RunReport| {
+        let RunReport { setup, events, .. } = report;
+        bar.set_message(format!(
+            "nodes: {}, faults: {}, events: {events}",
+            setup.nodes(),
+            setup.faults.len()
+        ));
+        // If the reason lasts, the last write tells it.
+        if !output.is_stream() {
+            let _ = output.write(&report.plan().to_text());
+        }
+    };
+    let shrunk = shrink_plan(start, is_over, &mut on_progress);
+    bar.finish_and_clear();
+    let Some(shrunk) = shrunk else { return Ok(None) };
+    output.write(&shrunk.report.plan().to_text())?;
+    out!("{}", shrunk.paragraph());
+    Ok(Some(Size::of(&shrunk.report)))
+}
+
+/// Steps may have been written or edited by hand. A search of their world finds the fewest.
+fn shrink_steps(
+    path: &explore::Path,
+    is_over: &dyn Fn() -> bool,
+    output: &Output,
+) -> Result<Option<Size>, String> {
+    let Some(failure) = path.replay()?.failure else { return Ok(None) };
+    let (verdict, _) =
+        explore::explore(&path.explored, &mut |progress| !is_over() && progress.bytes < SEARCH_BYTES_MAX)?;
+    let (left, why) = match &verdict {
+        Verdict::Broken(broken, found) if broken.oracle == failure.oracle => (
+            if found.steps.len() < path.steps.len() { found } else { path },
+            "no path in this world is shorter",
+        ),
+        Verdict::Broken(..) => (path, "the shortest path in this world breaks another rule"),
+        Verdict::Holds => (path, "these steps leave the bounds of their world"),
+        Verdict::Stopped => (path, "the search of this world did not end"),
+    };
+    output.write(&(serde_json::to_string_pretty(left).map_err(|error| error.to_string())? + "\n"))?;
+    out!("before: {} events\nnow:    {} events; {why}", path.steps.len(), left.steps.len());
+    Ok(Some(Size::of(&left.replay()?)))
+}
+
+/// The length of the path in a file of `explore`, 1 at least, and the rule that it breaks. The search has rules of its own, so the names may differ.
+fn shortest_steps(file: &Path) -> Result<(u64, String), String> {
+    let refused = |why| {
+        let (file, program) = (file.display(), hint::program());
+        format!("{file} {why}; `{program} explore --out FILE` writes the file for --shortest")
+    };
+    let report =
+        setup::read_path(file).ok_or_else(|| refused("can't be read as steps of a search"))??.replay()?;
+    let failure = report.failure.as_ref().ok_or_else(|| refused("has steps that break no rule"))?;
+    Ok((Size::of(&report).steps.max(1), failure.oracle.clone()))
+}
+
+/// The file for what is left. A file that `shrink` wrote is replaced by a smaller one; any other file stays.
+fn default_output(what: &str) -> PathBuf {
+    let file = Path::new(what);
+    let name = file.file_stem().map_or_else(|| what.into(), |name| name.to_string_lossy());
+    if name.starts_with("shrunk-") { file.to_owned() } else { format!("shrunk-{name}.json").into() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_its_own_files_are_replaced() {
+        let outputs = ["42", "mine.json", "there/shrunk-42.json"].map(default_output);
+        assert_eq!(
+            outputs,
+            ["shrunk-42.json", "shrunk-mine.json", "there/shrunk-42.json"].map(PathBuf::from)
+        );
+    }
+}

@@ -1,0 +1,133 @@
+//! What a hunt prints at its end. Scripts read the verdict, the `FAILED` and `gate:` lines and the last
+//! line, so these keep their words.
+
+use std::ops::Range;
+
+use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::counts::Effect;
+
+use super::Totals;
+use crate::failures::alike;
+use crate::layout::{LINES_MAX, amount, group, item, span, wrap};
+use crate::{EXIT_OK, families, hint, out};
+
+/// Ways of failing that are printed in full; the others are only counted.
+const FAILURES_SHOWN: usize = 5;
+
+/// What the report says beside the totals.
+pub(crate) struct Occasion {
+    /// How the seeds were run.
+    pub(crate) how: String,
+    /// The seeds of a whole hunt. None for a part of a hunt, which has no coverage minimum.
+    pub(crate) seeds: Option<Range<u64>>,
+    /// The build that ran the seeds, if it is not this one.
+    pub(crate) other_build: Option<String>,
+    /// Whether the tables are wanted.
+    pub(crate) details: bool,
+}
+
+impl Totals {
+    /// Prints the report, and returns the exit code.
+    pub(crate) fn conclude(&self, occasion: &Occasion) -> u8 {
+        let (seconds, tenths) = (self.milliseconds / 1_000, self.milliseconds % 1_000 / 100);
+        out!("{} seeds in {seconds}.{tenths} s, {}", group(self.seeds), occasion.how);
+        if occasion.details {
+            self.print_tables();
+        }
+        let (mut gates, ceilings) =
+            if occasion.seeds.is_some() { (self.gates(), self.ceilings()) } else { Default::default() };
+        let mut lines = self.overview(occasion, gates.len());
+        // These come last, because the first gates are hidden if there are many.
+        gates.extend(ceilings);
+        if self.failures.is_empty() {
+            lines.insert(0, String::new());
+            lines.push(String::new());
+            lines.extend(next_steps(occasion));
+            lines.extend([String::new(), format!("no violation in {} seeds", group(self.seeds))]);
+        } else {
+            lines.extend(self.failed(occasion.details));
+        }
+        let room = if occasion.details { gates.len() } else { (LINES_MAX - 1).saturating_sub(lines.len()) };
+        let hidden = gates.len().saturating_sub(room.max(1));
+        lines.extend(gates[hidden..].iter().map(|gate| format!("gate: {gate}")));
+        out!("{}", lines.join("\n"));
+        match self.worst() {
+            Some(kind) => kind.exit_code(),
+            None if gates.is_empty() => EXIT_OK,
+            None => FailureKind::Gate.exit_code(),
+        }
+    }
+
+    fn overview(&self, occasion: &Occasion, missed: usize) -> Vec<String> {
+        let rate = |count: u64| amount(count.saturating_mul(1_000) / self.milliseconds.max(1));
+        let times = |effect| self.effect(effect).times;
+        let size = format!(
+            "{} events, {} elections, {} client operations, {} of simulated time",
+            amount(self.events.sum()),
+            amount(times(Effect::Elections)),
+            amount(times(Effect::OpsOk)),
+            span(self.virtual_seconds)
+        );
+        let (events, faster) = (rate(self.events.sum()), rate(self.virtual_seconds));
+        let speed = format!("{events} events a second, {faster} times as fast as real time");
+        let mut lines = vec![item("size", &size), item("speed", &speed)];
+        lines.extend(families::lines(times));
+        lines.push(item("coverage", &self.coverage(occasion, missed)));
+        lines.extend(occasion.other_build.iter().map(|build| {
+            item(
+                "build",
+                &format!("{build}, not this one: replay these seeds with the program that ran them"),
+            )
+        }));
+        lines
+    }
+
+    fn coverage(&self, occasion: &Occasion, missed: usize) -> String {
+        let reached = self.targets().filter(|(_, share, _)| share.reached > 0).count();
+        let due = self.targets().filter(|(_, share, per_mille)| share.floor(*per_mille) > 0).count();
+        let verdict = match (&occasion.seeds, missed, due) {
+            (None, ..) => "only a whole hunt has a minimum".to_owned(),
+            (Some(_), 0, 0) => "too few seeds for a minimum".to_owned(),
+            (Some(_), 0, _) => format!("all {due} minimums for this many seeds are met"),
+            (Some(_), ..) => format!("BELOW THE MINIMUM in {missed} (--details lists all)"),
+        };
+        format!("{reached} of {} effects and situations reached; {verdict}", self.targets().count())
+    }
+
+    fn failed(&self, details: bool) -> Vec<String> {
+        let ways = alike(&self.failures);
+        let failed = group(self.failures.len() as u64);
+        let number = if ways.len() == 1 { "one way".to_owned() } else { format!("{} ways", ways.len()) };
+        let mut lines = vec![format!("{failed} of {} seeds failed, in {number}", group(self.seeds))];
+        let (shown, lines_each) = if details { (ways.len(), usize::MAX) } else { (FAILURES_SHOWN, 1) };
+        for way in ways.iter().take(shown) {
+            lines.push(format!("  {}", hint::failed_line(&way.cheapest.line)));
+            lines.extend(way.others().map(|others| wrap("    ", &others, lines_each)));
+        }
+        if ways.len() > shown {
+            lines.push(format!("  and {} more ways", ways.len() - shown));
+        }
+        lines.push(format!("to understand a failure, make its run small: {} shrink SEED", hint::program()));
+        lines
+    }
+}
+
+/// What to run after a hunt without a failure.
+fn next_steps(occasion: &Occasion) -> Vec<String> {
+    let program = hint::program();
+    let mut lines = Vec::new();
+    match &occasion.seeds {
+        Some(Range { start, end }) => {
+            let replay = format!("{program} replay {start} --html seed-{start}.html");
+            lines.push(hint::next("see one run", &replay));
+            let further = end.checked_add(end.saturating_sub(*start).max(1_000));
+            let further = further.map(|further| format!("{program} run --seeds {end}..{further}"));
+            lines.extend(further.map(|further| hint::next("run more seeds", &further)));
+        }
+        None => lines.push(hint::next("add up shards", &format!("{program} merge FILES"))),
+    }
+    if !occasion.details {
+        lines.push(hint::next("all counters", "add --details"));
+    }
+    lines
+}

@@ -1,0 +1,299 @@
+//! A copy of the source in which the core is changed on purpose, and the programs that are built from it. `bugs` and `mutants` use it.
+
+mod lock;
+mod switches;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use indicatif::ProgressBar;
+use serde_json::Value;
+
+use super::checkout::{source_root, target_directory};
+use super::hint;
+use lock::{Lock, try_lock};
+use switches::Switched;
+
+/// The copied files: all crates that the workspace names, and everything else that the build and the tests of the core read.
+const SOURCES: [&str; 10] = [
+    "Cargo.toml",
+    "Cargo.lock",
+    "clippy.toml",
+    "README.md",
+    "docs",
+    "fuzz/harness",
+    "raft-core",
+    "raft-sim",
+    "raft-net",
+    ".cargo",
+];
+/// The file that gets the selector of the switches.
+const CRATE_ROOT: &str = "raft-core/src/lib.rs";
+
+/// A change of the source: the new texts of files, by their paths from the root.
+pub(super) type Change = BTreeMap<String, String>;
+
+/// Why a change does not compile, in the words of the compiler.
+pub(super) struct Rejected(pub(super) String);
+
+/// The copy of the source, and its builds.
+pub(super) struct Workspace {
+    root: PathBuf,
+    folder: PathBuf,
+    _lock: Lock,
+}
+
+/// The one build that has all changes which can be behind a switch.
+pub(super) struct Build<'a> {
+    workspace: &'a Workspace,
+    changes: &'a [Change],
+    /// By number of the change. The changes that are not here need a build of their own.
+    switches: BTreeMap<usize, Result<(), Rejected>>,
+}
+
+/// The programs with one change, or with none.
+pub(super) struct Planted<'a> {
+    workspace: &'a Workspace,
+    simulator: PathBuf,
+    switch: Option<usize>,
+}
+
+/// Cargo, the same one that started this program.
+pub(super) fn cargo() -> Command {
+    Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+}
+
+impl Workspace {
+    /// Copies the checkout to a folder with this name below `target`. Later edits of the checkout have no effect on the copy.
+    pub(super) fn new(name: &str) -> Result<Workspace, String> {
+        let (source, folder) = (source_root()?, target_directory()?.join(name));
+        let failed = |error| format!("can't use {}: {error}", folder.display());
+        fs::create_dir_all(&folder).map_err(failed)?;
+        let Some(lock) = try_lock(&folder.join("lock")).map_err(failed)? else {
+            return Err(format!(
+                "another `{} {name}` works in {}; wait for it, or use another checkout",
+                hint::program(),
+                folder.display()
+            ));
+        };
+        let workspace = Workspace { root: folder.join("clean"), folder, _lock: lock };
+        copy_sources(&source, &workspace.root, &Change::new())?;
+        Ok(workspace)
+    }
+
+    /// The text of a file after a unified diff.
+    pub(super) fn patched(&self, file: &str, diff: &str) -> Result<String, String> {
+        let hunks = diff.find("\n@@ ").map(|at| &diff[at + 1..]).ok_or("the patch changes nothing")?;
+        let patch =
+            diffy::Patch::from_str(hunks).map_err(|error| format!("the patch can't be read: {error}"))?;
+        diffy::apply(&self.read(file)?, &patch).map_err(|error| {
+            format!("{file} has changed and the patch no longer fits ({error}); make it anew")
+        })
+    }
+
+    /// Builds the simulator with as many of the changes as possible.
+    pub(super) fn build<'a>(&'a self, changes: &'a [Change]) -> Result<Build<'a>, String> {
+        let mut build = Build { workspace: self, changes, switches: BTreeMap::new() };
+        for (number, change) in changes.iter().enumerate() {
+            let fits = |(file, text): (&String, &String)| {
+                file.starts_with("raft-core/src/")
+                    && self.read(file).is_ok_and(|original| switches::is_switchable(&original, text))
+            };
+            if change.iter().all(fits) {
+                build.switches.insert(number, Ok(()));
+            }
+        }
+        // Each further round has fewer changes.
+        while !build.try_it()? {}
+        Ok(build)
+    }
+
+    fn read(&self, file: &str) -> Result<String, String> {
+        fs::read_to_string(self.root.join(file)).map_err(|error| format!("can't read {file}: {error}"))
+    }
+
+    fn tree(&self) -> PathBuf {
+        self.folder.join("tree")
+    }
+
+    /// Builds the simulator with a change. Returns the program, or the errors of the compiler.
+    fn build_simulator(&self, change: &Change) -> Result<Result<PathBuf, Vec<Value>>, String> {
+        copy_sources(&self.root, &self.tree(), change)?;
+        Ok(match self.compile(&["build", "-p", "raft-sim"])? {
+            Ok(mut programs) => Ok(programs.pop().ok_or("cargo built no simulator")?),
+            Err(errors) => Err(errors),
+        })
+    }
+
+    /// Runs cargo in the copy. Returns the programs that it built, or the errors of the compiler, of which there is one at least.
+    fn compile(&self, arguments: &[&str]) -> Result<Result<Vec<PathBuf>, Vec<Value>>, String> {
+        let bar = ProgressBar::new_spinner().with_message("building the changed source");
+        bar.enable_steady_tick(Duration::from_millis(200));
+        let output = cargo()
+            .current_dir(self.tree())
+            .args(arguments)
+            .args(["--locked", "--quiet", "--profile", "fast", "--message-format", "json", "--target-dir"])
+            .arg(self.folder.join("build"))
+            .env("RUSTFLAGS", "--cap-lints allow")
+            .output();
+        bar.finish_and_clear();
+        let output = output.map_err(|error| format!("can't run cargo: {error}"))?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        let lines = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        if output.status.success() {
+            return Ok(Ok(lines.filter_map(|line| line["executable"].as_str().map(PathBuf::from)).collect()));
+        }
+        // An error without a place in the source is one of the machine, as a full disk is.
+        let is_error = |message: &Value| message["level"] == "error" && message["spans"][0].is_object();
+        let errors: Vec<Value> = lines.map(|line| line["message"].clone()).filter(is_error).collect();
+        if errors.is_empty() {
+            let said = String::from_utf8_lossy(&output.stderr);
+            return Err(format!("cargo failed in {}:\n{said}", self.tree().display()));
+        }
+        Ok(Err(errors))
+    }
+}
+
+impl<'a> Build<'a> {
+    /// The programs without a change.
+    pub(super) fn control(&self) -> Planted<'a> {
+        let simulator = self.workspace.folder.join(format!("switched{}", std::env::consts::EXE_SUFFIX));
+        Planted { workspace: self.workspace, simulator, switch: None }
+    }
+
+    /// Calls `visit` with the number of each change and its programs: first for those behind a switch, then for the others.
+    pub(super) fn for_each(
+        self,
+        mut visit: impl FnMut(usize, Result<&Planted<'_>, &Rejected>) -> Result<(), String>,
+    ) -> Result<(), String> {
+        for (number, built) in &self.switches {
+            let planted = Planted { switch: Some(*number), ..self.control() };
+            visit(*number, built.as_ref().map(|()| &planted))?;
+        }
+        for number in (0..self.changes.len()).filter(|number| !self.switches.contains_key(number)) {
+            match self.workspace.build_simulator(&self.changes[number])? {
+                Ok(simulator) => visit(number, Ok(&Planted { simulator, ..self.control() }))?,
+                Err(errors) => visit(number, Err(&Rejected::by(&errors[0])))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Builds with all switches that are left. Returns false if the compiler rejected some more of them.
+    fn try_it(&mut self) -> Result<bool, String> {
+        let mut versions = BTreeMap::from([(CRATE_ROOT, BTreeMap::new())]);
+        for (number, _) in self.switches.iter().filter(|(_, built)| built.is_ok()) {
+            for (file, text) in &self.changes[*number] {
+                versions.entry(file).or_default().insert(*number, text.as_str());
+            }
+        }
+        let (mut files, mut all) = (BTreeMap::new(), Change::new());
+        for (file, versions) in versions {
+            let switched = Switched::join(&self.workspace.read(file)?, &versions);
+            let end = if file == CRATE_ROOT { switches::selector() } else { String::new() };
+            all.insert(file.to_owned(), switched.text.clone() + &end);
+            files.insert(Path::new(file), switched);
+        }
+        let errors = match self.workspace.build_simulator(&all)? {
+            // The control must outlive later builds.
+            Ok(simulator) => {
+                let copied = fs::copy(&simulator, self.control().simulator);
+                return copied
+                    .map(|_| true)
+                    .map_err(|error| format!("can't copy {}: {error}", simulator.display()));
+            }
+            Err(errors) => errors,
+        };
+        let owner = |span: &Value| {
+            // An error inside of a macro belongs to the place that calls the macro.
+            let span = std::iter::successors(Some(span), |span| span["expansion"].get("span")).last()?;
+            files.get(Path::new(span["file_name"].as_str()?))?.owner(span["byte_start"].as_u64()? as usize)
+        };
+        let blame = |error: &Value| {
+            let spans = error["spans"].as_array()?.iter();
+            Some((spans.filter(|span| span["is_primary"] == true).find_map(owner)?, Err(Rejected::by(error))))
+        };
+        let blamed: Vec<_> = errors.iter().filter_map(blame).collect();
+        if blamed.is_empty() {
+            return Err(format!("the source does not compile:\n{}", Rejected::by(&errors[0]).0));
+        }
+        self.switches.extend(blamed);
+        Ok(false)
+    }
+}
+
+impl Rejected {
+    fn by(error: &Value) -> Rejected {
+        Rejected(error["rendered"].as_str().unwrap_or_default().to_owned())
+    }
+}
+
+impl Planted<'_> {
+    /// The simulator.
+    pub(super) fn simulator(&self) -> Command {
+        self.command(&self.simulator)
+    }
+
+    /// Whether it is the same program as the control.
+    pub(super) fn is_switched(&self) -> bool {
+        self.switch.is_some()
+    }
+
+    /// The test programs of the core. They are built when they are first asked for.
+    pub(super) fn core_tests(&self) -> Result<Vec<Command>, String> {
+        let built = self.workspace.compile(&["test", "-p", "raft-core", "--tests", "--no-run"])?;
+        let mut programs =
+            built.map_err(|errors| format!("the tests do not compile:\n{}", Rejected::by(&errors[0]).0))?;
+        programs.sort();
+        Ok(programs.iter().map(|program| self.command(program)).collect())
+    }
+
+    /// A place for a file that the programs write.
+    pub(super) fn file(&self, name: &str) -> PathBuf {
+        self.workspace.folder.join(name)
+    }
+
+    fn command(&self, program: &Path) -> Command {
+        let mut command = Command::new(program);
+        command.current_dir(self.workspace.tree().join("raft-core"));
+        command.env(switches::VARIABLE, self.switch.map(|number| number.to_string()).unwrap_or_default());
+        command
+    }
+}
+
+/// Makes a folder a copy of the source with a change. Equal files stay untouched, so that a build compiles only what has changed.
+fn copy_sources(from: &Path, to: &Path, change: &Change) -> Result<(), String> {
+    let change = change.iter().map(|(file, text)| (to.join(file), text.as_bytes())).collect();
+    SOURCES.iter().try_for_each(|source| {
+        let copied =
+            fs::create_dir_all(to).and_then(|()| copy(&from.join(source), &to.join(source), &change));
+        copied.map_err(|error| {
+            format!("can't copy {} to {}: {error}", from.join(source).display(), to.display())
+        })
+    })
+}
+
+fn copy(from: &Path, to: &Path, change: &BTreeMap<PathBuf, &[u8]>) -> std::io::Result<()> {
+    if !from.is_dir() {
+        let bytes = change.get(to).map_or_else(|| fs::read(from), |bytes| Ok(bytes.to_vec()))?;
+        return if fs::read(to).is_ok_and(|old| old == bytes) { Ok(()) } else { fs::write(to, bytes) };
+    }
+    fs::create_dir_all(to)?;
+    // A test that was removed from the source must not go on catching mutants.
+    for old in fs::read_dir(to)? {
+        let old = old?;
+        if old.file_type()?.is_file() && !from.join(old.file_name()).exists() {
+            fs::remove_file(old.path())?;
+        }
+    }
+    for entry in fs::read_dir(from)? {
+        let name = entry?.file_name();
+        if name != "target" {
+            copy(&from.join(&name), &to.join(&name), change)?;
+        }
+    }
+    Ok(())
+}

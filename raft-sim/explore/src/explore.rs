@@ -1,0 +1,262 @@
+//! Exhaustive model checking of the production core: every order of events, within stated bounds.
+//!
+//! ```text
+//! Bounds -> search     breadth first: each distinct state of the cluster is expanded once    (search.rs)
+//!             server   the core, the journal, the wire and a disk                            (server.rs, canonical.rs)
+//!             symmetry states in which servers have changed places count as one              (symmetry.rs)
+//!             ledger   the rules that hold between servers                                   (ledger.rs)
+//!        -> Path       the fewest steps to a violation, to replay with a record              (playback.rs)
+//!
+//! Scripted -> opening  a fixed way to the situation of the world                             (scripted.rs, script.rs)
+//!             search   as above, with the cues of the script in place of the bounds          (server/cues.rs)
+//!             calm     from each state, the faults end, and the cluster must recover         (calm.rs)
+//! ```
+//!
+//! Within the bounds, nothing is left out, but for the random part of timeouts and how long answers took (see `canonical.rs`). The latter
+//! lets a pre-candidate yield to a rival, so of two states that differ only in it, one campaign may be missed. Clocks are independent: any timer may end at any moment. Leases, snapshots, quiescence,
+//! retransmissions and [`recall_timeout`](raft_core::Config::recall_timeout) are on only in [`Scripted`] worlds.
+//! Wiped disks are searched by tests of the core: `raft-core/src/raft/tests/explore.rs`.
+
+mod calm;
+mod canonical;
+mod ledger;
+mod models;
+mod playback;
+mod script;
+mod scripted;
+mod search;
+mod server;
+mod symmetry;
+
+use std::ops::Range;
+
+use raft_core::{Configuration, Member, Target};
+use serde::{Deserialize, Serialize};
+
+pub use models::{MODELS, Model};
+pub use playback::{Path, Step};
+pub use scripted::{Counterexample, Finding, Scripted};
+pub use search::Progress;
+
+use script::Cue;
+use search::Search;
+use server::member;
+
+/// The most servers of a world: voters, and the one that a change adds.
+const SERVERS_MAX: usize = 5;
+
+/// The size of a world: how many servers it has, and how often things may happen there, at all servers together.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Bounds {
+    /// The servers that vote from the beginning.
+    pub voters: u8,
+    /// The highest term.
+    pub terms: u8,
+    /// Timers that end, and election timeouts for which a server hears no leader.
+    pub timeouts: u8,
+    /// Commands that clients propose.
+    #[serde(default)]
+    pub proposals: u8,
+    /// Reads of clients.
+    #[serde(default)]
+    pub reads: u8,
+    /// The highest round of heartbeats of a leader. Without this bound a world with reads has no end: whenever the question of a read
+    /// arrives again, the leader begins a round for it.
+    #[serde(default = "rounds_of_file")]
+    pub rounds: u8,
+    /// Crashes, each with a restart.
+    #[serde(default)]
+    pub restarts: u8,
+    /// Restarts after which a sector of a disk is damaged.
+    #[serde(default)]
+    pub damages: u8,
+    /// Requests for other members: the first voter gives way to a new server.
+    #[serde(default)]
+    pub changes: u8,
+    /// Whether a disk takes its time, so that a crash may come before or in the middle of a write. If not, it writes at once.
+    #[serde(default)]
+    pub slow_disks: bool,
+}
+
+/// In a file that does not say: more than any world reaches.
+fn rounds_of_file() -> u8 {
+    u8::MAX
+}
+
+/// How many of the bounds are budgets: see [`Event::budget`].
+const BUDGETS: usize = 6;
+
+impl Bounds {
+    /// Checks that there can be such a world.
+    ///
+    /// # Errors
+    /// What to change.
+    pub fn validate(&self) -> Result<(), String> {
+        if self.voters == 0 || self.servers().len() > SERVERS_MAX {
+            return Err(format!("a world has 1 to {SERVERS_MAX} servers, with the one that a change adds"));
+        }
+        if self.voters == 1 && self.damages > 0 {
+            return Err("nobody can repair a sole voter: take two voters, or no damage".to_owned());
+        }
+        if self.terms == 0 {
+            return Err("a world needs one term at least".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Whether a majority of the founders always has what is committed.
+    fn keeps_copies(&self) -> bool {
+        self.changes == 0 && self.damages == 0
+    }
+
+    /// The servers, counted from 0.
+    fn servers(&self) -> Range<usize> {
+        0..usize::from(self.voters) + usize::from(self.changes > 0)
+    }
+
+    fn number_of(&self, wanted: Member) -> Option<usize> {
+        self.servers().find(|number| member(*number) == wanted)
+    }
+
+    fn founding(&self) -> Configuration {
+        Configuration::of_voters((0..usize::from(self.voters)).map(member))
+    }
+
+    fn target(&self) -> Target {
+        Target::of_voters((1..=usize::from(self.voters)).map(member))
+    }
+
+    fn budgets(&self) -> [u8; BUDGETS] {
+        [self.timeouts, self.proposals, self.reads, self.restarts, self.damages, self.changes]
+    }
+}
+
+/// Something that happens to a server. `M` is how a message is named.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Event<M> {
+    /// It receives a message.
+    Receive(M),
+    /// Its next timer ends.
+    Timer,
+    /// An election timeout passes without a word of a leader, and its own timer has not ended yet.
+    Silence,
+    /// A client proposes a command.
+    Propose,
+    /// A client reads.
+    Read,
+    /// An operator asks for other members.
+    Change,
+    /// Its disk has synced the batch under way.
+    Synced,
+    /// It crashes, and starts again. Its disk has everything synced, and so many operations of the batch under way.
+    Restart(u16),
+    /// It starts again after a rest, and a sector of its disk has wrong bytes. The sectors are counted through all files, by name.
+    Damage(u16),
+    /// It starts again after a rest, and a sector of its disk has zeros, as if it had never been written.
+    Blank(u16),
+}
+
+impl<M> Event<M> {
+    /// The bound that limits how often this may happen, by its place in [`Bounds::budgets`].
+    fn budget(&self) -> Option<usize> {
+        match self {
+            Event::Receive(_) | Event::Synced => None,
+            Event::Timer | Event::Silence => Some(0),
+            Event::Propose => Some(1),
+            Event::Read => Some(2),
+            Event::Restart(_) => Some(3),
+            Event::Damage(_) | Event::Blank(_) => Some(4),
+            Event::Change => Some(5),
+        }
+    }
+
+    /// Whether the server starts anew.
+    fn is_start(&self) -> bool {
+        matches!(self, Event::Restart(_) | Event::Damage(_) | Event::Blank(_))
+    }
+
+    /// The same event with another name of its message.
+    fn map<N>(self, name: impl FnOnce(M) -> N) -> Event<N> {
+        match self {
+            Event::Receive(message) => Event::Receive(name(message)),
+            Event::Timer => Event::Timer,
+            Event::Silence => Event::Silence,
+            Event::Propose => Event::Propose,
+            Event::Read => Event::Read,
+            Event::Change => Event::Change,
+            Event::Synced => Event::Synced,
+            Event::Restart(kept) => Event::Restart(kept),
+            Event::Damage(sector) => Event::Damage(sector),
+            Event::Blank(sector) => Event::Blank(sector),
+        }
+    }
+}
+
+/// All that may happen to a server: an event within the bounds, or a cue of a script.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Act<M> {
+    Event(Event<M>),
+    Cue(Cue),
+}
+
+impl<M> Act<M> {
+    /// The same with another name of its message.
+    fn map<N>(self, name: impl FnOnce(M) -> N) -> Act<N> {
+        match self {
+            Act::Event(event) => Act::Event(event.map(name)),
+            Act::Cue(cue) => Act::Cue(cue),
+        }
+    }
+}
+
+/// A rule that was broken.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Broken {
+    /// The name of the rule: see `story::rule_of`.
+    pub oracle: &'static str,
+    /// What happened.
+    pub what: String,
+}
+
+impl Broken {
+    fn new(oracle: &'static str, what: String) -> Broken {
+        Broken { oracle, what }
+    }
+}
+
+/// The result of a search.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// No state within the bounds breaks a rule.
+    Holds,
+    /// A rule is broken, and no path with fewer steps breaks one. Answers that leave a server as it was are not counted.
+    Broken(Broken, Path),
+    /// The search was stopped. All paths with fewer steps than [`Progress::depth`] keep the rules.
+    Stopped,
+}
+
+/// Searches all of a world, or up to the first violation. `goes_on` is asked now and then, and may stop the search.
+///
+/// # Errors
+/// Bounds that can't work.
+pub fn explore(
+    bounds: &Bounds,
+    goes_on: &mut dyn FnMut(&Progress) -> bool,
+) -> Result<(Verdict, Progress), String> {
+    bounds.validate()?;
+    let mut search = match Search::new(*bounds) {
+        Ok(search) => search,
+        Err(broken) => return Err(format!("the servers can't start: {}", broken.what)),
+    };
+    let verdict = match search.run(goes_on) {
+        Ok(true) => Verdict::Holds,
+        Ok(false) => Verdict::Stopped,
+        Err(found) => {
+            let path = Path::to(&found, bounds).map_err(|broken| broken.what)?;
+            Verdict::Broken(found.broken, path)
+        }
+    };
+    Ok((verdict, search.progress()))
+}

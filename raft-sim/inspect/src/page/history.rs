@@ -1,0 +1,121 @@
+//! The page of a history of clients that was recorded elsewhere: their operations alone, without nodes.
+
+use std::collections::BTreeMap;
+
+use raft_check::kv::{KvHistory, KvModel};
+use raft_check::{
+    Call, Content, Counterexample, EventKind, History, HistoryFile, Model, MultiRegister, Outcome, ProcessId,
+    Report, Verdict,
+};
+use raft_sim_world::header::header_of_history;
+use raft_sim_world::trace::{OperationEnd, Record, Trace, What};
+
+use crate::story::{StoryOfPage, ends_of};
+
+/// The page of a history and of its check.
+#[must_use]
+pub fn of_history(name: &str, history: &KvHistory, model: &KvModel, report: &Report) -> String {
+    of_operations(name, history, model, report, |operation| Some(operation.key.to_string()))
+}
+
+/// The same for a history that was read from a file, whatever its model.
+#[must_use]
+pub fn of_history_file(name: &str, file: &HistoryFile, report: &Report) -> String {
+    match file.content() {
+        Content::Keys(history, model) => of_history(name, history, model, report),
+        Content::Transactions(history) => {
+            of_operations(name, history, &MultiRegister::of(history), report, |_| None)
+        }
+    }
+}
+
+/// The same for any model. `key` names what an operation is on.
+fn of_operations<M: Model>(
+    name: &str,
+    history: &History<M::Operation, M::Answer>,
+    model: &M,
+    report: &Report,
+    key: fn(&M::Operation) -> Option<String>,
+) -> String {
+    let trace = records(history, model, key);
+    let story = match &report.verdict {
+        Verdict::Violation(found) => Some(contradiction(&trace, found)),
+        Verdict::Linearizable { .. } => None,
+        Verdict::Unknown { .. } => Some(StoryOfPage::undecided()),
+    };
+    super::page(name, &header_of_history(), &trace, story.as_ref(), None)
+}
+
+fn contradiction(trace: &Trace, found: &Counterexample) -> StoryOfPage {
+    let last = found.earliest().map(|last| last.id);
+    let mut operations: Vec<u64> = found.operations.iter().map(|shown| shown.id.index() as u64).collect();
+    // The operation that shows the contradiction comes first.
+    operations.sort_by_key(|operation| Some(*operation) != last.map(|last| last.index() as u64));
+    StoryOfPage::of_history(found, ends_of(trace, &operations), operations)
+}
+
+/// Calls and ends as records. A client that has a new name after an unknown outcome keeps its place.
+fn records<M: Model>(
+    history: &History<M::Operation, M::Answer>,
+    model: &M,
+    key: fn(&M::Operation) -> Option<String>,
+) -> Trace {
+    let mut trace = Trace::new(true);
+    let mut lanes = Lanes::default();
+    for (place, event) in (1..).zip(history.events()) {
+        let number = event.id.index();
+        let record = &history.records()[number];
+        let client = lanes.of(record.process);
+        let operation = number as u64;
+        let words = |answer| model.describe(Call { operation: &record.operation, answer });
+        let (time, what) = match (event.kind, &record.outcome) {
+            (EventKind::Invoke, _) => {
+                let key = key(&record.operation);
+                (record.call.time, What::Called { client, operation, key, asks: words(None) })
+            }
+            (EventKind::End, Outcome::Ok { answer, at }) => {
+                lanes.leave(record.process);
+                let (outcome, answer) = (OperationEnd::Ok, words(Some(answer)));
+                (at.time, What::Ended { client, operation, outcome, answer })
+            }
+            (EventKind::End, outcome) => {
+                lanes.leave(record.process);
+                let is_failed = matches!(outcome, Outcome::Failed);
+                let outcome = if is_failed { OperationEnd::Failed } else { OperationEnd::Unknown };
+                (last_time(&trace), What::Ended { client, operation, outcome, answer: words(None) })
+            }
+        };
+        trace.add(Record { event: place, time, node: None, what }, 0);
+    }
+    trace
+}
+
+fn last_time(trace: &Trace) -> u64 {
+    trace.records.last().map_or(0, |record| record.time)
+}
+
+/// The lanes of the processes that have an operation under way.
+#[derive(Default)]
+struct Lanes {
+    busy: BTreeMap<ProcessId, u32>,
+    /// The lane that each process had last.
+    last: BTreeMap<ProcessId, u32>,
+}
+
+impl Lanes {
+    fn of(&mut self, process: ProcessId) -> u32 {
+        if let Some(lane) = self.busy.get(&process) {
+            return *lane;
+        }
+        let is_free = |lane: &u32| !self.busy.values().any(|busy| busy == lane);
+        let free = self.last.get(&process).copied().filter(is_free).or_else(|| (0..).find(is_free));
+        let lane = free.unwrap_or_default();
+        self.busy.insert(process, lane);
+        self.last.insert(process, lane);
+        lane
+    }
+
+    fn leave(&mut self, process: ProcessId) {
+        self.busy.remove(&process);
+    }
+}

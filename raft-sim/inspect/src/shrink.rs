@@ -1,0 +1,145 @@
+//! Makes a failing run small: fewer faults, nodes, clients, events and decisions, while the *same* oracle still fires.
+//!
+//! ```text
+//! setups.rs      a simpler setup; where the failure needs other decisions then, with other seeds too
+//! sketches.rs    one way to a simpler setup: many short runs that are drawn from the parts of a long one
+//! decisions.rs   the decisions become a list, and all that the failure does not need get their default answer
+//! search.rs      runs candidates on all cores, and says which run is smaller
+//! size.rs        what is left, in numbers and words
+//! ```
+//!
+//! The two stages take turns, each time with more seeds for a candidate. So there is a good result early, and a better one later. The result
+//! does not depend on the number of cores, unless the time ends the search.
+
+mod decisions;
+mod search;
+mod setups;
+mod size;
+mod sketches;
+
+use raft_sim_oracles::failure::{Wanted, wanted};
+use raft_sim_world::run::{RunOptions, RunReport, run_plan};
+use raft_sim_world::swarm::Setup;
+use raft_sim_world::swarm::plan::Plan;
+use raft_sim_world::trace::plain;
+use search::Search;
+pub use size::Size;
+
+/// For each turn: how many other seeds a candidate gets.
+const SEEDS: [u64; 4] = [1, 7, 31, 127];
+/// The first run that is so short gets a list of decisions at once.
+const EVENTS_SHORT: u64 = 500;
+/// A longer list of decisions tells a person less than a seed does.
+const DECISIONS_MAX: usize = 48;
+/// More settings than that tell a person nothing.
+const SETTINGS_SHOWN: usize = 12;
+
+/// What is left of a failing run.
+#[derive(Clone, Debug)]
+pub struct Shrunk {
+    /// The size that it had.
+    pub before: Size,
+    /// The smallest run that fails in the same way, with its [plan](RunReport::plan) and its trace.
+    pub report: RunReport,
+}
+
+/// Runs a plan with some options.
+#[doc(hidden)]
+pub type Run<'a> = &'a (dyn Fn(&Plan, RunOptions) -> RunReport + Sync);
+
+/// Makes a setup smaller until nothing more can be removed, or `is_over` says that it is enough. Passes each
+/// smaller run to `on_progress`, without its trace. Returns the smallest, or None if the setup does not fail.
+///
+/// The setup has the additions that it has as [`RunOptions::setup`]. If the failure needs one of them, only the
+/// [plan](RunReport::plan) of the result repeats it.
+#[must_use]
+pub fn shrink(
+    setup: &Setup,
+    is_over: &dyn Fn() -> bool,
+    on_progress: &mut dyn FnMut(&RunReport),
+) -> Option<Shrunk> {
+    shrink_plan(&Plan::implied_by(setup), is_over, on_progress)
+}
+
+/// Like [`shrink`], for a plan.
+#[must_use]
+pub fn shrink_plan(
+    plan: &Plan,
+    is_over: &dyn Fn() -> bool,
+    on_progress: &mut dyn FnMut(&RunReport),
+) -> Option<Shrunk> {
+    shrink_with(&|plan, options| run_plan(plan, &options), plan, is_over, on_progress)
+}
+
+/// The same for runs with any state machine.
+#[doc(hidden)]
+pub fn shrink_with(
+    run: Run<'_>,
+    plan: &Plan,
+    is_over: &dyn Fn() -> bool,
+    on_progress: &mut dyn FnMut(&RunReport),
+) -> Option<Shrunk> {
+    let traced = |plan: &Plan| run(plan, RunOptions::traced());
+    let first = traced(plan);
+    let mut smallest = first.clone();
+    let mut keep = |report: &RunReport| {
+        let is_readable = decisions::count(&report.setup).is_none_or(|count| count <= DECISIONS_MAX);
+        if is_readable && search::cost(report) < search::cost(&smallest) {
+            smallest = report.clone();
+            on_progress(report);
+        }
+    };
+    let mut search = Search::new(run, first.clone(), is_over, &mut keep)?;
+    let mut branched = None;
+    for seeds in SEEDS {
+        search.seeds = seeds;
+        loop {
+            let is_smaller = setups::simplify(&mut search);
+            let is_due = !is_smaller || (branched.is_none() && search.best.events <= EVENTS_SHORT);
+            if is_due && branched != Some(search.best.plan()) {
+                // Other seeds help a setup that still leaves much to chance: the search goes on from there.
+                branched = Some(search.best.plan());
+                search.branch(decisions::simplify);
+            }
+            if !is_smaller {
+                break;
+            }
+        }
+    }
+    // Code that is not deterministic may end otherwise this time.
+    let last = Some(traced(&smallest.plan()))
+        .filter(|report| search::wanted_of(report) == search::wanted_of(&first));
+    Some(Shrunk { before: Size::of(&first), report: last.unwrap_or(first) })
+}
+
+impl Shrunk {
+    /// What was shrunk and what is left of it, in five lines, and one more if additions are left.
+    #[must_use]
+    pub fn paragraph(&self) -> String {
+        let setup = &self.report.setup;
+        let settings = match &*setup.settings.changed() {
+            [] => "none".to_owned(),
+            changed if changed.len() > SETTINGS_SHOWN => format!("{} of them", changed.len()),
+            changed => changed.join(", "),
+        };
+        let decisions = match decisions::count(setup) {
+            None => format!("those of seed {}", setup.seed),
+            Some(0) => "none".to_owned(),
+            Some(count) => count.to_string(),
+        };
+        format!(
+            "before: {}\nnow:    {}\n{}settings that are not the standard: {settings}\ndecisions that are not the default: {decisions}\n{}",
+            self.before,
+            Size::of(&self.report),
+            self.report.deployment_line(),
+            failure_line(&self.report)
+        )
+    }
+}
+
+/// The failure of a run in one line.
+#[doc(hidden)]
+pub fn failure_line(report: &RunReport) -> String {
+    let Some(failure) = &report.failure else { return String::new() };
+    format!("[{}] {}: {}", failure.kind.name(), failure.oracle, plain(&failure.what))
+}

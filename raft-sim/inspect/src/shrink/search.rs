@@ -1,0 +1,229 @@
+//! Runs candidates, and keeps the first one that fails in the same way at a lower cost.
+//!
+//! The cost of a run is its number of events times the weight of its plan. So a simpler plan may take somewhat longer to fail, and since the
+//! cost only falls, the search ends. A candidate is cut off at the event from which it would cost more.
+
+use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::choices::{Choices, Draw};
+use raft_sim_world::run::{RunOptions, RunReport};
+use raft_sim_world::swarm::plan::Plan;
+use raft_sim_world::swarm::{Deployment, Setup};
+
+use super::{DECISIONS_MAX, Run, Wanted, decisions, setups, wanted};
+
+/// Candidates with about so many events run between two looks at the time.
+const BATCH_EVENTS: u64 = 20_000;
+
+/// A search for smaller runs.
+pub(super) struct Search<'a> {
+    run: Run<'a>,
+    wanted: Wanted,
+    is_over: &'a dyn Fn() -> bool,
+    on_smaller: &'a mut dyn FnMut(&RunReport),
+    cores: usize,
+    /// The run from which the search goes on.
+    pub(super) best: RunReport,
+    /// How many other seeds a candidate gets.
+    pub(super) seeds: u64,
+    /// No candidate may have more events.
+    events_max: u64,
+    /// The last seed that was tried.
+    seed: u64,
+}
+
+/// A seed weighs as much as the longest list of decisions that a person would read.
+fn weight(setup: &Setup, deployment: &Deployment) -> u64 {
+    setups::weight(setup, deployment) + 3 * decisions::count(setup).unwrap_or(DECISIONS_MAX) as u64
+}
+
+/// Of two runs with the same cost, the one with the weaker faults counts as smaller.
+pub(super) fn cost(report: &RunReport) -> (u64, u64) {
+    (report.events * weight(&report.setup, &report.trace.deployment), setups::strength(&report.setup))
+}
+
+pub(super) fn wanted_of(report: &RunReport) -> Option<Wanted> {
+    report.failure.as_ref().map(|failure| wanted(failure.kind, &failure.oracle, &failure.what))
+}
+
+impl<'a> Search<'a> {
+    /// A search that begins at a run. None if the run does not fail.
+    pub(super) fn new(
+        run: Run<'a>,
+        best: RunReport,
+        is_over: &'a dyn Fn() -> bool,
+        on_smaller: &'a mut dyn FnMut(&RunReport),
+    ) -> Option<Search<'a>> {
+        let (wanted, seed, events_max) = (wanted_of(&best)?, best.setup.seed, best.events);
+        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        Some(Search { run, wanted, is_over, on_smaller, cores, best, seeds: 0, events_max, seed })
+    }
+
+    /// The setup of the best run.
+    pub(super) fn setup(&self) -> &Setup {
+        &self.best.setup
+    }
+
+    /// The deployment of the best run.
+    pub(super) fn deployment(&self) -> &Deployment {
+        &self.best.trace.deployment
+    }
+
+    /// Whether the failure is a lack of progress.
+    pub(super) fn is_liveness(&self) -> bool {
+        self.wanted.0 == FailureKind::Liveness
+    }
+
+    /// Tries a change with so many other seeds, in runs of so many events at most. Returns whether it was kept.
+    pub(super) fn try_within(&mut self, seeds: u64, events: u64, change: impl FnOnce(&mut Setup)) -> bool {
+        let before = (self.seeds, self.events_max);
+        (self.seeds, self.events_max) = (seeds, self.events_max.min(events));
+        let is_kept = self.try_change(change);
+        (self.seeds, self.events_max) = before;
+        is_kept
+    }
+
+    /// Goes on with the decisions of the best run as a list, without other seeds and without much longer runs. Then the search is where it was.
+    pub(super) fn branch(&mut self, simplify: fn(&mut Search<'_>) -> bool) {
+        if self.setup().lives > 1 || (self.is_over)() {
+            return;
+        }
+        let mut listed =
+            (self.run)(&self.best.plan(), RunOptions { lists_decisions: true, ..RunOptions::default() });
+        if wanted_of(&listed).as_ref() != Some(&self.wanted) {
+            return;
+        }
+        listed.setup.decisions = listed.decisions.take();
+        let before = (std::mem::replace(&mut self.best, listed), self.seeds, self.events_max);
+        (self.seeds, self.events_max) = (0, self.events_max.min(self.best.events * 3 / 2));
+        while simplify(self) {}
+        (self.best, self.seeds, self.events_max) = before;
+    }
+
+    /// Tries a change of the setup: first with the same decisions, then with other seeds. Returns whether it was kept.
+    pub(super) fn try_change(&mut self, change: impl FnOnce(&mut Setup)) -> bool {
+        self.try_plan(|plan| change(&mut plan.setup))
+    }
+
+    /// The same for a change of the whole plan.
+    pub(super) fn try_plan(&mut self, change: impl FnOnce(&mut Plan)) -> bool {
+        if (self.is_over)() {
+            return false;
+        }
+        let mut plan = self.best.plan();
+        change(&mut plan);
+        let is_changed = (&plan.setup, &plan.deployment) != (self.setup(), self.deployment());
+        is_changed && self.try_seeds(&plan, 0..self.seeds + 1)
+    }
+
+    /// Makes a change again and again, as long as it is kept.
+    pub(super) fn repeat(&mut self, change: impl Fn(&mut Setup)) -> bool {
+        std::iter::from_fn(|| self.try_change(&change).then_some(())).count() > 0
+    }
+
+    /// Tries the same setup with so many other seeds: they may lead to the failure sooner.
+    pub(super) fn try_other_seeds(&mut self, count: u64) -> bool {
+        self.try_seeds(&self.best.plan(), 1..count + 1)
+    }
+
+    /// Tries so many setups that `draw` makes, each with a new seed and with so many events at most. Returns whether one was kept.
+    pub(super) fn try_drawn(
+        &mut self,
+        count: u64,
+        events: u64,
+        deployment: &Deployment,
+        draw: impl Fn(&mut Draw<'_>) -> Setup,
+    ) -> bool {
+        let last = self.seed;
+        self.seed = last.wrapping_add(count);
+        let candidates = (1..=count).map(|number| {
+            let seed = last.wrapping_add(number);
+            let mut choices = Choices::seeded(seed);
+            let stream = choices.stream("sketch", 0, 0);
+            let setup = Setup { seed, ..draw(&mut Draw::new(&mut choices, stream)) };
+            Plan { setup, deployment: deployment.clone() }
+        });
+        self.try_all(candidates.filter(|plan| plan.validate().is_ok()), events)
+    }
+
+    /// Leaves parts away: first all together, then fewer and fewer, then each one alone.
+    pub(super) fn leave_away(
+        &mut self,
+        parts: fn(&Setup) -> usize,
+        remove: fn(&mut Setup, Range<usize>),
+    ) -> bool {
+        let mut is_smaller = false;
+        let mut count = parts(self.setup());
+        while count > 0 {
+            // From the end, since a change there leaves all that comes before as it is.
+            let mut to = parts(self.setup());
+            while to > 0 && !(self.is_over)() {
+                let from = to.saturating_sub(count);
+                is_smaller |= self.try_change(|setup| remove(setup, from..to));
+                to = from.min(parts(self.setup()));
+            }
+            count = (count / 2).min(parts(self.setup()));
+        }
+        is_smaller
+    }
+
+    /// Number 0 is the plan as it is. Each further number gives it a seed that was not tried yet.
+    fn try_seeds(&mut self, plan: &Plan, numbers: Range<u64>) -> bool {
+        if plan.validate().is_err() {
+            return false;
+        }
+        let last = self.seed;
+        self.seed = last.wrapping_add(numbers.end - 1);
+        let candidate = |number: u64| {
+            let mut plan = plan.clone();
+            if number > 0 {
+                (plan.setup.seed, plan.setup.decisions) = (last.wrapping_add(number), None);
+            }
+            plan
+        };
+        let events_max =
+            (cost(&self.best).0 / weight(&plan.setup, &plan.deployment)).clamp(1, self.events_max.max(1));
+        self.try_all(numbers.map(candidate), events_max)
+    }
+
+    /// Keeps the first candidate that is smaller. Returns whether there is one.
+    fn try_all(&mut self, mut candidates: impl Iterator<Item = Plan>, events_max: u64) -> bool {
+        let size = self.cores.max((BATCH_EVENTS / events_max) as usize);
+        let found = std::iter::repeat_with(|| Vec::from_iter(candidates.by_ref().take(size)))
+            .take_while(|batch| !batch.is_empty() && !(self.is_over)())
+            .find_map(|batch| self.first_smaller(&batch, events_max));
+        let Some(report) = found else { return false };
+        self.best = report;
+        (self.on_smaller)(&self.best);
+        true
+    }
+
+    /// The first candidate in their order that is smaller, whichever run ended first.
+    #[allow(clippy::disallowed_methods, reason = "each run is one thread, and these are several runs")]
+    fn first_smaller(&self, candidates: &[Plan], events_max: u64) -> Option<RunReport> {
+        let (run, wanted, cost_now) = (self.run, &self.wanted, cost(&self.best));
+        let next = AtomicUsize::new(0);
+        let work = || loop {
+            let place = next.fetch_add(1, Ordering::Relaxed);
+            let plan = candidates.get(place)?;
+            let lists_decisions = plan.setup.decisions.is_some();
+            let mut report = run(
+                plan,
+                RunOptions { events_max: Some(events_max), lists_decisions, ..RunOptions::default() },
+            );
+            // Decisions that the run did not ask for are gone.
+            report.setup.decisions = report.decisions.take();
+            if wanted_of(&report).as_ref() == Some(wanted) && cost(&report) < cost_now {
+                next.store(candidates.len(), Ordering::Relaxed);
+                return Some((place, report));
+            }
+        };
+        std::thread::scope(|scope| {
+            let others: Vec<_> = (1..self.cores.min(candidates.len())).map(|_| scope.spawn(work)).collect();
+            let found = work().into_iter().chain(others.into_iter().filter_map(|other| other.join().ok()?));
+            found.min_by_key(|(place, _)| *place).map(|(_, report)| report)
+        })
+    }
+}

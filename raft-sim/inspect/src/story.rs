@@ -1,0 +1,152 @@
+//! Why a run failed: the rule that was broken, the two facts that contradict each other, the nodes at that moment, and what happened
+//! before.
+
+mod evidence;
+mod nodes;
+mod page;
+mod rules;
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use raft_check::{Budget, Verdict, check, read_history};
+use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::run::{FailureReport, RunReport};
+use raft_sim_world::trace::{Trace, What, plain};
+
+pub use evidence::Fact;
+pub use nodes::{NodeState, nodes_at};
+pub(crate) use page::StoryOfPage;
+pub use rules::{RULES, Rule, rule_of};
+
+/// How many records before the failure are printed.
+const LAST_RECORDS: usize = 40;
+
+/// The failure of a recorded run.
+#[derive(Clone, Debug)]
+pub struct Story<'a> {
+    trace: &'a Trace,
+    failure: &'a FailureReport,
+    /// The rule that was broken.
+    pub rule: Option<&'static Rule>,
+    /// The facts that contradict each other.
+    pub facts: Vec<Fact>,
+    /// If the clients' answers contradict each other: the operations that have no order, by number. The first one has no place among the
+    /// others.
+    pub operations: Vec<u64>,
+}
+
+impl<'a> Story<'a> {
+    /// The story of a failure; none if nothing failed or the run was not recorded.
+    #[must_use]
+    pub fn of(report: &'a RunReport) -> Option<Story<'a>> {
+        let failure = report.failure.as_ref()?;
+        let trace = &report.trace;
+        if trace.records.is_empty() {
+            return None;
+        }
+        let (mut facts, mut operations) = (evidence::facts(trace, failure.kind, &failure.oracle), Vec::new());
+        if failure.kind == FailureKind::Linearizability {
+            operations = contradiction(report.history.as_deref().unwrap_or_default());
+            facts = ends_of(trace, &operations);
+        }
+        Some(Story { trace, failure, rule: rule_of(&failure.oracle), facts, operations })
+    }
+
+    /// A rule, with the file that checks it in this run.
+    fn as_checked(&self, rule: &Rule) -> Rule {
+        let file = match rule.file.split('/').next().filter(|_| self.trace.is_of_subject) {
+            Some("oracle") => "rules/raft.rs",
+            Some("rules") => "subject.rs",
+            Some(_) | None => rule.file,
+        };
+        Rule { file, ..*rule }
+    }
+
+    /// The nodes that the facts name.
+    fn members(&self) -> BTreeSet<u8> {
+        let mut members = BTreeSet::new();
+        for fact in &self.facts {
+            let record = &self.trace.records[fact.place];
+            members.extend(record.node);
+            if let What::Sent { to, .. } | What::Received { from: to, .. } = &record.what {
+                members.insert(*to);
+            }
+        }
+        members
+    }
+}
+
+/// The operations that have no order, the one that shows it first.
+fn contradiction(history: &str) -> Vec<u64> {
+    let Ok((history, model)) = read_history(history) else { return Vec::new() };
+    let Verdict::Violation(found) = check(model, &history, Budget::default()).verdict else {
+        return Vec::new();
+    };
+    let mut operations: Vec<u64> = found.operations.iter().map(|shown| shown.id.index() as u64).collect();
+    if found.last < operations.len() {
+        operations.swap(0, found.last);
+    }
+    operations
+}
+
+/// The end of the operation that has no place, which is the first one, and of the last one before it that contradicts it.
+pub(crate) fn ends_of(trace: &Trace, operations: &[u64]) -> Vec<Fact> {
+    let end = |wanted: &u64| {
+        let is_it = |what: &What| matches!(what, What::Ended { operation, .. } if operation == wanted);
+        trace.records.iter().position(|record| is_it(&record.what))
+    };
+    let mut places = operations.iter().filter_map(end);
+    let Some(last) = places.next() else { return Vec::new() };
+    let before = places.filter(|place| *place < last).max();
+    let before = before.map(|place| Fact { place, label: "this was answered" });
+    before.into_iter().chain([Fact { place: last, label: "and this answer fits no order" }]).collect()
+}
+
+/// For a terminal.
+impl fmt::Display for Story<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Story { trace, failure, rule, facts, .. } = self;
+        if let Some(rule) = rule {
+            writeln!(f, "{}", rule.broken)?;
+            writeln!(f, "  rule:  {} ({}; {})", rule.sentence, rule.source, self.as_checked(rule).path())?;
+        }
+        writeln!(f, "  found: {} [{}]\n", plain(&failure.what), failure.oracle)?;
+        for Fact { place, label } in facts {
+            writeln!(f, "  {label}:\n{}", trace.line(&trace.records[*place]))?;
+        }
+        // What is found at the end of a run may have happened long before.
+        let end = facts.last().map_or(trace.records.len(), |fact| fact.place + 1);
+        writeln!(f, "\n  node  role           term  vote  last entry  on disk  committed")?;
+        for (number, node) in (1..).zip(nodes_at(trace, end - 1)) {
+            writeln!(f, "  n{number:<4} {node}")?;
+        }
+        let members = self.members();
+        let is_near = |place: &usize| {
+            let record = &trace.records[*place];
+            members.is_empty() || record.node.is_some_and(|node| members.contains(&node))
+        };
+        let mut last: Vec<usize> = (0..end).rev().filter(is_near).take(LAST_RECORDS).collect();
+        last.reverse();
+        let of = if members.is_empty() {
+            String::new()
+        } else {
+            let members: Vec<u8> = members.iter().copied().collect();
+            format!(" at {}", raft_sim_world::trace::names(&members))
+        };
+        writeln!(f, "\n  what happened{of} before")?;
+        for place in last {
+            writeln!(f, "{}", trace.line(&trace.records[place]))?;
+        }
+        Ok(())
+    }
+}
+
+impl Story<'_> {
+    pub(crate) fn for_page(&self) -> StoryOfPage {
+        let Story { failure, rule, facts, operations, .. } = self;
+        let (title, rule) = rule.map_or(("The run failed", None), |rule| (rule.broken, Some(rule)));
+        let rule = rule.map(|rule| self.as_checked(rule));
+        StoryOfPage::new(title, plain(&failure.what), rule.as_ref(), facts.clone(), operations.clone())
+    }
+}

@@ -1,0 +1,310 @@
+//! The rules that runs are checked against, in words: one for each oracle and each check of the simulator.
+
+/// A rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rule {
+    /// The name of the oracle or check.
+    pub oracle: &'static str,
+    /// What happened if it is broken, as a title.
+    pub broken: &'static str,
+    /// The rule in one sentence.
+    pub sentence: &'static str,
+    /// Where it comes from.
+    pub source: &'static str,
+    /// The file that checks it, in the folder `src` of its crate. [`Rule::path`] has the whole path.
+    pub file: &'static str,
+}
+
+impl Rule {
+    /// The file that checks it, from the root of the repository.
+    #[must_use]
+    pub fn path(&self) -> String {
+        let folder = match self.file.split(['/', '.']).next() {
+            Some("check" | "user") => "",
+            Some("oracle") => "oracles/",
+            Some(_) | None => "world/",
+        };
+        format!("raft-sim/{folder}src/{}", self.file)
+    }
+}
+
+/// The source of the rules that are not from a paper.
+const OWN: &str = "a rule of this project";
+
+/// The rule of an oracle.
+#[must_use]
+pub fn rule_of(oracle: &str) -> Option<&'static Rule> {
+    RULES.iter().find(|rule| rule.oracle == oracle)
+}
+
+const fn rule(
+    oracle: &'static str,
+    broken: &'static str,
+    sentence: &'static str,
+    source: &'static str,
+    file: &'static str,
+) -> Rule {
+    Rule { oracle, broken, sentence, source, file }
+}
+
+/// All rules: safety first, then what clients see, then progress.
+#[rustfmt::skip]
+pub const RULES: &[Rule] = &[
+    rule("election-safety", "Leader elected without a majority, or two in one term",
+        "At most one leader is elected in a term, by a majority of votes.",
+        "Raft figure 3, §5.2", "oracle/election_safety.rs"),
+    rule("outcome", "An answer that is not true",
+        "A command that is done was applied, one that is refused or lost never is, and a session belongs to one client and one epoch.",
+        OWN, "rules/replica/outcomes.rs"),
+    rule("session-table", "A session expired or repeated against the log",
+        "A command of a session is applied, repeated or expired as a model of the session table says.",
+        "thesis §6.3", "oracle/sessions.rs"),
+    rule("membership-change", "A change that should have waited",
+        "The voters change only to voters that answer and could elect, and no replaced leader says that a change is done.",
+        OWN, "rules/replica/changes.rs"),
+    rule("vote-once", "Two votes in one term",
+        "A server votes for at most one candidate in a term.", "Raft §5.2", "oracle/election_safety.rs"),
+    rule("vote-durable", "Vote sent before it was durable",
+        "A vote is on the voter's disk before it is sent.", "Raft §5.2, figure 2", "oracle/vote_durable.rs"),
+    rule("vote-up-to-date", "Vote granted to an outdated log",
+        "A server refuses its vote to a candidate whose log is older than its own.",
+        "Raft §5.4.1", "oracle/vote_up_to_date.rs"),
+    rule("leader-completeness", "Leader lacks a committed entry",
+        "Every later leader has all committed entries.",
+        "Raft figure 3, §5.4", "oracle/leader_completeness.rs"),
+    rule("log-matching", "Logs diverge before a matching entry",
+        "If two logs have an entry with the same index and term, they are the same up to this entry.",
+        "Raft figure 3, §5.3", "oracle/log_matching.rs"),
+    rule("commit-quorum", "Entry committed too early",
+        "A leader commits an entry of its own term once a majority has it on disk; all earlier entries follow.",
+        "Raft §5.4.2", "oracle/commit_quorum.rs"),
+    rule("committed-never-lost", "Durable state lost",
+        "A server's term, vote and acknowledged entries are still on its disk after any restart.",
+        "Raft figure 2", "oracle/durability.rs"),
+    rule("ack-durable", "Entries acknowledged before they were durable",
+        "A follower acknowledges entries only when they are on its disk.",
+        "Raft §5.3, figure 2", "oracle/ack_durable.rs"),
+    rule("monotonic", "Monotonic counter decreased",
+        "Terms, boot numbers and commit indexes never decrease.", "Raft figure 2", "oracle/monotonic.rs"),
+    rule("state-machine-safety", "Two commands at one index",
+        "If a server applies a command at an index, no other server applies another one there.", "Raft figure 3", "oracle/apply.rs"),
+    rule("apply-order", "Command applied out of order",
+        "Servers apply committed entries only, each once and in the order of the log.",
+        "Raft §5.3", "oracle/apply.rs"),
+    rule("state-digest", "Equal logs, different states",
+        "Servers that applied the same commands have the same state.", "Raft §2", "oracle/apply.rs"),
+    rule("snapshot", "Snapshot does not match the log",
+        "A snapshot covers committed entries only, and has the state to which they lead.",
+        "Raft §7", "oracle/snapshot.rs"),
+    rule("configuration", "Unsafe membership change",
+        "The voters change through a joint configuration, one change at a time.",
+        "Raft §6", "oracle/configuration.rs"),
+    rule("abstaining", "Damaged server took part in an election",
+        "A server that lost data neither campaigns nor compares logs until it is repaired.",
+        "protocol-aware recovery, FAST '18", "oracle/abstaining.rs"),
+    rule("set-back", "Disk rollback not detected",
+        "A server whose disk was rolled back to an older copy detects this at startup.",
+        "Raft figure 2", "oracle/set_back.rs"),
+    rule("seal", "Last write not marked durable",
+        "An idle journal records that its last write was complete.", OWN, "oracle/sealed.rs"),
+    rule("orphans", "Orphaned file",
+        "A data directory has no files to which no record refers.", OWN, "oracle/orphans.rs"),
+    rule("paper-term", "Term differs from the reference model",
+        "A term grows only by a message with a higher term, or by a campaign.",
+        "Raft §5.1", "oracle/paper/comparison.rs"),
+    rule("paper-vote", "Vote differs from the reference model",
+        "A server gives its vote to the first candidate whose log is as up-to-date as its own.",
+        "Raft §5.2, §5.4.1", "oracle/paper/comparison.rs"),
+    rule("paper-election", "Role differs from the reference model",
+        "A server leads with the votes of a majority in its term, and begins with an entry of its own.",
+        "Raft §5.2, §8", "oracle/paper/comparison.rs"),
+    rule("paper-log", "Log differs from the reference model",
+        "A follower's log follows the rules of AppendEntries, and a leader only appends.",
+        "Raft figures 2 and 3, §5.3", "oracle/paper/comparison.rs"),
+    rule("paper-commit", "Commit index differs from the reference model",
+        "A leader commits an entry of its own term that a majority has; a follower commits what it is told.",
+        "Raft figure 2, §5.4.2", "oracle/paper/comparison.rs"),
+    rule("paper-message", "Message misstates the sender's state",
+        "What a message says of its sender's log and commit index is true when it is sent.",
+        "Raft figure 2", "oracle/paper/sent.rs"),
+    rule("recovery-refused", "Recovery failed after a crash",
+        "A server starts from whatever a crash leaves on its disk.", "Raft figure 2", "rules/replica/errors.rs"),
+    rule("ruined-disk", "Server started from a ruined disk",
+        "A server that has lost its identity, or its term and vote, refuses to start.", "Raft figure 2", "rules/replica/damage.rs"),
+    rule("stopped", "Server stopped without cause",
+        "A server stops only when its disk fails or its state differs from the others'.",
+        OWN, "rules/replica/damage.rs"),
+    rule("core", "Internal invariant violated",
+        "The indexes of a replica stay in order.",
+        "ARCHITECTURE.md, the indexes of a log", "rules/replica/invariants.rs"),
+    rule("violation", "Protocol violation",
+        "No node sends, answers or refuses what the protocol forbids.", OWN, "clients.rs"),
+    rule("wire-checksum", "Corrupt message accepted",
+        "A message with a flipped bit is refused.", OWN, "rules/replica/damage.rs"),
+    rule("disk-operation", "Invalid disk operation",
+        "A replica requests only operations that are valid on its files.", OWN, "rules/replica/errors.rs"),
+    rule("batch-synced", "Batch without a final sync",
+        "Each batch of disk operations ends with a sync.", OWN, "rules/replica/promises.rs"),
+    rule("snapshot-allocated", "Snapshot file not preallocated",
+        "The file of a node's own snapshot is created with its full length.", OWN, "rules/replica/promises.rs"),
+    rule("recall-first", "Vote or acknowledgement before the rollback check",
+        "A node neither votes nor acknowledges until its rollback check at startup has ended.",
+        OWN, "rules/replica/promises.rs"),
+    rule("disk-reserve", "Disk reserve used up",
+        "Client commands can't fill the reserved space of a disk; only the closing of a session passes.", OWN, "rules/replica/reserve.rs"),
+    rule("divergence", "State divergence not detected",
+        "A server whose state differs from the others' detects this and stops.", OWN, "rules/replica/divergence.rs"),
+    rule("change-ended", "Membership change ended twice or never",
+        "Each membership change has exactly one outcome.", OWN, "rules/replica/changes.rs"),
+    rule("epoch", "Split brain after a forced bootstrap",
+        "After a forced bootstrap, the lost members can't form a second cluster.",
+        OWN, "rules/replica/epoch.rs"),
+    rule("feature-level", "Feature used that an older member lacks",
+        "Members use only features that all of them support.", "docs/upgrades.md", "rules/replica/versions.rs"),
+    rule("lease", "Leader elected during another's lease",
+        "No other leader is elected while a leader holds a lease.", "thesis §6.4.1", "rules/replica/leases.rs"),
+    rule("linearizability", "History is not linearizable",
+        "Each operation appears to take effect atomically, between its call and its response.",
+        "Herlihy and Wing, 1990", "check.rs"),
+    rule("undecided", "Linearizability check undecided",
+        "The checker reaches a verdict within its budget.", OWN, "workload/kv.rs"),
+    rule("deterministic-apply", "State machine is not deterministic",
+        "The same commands in the same order give the same answers and the same state.",
+        "Raft §2", "user/replay.rs"),
+    rule("separate-states", "Replicas share mutable state",
+        "A replica changes nothing but its own state.", OWN, "user/replay.rs"),
+    rule("snapshot-restores-state", "Snapshot is incomplete",
+        "A state that is restored from a snapshot behaves like the original.", "Raft §7", "user/replay.rs"),
+    rule("unencodable-command", "Command can't be encoded",
+        "A command is read back from the bytes that postcard makes of it.", OWN, "user/kit.rs"),
+    rule("repeatable-run", "Run is not reproducible",
+        "The same seed gives the same run, in every process.", OWN, "user/leaks.rs"),
+    rule("specification", "Response violates the specification",
+        "Each response is correct when the operations run sequentially.",
+        "Herlihy and Wing, 1990", "user/kit.rs"),
+    rule("stale-read", "Stale read",
+        "A read sees everything that was committed before it began.", "thesis §6.4", "oracle/reads.rs"),
+    rule("read-round", "Read not confirmed by a majority",
+        "Before a leader answers a read, a majority confirms that it still leads.",
+        "thesis §6.4", "oracle/reads.rs"),
+    rule("read-index", "Read index too low",
+        "The index of a read covers everything that was committed when it began.",
+        "thesis §6.4", "oracle/read_index.rs"),
+    rule("history", "Malformed history",
+        "Each client has one operation at a time.", OWN, "workload/kv.rs"),
+    rule("vacuity", "Run without operations",
+        "Clients issue operations in every run.", OWN, "user/kit.rs"),
+    rule("panic", "The code under test panicked",
+        "Nothing that arrives from a network or a disk makes a server panic.", OWN, "world.rs"),
+    rule("liveness", "Healthy majority makes no progress",
+        "Once the faults are over, a majority elects a leader and answers its clients in time.",
+        "Raft §5.6", "rules/progress/liveness.rs"),
+    rule("standstill", "Healthy server stalls",
+        "A server that reaches the others makes progress.", "Raft §5.6", "rules/progress/headway.rs"),
+    rule("idle", "Idle cluster does not converge",
+        "When no work is left, all logs become equal.", OWN, "rules/progress/liveness.rs"),
+    rule("busy-loop", "Busy loop",
+        "After a tick, a replica does not ask for another one at the same instant.", OWN, "rules/progress/timers.rs"),
+    rule("needless-election", "Needless election",
+        "A healthy leader stays leader, and few votes are split.", "thesis §9.6", "rules/progress/elections.rs"),
+    rule("advice", "Unfit setting not named",
+        "A server whose voters are too far away for an election names the setting to raise.", OWN, "rules/progress/elections.rs"),
+    rule("outsider", "Non-member disrupted the cluster",
+        "A server that is not a member can't cause an election.", "thesis §4.2.3", "rules/progress/elections.rs"),
+    rule("partial-partition", "Partial partition disrupted the cluster",
+        "A leader keeps its term while one voter can't hear it, and that voter follows it again later.",
+        "thesis §9.6", "rules/progress/bad_link.rs"),
+    rule("early-tick", "Timer set too late",
+        "A replica sets its timer no later than the moment at which it has something to do.",
+        OWN, "rules/progress/timers.rs"),
+    rule("gave-way", "Leader stepped down without cause",
+        "A leader that reaches a majority stays leader.", "thesis §6.2", "rules/progress/office.rs"),
+    rule("outstayed", "Leader stayed without a majority",
+        "A leader steps down when no majority has answered for an election timeout.",
+        "thesis §6.2", "rules/progress/office.rs"),
+    rule("removed-leader", "Leader stayed after its removal",
+        "A leader steps down within an election timeout after its removal is committed.",
+        "thesis §4.2.2", "rules/progress/office.rs"),
+    rule("transfer", "Leadership transfer did not complete",
+        "A leader that is asked to transfer its leadership does so if the target is healthy.",
+        "thesis §3.10", "rules/progress/handover.rs"),
+    rule("priority", "Leader priority ignored",
+        "In an idle cluster, the member with the highest priority leads.", OWN, "rules/progress/priority.rs"),
+    rule("refusal", "Request refused for a false reason",
+        "The reason that a node gives for refusing a request is true.", OWN, "rules/replica/refusals.rs"),
+    rule("deadline", "Request outlived its timeout",
+        "Each request ends within its timeout, whatever the other nodes do.", OWN, "rules/replica/refusals.rs"),
+    rule("stalled-disk", "Leader or candidate with a stalled disk",
+        "A node whose disk is stalled does not campaign, and steps down if it leads.",
+        OWN, "rules/replica/stalls.rs"),
+    rule("step-down", "Leader did not step down",
+        "A leader that agrees to step down does so within an election timeout.", OWN, "rules/replica/step_down.rs"),
+    rule("message-size", "Message exceeds its size limit",
+        "Appends of several entries and snapshot chunks stay within their byte limits.",
+        OWN, "rules/replica/promises.rs"),
+    rule("slow-answer", "Response too slow",
+        "A healthy server answers each request in time.", OWN, "rules/progress/answers.rs"),
+    rule("slow-start", "Restarted follower waits for a timer",
+        "On links that lose nothing, a server that has started gets what it lacks after its first heartbeat.",
+        OWN, "rules/progress/rejoining.rs"),
+    rule("late-answer", "Follower answered too late",
+        "A follower answers each heartbeat round of its leader at once.", OWN, "rules/progress/rounds.rs"),
+    rule("quiet", "Idle cluster is not quiescent",
+        "With quiescence on, a cluster that has nothing to do sends nothing.", OWN, "rules/progress/quiescence.rs"),
+    rule("silent-waking", "Follower woke without telling its leader",
+        "A quiescent follower that a client wakes tells its leader.", OWN, "rules/progress/quiescence.rs"),
+    rule("throughput", "Throughput too low",
+        "A healthy cluster keeps up with its clients.", OWN, "rules/progress/throughput.rs"),
+    rule("waste", "Redundant work",
+        "Without a fault, nothing is sent or read again.", OWN, "rules/progress/waste.rs"),
+    rule("memory", "Memory limit exceeded",
+        "A replica stays within the limits of its settings.", OWN, "rules/progress/memory.rs"),
+    rule("catching-up", "Too slow under steady writes",
+        "Under steady writes, commits and a follower that catches up reach a quarter of what links and disks allow.",
+        OWN, "rules/progress/catching_up.rs"),
+    rule("disk-use", "Room on the disk wasted",
+        "A node uses no more room than its state and settings explain, and unfinished files never keep it from starting.",
+        OWN, "rules/progress/room.rs"),
+    rule("store-durable", "A store lacks what it had synced",
+        "The log is cut only behind what the store of a state on disk has made durable.", OWN, "rules/replica/stores.rs"),
+    rule("store-atomic", "A store's state is not that of its index",
+        "A store comes back with the state to which the log leads through the index that it names.", OWN, "user/history.rs"),
+    rule("time", "Replicated time lost",
+        "A state machine keeps the time of its last entry, so the time never goes back.", OWN, "user/history.rs"),
+    rule("facts", "Subject reports too little",
+        "A subject reports the facts that its capabilities need.", OWN, "subject/closing.rs"),
+];
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn the_files_of_the_rules_check_them() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        for rule in RULES {
+            let text = std::fs::read_to_string(root.join(rule.path()));
+            let text = text.unwrap_or_else(|error| panic!("{}: {error}", rule.file));
+            assert!(text.contains(rule.oracle), "{} says nothing of {}", rule.file, rule.oracle);
+        }
+    }
+
+    #[test]
+    fn every_oracle_that_a_planted_bug_wakes_has_its_rule() {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../bugs");
+        let mut expected = BTreeSet::new();
+        for entry in std::fs::read_dir(folder).expect("the catalogue is part of the source") {
+            let text = std::fs::read_to_string(entry.expect("the folder can be read").path());
+            let text = text.expect("a patch is text");
+            let line = text.lines().find_map(|line| line.strip_prefix("expect: "));
+            expected.extend(line.into_iter().flat_map(|line| line.split(", ")).map(str::to_owned));
+        }
+        assert!(expected.len() > 30, "{expected:?}");
+        for oracle in expected {
+            assert!(rule_of(&oracle).is_some(), "{oracle} has no rule in words");
+        }
+    }
+}

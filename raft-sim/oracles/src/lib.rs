@@ -1,0 +1,10 @@
+//! The oracles of safety, and the replay of a recorded node under them.
+//!
+//! This crate may use `raft-core` alone: it knows no simulated world, so `raft-kv` builds none.
+
+mod compat;
+pub mod failure;
+pub mod oracle;
+pub mod recording;
+#[doc(hidden)]
+pub mod sorted;

@@ -1,0 +1,383 @@
+//! Ghost oracles: after each event, they check that nothing happened that Raft forbids.
+//!
+//! **They never ask the core.** They see only the messages that leave, the bytes on the medium (which survive every power loss)
+//! and the commands that the state machines apply. From these they keep a history of their own, the *ghost*, and for each member
+//! an *image* of its durable state. Each file checks one property, and begins with the sentence of the paper that states the
+//! property.
+//!
+//! `paper.rs` is the exception: it compares the state that the core shows with a model of the paper.
+//!
+//! This file takes the messages and the applied commands; `syncs.rs` takes the syncs of disks.
+//!
+//! The oracles are sound: they never fail a correct execution. Where a correct execution is surprising, the file explains it. The
+//! oracles are incremental: a call costs as much as the message or the newly synced bytes.
+
+mod abstaining;
+mod ack_durable;
+mod alone;
+mod apply;
+mod commit_quorum;
+mod configuration;
+mod durability;
+mod election_safety;
+mod epoch;
+mod ghost;
+mod image;
+mod in_force;
+mod leader_completeness;
+mod log_matching;
+mod medium;
+mod member_model;
+mod monotonic;
+mod orphans;
+mod paper;
+mod quorum;
+mod read_index;
+mod read_state;
+mod reads;
+mod sealed;
+mod sessions;
+mod set_back;
+mod snapshot;
+mod syncs;
+#[cfg(test)]
+mod tests;
+mod vote_durable;
+mod vote_up_to_date;
+mod words;
+
+use raft_core::message::{Append, Envelope, Heartbeat, Message};
+use raft_core::replica::Ticket;
+use raft_core::snapshot::SnapshotMeta;
+use raft_core::{Configuration, Epoch, Index, LogId, Member, ReadBasis, Term};
+
+use self::ghost::Ghost;
+use self::member_model::MemberModel;
+use self::paper::Paper;
+#[doc(hidden)]
+pub use self::quorum::{elects_with, is_quorum, quorum_value};
+use self::sessions::Sessions;
+use self::set_back::Heard;
+use self::snapshot::Digests;
+
+pub use self::alone::Alone;
+pub use self::medium::Medium;
+#[doc(hidden)]
+pub use crate::compat::oracle::*;
+
+/// A failure that an oracle found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure {
+    /// The name of the oracle.
+    pub oracle: &'static str,
+    /// What happened, and to which member.
+    pub what: String,
+}
+
+fn fail<T>(oracle: &'static str, what: String) -> Result<T, Failure> {
+    Err(Failure { oracle, what })
+}
+
+fn holds(condition: bool, oracle: &'static str, what: impl FnOnce() -> String) -> Result<(), Failure> {
+    if condition { Ok(()) } else { fail(oracle, what()) }
+}
+
+/// Whether an append is the repeat of one long entry, which says nothing about the commit index.
+fn is_bare(append: &Append) -> bool {
+    (append.round.0, append.commit.0, append.entries.len()) == (0, 0, 1)
+}
+
+/// A message may leave only when the state that it depends on is durable.
+fn check_durable(model: &mut MemberModel, envelope: &Envelope) -> Result<(), Failure> {
+    match &envelope.message {
+        Message::RequestVote(request) => vote_durable::check_request(model, request)?,
+        Message::VoteAnswer(answer) if answer.decision.is_granted() => {
+            vote_durable::check_vote(model, envelope.to, answer)?;
+        }
+        Message::VoteAnswer(_)
+        | Message::PreVoteAnswer(_)
+        | Message::AppendAcknowledgement(_)
+        | Message::AppendRejection(_)
+        | Message::HeartbeatAnswer(_)
+        | Message::ReadIndexAnswer(_)
+        | Message::NotMember(_)
+        | Message::AbstentionAnswer(_) => ack_durable::gated(model, &envelope.message)?,
+        // A leader's or a pre-candidate's messages promise nothing beyond the durable state that other rules check. A
+        // stale-term message promises nothing at all.
+        Message::PreVote(_)
+        | Message::Append(_)
+        | Message::Heartbeat(_)
+        | Message::Quiesce(_)
+        | Message::StaleTerm(_)
+        | Message::ReadIndex(_)
+        | Message::Abstention(_)
+        | Message::Forward(_)
+        | Message::ForwardAnswer(_)
+        | Message::SnapshotChunk(_)
+        | Message::SnapshotChunkAnswer(_)
+        | Message::TimeoutNow(_)
+        | Message::Claim(_)
+        | Message::Recall(_)
+        | Message::RecallAnswer(_)
+        | Message::StateDigest(_)
+        | Message::SnapshotRequest(_)
+        | Message::Wake(_) => return Ok(()),
+    }
+    monotonic::gated(model, &envelope.message)
+}
+
+/// All oracles of one cluster.
+#[derive(Clone, Debug)]
+pub struct Oracles {
+    ghost: Ghost,
+    /// By member. A node whose disk is wiped becomes a new member.
+    models: Vec<MemberModel>,
+    /// By node, the place of its present member in `models`.
+    places: Vec<usize>,
+    heard: Heard,
+    sessions: Sessions,
+    /// By node.
+    papers: Vec<Paper>,
+}
+
+impl Oracles {
+    /// Oracles for nodes that have sent nothing yet. `members` has the member of each node. Those that `founding` does not name
+    /// join later: their directories begin without a configuration.
+    #[must_use]
+    pub fn new(founding: &Configuration, members: &[Member]) -> Oracles {
+        Oracles {
+            ghost: Ghost::new(founding),
+            models: members.iter().map(|member| MemberModel::new(*member)).collect(),
+            places: (0..members.len()).collect(),
+            heard: Heard::default(),
+            sessions: Sessions::default(),
+            papers: vec![Paper::default(); members.len()],
+        }
+    }
+
+    /// The operator founded the cluster anew from what this node has. Call this before the node starts.
+    pub fn founded_anew(&mut self, node: usize, epoch: Epoch) {
+        self.ghost.founded_anew = Some((self.models[self.places[node]].member, epoch));
+    }
+
+    /// The end of the log that is known to be committed.
+    #[must_use]
+    pub fn committed(&self) -> Index {
+        self.ghost.committed.end()
+    }
+
+    /// A node sends a message. Call this when the message leaves, before the message can reach another node.
+    ///
+    /// # Errors
+    /// The message shows that its sender broke a rule.
+    pub fn sent(&mut self, node: usize, envelope: &Envelope) -> Result<(), Failure> {
+        self.check_sent(self.places[node], envelope)?;
+        self.papers[node].sent(envelope);
+        Ok(())
+    }
+
+    fn check_sent(&mut self, place: usize, envelope: &Envelope) -> Result<(), Failure> {
+        abstaining::check_sent(&self.ghost, &self.models[place], &envelope.message)?;
+        reads::check_sent(&self.ghost, &mut self.models[place], envelope)?;
+        check_durable(&mut self.models[place], envelope)?;
+        if let Message::Recall(question) = &envelope.message {
+            self.heard.asked(place, envelope.to, question.nonce);
+        }
+        let (ghost, model) = (&mut self.ghost, &mut self.models[place]);
+        match &envelope.message {
+            Message::RequestVote(request) => {
+                let member = model.member;
+                vote_up_to_date::check_request(ghost, member, request.term, request.last)?;
+                election_safety::check_vote(ghost, request.term, member, member)
+            }
+            Message::VoteAnswer(answer) if answer.decision.is_granted() => {
+                let (member, candidate) = (model.member, envelope.to);
+                model.granted = Some((answer.term, candidate)).max(model.granted);
+                election_safety::check_vote(ghost, answer.term, member, candidate)?;
+                vote_up_to_date::check_vote(ghost, model, candidate, answer)
+            }
+            Message::Append(append) => self.check_append(place, append),
+            Message::Heartbeat(Heartbeat { term, commit, .. })
+            | Message::Quiesce(Heartbeat { term, commit, .. }) => self.check_leader(place, *term, *commit),
+            Message::SnapshotChunk(chunk) => self.check_chunk(place, chunk.term, &chunk.snapshot),
+            Message::AppendAcknowledgement(answer) => {
+                ack_durable::check_acknowledgement(ghost, model, answer)?;
+                ack_durable::remember(ghost, model, answer.term, answer.matched);
+                Ok(())
+            }
+            Message::ReadIndex(question) => {
+                read_index::note_question(ghost, envelope, question);
+                Ok(())
+            }
+            Message::ReadIndexAnswer(answer) => read_index::check_answer(ghost, envelope, answer),
+            Message::AbstentionAnswer(answer) => {
+                abstaining::note_answer(ghost, envelope, answer);
+                Ok(())
+            }
+            Message::TimeoutNow(request) => self.spoke_as_leader(place, request.term),
+            Message::NotMember(answer) => {
+                let (term, committed) = (answer.term, answer.committed);
+                commit_quorum::committed(ghost, &self.models, &self.models[place], term, committed.index)?;
+                configuration::check_removal(ghost, envelope, committed)
+            }
+            Message::VoteAnswer(_)
+            | Message::PreVote(_)
+            | Message::PreVoteAnswer(_)
+            | Message::AppendRejection(_)
+            | Message::HeartbeatAnswer(_)
+            | Message::StaleTerm(_)
+            | Message::Abstention(_)
+            | Message::Forward(_)
+            | Message::ForwardAnswer(_)
+            | Message::SnapshotChunkAnswer(_)
+            | Message::Claim(_)
+            | Message::Recall(_)
+            | Message::RecallAnswer(_)
+            | Message::StateDigest(_)
+            | Message::SnapshotRequest(_)
+            | Message::Wake(_) => Ok(()),
+        }
+    }
+
+    fn check_append(&mut self, place: usize, append: &Append) -> Result<(), Failure> {
+        if is_bare(append) {
+            self.spoke_as_leader(place, append.term)?;
+        } else {
+            self.check_leader(place, append.term, append.commit)?;
+        }
+        let (ghost, model) = (&mut self.ghost, &self.models[place]);
+        log_matching::check_append(ghost, model.member, append)?;
+        append.entries.iter().try_for_each(|entry| configuration::seen(ghost, model, entry))
+    }
+
+    fn check_leader(&mut self, place: usize, term: Term, commit: Index) -> Result<(), Failure> {
+        self.spoke_as_leader(place, term)?;
+        let (ghost, model) = (&mut self.ghost, &self.models[place]);
+        monotonic::reported(ghost, model, term, commit)?;
+        commit_quorum::committed(ghost, &self.models, model, term, commit)
+    }
+
+    fn spoke_as_leader(&mut self, place: usize, term: Term) -> Result<(), Failure> {
+        let (ghost, model) = (&mut self.ghost, &self.models[place]);
+        let is_first_word = election_safety::check_leader(ghost, model, term)?;
+        if is_first_word { leader_completeness::elected(ghost, model, term) } else { Ok(()) }
+    }
+
+    fn check_chunk(&mut self, place: usize, term: Term, snapshot: &SnapshotMeta) -> Result<(), Failure> {
+        self.spoke_as_leader(place, term)?;
+        let (ghost, member) = (&mut self.ghost, self.models[place].member);
+        snapshot::named(ghost, member, snapshot.last)?;
+        configuration::in_snapshot(ghost, member, snapshot)?;
+        log_matching::record_sent(ghost, member, term, snapshot.last)
+    }
+
+    /// A message reaches a running node, before the node handles it.
+    pub fn delivered(&mut self, node: usize, envelope: &Envelope) {
+        let model = &mut self.models[self.places[node]];
+        if envelope.to == model.member {
+            self.papers[node].delivered(envelope);
+        }
+        reads::note_received(&self.ghost, model, envelope);
+        if let Message::VoteAnswer(answer) = &envelope.message
+            && answer.decision.is_granted()
+            && (envelope.to, envelope.to_boot) == (model.member, model.boot)
+        {
+            election_safety::note_vote(model, envelope.from, answer);
+        }
+    }
+
+    /// A state machine applied a command. `digest` is a hash of the command.
+    ///
+    /// # Errors
+    /// The command is not committed, not durable, out of order, or different from the command that another member applied.
+    pub fn applied(&mut self, node: usize, index: Index, digest: u64) -> Result<(), Failure> {
+        let place = self.places[node];
+        commit_quorum::committed(&mut self.ghost, &self.models, &self.models[place], Term::MAX, index)?;
+        apply::applied(&mut self.ghost, &mut self.models[place], index, digest)
+    }
+
+    /// Whether two members have skipped different commands of the same log. [`applied`](Oracles::applied) has failed then.
+    #[doc(hidden)]
+    pub fn skips_differ(&self) -> bool {
+        self.ghost.skips_differ
+    }
+
+    /// A client's read reaches a node, before the node can answer.
+    pub fn read_asked(&mut self, node: usize, ticket: Ticket) {
+        reads::note_question(&self.ghost, &mut self.models[self.places[node]], ticket);
+    }
+
+    /// Whether a node would answer a client's read from a state that is older than the read.
+    #[must_use]
+    pub fn is_stale(&self, node: usize, ticket: Ticket) -> bool {
+        let model = &self.models[self.places[node]];
+        model.reads.open.get(&ticket).is_some_and(|read| reads::missing(&self.ghost, model, read).is_some())
+    }
+
+    /// A node answers a client's read.
+    ///
+    /// # Errors
+    /// The answer may be older than the read.
+    pub fn read_answered(&mut self, node: usize, ticket: Ticket, basis: ReadBasis) -> Result<(), Failure> {
+        reads::check_answer(&self.ghost, &mut self.models[self.places[node]], ticket, basis)
+    }
+
+    /// A request of a client ended without an answer to a read.
+    pub fn read_ended(&mut self, node: usize, ticket: Ticket) {
+        reads::ended(&mut self.models[self.places[node]], ticket);
+    }
+
+    /// The newest term in which an entry was committed.
+    #[must_use]
+    pub fn committing_term(&self) -> Term {
+        self.ghost.advances.last().map_or(Term(0), |(_, term)| *term)
+    }
+
+    /// The digest of a state machine that has applied everything through `applied`.
+    ///
+    /// # Errors
+    /// Another digest was seen at this index.
+    pub fn state(&mut self, node: usize, applied: Index, digest: u64) -> Result<(), Failure> {
+        apply::state(&mut self.ghost, &self.models[self.places[node]], applied, digest)
+    }
+
+    /// A replica froze its state for a snapshot through `last`. `digests` are the digests of the state and of the sessions.
+    ///
+    /// # Errors
+    /// This part of the log leads to another state.
+    pub fn froze(&mut self, node: usize, last: LogId, digests: (Option<u64>, u64)) -> Result<(), Failure> {
+        self.froze_as(node, last, Some(digests))
+    }
+
+    /// The same; without digests if a fault has made the state wrong.
+    #[doc(hidden)]
+    pub fn froze_as(&mut self, node: usize, last: LogId, digests: Option<Digests>) -> Result<(), Failure> {
+        let place = self.places[node];
+        commit_quorum::committed(&mut self.ghost, &self.models, &self.models[place], Term::MAX, last.index)?;
+        snapshot::froze(&mut self.ghost, &self.models[place], last, digests)
+    }
+
+    /// A snapshot through `applied` became a replica's state.
+    ///
+    /// # Errors
+    /// This part of the log leads to another state, or the snapshot takes the replica back.
+    pub fn restored(
+        &mut self,
+        node: usize,
+        applied: Index,
+        digests: (Option<u64>, u64),
+    ) -> Result<(), Failure> {
+        self.restored_as(node, applied, Some(digests))
+    }
+
+    /// The same; without digests if a fault has made the state wrong.
+    #[doc(hidden)]
+    pub fn restored_as(
+        &mut self,
+        node: usize,
+        applied: Index,
+        digests: Option<Digests>,
+    ) -> Result<(), Failure> {
+        snapshot::restored(&mut self.ghost, &mut self.models[self.places[node]], applied, digests)
+    }
+}

@@ -1,0 +1,154 @@
+//! The ghost: the history from all messages and all media together. The oracles compare each new message with it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use raft_core::{Boot, Configuration, Epoch, Index, LogId, Member, Round, Term};
+
+use super::image::{Held, Log};
+use super::in_force::Appended;
+use super::member_model::MemberModel;
+use super::quorum::is_quorum;
+use crate::sorted::Map;
+
+/// An entry that was sent or durable, whatever its source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Known {
+    /// A hash of all of it.
+    pub(crate) digest: u64,
+    /// The term of the entry before it.
+    pub(crate) previous: Term,
+}
+
+/// The messages of one term.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TermGhost {
+    /// The member that sent the first append or heartbeat.
+    pub(crate) leader: Option<Member>,
+    /// The place of the configuration whose voters elected that member.
+    pub(crate) elected_by: Option<LogId>,
+    /// The members that requested votes, with their last entries.
+    pub(crate) candidates: Map<Member, LogId>,
+    /// The candidate of each voter.
+    pub(crate) votes: Map<Member, Member>,
+    /// The leader's log, as far as its messages contain it.
+    pub(crate) told: Map<Index, Term>,
+    /// The last index of that log that each member acknowledged.
+    pub(crate) acknowledged: Map<Member, Index>,
+    /// The commit index that the leader last reported.
+    pub(crate) commit: Index,
+}
+
+/// The common history.
+#[derive(Clone, Debug)]
+pub(crate) struct Ghost {
+    /// Every configuration that was ever sent or durable. The founding configuration is at index 0.
+    pub(crate) configurations: Map<LogId, Appended>,
+    /// The member from which the cluster was founded anew, and its epoch.
+    pub(crate) founded_anew: Option<(Member, Epoch)>,
+    /// Every entry that was ever sent or durable.
+    pub(crate) entries: Map<LogId, Known>,
+    /// By term.
+    pub(crate) terms: Map<Term, TermGhost>,
+    /// The committed log.
+    pub(crate) committed: Log,
+    /// Each advance of the committed log: its new end, and the term whose quorum committed it.
+    pub(crate) advances: Vec<(Index, Term)>,
+    /// The configuration whose quorum committed the end of the committed log.
+    pub(crate) committed_by: Arc<Configuration>,
+    /// Read-index questions: the end of the committed log when the question was first sent.
+    pub(crate) questions: BTreeMap<(Member, Boot, Round), Index>,
+    /// Answers to damaged nodes, by the boot that asked: the lowest last index in a leader's answer.
+    pub(crate) repairs: Map<(Member, Boot), Index>,
+    /// The commands that the state machines applied, in order.
+    pub(crate) applied: Vec<(Index, u64)>,
+    /// Two members have skipped different commands of the same log.
+    pub(crate) skips_differ: bool,
+    /// The digests of their states.
+    pub(crate) states: Map<Index, u64>,
+    /// The digests of state and sessions in snapshots, by the last index that they cover.
+    pub(crate) frozen: Map<Index, (Option<u64>, u64)>,
+}
+
+impl Ghost {
+    /// An empty history.
+    pub(crate) fn new(founding: &Configuration) -> Ghost {
+        let founding = Appended::new(founding, LogId::default(), Index(0));
+        Ghost {
+            committed_by: founding.configuration.clone(),
+            configurations: Map::from([(LogId::default(), founding)]),
+            founded_anew: None,
+            entries: Map::new(),
+            terms: Map::new(),
+            committed: Log::default(),
+            advances: Vec::new(),
+            questions: BTreeMap::new(),
+            repairs: Map::new(),
+            applied: Vec::new(),
+            skips_differ: false,
+            states: Map::new(),
+            frozen: Map::new(),
+        }
+    }
+
+    /// The messages of a term.
+    pub(crate) fn term_mut(&mut self, term: Term) -> &mut TermGhost {
+        self.terms.entry(term).or_default()
+    }
+
+    /// The term of the entry that the leader of `term` has at `index`.
+    ///
+    /// By the log matching property, one sent entry determines all entries before it, as far as they were ever sent or durable.
+    pub(crate) fn leader_entry(&self, term: Term, index: Index) -> Told {
+        let Some((&at, &of)) = self.terms.get(&term).and_then(|ghost| ghost.told.range(index..).next())
+        else {
+            return Told::Never;
+        };
+        let mut id = LogId { term: of, index: at };
+        while id.index > index {
+            let Some(known) = self.entries.get(&id) else { return Told::Implied };
+            id = LogId { term: known.previous, index: id.index.previous() };
+        }
+        Told::Term(id.term)
+    }
+
+    /// The lowest known index with an entry of this term.
+    pub(crate) fn first_of(&self, term: Term) -> Option<Index> {
+        let (id, _) = self.entries.range(LogId { term, index: Index(0) }..).next()?;
+        (id.term == term).then_some(id.index)
+    }
+
+    /// The term whose quorum committed an entry.
+    pub(crate) fn committing_term(&self, index: Index) -> Option<Term> {
+        let place = self.advances.partition_point(|(through, _)| *through < index);
+        self.advances.get(place).map(|(_, term)| *term)
+    }
+
+    /// The highest index that was committed by a quorum of a term below `term`.
+    pub(crate) fn committed_before(&self, term: Term) -> Index {
+        self.advances.iter().rev().find(|(_, of)| *of < term).map_or(Index(0), |(index, _)| *index)
+    }
+}
+
+/// Whether a quorum holds these entries from `from` on, or held them until a damage that is not repaired.
+pub(crate) fn is_held(
+    configuration: &Configuration,
+    models: &[MemberModel],
+    from: Index,
+    entries: &[Held],
+) -> bool {
+    is_quorum(configuration, |member| {
+        models.iter().any(|model| model.member == member && model.has_held(from, entries))
+    })
+}
+
+/// The leader's entry at an index, as far as its appends show it; see [`Ghost::leader_entry`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Told {
+    /// The leader's log has an entry of this term there.
+    Term(Term),
+    /// The leader's log reaches this index, but the entry itself was never seen.
+    Implied,
+    /// No message of the leader reaches this index.
+    Never,
+}

@@ -1,0 +1,159 @@
+//! "The state machine ... tracks the latest serial number processed for each client, along with the associated response", and
+//! "servers must agree on when to expire a client's session" (thesis §6.3).
+//!
+//! A model of the session table reads the committed log. The state machines must have applied exactly the commands that are new to it,
+//! and a client may hear that its session has expired only if the model has refused that command.
+
+use raft_core::replica::SessionRequest;
+use raft_core::replica::command::ReplicaCommand;
+use raft_core::replica::sessions::RESPONSE_OVERHEAD_BYTES;
+use raft_core::{Entry, Index, LogId, Payload};
+
+use super::{Failure, Oracles, holds};
+use crate::sorted::{Map, Set};
+
+const NAME: &str = "session-table";
+
+/// What an entry does to the table.
+#[derive(Clone, Copy, Debug)]
+enum Use {
+    Nothing,
+    Open,
+    Close(u64),
+    Command(SessionRequest),
+}
+
+#[derive(Clone, Debug)]
+struct Session {
+    id: u64,
+    unanswered: u64,
+    /// The size of each response, by sequence.
+    responses: Map<u64, u64>,
+}
+
+/// The model, and what it needs to know of the log.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Sessions {
+    /// The most sessions, and the most bytes of responses. Without them the model is off.
+    limits: Option<(u64, u64)>,
+    uses: Map<LogId, Use>,
+    /// The length of the response to each applied command.
+    responses: Map<Index, u64>,
+    /// The table as of this index; the least recently used session first.
+    through: Index,
+    table: Vec<Session>,
+    /// The commands that the model refused: the low half of the session's id, and the sequence. Clients get the rest from the epoch.
+    expired: Set<(u32, u64)>,
+}
+
+impl Sessions {
+    /// An entry is on a disk.
+    pub(super) fn seen(&mut self, entry: &Entry) {
+        let command = if let Payload::Command(bytes) = &entry.payload {
+            ReplicaCommand::decode(bytes).ok()
+        } else {
+            None
+        };
+        let used = match command {
+            Some(ReplicaCommand::Open { .. }) => Use::Open,
+            Some(ReplicaCommand::Close { session, .. }) => Use::Close(session.0),
+            Some(ReplicaCommand::Command { session: Some(request), .. }) => Use::Command(request),
+            Some(ReplicaCommand::Command { session: None, .. }) | None => Use::Nothing,
+        };
+        self.uses.insert(entry.id(), used);
+    }
+
+    /// The committed log is cut after this index, and terms are used again.
+    pub(super) fn begin_epoch(&mut self, kept: Index, first: LogId) {
+        self.uses.retain(|id, _| id.term < first.term);
+        self.uses.insert(first, Use::Nothing);
+        self.responses.retain(|index, _| *index <= kept);
+        (self.through, self.table) = (Index(0), Vec::new());
+    }
+
+    /// Takes the next entry. Returns whether its command is to be applied, if it is one of a session.
+    fn take(&mut self, used: Use, (sessions_max, bytes_max): (u64, u64)) -> Option<bool> {
+        let mut is_applied = None;
+        match used {
+            Use::Nothing => {}
+            Use::Open => {
+                self.table.push(Session { id: self.through.0, unanswered: 0, responses: Map::new() })
+            }
+            Use::Close(id) => self.table.retain(|session| session.id != id),
+            Use::Command(request) => is_applied = Some(self.command(request)),
+        }
+        let bytes =
+            |table: &[Session]| table.iter().flat_map(|session| session.responses.values()).sum::<u64>();
+        while self.table.len() as u64 > sessions_max || bytes(&self.table) > bytes_max {
+            self.table.remove(0);
+        }
+        is_applied
+    }
+
+    fn command(&mut self, SessionRequest { session: id, sequence, unanswered }: SessionRequest) -> bool {
+        let Some(place) = self.table.iter().position(|session| session.id == id.0) else {
+            self.expired.insert((id.0 as u32, sequence));
+            return false;
+        };
+        let mut session = self.table.remove(place);
+        let is_known = session.responses.contains_key(&sequence);
+        session.unanswered = session.unanswered.max(unanswered);
+        session.responses.retain(|kept, _| *kept >= session.unanswered);
+        let is_new = !is_known && sequence >= session.unanswered;
+        if is_new {
+            let bytes = self.responses.get(&self.through).copied().unwrap_or(0);
+            session.responses.insert(sequence, bytes + RESPONSE_OVERHEAD_BYTES);
+        } else if !is_known {
+            self.expired.insert((id.0 as u32, sequence));
+        }
+        self.table.push(session);
+        is_new
+    }
+}
+
+impl Oracles {
+    /// Turns the model on.
+    #[doc(hidden)]
+    pub fn limit_sessions(&mut self, sessions_max: u64, bytes_max: u64) {
+        self.sessions.limits = Some((sessions_max, bytes_max));
+    }
+
+    /// The command at this index was applied, with a response of so many bytes.
+    #[doc(hidden)]
+    pub fn responded(&mut self, index: Index, bytes: u64) {
+        self.sessions.responses.insert(index, bytes);
+    }
+
+    /// A node that has applied everything through `applied` answers that a session has expired. Returns whether the model knows the log
+    /// that far: a sole voter may have entries that were first seen as applied.
+    #[doc(hidden)]
+    pub fn expired(
+        &mut self,
+        node: usize,
+        applied: Index,
+        request: Option<SessionRequest>,
+    ) -> Result<bool, Failure> {
+        let member = self.models[self.places[node]].member;
+        let Oracles { sessions, ghost, .. } = self;
+        let Some(limits) = sessions.limits else { return Ok(false) };
+        while sessions.through < applied {
+            let index = sessions.through.next();
+            let id = ghost.committed.get(index).map(|held| LogId { term: held.term, index });
+            let Some(used) = id.and_then(|id| sessions.uses.get(&id).copied()) else { return Ok(false) };
+            sessions.through = index;
+            if let Some(is_due) = sessions.take(used, limits) {
+                holds(is_due == sessions.responses.contains_key(&index), NAME, || {
+                    let (is, was) =
+                        if is_due { ("new", "not applied") } else { ("repeated or expired", "applied") };
+                    format!("the command at {index} is {is}, and was {was}")
+                })?;
+            }
+        }
+        let is_due = request
+            .is_some_and(|request| sessions.expired.contains(&(request.session.0 as u32, request.sequence)));
+        holds(is_due, NAME, || {
+            format!("{member} answers that {request:?} has expired, and by the log it has not")
+        })?;
+        Ok(true)
+    }
+}

@@ -1,0 +1,422 @@
+//! Every decision of a run, by (stream, ordinal).
+//!
+//! A stream has a name, such as ("net", from, to). Its n-th decision depends on the seed, the name and n alone. A new stream, or
+//! one decision fewer in a stream, does not change the decisions of other streams. All numbers are integers.
+
+use std::collections::BTreeMap;
+
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
+use xxhash_rust::xxh3::xxh3_64;
+
+#[doc(hidden)]
+pub use crate::compat::choices::*;
+
+/// Probabilities are in parts per million.
+pub const PPM: u64 = 1_000_000;
+
+/// A stream of decisions that was opened by [`Choices::stream`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stream(u32);
+
+/// The decisions that do not have their default answer: by the name of their stream, as in `net 0 1`, and by their number in it.
+///
+/// An answer is what the run acts on: 1 for yes, the microseconds of a delay, the number of a candidate.
+pub type Decisions = BTreeMap<String, BTreeMap<u64, u64>>;
+
+/// After so many decisions of one [`Draw`], default answers vary. A user's loop that draws until two numbers differ must end.
+const PLAIN_DRAWS_MAX: u64 = 256;
+
+/// The source of all decisions.
+///
+/// Every decision has a default answer: no fault, a usual delay, the first candidate. A decision that is not in a recording has the
+/// default answer, and so has a decision after the end of a fuzzer's bytes. A shrinker may therefore delete any decision.
+#[derive(Clone, Debug)]
+pub struct Choices {
+    source: Source,
+    streams: Vec<Lane>,
+    /// The life whose streams are opened now. Each life of a run opens its own streams.
+    life: u32,
+    /// The recorded decisions, if recording is on. Default answers are not recorded.
+    record: Option<Decisions>,
+}
+
+#[derive(Clone, Debug)]
+enum Source {
+    Seeded(u64),
+    Recorded(Decisions),
+    Bytes { bytes: Vec<u8>, position: usize },
+}
+
+#[derive(Clone, Debug)]
+struct Lane {
+    /// The hash of its name.
+    name: u64,
+    /// Its name in a recording; empty if none is read or made.
+    label: String,
+    ordinal: u64,
+    rng: ChaCha8Rng,
+}
+
+/// What a recording can say about a decision.
+#[derive(Clone, Copy)]
+struct Answers {
+    default: u64,
+    highest: u64,
+}
+
+impl Choices {
+    /// Decisions from a seed.
+    #[must_use]
+    pub fn seeded(seed: u64) -> Choices {
+        Choices::of(Source::Seeded(seed))
+    }
+
+    /// Decisions from a recording. A decision that is not in the recording has the default answer.
+    #[must_use]
+    pub fn recorded(decisions: Decisions) -> Choices {
+        Choices::of(Source::Recorded(decisions))
+    }
+
+    /// Decisions from a fuzzer's bytes: one byte for each decision, in the order of the decisions. After the last byte, all
+    /// answers are default answers.
+    ///
+    /// Every decision with more than one answer takes one byte. A changed byte therefore changes one decision and moves no other
+    /// one, and earlier decisions stay the same. If a decision has more than 256 answers, the byte is scaled, and only 256 of the
+    /// answers can occur.
+    #[must_use]
+    pub fn bytes(bytes: Vec<u8>) -> Choices {
+        Choices::of(Source::Bytes { bytes, position: 0 })
+    }
+
+    fn of(source: Source) -> Choices {
+        Choices { source, streams: Vec::new(), life: 0, record: None }
+    }
+
+    /// Records the decisions of the streams that are opened from now on.
+    pub fn start_recording(&mut self) {
+        self.record = Some(BTreeMap::new());
+    }
+
+    /// The recorded decisions, if recording is on.
+    #[must_use]
+    pub fn recording(&self) -> Option<&Decisions> {
+        self.record.as_ref()
+    }
+
+    /// How many of a fuzzer's bytes the decisions have taken so far, including bytes past the end; 0 for other sources.
+    #[must_use]
+    pub fn bytes_asked(&self) -> usize {
+        match &self.source {
+            Source::Bytes { position, .. } => *position,
+            Source::Seeded(_) | Source::Recorded(_) => 0,
+        }
+    }
+
+    /// Streams that are opened from now on belong to this life, and decide differently from the streams of earlier lives. Life 0
+    /// is the first one.
+    pub(crate) fn begin_life(&mut self, life: u32) {
+        self.life = life;
+        if life > 0 {
+            self.streams.clear();
+        }
+    }
+
+    /// From now on, all decisions are those of another seed.
+    pub(crate) fn decide_anew(&mut self, seed: u64) {
+        self.source = Source::Seeded(seed);
+        self.streams.iter_mut().for_each(|lane| lane.rng = generator(seed, lane.name));
+    }
+
+    /// Opens a stream. A name that is opened again starts from its first decision, so open each name once.
+    pub fn stream(&mut self, name: &str, a: u64, b: u64) -> Stream {
+        let mut bytes = Vec::with_capacity(name.len() + 16);
+        bytes.extend_from_slice(name.as_bytes());
+        bytes.extend_from_slice(&a.to_le_bytes());
+        bytes.extend_from_slice(&b.to_le_bytes());
+        if self.life > 0 {
+            bytes.extend_from_slice(&self.life.to_le_bytes());
+        }
+        let label = match self.life {
+            _ if self.record.is_none() && !matches!(self.source, Source::Recorded(_)) => String::new(),
+            0 => format!("{name} {a} {b}"),
+            life => format!("{name} {a} {b} life {life}"),
+        };
+        let name = xxh3_64(&bytes);
+        let seed = match &self.source {
+            Source::Seeded(seed) => *seed,
+            Source::Recorded(_) | Source::Bytes { .. } => 0,
+        };
+        let rng = generator(seed, name);
+        let stream = u32::try_from(self.streams.len()).expect("a run has a few hundred streams");
+        self.streams.push(Lane { name, label, ordinal: 0, rng });
+        Stream(stream)
+    }
+
+    /// A decision among `count` answers: 0 up to below `count`, which must not be 0.
+    pub fn below(&mut self, stream: Stream, count: u64) -> u64 {
+        self.below_or(stream, count, 0)
+    }
+
+    fn below_or(&mut self, stream: Stream, count: u64, default: u64) -> u64 {
+        assert!(count > 0, "a decision has at least one answer");
+        self.decide(stream, Answers { default, highest: count - 1 }, count, |draw| draw)
+    }
+
+    /// Draws one of `count` numbers, and makes an answer of it. A recording has the answer, and not the number.
+    fn decide(
+        &mut self,
+        stream: Stream,
+        answers: Answers,
+        count: u64,
+        answer: impl FnOnce(u64) -> u64,
+    ) -> u64 {
+        let lane = &mut self.streams[stream.0 as usize];
+        let answer = match &mut self.source {
+            // Multiply and shift: no loop, so each decision takes one number. The bias is below count / 2^64.
+            Source::Seeded(_) => answer(((u128::from(lane.rng.next_u64()) * u128::from(count)) >> 64) as u64),
+            Source::Recorded(decisions) => {
+                let listed = decisions.get(&lane.label).and_then(|listed| listed.get(&lane.ordinal));
+                listed.map_or(answers.default, |listed| answers.highest.min(*listed))
+            }
+            Source::Bytes { bytes, position } => answer(from_bytes(bytes, position, count)),
+        };
+        if let Some(record) = self.record.as_mut().filter(|_| answer != answers.default) {
+            record.entry(lane.label.clone()).or_default().insert(lane.ordinal, answer);
+        }
+        lane.ordinal += 1;
+        answer
+    }
+
+    /// One of `low..=high`.
+    pub fn between(&mut self, stream: Stream, low: u64, high: u64) -> u64 {
+        low + self.below(stream, high.saturating_sub(low).saturating_add(1))
+    }
+
+    /// Yes, with a probability in parts per million. The default answer is no, unless yes is certain.
+    pub fn chance(&mut self, stream: Stream, ppm: u32) -> bool {
+        ppm > 0 && self.rare(stream, &[ppm]).is_some()
+    }
+
+    /// One of some cases that exclude each other, each with its probability in parts per million. The default answer is none of them, if
+    /// they leave room for that. A recording counts them from 1, and can't have one whose probability is 0.
+    pub(crate) fn rare(&mut self, stream: Stream, ppms: &[u32]) -> Option<usize> {
+        // The cases take the highest numbers, because 0 gives the default answer.
+        let answer = |draw: u64| {
+            let mut reach = draw;
+            let case = ppms.iter().position(|ppm| {
+                reach += u64::from(*ppm);
+                reach >= PPM
+            });
+            case.map_or(0, |case| case as u64 + 1)
+        };
+        let answer =
+            self.decide(stream, Answers { default: answer(0), highest: ppms.len() as u64 }, PPM, answer);
+        (answer as usize).checked_sub(1).filter(|case| ppms[*case] > 0)
+    }
+
+    /// One of `low..=high`, each power of two as likely as any other. `low` must not be 0.
+    pub fn log_uniform(&mut self, stream: Stream, low: u64, high: u64) -> u64 {
+        assert!(low > 0 && low <= high, "a range of positive numbers");
+        let octaves = u64::from(high.ilog2() - low.ilog2()) + 1;
+        let octave = self.below(stream, octaves);
+        let from = low.max(if octave == 0 { low } else { 1 << (u64::from(low.ilog2()) + octave) });
+        let to = high.min(((1u128 << (u64::from(low.ilog2()) + octave + 1)) - 1) as u64);
+        self.between(stream, from.min(to), to)
+    }
+
+    /// Roughly exponential with this mean: a uniform number times a power of two that grows with probability 1/2. In a recording, the
+    /// default answer is the mean.
+    pub fn exponential(&mut self, stream: Stream, mean: u64) -> u64 {
+        let answers = Answers { default: mean, highest: mean.saturating_mul(32) };
+        if let Source::Bytes { .. } = self.source {
+            // From an eighth of the mean to four times the mean. Zero is excluded: with default answers only, a node that crashes
+            // as it starts would restart at once, for ever.
+            return self.decide(stream, answers, 256, |draw| mean.saturating_mul(8 + draw) / 64);
+        }
+        // The span doubles with probability 1/2, six times at most. On average the span is four times its first length, and the
+        // result is half of the span.
+        self.decide(stream, answers, 1 << 32, |draw| {
+            let doublings = (draw & 63).trailing_ones();
+            let part = draw >> 6;
+            let span = (u128::from(mean) << doublings.min(6)) / 2;
+            ((span * u128::from(part)) >> 26) as u64
+        })
+    }
+
+    /// One of the items.
+    ///
+    /// # Panics
+    /// If there are none.
+    pub fn pick<T: Copy>(&mut self, stream: Stream, items: &[T]) -> T {
+        items[self.below(stream, items.len() as u64) as usize]
+    }
+}
+
+/// The numbers of a stream.
+fn generator(seed: u64, name: u64) -> ChaCha8Rng {
+    let mut key = [0; 32];
+    key[..8].copy_from_slice(&seed.to_le_bytes());
+    let mut rng = ChaCha8Rng::from_seed(key);
+    rng.set_stream(name);
+    rng
+}
+
+/// Decisions from one stream.
+#[derive(Debug)]
+pub struct Draw<'a> {
+    choices: &'a mut Choices,
+    stream: Stream,
+    /// Decisions so far.
+    drawn: u64,
+    now: u64,
+}
+
+impl<'a> Draw<'a> {
+    /// Decisions from this stream.
+    #[doc(hidden)]
+    pub fn new(choices: &'a mut Choices, stream: Stream) -> Draw<'a> {
+        Draw { choices, stream, drawn: 0, now: 0 }
+    }
+
+    /// The same, at a virtual time.
+    pub(crate) fn at(self, now: u64) -> Draw<'a> {
+        Draw { now, ..self }
+    }
+
+    /// The virtual time since the run began. It is the true time, whatever the clocks of the nodes show, and that of the stamps in
+    /// an `Operation`.
+    #[must_use]
+    pub fn now(&self) -> std::time::Duration {
+        std::time::Duration::from_micros(self.now)
+    }
+
+    /// One of 0 up to below `count`, which must not be 0.
+    pub fn below(&mut self, count: u64) -> u64 {
+        self.drawn += 1;
+        let varies = self.drawn > PLAIN_DRAWS_MAX && count > 0;
+        let default = if varies { xxh3_64(&self.drawn.to_le_bytes()) % count } else { 0 };
+        self.choices.below_or(self.stream, count, default)
+    }
+
+    /// One of `low..=high`.
+    pub fn between(&mut self, low: u64, high: u64) -> u64 {
+        low + self.below(high.saturating_sub(low).saturating_add(1))
+    }
+
+    /// See [`Choices::log_uniform`]. A `high` below `low` counts as `low`.
+    #[doc(hidden)]
+    pub fn log_uniform(&mut self, low: u64, high: u64) -> u64 {
+        self.choices.log_uniform(self.stream, low, high.max(low))
+    }
+
+    /// See [`Choices::exponential`].
+    pub(crate) fn exponential(&mut self, mean: u64) -> u64 {
+        self.choices.exponential(self.stream, mean)
+    }
+
+    /// Opens another stream: see [`Choices::stream`].
+    pub(crate) fn stream(&mut self, name: &str, a: u64, b: u64) -> Stream {
+        self.choices.stream(name, a, b)
+    }
+
+    /// Decisions from another stream, for a while.
+    pub(crate) fn of(&mut self, stream: Stream) -> Draw<'_> {
+        Draw::new(self.choices, stream)
+    }
+}
+
+/// Scales a byte to the number of answers. A decision with one answer takes no byte.
+fn from_bytes(bytes: &[u8], position: &mut usize, count: u64) -> u64 {
+    if count == 1 {
+        return 0;
+    }
+    let byte = bytes.get(*position).copied().unwrap_or(0);
+    *position += 1;
+    ((u128::from(byte) * u128::from(count)) >> 8) as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_decision_depends_on_its_name_and_number_alone() {
+        let mut one = Choices::seeded(7);
+        let net = one.stream("net", 0, 1);
+        let alone: Vec<u64> = (0..100).map(|_| one.below(net, 1000)).collect();
+        let mut two = Choices::seeded(7);
+        let other = two.stream("net", 1, 0);
+        let net = two.stream("net", 0, 1);
+        let among: Vec<u64> = (0..100)
+            .map(|_| {
+                two.below(other, 10);
+                two.below(net, 1000)
+            })
+            .collect();
+        assert_eq!(alone, among);
+    }
+
+    #[test]
+    fn the_numbers_are_the_same_everywhere() {
+        let mut choices = Choices::seeded(42);
+        let stream = choices.stream("golden", 1, 2);
+        let drawn: Vec<u64> = (0..4).map(|_| choices.below(stream, 1_000_000)).collect();
+        assert_eq!(drawn, [261_576, 69_063, 469_816, 185_638]);
+    }
+
+    #[test]
+    fn a_recording_repeats_the_run_and_its_absence_gives_defaults() {
+        let mut choices = Choices::seeded(3);
+        choices.start_recording();
+        let stream = choices.stream("x", 0, 0);
+        let drawn: Vec<u64> = (0..50).map(|_| choices.below(stream, 9)).collect();
+        let mut again = Choices::recorded(choices.recording().expect("it records").clone());
+        let stream = again.stream("x", 0, 0);
+        assert_eq!(drawn, (0..50).map(|_| again.below(stream, 9)).collect::<Vec<_>>());
+        assert_eq!(again.below(stream, 9), 0);
+        assert!(!again.chance(stream, 999_999), "the default answer is no");
+    }
+
+    #[test]
+    fn a_recording_has_answers_that_a_person_can_write() {
+        let listed = [(0, 1), (1, 2), (2, 2), (3, 250), (5, u64::MAX)];
+        let mut choices = Choices::recorded([("net 0 1".to_owned(), listed.into())].into());
+        let stream = choices.stream("net", 0, 1);
+        assert!(choices.chance(stream, 1));
+        assert_eq!([[5, 5], [5, 0]].map(|ppms| choices.rare(stream, &ppms)), [Some(1), None]);
+        assert_eq!([100; 3].map(|mean| choices.exponential(stream, mean)), [250, 100, 3_200]);
+    }
+
+    #[test]
+    fn a_loop_that_waits_for_another_number_ends_with_default_answers() {
+        let mut choices = Choices::recorded(Decisions::new());
+        let stream = choices.stream("client", 0, 0);
+        let mut draw = Draw::new(&mut choices, stream);
+        assert!((0..2 * PLAIN_DRAWS_MAX).any(|_| draw.below(4) != draw.between(0, 3)));
+    }
+
+    #[test]
+    fn bytes_decide_until_they_end() {
+        let mut choices = Choices::bytes(vec![128, 1, 255, 200]);
+        let stream = choices.stream("x", 0, 0);
+        let drawn = [10, 1, 1000, 256, PPM, 10].map(|count| choices.below(stream, count));
+        assert_eq!(drawn, [5, 0, 3, 255, 781_250, 0]);
+        assert_eq!(choices.bytes_asked(), 5, "one answer is no decision, and past the end counts");
+        assert_eq!(choices.exponential(stream, 800), 100, "a default delay is short, and not nothing");
+    }
+
+    #[test]
+    fn ranges_hold_and_the_mean_is_about_right() {
+        let mut choices = Choices::seeded(1);
+        let stream = choices.stream("x", 0, 0);
+        let mut sum = 0;
+        for _ in 0..10_000 {
+            assert!((3..=9).contains(&choices.between(stream, 3, 9)));
+            assert!((5..=5_000).contains(&choices.log_uniform(stream, 5, 5_000)));
+            assert_eq!(choices.log_uniform(stream, 8, 8), 8);
+            sum += choices.exponential(stream, 1_000);
+        }
+        assert!((7_000_000..13_000_000).contains(&sum), "{sum}");
+    }
+}

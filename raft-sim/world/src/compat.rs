@@ -1,0 +1,20 @@
+//! What is kept only for programs of earlier releases. New code uses none of it.
+
+/// The names that [`crate::choices`] had in commit b2acc02.
+pub(crate) mod choices {
+    #[doc(hidden)]
+    #[deprecated(note = "a decision's place is the hash of its stream's name, and its number in the stream")]
+    pub type Place = (u64, u64);
+}
+
+/// What [`crate::trace`] has had since release 0.1.0, and is made from a whole report.
+pub(crate) mod trace {
+    pub use crate::header::header;
+}
+
+impl crate::marks::Mark {
+    #[doc(hidden)]
+    #[deprecated(note = "use `BufferedJoined`")]
+    #[allow(non_upper_case_globals, reason = "it stands for a variant")]
+    pub const ShelfJoined: Self = Self::BufferedJoined;
+}

@@ -1,0 +1,56 @@
+//! The first line of a trace. `docs/traces.md` describes it.
+
+use serde::Serialize;
+
+use crate::run::RunReport;
+use crate::trace::to_json;
+
+const FORMAT: &str = "raft-sim-trace";
+/// Grows when a reader of the earlier format would misunderstand the new one. New fields and new kinds of record do not count.
+const VERSION: u32 = 2;
+
+/// The first line.
+#[derive(Serialize)]
+struct Header {
+    format: &'static str,
+    version: u32,
+    /// None for the steps that `explore` found.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seed: Option<u64>,
+    /// The number of nodes; members and spares.
+    nodes: u8,
+    /// The first so many nodes are the voters at the beginning.
+    voters: u8,
+    clients: u32,
+    /// Events of the simulator, and microseconds of virtual time, of all lives.
+    events: u64,
+    time: u64,
+    /// How many lives the run has. The records are those of the last one.
+    lives: u32,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    deployment: Vec<String>,
+    fingerprint: String,
+}
+
+/// The first line of a file with the records of a run.
+#[must_use]
+pub fn header(report: &RunReport) -> String {
+    to_json(&Header {
+        format: FORMAT,
+        version: VERSION,
+        seed: (!report.is_explored).then_some(report.seed),
+        nodes: report.setup.nodes(),
+        voters: report.setup.voters,
+        clients: report.setup.load.clients,
+        events: report.events,
+        time: report.virtual_time,
+        lives: report.setup.lives.max(1),
+        deployment: report.trace.deployment.parts(),
+        fingerprint: format!("{:016x}", report.fingerprint),
+    })
+}
+
+/// The first line for a history of clients that was recorded elsewhere: without a seed, and without nodes.
+pub fn header_of_history() -> String {
+    format!("{{\"format\":\"{FORMAT}\",\"version\":{VERSION},\"nodes\":0}}")
+}

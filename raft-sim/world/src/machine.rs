@@ -1,0 +1,274 @@
+//! The state machine under test, with a record of the applied commands for the oracles.
+
+pub(crate) mod model;
+mod on_disk;
+
+use std::fmt::Debug;
+
+use bytes::Bytes;
+use postcard::ser_flavors::Size;
+use raft_core::Index;
+use raft_core::replica::store::{Store, StoreError};
+use raft_core::replica::{Now, StateMachine, Time};
+use raft_core::snapshot::{Sink, Source, SourceError};
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use self::model::Model;
+use crate::swarm::STATE_BYTES_MAX;
+
+/// A state machine that can be simulated: it can be cloned, its commands and answers can be printed, and its answers can be compared.
+/// `#[derive(Clone, Debug, PartialEq)]` on your types is all that it takes.
+pub trait Machine:
+    StateMachine<
+        Command: Debug,
+        Response: Debug + PartialEq,
+        Query: Debug,
+        Answer: Clone + Debug + PartialEq,
+        Image: Debug,
+    > + Clone
+    + Debug
+{
+}
+
+impl<S> Machine for S where
+    S: StateMachine<
+            Command: Debug,
+            Response: Debug + PartialEq,
+            Query: Debug,
+            Answer: Clone + Debug + PartialEq,
+            Image: Debug,
+        > + Clone
+        + Debug
+{
+}
+
+/// One applied command.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Applied {
+    pub(crate) index: Index,
+    /// A hash of the command's bytes.
+    pub(crate) command: u64,
+    /// The digest of the state after the command, if the machine has digests.
+    pub(crate) state: Option<u64>,
+    /// See [`Padded::attempt`].
+    pub(crate) attempt: u64,
+    pub(crate) padding_bytes: u64,
+    pub(crate) response_bytes: u64,
+    /// The state was wrong before.
+    pub(crate) differs: bool,
+}
+
+/// A command as it is in the log. The padding lets batches span sectors, lets messages span datagrams, and fills the limits in
+/// bytes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Padded<C> {
+    pub(crate) command: C,
+    /// Numbers the requests of all clients, so that each answer can be compared with what was applied.
+    pub(crate) attempt: u64,
+    pub(crate) padding: Bytes,
+}
+
+/// The content of a snapshot: the image of the machine, the ballast, and by how much the state is wrong.
+pub(crate) type ImageOf<S> = (<S as StateMachine>::Image, Bytes, u64);
+
+/// Wraps a state machine and records its calls.
+#[derive(Clone, Debug)]
+pub(crate) struct Observed<S> {
+    pub(crate) inner: S,
+    pub(crate) observations: Observations,
+}
+
+/// What the simulator keeps beside a state, whatever its type is.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Observations {
+    /// The padding of the last command. Snapshots contain it too, so that they come in all sizes.
+    ballast: Bytes,
+    /// The ballast of snapshots, if it is the longer one.
+    filler: Bytes,
+    applied: Vec<Applied>,
+    /// If it is not zero, the digest is wrong by this. Snapshots keep that.
+    difference: u64,
+    /// The oracles get the digest after each entry whose index is a multiple of this. 0 counts as 1.
+    digest_every: u64,
+    /// The simulator's store, if the state is in it.
+    pub(crate) model: Option<Box<Model>>,
+}
+
+impl Observations {
+    /// A digest of a long state takes its time, so there are fewer of them.
+    pub(crate) fn digest_every(&mut self, entries: u64) {
+        self.digest_every = entries;
+    }
+
+    /// Snapshots are at least so long from now on.
+    pub(crate) fn fill(&mut self, filler: Bytes) {
+        self.filler = filler;
+    }
+
+    /// The digest of the state is wrong from now on.
+    pub(crate) fn diverge(&mut self, difference: u64) {
+        self.difference = difference;
+    }
+
+    /// The memory is lost, and the store is not.
+    pub(crate) fn forget(&mut self) {
+        *self = Observations { model: self.model.take(), ..Observations::default() };
+    }
+
+    /// Whether the digest is wrong.
+    pub(crate) fn differs(&self) -> bool {
+        self.difference != 0
+    }
+
+    /// The commands that were applied since the last call.
+    pub(crate) fn take_applied(&mut self) -> Vec<Applied> {
+        std::mem::take(&mut self.applied)
+    }
+
+    /// A command is about to be applied.
+    fn begin<C: Serialize>(&mut self, index: Index, padded: &Padded<C>) -> Applied {
+        let bytes =
+            postcard::to_extend(padded, Vec::with_capacity(64 + padded.padding.len())).unwrap_or_default();
+        self.ballast = padded.padding.clone();
+        let (attempt, padding_bytes, differs) = (padded.attempt, self.ballast.len() as u64, self.differs());
+        Applied {
+            index,
+            command: xxh3_64(&bytes),
+            state: None,
+            attempt,
+            padding_bytes,
+            response_bytes: 0,
+            differs,
+        }
+    }
+
+    fn end(&mut self, applied: Applied, response: &impl Serialize) {
+        let response_bytes =
+            postcard::serialize_with_flavor(response, Size::default()).map_or(0, |bytes| bytes as u64);
+        self.applied.push(Applied { response_bytes, ..applied });
+    }
+}
+
+impl<S: StateMachine> Observed<S> {
+    fn with_ballast(&self, image: S::Image) -> ImageOf<S> {
+        let Observations { filler, ballast, difference, .. } = &self.observations;
+        (image, if filler.len() > ballast.len() { filler } else { ballast }.clone(), *difference)
+    }
+}
+
+impl<S: StateMachine> StateMachine for Observed<S> {
+    type Command = Padded<S::Command>;
+    type Response = S::Response;
+    type Query = S::Query;
+    type Answer = S::Answer;
+    type Image = ImageOf<S>;
+
+    fn apply(&mut self, index: Index, padded: Padded<S::Command>) -> S::Response {
+        let applied = self.observations.begin(index, &padded);
+        let response = self.inner.apply(index, padded.command);
+        // The time changes a state between two commands, and the oracles take a digest to hold until the next one.
+        let is_due =
+            index.0.is_multiple_of(self.observations.digest_every.max(1)) && self.inner.time().is_none();
+        let state = if is_due { self.inner.digest() } else { None };
+        self.observations.end(Applied { state, ..applied }, &response);
+        response
+    }
+
+    fn query(&self, query: S::Query) -> S::Answer {
+        self.inner.query(query)
+    }
+
+    fn freeze(&self) -> ImageOf<S> {
+        self.with_ballast(self.inner.freeze())
+    }
+
+    fn write(image: &ImageOf<S>, out: &mut dyn Sink) {
+        Observed::<S>::try_write(image, out).expect("the state can be read");
+    }
+
+    fn try_write((image, ballast, difference): &ImageOf<S>, out: &mut dyn Sink) -> Result<(), StoreError> {
+        out.write(&difference.to_le_bytes());
+        out.write(&(ballast.len() as u32).to_le_bytes());
+        out.write(ballast);
+        S::try_write(image, out)
+    }
+
+    fn restore(input: &mut dyn Source) -> Result<Observed<S>, SourceError> {
+        let (ballast, difference) = read_head(input)?;
+        let observations = Observations { ballast, difference, ..Observations::default() };
+        Ok(Observed { inner: S::restore(input)?, observations })
+    }
+
+    fn digest(&self) -> Option<u64> {
+        self.inner.digest().map(|digest| digest ^ self.observations.difference)
+    }
+
+    fn time(&self) -> Option<Time> {
+        self.inner.time()
+    }
+
+    fn advance(&mut self, now: Now) {
+        self.inner.advance(now);
+    }
+
+    fn wake_at(&self) -> Option<Time> {
+        self.inner.wake_at()
+    }
+
+    fn store(&mut self) -> Option<&mut dyn Store<Self>> {
+        if self.observations.model.is_some() || self.inner.store().is_some() { Some(self) } else { None }
+    }
+}
+
+/// The ballast and the difference of a snapshot.
+fn read_head(input: &mut dyn Source) -> Result<(Bytes, u64), SourceError> {
+    let (mut difference, mut length) = ([0; 8], [0; 4]);
+    read_exactly(input, &mut difference)?;
+    read_exactly(input, &mut length)?;
+    let length = u32::from_le_bytes(length);
+    if u64::from(length) > STATE_BYTES_MAX {
+        return Err(SourceError { what: format!("{length} bytes of ballast") });
+    }
+    let mut ballast = vec![0; length as usize];
+    read_exactly(input, &mut ballast)?;
+    Ok((ballast.into(), u64::from_le_bytes(difference)))
+}
+
+/// What a state writes into its snapshot.
+pub(crate) fn snapshot_of<S: StateMachine>(machine: &S) -> Vec<u8> {
+    let mut bytes = Written(Vec::new());
+    S::write(&machine.freeze(), &mut bytes);
+    bytes.0
+}
+
+/// The bytes of a snapshot so far.
+#[doc(hidden)]
+pub struct Written(pub Vec<u8>);
+
+impl Sink for Written {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+}
+
+/// The rest of the bytes of a snapshot.
+#[doc(hidden)]
+pub struct Unread<'a>(pub &'a [u8]);
+
+impl Source for Unread<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
+        let (now, rest) = self.0.split_at(buffer.len().min(self.0.len()));
+        buffer[..now.len()].copy_from_slice(now);
+        self.0 = rest;
+        Ok(now.len())
+    }
+}
+
+fn read_exactly(input: &mut dyn Source, buffer: &mut [u8]) -> Result<(), SourceError> {
+    if input.read(buffer)? == buffer.len() {
+        Ok(())
+    } else {
+        Err(SourceError { what: "the snapshot ends too early".to_owned() })
+    }
+}

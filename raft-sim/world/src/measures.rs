@@ -1,0 +1,103 @@
+//! The costs of a run beyond what it needed. Each figure is in hundredths of what is allowed, or of an election timeout. The
+//! bound of a figure is explained where the figure is measured.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// A figure of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Measure {
+    /// The longest time from a request to its answer while a leader was in reach.
+    SlowestAnswer,
+    /// Bytes of entries that a leader sent again to the same follower.
+    EntriesAgain,
+    /// Messages in a run without a fault.
+    Messages,
+    /// Bytes that one load read from the disk again.
+    ReadAgain,
+    /// Bytes that did not fit into the queue of a link, compared with the bytes that the link took.
+    Overflow,
+    /// Answers to clients before losses, compared with answers long after the losses.
+    Throughput,
+    /// The memory of a node.
+    Memory,
+    /// From the beginning to the first leader, in a run without a fault.
+    FirstLeader,
+    /// From the healing to the first moment when the whole core followed one leader.
+    LeaderAfterHealing,
+    /// Elections without a winner, before the first leader and after the healing.
+    VainElections,
+    /// Campaigns in the healed core while most of the cluster followed a leader.
+    NeedlessCampaigns,
+    /// Snapshots that leaders began to send.
+    Transfers,
+}
+
+/// The figures in order: the name in reports, and the meaning of 100.
+pub const MEASURES: [(Measure, &str, &str); 12] = [
+    (Measure::SlowestAnswer, "slowest answer with a leader in reach", "what should do"),
+    (Measure::EntriesAgain, "bytes of entries sent beyond once, without a fault", "the bound"),
+    (Measure::Messages, "messages without a fault", "the bound"),
+    (Measure::ReadAgain, "bytes read from the disk beyond once", "the bound"),
+    (Measure::Overflow, "bytes that a full link dropped", "the bound"),
+    (Measure::Throughput, "answers before losses, for those long after them", "twice as many"),
+    (Measure::Memory, "memory of a node", "the bound"),
+    (Measure::FirstLeader, "from the beginning to a leader, without a fault", "an election timeout"),
+    (Measure::LeaderAfterHealing, "from the healing to a leader of the whole core", "an election timeout"),
+    (Measure::VainElections, "elections in vain before a leader, at first and after the healing", "one"),
+    (Measure::NeedlessCampaigns, "campaigns in the healed core while it had a leader", "one"),
+    (Measure::Transfers, "snapshots that leaders began to send", "those installed"),
+];
+
+/// The figures of a run; none for a figure that was never measured.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Measures([Option<u64>; MEASURES.len()]);
+
+impl Measures {
+    /// Notes a value of a figure. The highest value of a run counts.
+    pub fn note(&mut self, measure: Measure, hundredths: u64) {
+        let own = &mut self.0[measure as usize];
+        *own = (*own).max(Some(hundredths));
+    }
+
+    /// The highest value of a figure.
+    #[must_use]
+    pub fn get(&self, measure: Measure) -> Option<u64> {
+        self.0[measure as usize]
+    }
+
+    /// Adds the figures of another life.
+    pub fn add(&mut self, other: &Measures) {
+        for (measure, ..) in MEASURES {
+            if let Some(hundredths) = other.get(measure) {
+                self.note(measure, hundredths);
+            }
+        }
+    }
+
+    /// The measured figures, by name.
+    #[must_use]
+    #[inline]
+    pub fn to_map(&self) -> BTreeMap<&'static str, u64> {
+        MEASURES.iter().filter_map(|(measure, name, _)| Some((*name, self.get(*measure)?))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_highest_figure_counts_and_places_are_those_of_the_table() {
+        let (mut one, mut other) = (Measures::default(), Measures::default());
+        one.note(Measure::Messages, 30);
+        other.note(Measure::Messages, 20);
+        other.note(Measure::ReadAgain, 7);
+        one.add(&other);
+        assert_eq!((one.get(Measure::Messages), one.get(Measure::ReadAgain)), (Some(30), Some(7)));
+        assert_eq!(one.get(Measure::SlowestAnswer), None);
+        assert!((0..).zip(MEASURES).all(|(place, (measure, ..))| measure as usize == place));
+    }
+}

@@ -1,0 +1,198 @@
+//! Our own `Replica` on each machine, with the simulator as its host.
+//!
+//! ```text
+//!   closing/  the stages after the healing  ->  faults/  what only a replica can suffer  ->  host/  runs the replicas
+//! ```
+//!
+//! Each folder names only those to its right. This file joins them to the world.
+
+mod closing;
+mod faults;
+mod host;
+
+use std::rc::Rc;
+
+use closing::{Stages, healing};
+use faults::{Faults, Host, capacity};
+use host::{Cue, State};
+use raft_core::replica::SessionRequest;
+use raft_sim_oracles::failure::Breach;
+
+use crate::clients::{Asker, Clients, Request, Servers};
+use crate::cluster::phase::{Phase, Stage};
+use crate::env::{Crash, Env, Event};
+use crate::erased::Program;
+use crate::faults::Processes;
+use crate::rules::fact::Fact;
+use crate::schedule::Fault;
+use crate::workload::OperationHandle;
+use crate::world::{Findings, Hosts};
+
+/// The replicas of a run, with their host, their faults and their rules.
+#[derive(Clone, Debug)]
+pub(crate) struct Replicas<'s> {
+    state: State<'s>,
+    faults: Faults<'s>,
+    stages: Stages,
+}
+
+impl<'s> Replicas<'s> {
+    /// Initialises the directory of each node.
+    pub(crate) fn new(env: &mut Env, program: Rc<dyn Program + 's>) -> Replicas<'s> {
+        Replicas {
+            state: State::new(env, program),
+            faults: Faults::new(&env.deployment, &mut env.choices),
+            stages: Stages::new(&mut env.choices),
+        }
+    }
+
+    /// A hash over all that the code under test keeps in memory.
+    pub(crate) fn memory(&self) -> u64 {
+        self.state.memory()
+    }
+
+    fn host<'a>(&'a mut self, env: &'a mut Env, clients: &'a mut Clients<'s>) -> Host<'a, 's> {
+        self.state.host(env, clients, &mut self.faults)
+    }
+}
+
+impl Servers for Replicas<'_> {
+    fn addressed(&self) -> u16 {
+        self.state.cluster().addressed()
+    }
+
+    fn leads(&self, node: usize) -> bool {
+        self.state.cluster().nodes[node].running().is_some_and(|running| running.leads)
+    }
+
+    fn want_rest(&self) -> bool {
+        matches!(self.state.cluster().phase, Phase::Closing { stage: Stage::Resting { .. }, .. })
+    }
+
+    fn note_attempt(
+        &mut self,
+        asker: Asker,
+        operation: OperationHandle,
+        request: Option<SessionRequest>,
+    ) -> u64 {
+        self.state.note_attempt(asker, operation, request)
+    }
+
+    fn note_answered(&mut self, env: &Env) {
+        self.state.note_answered(env);
+    }
+}
+
+impl<'s> Processes<'s> for Replicas<'s> {
+    fn leader(&self) -> Option<usize> {
+        self.state.cluster().leader()
+    }
+
+    fn is_down(&self, node: usize) -> bool {
+        self.state.cluster().nodes[node].is_down()
+    }
+
+    fn crash(
+        &mut self,
+        env: &mut Env,
+        clients: &mut Clients<'s>,
+        node: usize,
+        crash: Crash,
+    ) -> Result<(), Breach> {
+        self.host(env, clients).crash(node, crash)
+    }
+
+    fn clock_jumped(&mut self, env: &mut Env, clients: &mut Clients<'s>, node: usize) -> Result<(), Breach> {
+        let mut host = self.host(env, clients);
+        host.excuse_office(node);
+        // Ticks that were planned by the old clock are late now.
+        host.drain(node)
+    }
+
+    fn strike(
+        &mut self,
+        env: &mut Env,
+        clients: &mut Clients<'s>,
+        number: u32,
+        fault: &Fault,
+    ) -> Result<(), Breach> {
+        let (duration, until) = (fault.duration, env.now + fault.duration);
+        self.host(env, clients).cue(Cue::Begins { what: &fault.what, number, duration, until })
+    }
+}
+
+impl<'s> Hosts<'s> for Replicas<'s> {
+    fn begin(&mut self, env: &mut Env, clients: &mut Clients<'s>) {
+        self.host(env, clients).cue(Cue::Deployed).expect("no process runs yet, so no rule can be broken");
+    }
+
+    fn begin_event(&mut self) {
+        self.state.begin_event();
+    }
+
+    fn start(&mut self, env: &mut Env, clients: &mut Clients<'s>, node: usize) -> Result<(), Breach> {
+        self.host(env, clients).start(node)
+    }
+
+    fn listens(&self, node: usize) -> bool {
+        self.state.cluster().nodes[node].running().is_some()
+    }
+
+    fn receive(
+        &mut self,
+        env: &mut Env,
+        clients: &mut Clients<'s>,
+        node: usize,
+        packet: u32,
+    ) -> Result<(), Breach> {
+        self.host(env, clients).receive(node, packet)
+    }
+
+    fn request(
+        &mut self,
+        env: &mut Env,
+        clients: &mut Clients<'s>,
+        node: usize,
+        request: Request<'s>,
+    ) -> Result<(), Breach> {
+        self.host(env, clients).take_request(node, request)
+    }
+
+    fn handle(&mut self, env: &mut Env, clients: &mut Clients<'s>, event: Event) -> Result<(), Breach> {
+        self.host(env, clients).handle(event)
+    }
+
+    fn look(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<(), Breach> {
+        let mut host = self.host(env, clients);
+        host.note_advice();
+        capacity::enlarge_disks(&mut host);
+        host.retry_snapshots()?;
+        host.check(Fact::LookedInChaos)?;
+        host.cue(Cue::Looked)
+    }
+
+    fn heal(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<(), Breach> {
+        healing::heal(&mut self.host(env, clients))
+    }
+
+    fn has_settled(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<bool, Breach> {
+        let mut host = self.state.host(env, clients, &mut self.faults);
+        if closing::advance_closing(&mut host, &mut self.stages)? {
+            host.finish().map(|()| true)
+        } else {
+            Ok(false)
+        }
+    }
+
+    fn pass_idle_time(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> bool {
+        self.host(env, clients).pass_quiet_time()
+    }
+
+    fn excuses(&mut self, env: &mut Env, clients: &mut Clients<'s>, breach: &Breach) -> bool {
+        self.host(env, clients).excuses(breach)
+    }
+
+    fn findings(self, env: &mut Env) -> Findings {
+        self.state.findings(env)
+    }
+}

@@ -1,0 +1,55 @@
+//! Clocks that are set back.
+
+use raft_sim_oracles::failure::Breach;
+
+use super::{Cue, Host};
+use crate::counts::Effect;
+use crate::marks::Situation;
+use crate::schedule::FaultKind;
+
+/// A clock that is set back by this many election timeouts would not catch up while the healed core must converge.
+const FAR_TIMEOUTS: u64 = 100;
+
+#[inline(always)]
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+    if let Cue::Begins { what: FaultKind::ClockBack(target, by), .. } = cue {
+        for node in host.targets(*target) {
+            set_back(host, node, *by);
+        }
+    }
+    Ok(())
+}
+
+/// Sets a clock back.
+pub(in crate::replicas) fn set_back(host: &mut Host<'_, '_>, node: usize, by: u64) {
+    if !read_clock(host, node) {
+        return;
+    }
+    let by = host.env.machines[node].clock.set_back(host.env.now, by);
+    if by == 0 {
+        return;
+    }
+    host.watch.overlaps.cancel(Situation::Transfer, node);
+    if !host.clock_went_back(node) {
+        return;
+    }
+    host.env.counts.add(Effect::ClocksSetBack);
+    if by >= FAR_TIMEOUTS * host.env.setup.settings.election_timeout {
+        host.env.counts.add(Effect::ClocksSetBackFar);
+    }
+}
+
+/// A clock is set back now. A host notices that only if the clock shows less than at its last reading. With leases, the host has just
+/// read it, unless the deployment is reckless and its clocks break the bound anyway.
+fn read_clock(host: &mut Host<'_, '_>, node: usize) -> bool {
+    let is_unnoticed =
+        host.scene().is_reckless() && host.env.setup.excuses_stale_reads && !host.env.setup.keeps_leases();
+    if host.env.setup.settings.lease_drift_ppm.is_none() || is_unnoticed {
+        return true;
+    }
+    let is_paused = host.env.now < host.env.machines[node].condition.paused_until;
+    if !is_paused {
+        host.read_clock(node);
+    }
+    !is_paused
+}

@@ -1,0 +1,69 @@
+//! Sets a deployment up, and starts its further faults.
+
+use raft_sim_oracles::failure::Breach;
+
+use super::{Cue, Host, divergence, founding};
+use crate::counts::Tally;
+use crate::env::Event;
+use crate::schedule::nodes_of;
+use crate::swarm::{Further, Settings};
+
+#[inline(always)]
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+    match cue {
+        Cue::Deployed => deploy(host),
+        Cue::Due(Event::Further { fault }) => further_fault(host, fault)?,
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Before the first event.
+fn deploy(host: &mut Host<'_, '_>) {
+    host.env.counts.tally_many(Tally::LargeClusters, (host.env.setup.voters > 7).into());
+    host.env.counts.tally_many(Tally::FarLinks, (host.env.deployment.far != 0).into());
+    host.env.counts.tally_many(Tally::LongLinks, (host.env.round_trip() > 100_000).into());
+    host.env
+        .counts
+        .tally_many(Tally::DefaultSettings, (host.env.setup.settings == Settings::default()).into());
+    let has_learners = host.env.deployment.learners != 0 || host.env.deployment.absent_learners > 0;
+    host.env.counts.tally_many(Tally::FoundingLearners, has_learners.into());
+    for fault in 0..host.env.deployment.faults.len() {
+        host.env.plan(host.env.deployment.faults[fault].at, Event::Further { fault: fault as u32 });
+    }
+    let prefers_far = |node: usize| host.scene().priority(node) > 0;
+    let is_too_far = host.env.deployment.far_distance > host.env.setup.settings.election_timeout;
+    host.env.counts.tally_many(
+        Tally::FarPriorities,
+        (is_too_far && nodes_of(host.env.deployment.far).any(prefers_far)).into(),
+    );
+    host.env
+        .counts
+        .tally_many(Tally::LongSegments, (host.env.setup.settings.segment_bytes >= 16 << 20).into());
+}
+
+fn route(host: &mut Host<'_, '_>, distance: u64) {
+    host.env.network.route(distance, host.env.deployment.far, host.env.deployment.far_distance);
+}
+
+/// A further fault strikes, unless the run is closing.
+fn further_fault(host: &mut Host<'_, '_>, number: u32) -> Result<(), Breach> {
+    if host.env.is_closing() {
+        return Ok(());
+    }
+    let what = host.env.deployment.faults[number as usize].what;
+    host.env.trace(None, what.words(), String::new);
+    host.env.struck = host.env.struck.max(host.env.now);
+    match what {
+        Further::Reroute(distance) => {
+            host.env.counts.tally(Tally::Reroutes);
+            route(host, distance);
+        }
+        Further::FoundAnew(node) => {
+            founding::found_in_chaos(host, usize::from(node) % host.cluster().nodes.len())?
+        }
+        Further::SkipRecall => host.skip_recall(),
+        Further::SpreadWrongState => divergence::spread_wrong_state(host)?,
+    }
+    Ok(())
+}

@@ -1,0 +1,22 @@
+//! A node loses the store of its state on disk in a power loss, and keeps its log.
+
+use raft_sim_oracles::failure::Breach;
+
+use super::{Cue, Host};
+use crate::counts::Tally;
+
+/// One power loss in so many does that.
+const RARITY: u64 = 8;
+
+#[inline(always)]
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+    if let Cue::PowerFails { node } = cue
+        && host.env.deployment.loses_stores >> node & 1 == 1
+        && !host.env.is_closing()
+        && host.env.choices.below(host.env.fault_stream, RARITY) == RARITY - 1
+    {
+        host.env.counts.tally(Tally::StoresLost);
+        host.lose_store(node);
+    }
+    Ok(())
+}

@@ -1,0 +1,108 @@
+//! Nodes whose whole disk is set back to an older state, as by a restored backup or a virtual machine's snapshot.
+
+use raft_core::Member;
+use raft_core::message::VoteDecision;
+use raft_sim_oracles::failure::Breach;
+
+use super::{Cue, Host, twin};
+use crate::counts::{Effect, Tally};
+use crate::disk::VirtualDisk;
+use crate::env::{Crash, Event};
+use crate::replicas::host::OldDisk;
+use crate::schedule::{FaultKind, Target};
+
+/// One disk of so many is cloned, and not set back.
+const CLONED: u64 = 4;
+
+/// A copy of a node's disk.
+#[derive(Clone, Debug)]
+struct Copy {
+    fault: u32,
+    node: usize,
+    member: Member,
+    disk: VirtualDisk,
+    is_damaged: bool,
+}
+
+/// The disks that are set back, or will be.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SetBacks {
+    /// Copies of disks, which replace the disks later.
+    copies: Vec<Copy>,
+}
+
+impl SetBacks {
+    /// No copy that was made so far replaces a disk.
+    pub(super) fn drop_copies(&mut self) {
+        self.copies.clear();
+    }
+}
+
+#[inline(always)]
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+    match cue {
+        Cue::Begins { what: FaultKind::SetBack(target), number, until, .. } => {
+            copy_disks(host, number, *target, until)
+        }
+        Cue::Due(Event::FaultEnds { fault }) => set_disks_back(host, fault)?,
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Copies the disks of these nodes. The copies replace the disks when the fault ends.
+fn copy_disks(host: &mut Host<'_, '_>, fault: u32, target: Target, until: u64) {
+    for node in host.targets(target) {
+        if !host.scene().may_damage(node) {
+            host.env.counts.add(Effect::SetBacksSkipped);
+            continue;
+        }
+        let (member, disk) = (host.cluster().members[node], host.env.machines[node].disk.clone());
+        host.faults.set_back.copies.push(Copy {
+            fault,
+            node,
+            member,
+            disk,
+            is_damaged: host.cluster().nodes[node].damaged,
+        });
+    }
+    host.env.plan(until, Event::FaultEnds { fault });
+}
+
+/// The copies of this fault replace the disks of their nodes, unless the others could not do without those.
+fn set_disks_back(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
+    let (ours, others) = std::mem::take(&mut host.faults.set_back.copies)
+        .into_iter()
+        .partition(|copy: &Copy| copy.fault == fault);
+    host.faults.set_back.copies = others;
+    let ours: Vec<Copy> = ours;
+    for Copy { node, member, disk, is_damaged, .. } in ours {
+        let one = &host.env.machines[node];
+        let is_same = host.cluster().members[node] == member;
+        let is_spared =
+            host.scene().may_damage(node) && host.scene().may_strike(node, VoteDecision::GrantedUnchecked);
+        if host.env.is_closing() || !is_same || !is_spared || one.condition.abandoned {
+            host.env.counts.add(Effect::SetBacksSkipped);
+            continue;
+        }
+        host.crash(node, Crash::Kill { down: None })?;
+        // Mostly, copying a disk takes longer than any datagram.
+        if !host.scene().is_reckless() {
+            host.env.network.silence(node);
+        }
+        let is_cloned =
+            host.env.choices.below(host.env.fault_stream, CLONED) == 0 && !host.cluster().nodes[node].damaged;
+        host.env.trace(Some(node), if is_cloned { "cloned" } else { "set back" }, String::new);
+        host.env.counts.add(Effect::SetBacks);
+        host.env.counts.tally_many(Tally::DamagedSetBack, host.cluster().nodes[node].damaged.into());
+        let old = if is_cloned {
+            OldDisk::Cloned(twin::start_twin(host, node)?)
+        } else {
+            host.env.machines[node].disk = disk;
+            host.env.counts.tally_many(Tally::DamagedBackups, is_damaged.into());
+            OldDisk::Restored { is_damaged }
+        };
+        host.note_rollback(node, old);
+    }
+    Ok(())
+}

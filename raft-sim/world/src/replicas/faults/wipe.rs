@@ -1,0 +1,38 @@
+//! Nodes lose their whole disks. Such a node comes back as a new member with an empty directory.
+
+use raft_core::message::VoteDecision;
+use raft_sim_oracles::failure::Breach;
+
+use super::{Cue, Host, flaky, operator};
+use crate::counts::Effect;
+use crate::env::Crash;
+use crate::marks::Mark;
+use crate::schedule::{FaultKind, Target};
+
+#[inline(always)]
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+    if let Cue::Begins { what: FaultKind::Wipe(target), number, duration, until } = cue
+        && wipe(host, *target, duration)?
+    {
+        operator::order_renewal(host, number, until)?;
+    }
+    Ok(())
+}
+
+/// The directory of a node is lost, unless the others could not do without it. Returns whether one is lost.
+pub(super) fn wipe(host: &mut Host<'_, '_>, target: Target, down: u64) -> Result<bool, Breach> {
+    let mut is_lost = false;
+    for node in host.targets(target) {
+        if !host.scene().may_strike(node, VoteDecision::Refused) {
+            host.env.counts.add(Effect::WipesSkipped);
+            continue;
+        }
+        host.watch.marks.see(Mark::WipedInChange, host.cluster().changes.is_busy());
+        host.crash(node, Crash::Kill { down: Some(down) })?;
+        flaky::ruin(host, node)?;
+        host.replace_disk(node);
+        host.note_quorum();
+        is_lost = true;
+    }
+    Ok(is_lost)
+}

@@ -1,0 +1,299 @@
+//! The host of our replicas: it performs their actions, keeps the [`Cluster`] up to date, and shows the rules what happens.
+//!
+//! Architecture Invariant: only this folder can write the cluster, the oracles and the rules. It names no fault and no stage.
+
+mod actions;
+mod applying;
+mod configurations;
+mod damage;
+mod datagrams;
+mod disks;
+mod epochs;
+mod excuses;
+mod hooks;
+mod lifecycle;
+mod operations;
+mod quiescence;
+mod receiving;
+mod records;
+mod requests;
+mod rollbacks;
+mod room;
+mod settings;
+mod snapshots;
+mod stops;
+mod stores;
+
+use std::rc::Rc;
+
+use excuses::Excuses;
+use raft_core::replica::SessionRequest;
+use raft_core::{Configuration, Epoch, Incarnation, Member, NodeId};
+use raft_sim_oracles::failure::{Act, Breach, blame};
+use raft_sim_oracles::oracle::Oracles;
+use rollbacks::Rollbacks;
+use settings::Overrides;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::clients::{Asker, Clients};
+use crate::cluster::changes::OpenChanges;
+use crate::cluster::node::{Node, Process, initialised};
+use crate::cluster::phase::Phase;
+use crate::cluster::roll::Roll;
+use crate::cluster::versions::Versions;
+use crate::cluster::{Cluster, Scene};
+use crate::counts::Effect;
+use crate::env::{Env, Event};
+use crate::erased::Program;
+use crate::exemptions::Exemption;
+use crate::marks::Watch;
+use crate::rules::Rules;
+use crate::rules::fact::Fact;
+use crate::rules::notes::Figures;
+use crate::schedule::{Target, nodes_of};
+use crate::swarm;
+use crate::swarm::Deployment;
+use crate::workload::OperationHandle;
+use crate::world::Findings;
+
+pub(super) use hooks::{Cue, Hooks};
+pub(super) use records::decided;
+pub(super) use rollbacks::OldDisk;
+pub(super) use settings::filler;
+
+/// The id of the first learner that never runs.
+pub(super) const ABSENT: u64 = 100;
+
+/// What the host keeps from one event to the next.
+#[derive(Clone, Debug)]
+pub(super) struct State<'s> {
+    cluster: Cluster<'s>,
+    rules: Rules,
+    /// What has struck that no Raft can survive.
+    excuses: Excuses,
+    rollbacks: Rollbacks,
+    overrides: Overrides,
+    watch: Watch,
+    /// Starts replicas with the empty state machine.
+    program: Rc<dyn Program + 's>,
+}
+
+/// The replicas while an event is handled.
+pub(super) struct Host<'a, 's, F> {
+    pub(super) env: &'a mut Env,
+    pub(super) clients: &'a mut Clients<'s>,
+    pub(super) faults: &'a mut F,
+    pub(super) watch: &'a mut Watch,
+    cluster: &'a mut Cluster<'s>,
+    rules: &'a mut Rules,
+    excuses: &'a mut Excuses,
+    rollbacks: &'a mut Rollbacks,
+    overrides: &'a mut Overrides,
+    program: &'a (dyn Program + 's),
+}
+
+/// The member that a server is until its disk is lost.
+pub(super) fn first_member(id: u64) -> Member {
+    Member { id: NodeId(id), incarnation: Incarnation(0x100 + id) }
+}
+
+/// The address of a member, which only the configuration has.
+pub(super) fn address_of(member: Member, deployment: &Deployment) -> String {
+    format!("{:0>1$}", format!("10.0.0.{}:7000", member.id.0), deployment.address_bytes as usize)
+}
+
+impl<'s> State<'s> {
+    /// Initialises the directory of each node.
+    pub(super) fn new(env: &mut Env, program: Rc<dyn Program + 's>) -> State<'s> {
+        let Env { setup, deployment, machines, .. } = env;
+        let (voters, count) = (usize::from(setup.voters), usize::from(setup.nodes()));
+        let members: Vec<Member> = (1..=count as u64).map(first_member).collect();
+        let mut founding = Configuration::of_voters(members[..voters].iter().copied());
+        founding.feature_level = Versions::new(setup.old_version).of(0);
+        let learners = nodes_of(deployment.learners).filter(|node| (voters..count).contains(node));
+        let absent = (0..deployment.absent_learners).map(|number| first_member(ABSENT + u64::from(number)));
+        founding.learners = learners.map(|node| members[node]).chain(absent).collect();
+        if deployment.address_bytes > 0 {
+            founding.addresses =
+                founding.members().map(|member| (member, address_of(member, deployment))).collect();
+        }
+        for (machine, member) in machines.iter_mut().zip(&members) {
+            // A node that joins knows of no member.
+            let known = if founding.names(*member) { founding.clone() } else { Configuration::default() };
+            machine.disk = initialised(setup, Epoch(0), *member, &known);
+        }
+        let mut oracles = Oracles::new(&founding, &members);
+        oracles.limit_sessions(setup.settings.sessions_max, setup.settings.session_bytes_max);
+        let cluster = Cluster {
+            nodes: vec![Node::new(setup); count],
+            roll: Roll::new(&founding, &members),
+            members,
+            versions: Versions::new(setup.old_version),
+            changes: OpenChanges::default(),
+            oracles,
+            phase: Phase::Faults,
+            lost_quorum: None,
+            epochs: vec![Epoch(0)],
+            has_diverged: false,
+            has_raised_limit: false,
+        };
+        State {
+            cluster,
+            rules: Rules::default(),
+            excuses: Excuses::default(),
+            rollbacks: Rollbacks::default(),
+            overrides: Overrides::new(deployment),
+            watch: Watch::new(count),
+            program,
+        }
+    }
+
+    pub(super) fn cluster(&self) -> &Cluster<'s> {
+        &self.cluster
+    }
+
+    /// A hash over all that the code under test keeps in memory.
+    pub(super) fn memory(&self) -> u64 {
+        let text = |node: &Node<'_>| match &node.process {
+            Process::Down => String::new(),
+            Process::Recovering(recovery) => format!("{recovery:?}"),
+            Process::Running(running) => format!("{:?}", running.replica),
+        };
+        xxh3_64(self.cluster.nodes.iter().map(text).collect::<String>().as_bytes())
+    }
+
+    pub(super) fn host<'a, F>(
+        &'a mut self,
+        env: &'a mut Env,
+        clients: &'a mut Clients<'s>,
+        faults: &'a mut F,
+    ) -> Host<'a, 's, F> {
+        let State { cluster, rules, excuses, rollbacks, overrides, watch, program } = self;
+        Host {
+            env,
+            clients,
+            faults,
+            watch,
+            cluster,
+            rules,
+            excuses,
+            rollbacks,
+            overrides,
+            program: &**program,
+        }
+    }
+
+    pub(super) fn begin_event(&mut self) {
+        self.watch.marks.begin_event();
+    }
+
+    /// A client sends a command. Returns the number of the attempt.
+    pub(super) fn note_attempt(
+        &mut self,
+        asker: Asker,
+        operation: OperationHandle,
+        request: Option<SessionRequest>,
+    ) -> u64 {
+        self.rules.note_attempt(asker, operation, request)
+    }
+
+    /// A client got the answer to an operation.
+    pub(super) fn note_answered(&mut self, env: &Env) {
+        self.rules.note(Fact::ClientAnswered, Scene { env, cluster: &self.cluster }, &mut self.watch);
+    }
+
+    /// The run is over.
+    pub(super) fn findings(self, env: &mut Env) -> Findings {
+        let (transfers, counts) = (self.watch.transfers, &mut env.counts);
+        let Figures { counts: of_rules, exemptions, measures, longest_still } = self.rules.into_figures();
+        counts.add_all(&of_rules);
+        exemptions.into_iter().for_each(|exemption| counts.exempt(exemption));
+        counts.add_many(Effect::TransfersOfTen, transfers.begun);
+        counts.add_many(Effect::TransfersInterrupted, transfers.interrupted);
+        counts.add_many(Effect::TransfersFinished, transfers.finished);
+        if counts.get(Effect::StaleReads) > 0 {
+            counts.exempt(Exemption::ClocksBeyondBound);
+        }
+        swarm::pairs::tally(counts);
+        let took = match self.cluster.phase {
+            Phase::Faults => 0,
+            Phase::Closing { since, converged, .. } => converged.unwrap_or(env.now) - since,
+        };
+        let converged_in = took * 100 / env.setup.settings.election_timeout;
+        Findings { marks: self.watch.marks, measures, longest_still, converged_in }
+    }
+}
+
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
+    pub(super) fn cluster(&self) -> &Cluster<'s> {
+        self.cluster
+    }
+
+    /// For the verdicts that the stages after the healing wait for.
+    pub(super) fn rules(&self) -> &Rules {
+        self.rules
+    }
+
+    /// A stage after the healing begins, or goes on.
+    pub(super) fn enter(&mut self, phase: Phase) {
+        self.cluster.phase = phase;
+    }
+
+    /// The final checks of a run.
+    pub(super) fn finish(&mut self) -> Result<(), Breach> {
+        self.cluster.oracles.survey()?;
+        for (node, machine) in self.env.machines.iter().enumerate() {
+            self.cluster
+                .oracles
+                .finish_node(node, &machine.disk)
+                .map_err(blame(node, || Act::new("stored")))?;
+        }
+        self.check(Fact::Finished)
+    }
+
+    #[inline(always)]
+    pub(super) fn cue(&mut self, cue: Cue<'_>) -> Result<(), Breach> {
+        F::cue(self, cue)
+    }
+
+    pub(super) fn scene(&self) -> Scene<'_> {
+        Scene { env: self.env, cluster: self.cluster }
+    }
+
+    /// Shows a fact to the rules.
+    #[inline(always)]
+    pub(super) fn check(&mut self, fact: Fact<'_>) -> Result<(), Breach> {
+        self.rules.check(fact, Scene { env: self.env, cluster: self.cluster }, self.watch)
+    }
+
+    /// The same, for a fact that breaks no rule by itself.
+    #[inline(always)]
+    pub(super) fn note(&mut self, fact: Fact<'_>) {
+        self.rules.note(fact, Scene { env: self.env, cluster: self.cluster }, self.watch);
+    }
+
+    #[allow(clippy::wildcard_enum_match_arm, reason = "the world handles the others")]
+    pub(super) fn handle(&mut self, event: Event) -> Result<(), Breach> {
+        match event {
+            Event::DiskDone { node, generation } => self.disk_done(node.into(), generation, event),
+            Event::WritingDone { node, generation } => self.writing_done(node.into(), generation, event),
+            Event::ReceivingDone { node, generation } => self.receiving_done(node.into(), generation, event),
+            Event::ReadDone { node, generation, read } => {
+                self.read_done(node.into(), generation, read, event)
+            }
+            Event::WorkDone { node, generation } => self.work_done(node.into(), generation, event),
+            Event::Tick { node, generation } => self.tick(node.into(), generation, event),
+            Event::FaultGoesOn { .. } | Event::Further { .. } | Event::Compact { .. } => {
+                self.env.count_event(event, 0);
+                self.cue(Cue::Due(event))
+            }
+            Event::FaultEnds { .. } | Event::Load { .. } | Event::Reads => self.cue(Cue::Due(event)),
+            _ => Ok(()),
+        }
+    }
+
+    /// The nodes that a target means now.
+    pub(super) fn targets(&self, target: Target) -> Vec<usize> {
+        crate::faults::targets(self.env, self.cluster.leader(), target)
+    }
+}

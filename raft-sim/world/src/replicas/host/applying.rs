@@ -1,0 +1,89 @@
+//! The applier of a detached replica. Its work takes time, and has its effect when that is over.
+
+use raft_sim_oracles::failure::Breach;
+
+use super::{Hooks, Host};
+use crate::counts::{Effect, Tally};
+use crate::env::{Crash, Event};
+use crate::rules::fact::Fact;
+
+/// One work in so many takes up to the whole time of the deployment, and the others up to this share of it.
+const LONG: (u64, u64) = (16, 256);
+
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
+    /// Hands the next work to the applier, if there is one.
+    pub(super) fn begin_work(&mut self, node: usize) {
+        let Some(running) = self.cluster.nodes[node].running_mut().filter(|running| running.work.is_none())
+        else {
+            return;
+        };
+        let Some(is_restore) = running.replica.begin_work() else {
+            return;
+        };
+        let (stream, most) = (self.env.machines[node].disk_stream, self.env.deployment.work_time);
+        let mut takes = 1;
+        if most > 0 && !self.env.is_closing() {
+            self.env.counts.tally(if is_restore { Tally::SlowRestores } else { Tally::SlowCommands });
+            let is_long = self.env.choices.below(stream, LONG.0) == LONG.0 - 1;
+            takes += self.env.choices.below(stream, if is_long { most } else { 1 + most / LONG.1 });
+            self.env
+                .counts
+                .tally_many(Tally::LongWorks, (takes > self.env.setup.settings.election_timeout).into());
+        }
+        let (at, generation) = (self.env.now + takes, self.env.machines[node].generation);
+        (running.work, running.is_work_slow) = (Some(is_restore), takes > 1);
+        self.env.plan(at, Event::WorkDone { node: node as u8, generation });
+    }
+
+    pub(super) fn work_done(&mut self, node: usize, generation: u32, event: Event) -> Result<(), Breach> {
+        if self.env.machines[node].generation != generation || self.env.put_off(node, event).is_some() {
+            return Ok(());
+        }
+        let Some(is_restore) = self.cluster.nodes[node].running_mut().and_then(|running| running.work.take())
+        else {
+            return Ok(());
+        };
+        self.env.count_event(event, generation.into());
+        self.heal_store(node);
+        let has_failed = if is_restore {
+            self.note(Fact::Restores { node });
+            self.restore(node, None)?
+        } else {
+            self.run_work(node)?;
+            let now = self.scene().reading(node);
+            self.cluster.nodes[node]
+                .running_mut()
+                .into_iter()
+                .for_each(|running| running.replica.end_work(now));
+            false
+        };
+        if self.ends_with_store(node)? {
+            return Ok(());
+        }
+        self.drain(node)?;
+        let Some(reason) =
+            self.cluster.nodes[node].running().and_then(|running| running.replica.stopped().cloned())
+        else {
+            return Ok(());
+        };
+        if is_restore {
+            self.check(Fact::StoppedAtRead { node, reason: &reason, has_failed })?;
+            self.env.counts.add(if has_failed { Effect::ReadErrors } else { Effect::RotRead });
+        } else {
+            self.check(Fact::Stopped { node, reason: &reason })?;
+        }
+        self.env.trace(Some(node), "stopped", || reason.to_string());
+        self.crash(node, Crash::Kill { down: None })
+    }
+
+    /// The applier does a work that reads no snapshot, unless it has done so. Often its time is up before the end.
+    pub(super) fn run_work(&mut self, node: usize) -> Result<(), Breach> {
+        let stream = self.env.machines[node].disk_stream;
+        let steps = self.env.choices.below(stream, 16).checked_sub(12).unwrap_or(u64::MAX);
+        if let Some(running) = self.cluster.nodes[node].running_mut() {
+            running.replica.run_work(&self.env.machines[node].disk, steps);
+        }
+        self.update_view(node);
+        self.report_applied(node)
+    }
+}

@@ -1,0 +1,43 @@
+//! The host follows a cluster that is founded anew.
+
+use raft_core::Epoch;
+use raft_sim_oracles::failure::Breach;
+
+use super::{Hooks, Host};
+use crate::cluster::changes::OpenChanges;
+use crate::cluster::phase::LostQuorum;
+use crate::cluster::roll::Roll;
+use crate::counts::Tally;
+use crate::exemptions::Exemption;
+use crate::rules::fact::Fact;
+
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
+    /// The cluster was founded anew on a disk.
+    pub(in crate::replicas) fn note_epoch(&mut self, epoch: Epoch) {
+        self.cluster.epochs.push(epoch);
+    }
+
+    /// That was in the chaos, on the disk of this node, and all other disks are empty.
+    pub(in crate::replicas) fn begin_epoch(&mut self, left: usize) -> Result<(), Breach> {
+        let (_, restored) = self.recovery_of(&self.env.machines[left].disk, left)?.finish();
+        self.check(Fact::Founds { node: left, restored: &restored })?;
+        if !self.cluster.oracles.begin_epoch(left, &restored) {
+            self.env.counts.tally(Tally::FoundedWithLoss);
+            self.cut_history(Exemption::WritesLost)?;
+        }
+        self.note(Fact::Founded);
+        self.cluster.nodes[left].forget_damage();
+        self.rollbacks.end(left);
+        self.cluster.roll =
+            Roll::founded(restored.last().index, restored.configuration(), &self.cluster.members);
+        self.cluster.changes = OpenChanges::default();
+        Ok(())
+    }
+
+    /// That was after the healing, or what is known of the lost members has changed since.
+    pub(in crate::replicas) fn note_lost_quorum(&mut self, lost: LostQuorum) {
+        if self.cluster.lost_quorum.replace(lost).is_none() {
+            self.cluster.oracles.founded_anew(lost.founder, lost.epoch);
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! The host follows a node that runs on an old copy of its disk, and tells the oracles what it can know.
+//!
+//! The other members remember what the node has promised, and it must not promise anything before it has asked them. If one of them
+//! has heard more, the node marks its disk, and starts again like a node with a damaged disk.
+//!
+//! Nobody can notice what only nodes know that are down or cut off. Such a node goes on, and so does the run, under an
+//! [exemption](crate::exemptions). But if a member that has heard more has answered, a stop is due.
+
+use raft_core::message::{Envelope, Message, Recall};
+use raft_core::{Boot, FeatureLevel, LogId, Nonce, Restored, Term};
+use raft_sim_oracles::failure::{Breach, blame};
+
+use super::{Hooks, Host};
+use crate::acts;
+use crate::cluster::ByNode;
+use crate::counts::{Effect, Tally};
+use crate::exemptions::Exemption;
+use crate::marks::Situation;
+use crate::rules::fact::Fact;
+
+/// What was done with an old copy of a disk.
+#[derive(Clone, Copy)]
+pub(in crate::replicas) enum OldDisk {
+    /// It has replaced the disk of the node.
+    Restored { is_damaged: bool },
+    /// Another process has started from it, and has asked the others with this boot and nonce.
+    Cloned(Option<(Boot, Nonce)>),
+}
+
+/// A node that runs on an old copy of its disk, until it has noticed.
+#[derive(Clone, Debug, Default)]
+struct SetBack {
+    /// The nodes that have told it what they have heard, as bits.
+    told: u16,
+    /// The nodes that have heard a promise of it since, as bits.
+    promised: u16,
+    /// The term in which its process started.
+    term: Term,
+    goes_on: bool,
+    /// It has kept its disk, and another process runs on a copy.
+    is_cloned: bool,
+}
+
+/// A clone that has said hello.
+#[derive(Clone, Debug)]
+struct Twin {
+    node: usize,
+    boot: Boot,
+    nonce: Nonce,
+    /// The nodes that heard of this boot number, each with the generation of its process; and whether the clone was the first.
+    heard_by: Vec<(usize, u32, bool)>,
+}
+
+/// The disks that were set back or cloned.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Rollbacks {
+    /// It runs on an old copy of its disk, and has not noticed.
+    nodes: ByNode<Option<SetBack>>,
+    /// The generation of its first process after the last rollback.
+    rolled_back: ByNode<u32>,
+    /// Clones of nodes, each the last one of its node.
+    twins: Vec<Twin>,
+}
+
+impl Rollbacks {
+    /// Whether a node runs on an old copy of its disk, and has not noticed.
+    pub(super) fn is_unnoticed(&self, node: usize) -> bool {
+        self.nodes[node].is_some()
+    }
+
+    /// A node has noticed, or its disk is whole by definition. Returns whether it ran on an old copy until now.
+    pub(super) fn end(&mut self, node: usize) -> bool {
+        self.nodes[node].take().is_some()
+    }
+}
+
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
+    /// The disk of a node that is down was set back or cloned.
+    pub(in crate::replicas) fn note_rollback(&mut self, node: usize, old: OldDisk) {
+        self.rollbacks.rolled_back[node] = self.env.machines[node].generation;
+        self.cluster.oracles.set_back(node);
+        let one = &mut self.cluster.nodes[node];
+        match old {
+            OldDisk::Cloned(hello) => {
+                let twins = &mut self.rollbacks.twins;
+                twins.retain(|twin| twin.node != node);
+                twins.extend(hello.map(|(boot, nonce)| Twin { node, boot, nonce, heard_by: Vec::new() }));
+            }
+            OldDisk::Restored { is_damaged } => {
+                one.rot_unread = is_damaged;
+                if is_damaged {
+                    self.cluster.oracles.rotted(node);
+                }
+            }
+        }
+        // A store that was repaired to fit one old directory may be behind the next one.
+        one.has_lost_store |= one.repeats_boots;
+        (one.damaged, one.was_set_back, one.repeats_boots) = (true, true, true);
+        one.has_lost_log = true;
+        let is_cloned = matches!(old, OldDisk::Cloned(_));
+        self.rollbacks.nodes[node] = Some(SetBack { is_cloned, ..SetBack::default() });
+        self.note_quorum();
+        self.watch.overlaps.begin(Situation::SetBack, node);
+    }
+
+    /// A process starts from this disk, which may be an old one.
+    pub(super) fn note_old_start(&mut self, node: usize, restored: &Restored) {
+        let Some(set_back) = &mut self.rollbacks.nodes[node] else { return };
+        set_back.term = restored.hard_state().term;
+        // A sole voter needs nobody, and sends nothing that would show that it goes on.
+        if restored.configuration().voters.iter().eq([self.cluster.members[node]]) {
+            self.go_on(node);
+        }
+    }
+
+    /// A node has taken a message. One of a leader says that the leader's disk has the committed entries.
+    pub(super) fn note_promise(
+        &mut self,
+        (from, to): (usize, usize),
+        message: Option<(Term, raft_core::Index)>,
+    ) {
+        if let Some(set_back) = &mut self.rollbacks.nodes[from] {
+            set_back.promised |= 1 << to;
+        }
+        let Some(raft) = self.cluster.nodes[to].running().map(|running| running.replica.raft()) else {
+            return;
+        };
+        let Some((term, commit)) = message.filter(|(term, _)| *term == raft.term()) else { return };
+        let is_followed = raft.leader() == Some(self.cluster.members[from])
+            && raft.configuration().names(self.cluster.members[from]);
+        let is_own = raft.id_at(commit).is_some_and(|entry| entry.term == term);
+        let is_promise = is_followed && is_own && raft.feature_level() >= FeatureLevel::DURABLE_COMMITS;
+        self.update_view(to);
+        if is_promise && self.scene().commit_of(to) >= commit {
+            self.cluster.oracles.took(
+                self.cluster.members[to],
+                self.cluster.members[from],
+                LogId { term, index: commit },
+            );
+        }
+    }
+
+    /// A message of a node's process with this generation arrives. If a rollback came in between, the node can't know of its promise.
+    pub(super) fn note_late_promise(&mut self, from: usize, generation: u32, message: &Message) {
+        if generation < self.rollbacks.rolled_back[from] && message.promised_term().is_some() {
+            self.env.counts.tally(Tally::LatePromises);
+            self.excuse_all(Exemption::UnnoticedRollback);
+        }
+    }
+
+    /// A member tells a node what it has heard of it.
+    pub(super) fn note_told(&mut self, (from, to): (usize, usize), envelope: &Envelope) {
+        let Message::RecallAnswer(answer) = &envelope.message else { return };
+        let Some(running) = self.cluster.nodes[to].running() else { return };
+        let (boot, last) = (running.replica.raft().boot(), self.scene().end_of(to));
+        if !self.cluster.oracles.is_answer_to(to, answer.nonce) || envelope.to_boot != boot {
+            return; // An earlier start had asked.
+        }
+        let Some(set_back) = &mut self.rollbacks.nodes[to] else { return };
+        set_back.told |= 1 << from;
+        // Nobody remembers what a member promised that is removed.
+        if !answer.configuration.names(self.cluster.members[to]) || set_back.promised >> from & 1 == 1 {
+            return;
+        }
+        if set_back.goes_on {
+            return self.cluster.oracles.told_late(to, from, LogId { term: set_back.term, index: last });
+        }
+        let has_heard_twin = self.has_heard_twin(from, to);
+        self.cluster.oracles.told(to, from, has_heard_twin);
+        if answer.nonce != Nonce(0) && !self.rules.promises.has_waited(self.scene(), to) {
+            self.cluster.oracles.named(to, &answer.configuration);
+        }
+    }
+
+    /// A node sends a message. If its disk was set back, anything but the rollback check shows that it goes on.
+    pub(super) fn check_going_on(&mut self, node: usize, envelope: &Envelope) -> Result<(), Breach> {
+        let message = &envelope.message;
+        if self.rollbacks.nodes[node].is_none() {
+            return Ok(());
+        }
+        self.check(Fact::SentAfterRollback { node, message })?;
+        if matches!(message, Message::Recall(_) | Message::RecallAnswer(_) | Message::StateDigest(_)) {
+            return Ok(());
+        }
+        self.cluster.oracles.goes_on(node).map_err(blame(node, || acts::sent(envelope)))?;
+        self.go_on(node);
+        Ok(())
+    }
+
+    fn go_on(&mut self, node: usize) {
+        let others = self.cluster.members_of(self.env.all()) & !(1 << node);
+        let Some(set_back) = self.rollbacks.nodes[node].as_mut().filter(|set_back| !set_back.goes_on) else {
+            return;
+        };
+        set_back.goes_on = true;
+        let (is_told, is_cloned) = (others & !set_back.told == 0, set_back.is_cloned);
+        self.env.counts.add(if is_told { Effect::SetBacksWithoutLoss } else { Effect::SetBacksUnnoticed });
+        self.cluster.nodes[node].damaged = false; // It votes like any other.
+        self.watch.ended(Situation::SetBack, node);
+        if !is_cloned {
+            self.excuse_all(Exemption::UnnoticedRollback);
+        }
+    }
+
+    /// A node hears a start of another one. It remembers the first start with a boot number.
+    pub(super) fn note_hello(&mut self, from: usize, to: usize, envelope: &Envelope) {
+        let Message::Recall(Recall { nonce, .. }) = envelope.message else { return };
+        let is_named = self.cluster.nodes[to]
+            .running()
+            .is_some_and(|running| running.replica.raft().configuration().names(envelope.from));
+        let generation = self.env.machines[to].generation;
+        let is_new = |twin: &&mut Twin| {
+            (twin.node, twin.boot) == (from, envelope.from_boot)
+                && !twin.heard_by.iter().any(|(by, of, _)| (*by, *of) == (to, generation))
+        };
+        if let Some(twin) = self.rollbacks.twins.iter_mut().find(is_new) {
+            twin.heard_by.push((to, generation, is_named && nonce == twin.nonce));
+        }
+    }
+
+    /// Whether a node that answers another one has heard its clone first. A member that was removed and added again is forgotten, so nothing
+    /// is expected where the members change.
+    fn has_heard_twin(&self, by: usize, of: usize) -> bool {
+        if self.env.has_changes {
+            return false;
+        }
+        let boot = self.cluster.nodes[of].running().map(|running| running.replica.raft().boot());
+        let heard = (by, self.env.machines[by].generation, true);
+        self.rollbacks
+            .twins
+            .iter()
+            .any(|twin| twin.node == of && Some(twin.boot) == boot && twin.heard_by.contains(&heard))
+    }
+}

@@ -1,0 +1,127 @@
+//! The rules that a run must keep, beside those of the [oracles](raft_sim_oracles::oracle).
+//!
+//! `raft/` has the rules of any subject, with facts of their own. This file has the list of those for our replicas.
+//!
+//! A rule is a struct with private state. Its method `see` gets each [`Fact`], a [`Scene`], [`Notes`] for the report, and the other
+//! rules that its line below names. The stages after the healing also ask for verdicts, which are functions of a scene.
+//!
+//! Architecture Invariant: a rule can change nothing but its own state and the notes.
+
+#![allow(clippy::wildcard_enum_match_arm, reason = "each rule needs a few facts of many")]
+
+pub(crate) mod fact;
+pub(crate) mod notes;
+pub(crate) mod progress;
+pub(crate) mod raft;
+pub(crate) mod reads;
+pub(crate) mod replica;
+
+use fact::Fact;
+use notes::{Figures, Notes};
+use raft_core::replica::SessionRequest;
+use raft_sim_oracles::failure::Breach;
+
+use crate::clients::Asker;
+use crate::cluster::Scene;
+use crate::marks::Watch;
+use crate::workload::OperationHandle;
+
+/// Makes [`Rules`] from a list. All calls up to each `see` are inlined where the host makes the fact, so a rule that ignores the
+/// fact costs nothing.
+macro_rules! rules {
+    ($($name:ident: $rule:ty $([$($other:ident),+])?,)+) => {
+        /// The rules of a run with our replicas.
+        #[derive(Clone, Debug, Default)]
+        pub(crate) struct Rules {
+            $(pub(crate) $name: $rule,)+
+            figures: Figures,
+        }
+
+        impl Rules {
+            #[inline(always)]
+            fn show(&mut self, fact: Fact<'_>, scene: Scene<'_>, watch: &mut Watch) -> Result<(), Breach> {
+                let notes = &mut Notes::new(&mut self.figures, watch);
+                $(self.$name.see(fact, scene, notes $($(, &self.$other)+)?)?;)+
+                Ok(())
+            }
+        }
+    };
+}
+
+// If one fact breaks several rules, the first one is reported. In brackets: the rules whose state it reads.
+rules! {
+    busy_loops: progress::busy_loop::BusyLoops,
+    damage: replica::damage::Damage,
+    foundings: replica::epoch::Foundings,
+    headway: progress::headway::Headways,
+    answers: progress::answers::Answers,
+    rounds: progress::rounds::RoundAnswers,
+    rejoining: progress::rejoining::Rejoinings,
+    leases: replica::leases::Leases,
+    elections: progress::elections::Elections [office],
+    waste: progress::waste::Waste,
+    versions: replica::versions::Levels,
+    divergence: replica::divergence::Divergence,
+    promises: replica::promises::Promises,
+    long_snapshots: progress::long_snapshots::LongSnapshots,
+    reserve: replica::reserve::Reserve,
+    stores: replica::stores::Stores,
+    memory: progress::memory::MemoryUse,
+    handover: progress::handover::Handovers,
+    timers: progress::timers::Timers,
+    priority: progress::priority::Priorities,
+    office: progress::office::Offices [handover],
+    stalls: replica::stalls::Stalls,
+    step_down: replica::step_down::StepDowns [handover],
+    quiescence: progress::quiescence::Quiescence,
+    refusals: replica::refusals::Refusals [stalls],
+    invariants: replica::invariants::Invariants,
+    changes: replica::changes::Changes [office],
+    outcomes: replica::outcomes::Outcomes,
+    throughput: progress::throughput::Throughput [waste],
+    room: progress::room::Room,
+    set_back: replica::set_back::RollbackChecks,
+}
+
+impl Rules {
+    /// Shows a fact to all rules. A breach is one of the fact's node, unless its rule names another one.
+    #[inline(always)]
+    pub(crate) fn check(
+        &mut self,
+        fact: Fact<'_>,
+        scene: Scene<'_>,
+        watch: &mut Watch,
+    ) -> Result<(), Breach> {
+        self.show(fact, scene, watch).map_err(|breach| attribute(breach, fact))
+    }
+
+    /// The same, where the host can't stop: no rule fails on such a fact. If a new one does, the panic fails the run.
+    #[inline(always)]
+    pub(crate) fn note(&mut self, fact: Fact<'_>, scene: Scene<'_>, watch: &mut Watch) {
+        self.check(fact, scene, watch).expect("no rule fails on a fact that is only noted");
+    }
+
+    /// A client sends a command. Returns the number of the attempt, which travels with it.
+    pub(crate) fn note_attempt(
+        &mut self,
+        asker: Asker,
+        operation: OperationHandle,
+        request: Option<SessionRequest>,
+    ) -> u64 {
+        self.outcomes.attempt(asker, operation, request)
+    }
+
+    /// The run is over.
+    pub(crate) fn into_figures(self) -> Figures {
+        self.figures
+    }
+}
+
+/// Adds the node of a fact and its act to the breach that the fact has shown.
+#[cold]
+fn attribute(breach: Breach, fact: Fact<'_>) -> Breach {
+    let Some(node) = fact.node().filter(|node| breach.node.is_none_or(|named| named == *node)) else {
+        return breach;
+    };
+    Breach { act: fact.act().map(Box::new), ..breach.at(node) }
+}

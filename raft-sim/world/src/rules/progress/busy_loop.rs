@@ -1,0 +1,45 @@
+//! A process runs out of actions.
+
+use raft_core::RoleChange;
+use raft_sim_oracles::failure::{Breach, FailureKind};
+
+use crate::cluster::{ByNode, Scene};
+use crate::rules::fact::Fact;
+use crate::rules::notes::Notes;
+
+/// The most actions at one moment. A large snapshot makes some thousands, and more than this is a loop.
+const ACTIONS_AT_ONCE_MAX: u32 = 1_000_000;
+
+/// The actions of each process since it last had none.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct BusyLoops {
+    announced: ByNode<Option<RoleChange>>,
+}
+
+impl BusyLoops {
+    #[inline(always)]
+    pub(in crate::rules) fn see(
+        &mut self,
+        fact: Fact<'_>,
+        _: Scene<'_>,
+        _: &mut Notes<'_>,
+    ) -> Result<(), Breach> {
+        let (node, does) = match fact {
+            Fact::Polled { node, number: 0 } => {
+                self.announced[node] = None;
+                return Ok(());
+            }
+            Fact::Polled { node, number: ACTIONS_AT_ONCE_MAX } => {
+                (node, "has one action after another, without end")
+            }
+            // Crashes by chance would end such a loop again and again, before it has too many actions.
+            Fact::RoleAnnounced { node, change }
+                if self.announced[node].replace(*change) == Some(*change) =>
+            {
+                (node, "reports a change of its role, and nothing has changed")
+            }
+            _ => return Ok(()),
+        };
+        Err(Breach::new(FailureKind::Liveness, "busy-loop", format!("n{} {does}", node + 1)))
+    }
+}

@@ -1,0 +1,403 @@
+//! Needless elections: where no fault strikes, the first leader leads to the end.
+//!
+//! **The bound.** A node that campaigned before the first leader's messages reached it may rightly win a later term. Its campaign
+//! began within the time that a message takes, and ends within two election timeouts, the longest time that it waits. So
+//! [`RACE_TIMEOUTS`] after the first election there is no other one. There are two exceptions: the first leader is outside of the
+//! healed core, or its disk completed nothing for an election timeout. (A sync takes up to 32 times its mean, and a batch that
+//! begins a segment has six.)
+//!
+//! Whatever strikes, no node campaigns within an election timeout, by its own clock, after a message from the leader of its term.
+//!
+//! On long, clean links, the healed core has at most [`SPLITS_MAX`] terms in a row without a leader.
+//!
+//! A node that was told that it is no member does not campaign, and in the healed core each such node learns that.
+//!
+//! Two more figures have bounds over many runs only, since chance decides a single run: elections without a winner, before the
+//! first leader and after the healing, and campaigns in the healed core while most of the cluster follows a leader.
+
+use raft_core::message::{Envelope, Message, MessageClass};
+use raft_core::{Instant, RoleChange, RoleName, Round, Term};
+use raft_sim_oracles::failure::{Breach, FailureKind};
+
+use super::office::Offices;
+use crate::cluster::phase::{Phase, Stage};
+use crate::cluster::{ByNode, Scene};
+use crate::measures::Measure;
+use crate::rules::fact::Fact;
+use crate::rules::notes::Notes;
+use crate::schedule::nodes_of;
+use crate::swarm::{Deployment, Noise, Setup};
+
+/// The race of candidates for the first leadership is over within this many election timeouts.
+const RACE_TIMEOUTS: u64 = 3;
+/// A node that is no member learns that within this many election timeouts after the beginning of a campaign: its first questions are
+/// answered at once.
+const OUTSIDER_TIMEOUTS: u64 = 2;
+
+/// Candidates that hear of each other split no more votes than this in a row: the term after those has a leader.
+const SPLITS_MAX: u64 = 3;
+/// A node remembers at least so many of its questions.
+const RECENT: u64 = 16;
+
+/// The elections of a cluster without faults.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Elections {
+    /// When the first election was won, since the cluster began or lost its leader.
+    first: Option<u64>,
+    /// The last leader gave way because its disk made no progress. If its successor can't be reached, it stays.
+    may_stay: bool,
+    /// The highest term that any node has reached, and its value at the healing.
+    term: Term,
+    healed_in: Term,
+    /// Campaigns in the healed core while most of the cluster followed a leader.
+    needless: u64,
+    /// The terms that the healed core has begun since its last election.
+    unled: u64,
+    /// How often a leader had given way because its disk made no progress, as of the last fact.
+    stalls: u64,
+    /// The time until the first leader is measured, and the time until the first one after the healing.
+    has_measured_first: bool,
+    has_measured_healing: bool,
+    nodes: ByNode<Candidate>,
+}
+
+/// What may keep a process from a campaign.
+#[derive(Clone, Copy, Debug, Default)]
+struct Candidate {
+    /// The reading of its clock when it last handled a message of its term's leader.
+    heard_leader: Option<Instant>,
+    /// The round of its last pre-vote, if it has not campaigned in earnest or heard a leader since.
+    asked: Option<Round>,
+    /// A member answered that pre-vote: the node is no member.
+    is_told: bool,
+}
+
+/// The term of a leader's message, which keeps its receiver from campaigns; none for all other messages.
+fn term_of_leader(envelope: &Envelope) -> Option<Term> {
+    (envelope.message.class() == MessageClass::Replication).then(|| envelope.message.term())
+}
+
+impl Elections {
+    /// The cluster lost its leader, and needs another one.
+    fn begin_anew(&mut self) {
+        (self.first, self.may_stay) = (None, false);
+    }
+
+    /// The leader gives way, if it finds a successor.
+    fn give_way(&mut self) {
+        self.may_stay |= self.first.is_some();
+        self.first = None;
+    }
+
+    /// An election was won.
+    fn note_won(&mut self, now: u64, timeout: u64) -> Result<(), String> {
+        self.first.get_or_insert(now);
+        self.note_campaign(now, timeout)
+    }
+
+    /// A node campaigns, or has won.
+    fn note_campaign(&self, now: u64, timeout: u64) -> Result<(), String> {
+        let since = now - self.first.unwrap_or(now);
+        if since <= RACE_TIMEOUTS * timeout {
+            return Ok(());
+        }
+        Err(format!("nothing is wrong, and a leader had been elected {since} us before"))
+    }
+
+    /// A node reached a term.
+    fn note_term(&mut self, term: Term) {
+        self.term = self.term.max(term);
+    }
+
+    /// The core was healed.
+    fn note_healing(&mut self) {
+        self.healed_in = self.term;
+    }
+
+    /// Elections without a winner since the healing, or since the beginning. The number is valid once there is a leader.
+    fn in_vain(&self) -> u64 {
+        (self.term.0 - self.healed_in.0).saturating_sub(1)
+    }
+
+    /// The run is over.
+    fn finish(&self) -> Result<(), String> {
+        let has_leader = self.first.is_some() || self.may_stay;
+        has_leader.then_some(()).ok_or_else(|| "nothing is wrong, and no leader was elected".to_owned())
+    }
+}
+
+impl Elections {
+    #[inline(always)]
+    pub(in crate::rules) fn see(
+        &mut self,
+        fact: Fact<'_>,
+        scene: Scene<'_>,
+        notes: &mut Notes<'_>,
+        offices: &Offices,
+    ) -> Result<(), Breach> {
+        if std::mem::replace(&mut self.stalls, offices.stalls()) != offices.stalls() {
+            self.give_way();
+        }
+        match fact {
+            Fact::Started { node, .. } => self.nodes[node] = Candidate::default(),
+            Fact::Sent { node, envelope: Envelope { message: Message::PreVote(question), .. } } => {
+                self.nodes[node].asked = Some(question.round)
+            }
+            Fact::Took { from, node, envelope, result } => {
+                self.check_took(scene, (from, node), envelope, result.is_ok())?
+            }
+            // It may campaign at once.
+            Fact::ClockSetBack { node } | Fact::ToldLeaderGone { node } => {
+                self.nodes[node].heard_leader = None
+            }
+            Fact::RoleAnnounced { node, change } => self.check_term(scene, node, change)?,
+            Fact::Elected { node, .. } => self.check_elected(scene, notes, node)?,
+            Fact::Campaigns { node } => self.check_campaign(scene, node)?,
+            Fact::Healed => self.note_healing(),
+            Fact::Outside { node } => self.note_outside(scene, node),
+            Fact::Looked { members, since } => self.note_leader(scene, notes, members, since),
+            Fact::Finished => self.finish_elections(scene, notes)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// A node has another role or term.
+    fn check_term(&mut self, scene: Scene<'_>, node: usize, change: &RoleChange) -> Result<(), Breach> {
+        if matches!(change.role, RoleName::Candidate | RoleName::Leader) {
+            self.nodes[node].asked = None;
+        }
+        let is_new = change.term > self.term;
+        self.note_term(change.term);
+        if !is_new
+            || change.role != RoleName::Candidate
+            || !scene.env.is_healed()
+            || scene.reachable() >> node & 1 == 0
+        {
+            return Ok(());
+        }
+        self.unled += 1;
+        let Setup { network, disk, settings, .. } = &scene.env.setup;
+        let is_long = 8 * scene.env.deployment.shortest_distance() > settings.election_timeout;
+        let is_clean = network.noise == Noise::default()
+            && 16 * (disk.sync_steady + disk.sync_latency) < scene.env.round_trip();
+        if self.unled - 1 > SPLITS_MAX && is_long && is_clean && scene.env.deployment.varied == 0 {
+            return Err(needless(format!(
+                "n{} begins {}, and {} votes before it were split",
+                node + 1,
+                change.term,
+                SPLITS_MAX + 1
+            )));
+        }
+        Ok(())
+    }
+
+    /// A node has handled a message.
+    fn check_took(
+        &mut self,
+        scene: Scene<'_>,
+        (from, to): (usize, usize),
+        envelope: &Envelope,
+        is_ok: bool,
+    ) -> Result<(), Breach> {
+        let Some(running) = scene.cluster.nodes[to].running() else { return Ok(()) };
+        let (raft, own) = (running.replica.raft(), &mut self.nodes[to]);
+        // A node that has just started does not follow yet.
+        if is_ok && term_of_leader(envelope) == Some(raft.term()) && raft.leader().is_some() {
+            *own = Candidate { heard_leader: Some(scene.reading(to)), asked: None, is_told: false };
+        }
+        // A member that lags behind does not know who came later.
+        if let Message::NotMember(told) = &envelope.message {
+            let is_news = raft.configurations().last().is_some_and(|(at, _)| *at < told.committed.index);
+            // Each start numbers its rounds anew.
+            let is_asked = own.asked == Some(told.round) && envelope.to_boot == raft.boot();
+            own.is_told |= is_ok && is_news && is_asked;
+        }
+        let Message::PreVoteAnswer(answer) = &envelope.message else { return Ok(()) };
+        let is_own = (envelope.to, envelope.to_boot) == (scene.cluster.members[to], raft.boot())
+            && !scene.is_foreign(envelope);
+        if !is_own || scene.env.has_set_backs {
+            return Ok(());
+        }
+        self.check_advised(scene, (from, to), answer.round)
+    }
+
+    /// A node has handled an answer to one of its pre-votes. If it has never had a leader, and that voter is too far away for an election,
+    /// it must say so.
+    fn check_advised(
+        &self,
+        scene: Scene<'_>,
+        (from, node): (usize, usize),
+        round: Round,
+    ) -> Result<(), Breach> {
+        let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
+        let Deployment { far, far_distance, .. } = scene.env.deployment;
+        let is_far = (far >> from ^ far >> node) & 1 == 1
+            && 2 * far_distance > scene.cluster.nodes[node].election_timeout;
+        let is_recent = self.nodes[node]
+            .asked
+            .is_some_and(|asked| (asked.0.saturating_sub(RECENT)..=asked.0).contains(&round.0));
+        let is_first = running.replica.raft().term() == Term(0) && !running.lost_time;
+        if is_far && is_recent && is_first && running.replica.advice().is_none() {
+            let what = format!(
+                "n{} answers n{} after more than an election timeout, and that names no setting",
+                from + 1,
+                node + 1
+            );
+            return Err(Breach::new(FailureKind::Liveness, "advice", what));
+        }
+        Ok(())
+    }
+
+    /// A node was elected.
+    fn check_elected(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<(), Breach> {
+        self.unled = 0;
+        if !scene.is_faultless() {
+            return Ok(());
+        }
+        let timeout = scene.env.setup.settings.election_timeout;
+        if !self.has_measured_first && self.first.is_none() && !scene.env.is_closing() {
+            self.has_measured_first = true;
+            notes.measure(Measure::FirstLeader, scene.env.now * 100 / timeout);
+            notes.measure(Measure::VainElections, self.in_vain() * 100);
+        }
+        let won = self.note_won(scene.env.now, timeout + scene.env.round_trip());
+        won.map_err(|what| needless(format!("n{} was elected: {what}", node + 1)))
+    }
+
+    /// A node begins to campaign. A node outside of the healed core receives no messages from a leader.
+    fn check_campaign(&mut self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
+        let timeout = scene.cluster.nodes[node].election_timeout;
+        let reading = scene.reading(node);
+        let Candidate { heard_leader: heard, is_told, .. } = self.nodes[node];
+        if let Some(ago) = heard.map(|at| reading.since(at).0).filter(|ago| *ago < timeout) {
+            let what = format!("n{} campaigns, and heard its leader {ago} us ago", node + 1);
+            return Err(needless(format!("{what}; an election timeout is {timeout} us")));
+        }
+        if is_told && !scene.is_named(node) {
+            let what = format!("n{} campaigns, and was told that it is no member", node + 1);
+            return Err(Breach::new(FailureKind::Liveness, "outsider", what));
+        }
+        self.needless += u64::from(is_led(scene, node));
+        if scene.reachable() >> node & 1 == 0 || !scene.is_faultless() {
+            return Ok(());
+        }
+        let campaign = self.note_campaign(scene.env.now, timeout + scene.env.round_trip());
+        campaign.map_err(|what| needless(format!("n{} campaigns: {what}", node + 1)))
+    }
+
+    /// A node is outside of the healed core. If it leads, the core needs another leader.
+    fn note_outside(&mut self, scene: Scene<'_>, node: usize) {
+        if scene.cluster.nodes[node].running().is_some_and(|running| running.replica.raft().is_leader()) {
+            self.begin_anew();
+        }
+    }
+
+    /// Notes when the whole core first followed one leader after the healing.
+    fn note_leader(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>, core: u16, healed: u64) {
+        let measure = Measure::LeaderAfterHealing;
+        if !self.has_measured_healing && scene.leadership(core).is_some() {
+            self.has_measured_healing = true;
+            let timeout = scene.env.setup.settings.election_timeout;
+            notes.measure(measure, (scene.env.now - healed) * 100 / timeout);
+            notes.measure(Measure::VainElections, self.in_vain() * 100);
+        }
+    }
+
+    /// The run is over.
+    fn finish_elections(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>) -> Result<(), Breach> {
+        notes.measure(Measure::NeedlessCampaigns, self.needless * 100);
+        if scene.is_faultless() { self.finish().map_err(needless) } else { Ok(()) }
+    }
+}
+
+/// In the healed core, with nothing left to do, a node that is no member may campaign once, when no leader sends it anything any
+/// more. A member then tells it that it was removed. A node that found rot starts anew, and must learn it again.
+pub(crate) fn check_outsiders(scene: Scene<'_>, core: u16, members: u16) -> Result<(), Breach> {
+    let span = OUTSIDER_TIMEOUTS * scene.longest_timeout() + scene.env.round_trip();
+    let campaigns_on = |node: &usize| {
+        let since = scene.cluster.nodes[*node].running().and_then(|running| running.campaigns_since);
+        since.is_some_and(|since| scene.env.now - since > span) && !scene.cluster.nodes[*node].damaged
+    };
+    // It asks the voters that it knows. If none of them is a member any more, nobody can tell it.
+    let asks_a_member = |node: &usize| {
+        let known =
+            scene.cluster.nodes[*node].running().map(|running| running.replica.raft().configuration());
+        known.is_some_and(|known| {
+            nodes_of(members).any(|member| known.is_voter(scene.cluster.members[member]))
+        })
+    };
+    // What lost members may do is in `rules/replica/epoch.rs`.
+    let lost = scene.cluster.lost_quorum.map_or(0, |lost| lost.lost);
+    match nodes_of(core & !members & !lost).find(|node| campaigns_on(node) && asks_a_member(node)) {
+        Some(node) => {
+            let what = format!("n{} campaigns on, and is no member: {}", node + 1, scene.state_of(core));
+            Err(Breach::new(FailureKind::Liveness, "outsider", what).at(node))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Whether a node is in the healed core, and the core has a leader that most of the cluster follows.
+fn is_led(scene: Scene<'_>, node: usize) -> bool {
+    let Phase::Closing { core, stage, .. } = scene.cluster.phase else { return false };
+    if matches!(stage, Stage::BadLink(_)) {
+        return false; // The node may be the one that does not hear the leader.
+    }
+    let leader_of =
+        |node: usize| scene.view(node).and_then(|view| Some((view.leader?, view.term, view.leads)));
+    let known: Vec<_> = nodes_of(scene.cluster.members_of(core)).filter_map(leader_of).collect();
+    let follow = |leader, term| known.iter().filter(|one| (one.0, one.1) == (leader, term)).count();
+    let cluster = scene.cluster.members_of(scene.env.all()).count_ones() as usize;
+    let leads = |(leader, term, leads): &(_, _, bool)| *leads && 2 * follow(*leader, *term) > cluster;
+    core >> node & 1 == 1 && known.iter().any(leads)
+}
+
+fn needless(what: String) -> Breach {
+    Breach::new(FailureKind::Liveness, "needless-election", what)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TIMEOUT: u64 = 100_000;
+
+    #[test]
+    fn one_election_will_do_and_candidates_may_race_for_it() {
+        let mut elections = Elections::default();
+        assert!(elections.finish().is_err(), "nobody was elected");
+        elections.note_won(170_000, TIMEOUT).expect("the first");
+        elections.note_won(170_000 + 2 * TIMEOUT, TIMEOUT).expect("one that had campaigned already");
+        elections.finish().expect("there was a leader");
+        elections.begin_anew();
+        assert!(elections.finish().is_err(), "the first leader was taken away");
+        elections.note_won(170_000 + 50 * TIMEOUT, TIMEOUT).expect("another one");
+        elections.give_way();
+        elections.finish().expect("it may have found no successor");
+    }
+
+    #[test]
+    fn elections_without_a_leader_are_counted_from_the_healing_on() {
+        let mut elections = Elections::default();
+        elections.note_term(Term(3));
+        assert_eq!(elections.in_vain(), 2);
+        elections.note_healing();
+        assert_eq!(elections.in_vain(), 0, "who led leads still");
+        elections.note_term(Term(4));
+        assert_eq!(elections.in_vain(), 0);
+        elections.note_term(Term(6));
+        elections.note_term(Term(5));
+        assert_eq!(elections.in_vain(), 2);
+    }
+
+    #[test]
+    fn a_later_election_is_caught() {
+        let mut elections = Elections::default();
+        elections.note_won(170_000, TIMEOUT).expect("the first");
+        let what = elections.note_won(170_001 + RACE_TIMEOUTS * TIMEOUT, TIMEOUT);
+        assert!(what.is_err_and(|what| what.contains("300001 us before")));
+        assert!(elections.note_campaign(170_000 + RACE_TIMEOUTS * TIMEOUT, TIMEOUT).is_ok());
+        assert!(elections.note_campaign(170_001 + RACE_TIMEOUTS * TIMEOUT, TIMEOUT).is_err());
+    }
+}

@@ -1,0 +1,170 @@
+//! The memory of a node has bounds, whatever happens around it. This check finds a queue that grows without a bound long before a
+//! machine runs out of memory.
+//!
+//! | part | the bound |
+//! |---|---|
+//! | the log | the limit of the cache, or the log that recovery left; entries that wait to be applied; uncommitted entries; entries that are not durable |
+//! | writes that are not durable | how far a leader's disk or a follower's window may be behind |
+//! | entries that came early | the reorder buffer |
+//! | an incoming snapshot | how far the disk may be behind, one piece, the reorder buffer |
+//! | data that was read back | one append or piece for each follower, and the entries that are applied at a time |
+//! | the log, once all of it is applied | the limit of the cache, exactly |
+//! | responses for sessions | their limit, exactly |
+//! | open requests | as many as there are tickets |
+//!
+//! Each other part may exceed its bound by one entry: below the bound, one more entry is accepted, however long it is. A new leader's
+//! first entry and its probe are always accepted.
+//!
+//! The core reports these parts itself. So now and then its whole state is encoded, and must not be much longer than the report.
+
+use raft_core::{Memory, Raft};
+use raft_sim_oracles::failure::{Breach, FailureKind};
+
+use crate::cluster::Scene;
+use crate::measures::Measure;
+use crate::rules::fact::Fact;
+use crate::rules::notes::Notes;
+use crate::swarm::Setup;
+
+/// The most bytes that a probe carries, unless a single entry is longer.
+const PROBE: u64 = 1_024;
+
+/// Events between two encodings of a core.
+const ENCODING_STRIDE: u64 = 2_048;
+/// A log entry may be in a write and in a copy for appends too.
+const COPIES: u64 = 3;
+/// A note about an entry, an append, a term or a request.
+const NOTE: u64 = 48;
+
+/// The memory that a node of this setup may use, if its log has this many terms.
+fn allowed(setup: &Setup, terms: u64) -> Memory {
+    let settings = &setup.settings;
+    // A command with its overhead.
+    let entry = setup.entry_bytes_max();
+    let of_leaders = terms * (PROBE.min(settings.append_bytes_max) + entry);
+    let uncommitted = settings.uncommitted_bytes_max + entry;
+    // A leader that gets many requests at once refuses none because of its disk, before it hands out the first write.
+    let at_leader = settings.unsynced_bytes_max + uncommitted;
+    let at_follower = settings.window_bytes_max + settings.append_bytes_max + entry;
+    let behind = at_leader.max(at_follower) + of_leaders;
+    let peers = u64::from(setup.nodes()) - 1;
+    Memory {
+        log: settings.cache_bytes_max.max(settings.recovered_bytes_max)
+            + settings.apply_bytes_max
+            + entry
+            + uncommitted
+            + behind,
+        unsynced: behind,
+        early: settings.reorder_bytes_max,
+        // Pieces that came early may find their place all at once, and others come early then.
+        incoming: settings.unsynced_bytes_max + settings.chunk_bytes_max + 2 * settings.reorder_bytes_max,
+        // Each follower may have asked for a snapshot too.
+        read_back: peers
+            * (settings.append_bytes_max.max(settings.window_bytes_max).max(settings.chunk_bytes_max)
+                + entry)
+            + peers.max(1) * settings.chunk_bytes_max
+            + settings.apply_bytes_max
+            + entry,
+    }
+}
+
+/// The first part that exceeds its bound.
+fn excess(has: &Memory, allowed: &Memory) -> Option<(&'static str, u64, u64)> {
+    let parts = [
+        ("entries of the log", has.log, allowed.log),
+        ("writes that are not durable", has.unsynced, allowed.unsynced),
+        ("entries that came early", has.early, allowed.early),
+        ("pieces of a snapshot", has.incoming, allowed.incoming),
+        ("what was read back", has.read_back, allowed.read_back),
+    ];
+    parts.into_iter().find(|(_, bytes, most)| bytes > most)
+}
+
+/// The memory of each node keeps its bounds.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct MemoryUse;
+
+impl MemoryUse {
+    #[inline(always)]
+    pub(in crate::rules) fn see(
+        &mut self,
+        fact: Fact<'_>,
+        scene: Scene<'_>,
+        notes: &mut Notes<'_>,
+    ) -> Result<(), Breach> {
+        if let Fact::Drained { node } = fact {
+            check_memory(scene, notes, node)?;
+        }
+        Ok(())
+    }
+}
+
+/// A node has no action left: checks its memory.
+fn check_memory(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<(), Breach> {
+    let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
+    let raft = running.replica.raft();
+    let (has, allowed) = (raft.memory(), allowed(&scene.env.setup, raft.term().0));
+    let (open, open_max) = (running.tickets.len() as u64, scene.env.setup.settings.tickets_max);
+    notes.measure(Measure::Memory, has.total() * 100 / allowed.total());
+    let (settings, sessions) = (&scene.env.setup.settings, running.replica.sessions());
+    // Until it applies its first entry after a snapshot, a node keeps what recovery left.
+    let applied = running.replica.applied();
+    let is_cached = raft.id_at(applied.next()).is_none() && applied > raft.snapshot_last().index;
+    let exact = [
+        ("applied entries", if is_cached { has.log } else { 0 }, settings.cache_bytes_max),
+        ("responses for sessions", sessions.bytes(), settings.session_bytes_max),
+    ];
+    let what = match excess(&has, &allowed).or(exact.into_iter().find(|(_, bytes, most)| bytes > most)) {
+        Some((part, bytes, most)) => {
+            format!("n{} keeps {bytes} bytes of {part}; {most} will do", node + 1)
+        }
+        None if open > open_max => {
+            format!("n{} has {open} open requests, and {open_max} tickets", node + 1)
+        }
+        None if scene.env.events.is_multiple_of(ENCODING_STRIDE) => {
+            return check_report(scene, node, raft, &has);
+        }
+        None => return Ok(()),
+    };
+    Err(Breach::new(FailureKind::Liveness, "memory", what))
+}
+
+/// A core has nothing large that its report leaves out.
+fn check_report(scene: Scene<'_>, node: usize, raft: &Raft, reported: &Memory) -> Result<(), Breach> {
+    let (settings, peers) = (&scene.env.setup.settings, raft.configuration().members().count() as u64);
+    let members = (raft.configurations().len() as u64 + peers + 4)
+        * 2
+        * peers
+        * (scene.env.deployment.address_bytes + 48);
+    let waiting = scene.view(node).map_or(0, |view| view.last.index.0.saturating_sub(view.applied.0));
+    let noted = waiting + raft.term().0 + peers * (settings.window_appends_max + 2) + 2 * settings.reads_max;
+    let message = settings.append_bytes_max.max(settings.chunk_bytes_max) + scene.env.setup.entry_bytes_max();
+    let most = COPIES * reported.total() + members + NOTE * noted + 2 * message + (2 << 10);
+    let size = postcard::serialize_with_flavor(raft, postcard::ser_flavors::Size::default());
+    let bytes = size.map_or(0, |bytes: usize| bytes as u64);
+    if bytes <= most {
+        return Ok(());
+    }
+    let what = format!("n{} keeps {bytes} bytes, and reports {}; {most} will do", node + 1, reported.total());
+    Err(Breach::new(FailureKind::Liveness, "memory", what))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_part_has_a_bound_of_its_own() {
+        let most = Memory { log: 50, unsynced: 40, early: 30, incoming: 20, read_back: 10 };
+        assert_eq!(excess(&most, &most), None);
+        let parts = [
+            Memory { log: 51, ..most },
+            Memory { unsynced: 41, ..most },
+            Memory { early: 31, ..most },
+            Memory { incoming: 21, ..most },
+            Memory { read_back: 11, ..most },
+        ];
+        let found: Vec<u64> = parts.iter().filter_map(|has| Some(excess(has, &most)?.2)).collect();
+        assert_eq!(found, [50, 40, 30, 20, 10]);
+    }
+}

@@ -1,0 +1,558 @@
+//! Checks for duplicate work: entries that are sent again, messages beyond what the entries need, bytes that are read again from
+//! a disk, and snapshots for followers that need none.
+//!
+//! | what | where | the bound |
+//! |---|---|---|
+//! | entries sent again | without a fault, in runs of [`LONG_TIMEOUTS`] and more | [`REPEATS_MAX`] times the bytes sent once: no append is lost, and none is retransmitted more often before the leader gives up its window |
+//! | messages | without a fault | see [`messages_max`] |
+//! | digests of states | without a fault | one from each node to each other one, every `digest_every` entries |
+//! | bytes that a full link dropped | always, where links have a limited rate | [`REPEATS_MAX`] times the bytes that the link took, or [`JAM_DROPS_MAX`] times, with one window for each leader: a leader that loses more has fewer appends under way |
+//! | bytes read again | always | one batch for each read after the first: the end of a read can cut a batch |
+//! | snapshots | always | none for a follower that has acknowledged, to this leader in this term, all entries of the snapshot, unless it asked for one |
+//! | snapshots begun anew | always | no new snapshot replaces one that a live follower is receiving, before `pinned_bytes_max` were applied after the old one |
+
+use raft_core::message::{Envelope, Message};
+use raft_core::{Boot, Index, LogId, Term};
+use raft_sim_oracles::failure::{Breach, FailureKind};
+use raft_sim_oracles::sorted::Map;
+
+use super::office::is_sign_of_life;
+use crate::cluster::Scene;
+use crate::cluster::node::Running;
+use crate::counts::Effect;
+use crate::exemptions::Exemption;
+use crate::measures::Measure;
+use crate::rules::fact::Fact;
+use crate::rules::notes::Notes;
+use crate::rules::reads::Reads;
+use crate::swarm::Mode;
+
+/// The most retransmissions of an append, before a leader treats the follower as unknown.
+const REPEATS_MAX: u64 = 3;
+/// If full queues are the only fault, they drop at most so many times what they take.
+const JAM_DROPS_MAX: u64 = 2;
+/// The overhead of an append in bytes: the frames of its datagrams, and its own fields.
+const FRAME: u64 = 200;
+/// Entries that are sent again are judged only in runs of at least this many election timeouts.
+const LONG_TIMEOUTS: u64 = 50;
+
+/// The messages from one node to another in a term.
+#[derive(Clone, Copy, Debug, Default)]
+struct Link {
+    term: Term,
+    /// The number of terms in which the sender led.
+    offices: u64,
+    /// The receiver's boot in its last answer, and its match index in this boot.
+    boot: Boot,
+    matched: Index,
+    /// The index that a snapshot must reach for which the receiver asked, because its state is damaged. 0: it asked for none.
+    asked: Index,
+    /// The last entry that was sent.
+    sent: Index,
+    /// The last entry of the snapshot that the receiver is receiving.
+    snapshot: LogId,
+    /// When the receiver last answered.
+    heard: u64,
+    /// The receiver still needs the snapshot: since the transfer began, it was never silent for half of an election timeout, and
+    /// its log did not grow by late appends.
+    is_needed: bool,
+}
+
+impl Link {
+    /// What the sender knew of the receiver is of no use any more.
+    fn forget(&mut self) {
+        *self = Link { term: self.term, offices: self.offices, ..Link::default() };
+    }
+}
+
+/// The messages in a cluster so far.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Waste {
+    links: Map<(usize, usize), Link>,
+    /// Bytes of entries that were sent for the first time in their term, and bytes that were sent again.
+    fresh: u64,
+    again: u64,
+    messages: u64,
+    digests: u64,
+    requests: u64,
+    /// Snapshots that a leader began to send to a follower.
+    transfers: u64,
+}
+
+impl Waste {
+    fn link(&mut self, from: usize, to: usize, term: Term) -> Option<&mut Link> {
+        let link = self.links.entry((from, to)).or_default();
+        if link.term < term {
+            *link = Link { term, offices: link.offices + 1, ..Link::default() };
+        }
+        (link.term == term).then_some(link)
+    }
+
+    /// The bytes of entries that were sent for the first time in their term, and those that were sent again.
+    pub(crate) fn entry_bytes(&self) -> (u64, u64) {
+        (self.fresh, self.again)
+    }
+
+    /// A client sent a request to a node.
+    fn note_request(&mut self) {
+        self.requests += 1;
+    }
+
+    /// A node sends a message.
+    fn sent(&mut self, from: usize, to: usize, envelope: &Envelope) -> Result<(), String> {
+        if let Message::SnapshotChunk(chunk) = &envelope.message {
+            let Some(link) = self.link(from, to, chunk.term) else { return Ok(()) };
+            let is_asked = link.asked > Index(0) && chunk.snapshot.last.index >= link.asked;
+            if link.matched >= chunk.snapshot.last.index && !is_asked {
+                return Err(format!(
+                    "n{} sends n{} a snapshot of {}, and was told that it holds all through {}",
+                    from + 1,
+                    to + 1,
+                    chunk.snapshot.last,
+                    link.matched
+                ));
+            }
+            if link.snapshot != chunk.snapshot.last {
+                (link.snapshot, link.is_needed) = (chunk.snapshot.last, true);
+                self.transfers += 1;
+            }
+            return Ok(());
+        }
+        let is_digest = matches!(envelope.message, Message::StateDigest(_));
+        self.digests += u64::from(is_digest);
+        self.messages +=
+            u64::from(!is_digest && !matches!(envelope.message, Message::SnapshotChunkAnswer(_)));
+        if let Message::Append(append) = &envelope.message
+            && let Some(link) = self.link(from, to, append.term)
+        {
+            let known = link.sent;
+            link.sent = append.entries.last().map_or(known, |last| last.index.max(known));
+            for entry in append.entries.iter() {
+                let bytes = if entry.index > known { &mut self.fresh } else { &mut self.again };
+                *bytes += entry.size();
+            }
+        }
+        Ok(())
+    }
+
+    /// A follower that still needs the snapshot that a leader is sending, and that has answered all the time since its transfer
+    /// began.
+    fn needs(&self, leader: usize, term: Term, snapshot: LogId, time: Time) -> Option<usize> {
+        let mut links = self.links.range((leader, 0)..(leader + 1, 0));
+        let needs = |link: &Link| {
+            link.is_needed
+                && (link.term, link.snapshot) == (term, snapshot)
+                && link.matched < snapshot.index
+                && !time.is_silence(link.heard)
+        };
+        links.find(|(_, link)| needs(link)).map(|((_, to), _)| *to)
+    }
+
+    /// A leader knows nothing of a former member, but it may still send it a snapshot that it asked for.
+    fn removed(&mut self, leader: usize, node: usize) {
+        self.links.entry((leader, node)).and_modify(|link| {
+            let asked = link.asked;
+            link.forget();
+            link.asked = asked;
+        });
+    }
+
+    /// A node lost its disk, and is a new member.
+    fn replaced(&mut self, node: usize) {
+        let links = self.links.iter_mut().filter(|((from, to), _)| *from == node || *to == node);
+        links.for_each(|(_, link)| link.forget());
+    }
+
+    /// A node's clock jumped. The node may therefore treat each of its followers as silent, until that answers again.
+    fn excuse(&mut self, node: usize) {
+        for (_, link) in self.links.range_mut((node, 0)..(node + 1, 0)) {
+            (link.is_needed, link.heard) = (false, 0);
+        }
+    }
+
+    /// A leader received a message from a follower.
+    fn took(&mut self, from: usize, to: usize, envelope: &Envelope, time: Time) {
+        let Some(link) = self.links.get_mut(&(to, from)) else { return };
+        // Old answers come again. Those of another term, or of a process that has ended, are no sign of life.
+        let is_current = envelope.message.term() == link.term && envelope.from_boot >= link.boot;
+        if is_sign_of_life(&envelope.message) && is_current {
+            link.is_needed &= !time.is_silence(link.heard);
+            link.heard = time.now;
+        }
+        // Entries that an earlier boot held may be lost.
+        if link.boot < envelope.from_boot {
+            (link.boot, link.matched, link.is_needed) = (envelope.from_boot, Index(0), false);
+        }
+        // A rejection may bring the leader back to appends.
+        link.is_needed &= !matches!(envelope.message, Message::AppendRejection(_));
+        if let Message::SnapshotRequest(request) = &envelope.message
+            && request.term == link.term
+        {
+            link.asked = request.least;
+            link.is_needed &= request.least > Index(0); // It has all of it.
+        }
+        if let Message::AppendAcknowledgement(answer) = &envelope.message
+            && (link.term, link.boot) == (answer.term, envelope.from_boot)
+        {
+            link.is_needed &= answer.matched <= link.matched;
+            link.matched = link.matched.max(answer.matched);
+        }
+    }
+}
+
+/// The present time, and the length of an election timeout.
+#[derive(Clone, Copy, Debug)]
+struct Time {
+    now: u64,
+    timeout: u64,
+}
+
+impl Time {
+    /// Whether a follower that last answered then may count as silent by the leader's clock, however fast this clock is.
+    fn is_silence(self, heard: u64) -> bool {
+        self.now - heard >= self.timeout / 2
+    }
+}
+
+/// The most messages in a run without a fault, with this many nodes. Messages of snapshots do not count.
+///
+/// - A heartbeat and its answer for each peer and interval.
+/// - For an entry and a peer: the append, the acknowledgement and the commit notice; as many again for late messages, and two for
+///   a reported gap.
+/// - For a request at a follower: the question, the answer and the round that the question starts; as many again for late
+///   messages.
+/// - An election: a vote and a pre-vote with their answers, of every node, a few times.
+fn messages_max(nodes: u64, rounds: u64, entries: u64, requests: u64) -> u64 {
+    let peers = nodes - 1;
+    peers * (2 * rounds + 8 * entries + 4 * requests) + 4 * requests + 16 * nodes * nodes
+}
+
+impl Waste {
+    #[inline(always)]
+    pub(in crate::rules) fn see(
+        &mut self,
+        fact: Fact<'_>,
+        scene: Scene<'_>,
+        notes: &mut Notes<'_>,
+    ) -> Result<(), Breach> {
+        match fact {
+            Fact::Sent { node, envelope } => self.check_sent(scene, node, envelope)?,
+            Fact::Arrives { from, node, envelope } => self.note_took(scene, from, node, envelope),
+            Fact::Asked { .. } => self.note_request(),
+            Fact::Excused { node } => self.excuse(node),
+            Fact::Removed { node, member } => self.removed(node, member),
+            Fact::Replaced { node } => self.replaced(node),
+            Fact::SnapshotReplaced { node, before } => self.check_replaced(scene, node, before)?,
+            Fact::Loaded { node, is_empty: true, .. } => {
+                return Err(wasted(format!("n{} read nothing from its disk", node + 1)));
+            }
+            Fact::Loaded { node, reads, .. } => check_reads(scene, notes, node, reads)?,
+            Fact::Founded => *self = Waste::default(),
+            Fact::Finished => self.finish_waste(scene, notes)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// A node sends a message.
+    fn check_sent(&mut self, scene: Scene<'_>, node: usize, envelope: &Envelope) -> Result<(), Breach> {
+        let Some(to) = scene.cluster.members.iter().position(|member| *member == envelope.to) else {
+            return Ok(());
+        };
+        self.sent(node, to, envelope).map_err(wasted)
+    }
+
+    /// A node's new snapshot replaces its previous one.
+    fn check_replaced(&self, scene: Scene<'_>, node: usize, before: LogId) -> Result<(), Breach> {
+        let Some(running) =
+            scene.cluster.nodes[node].running().filter(|running| running.replica.raft().is_leader())
+        else {
+            return Ok(());
+        };
+        let raft = running.replica.raft();
+        let (term, applied) = (raft.term(), running.replica.applied());
+        // No entry is longer than this.
+        let entry = scene.env.setup.entry_bytes_max();
+        let (bytes, pinned) =
+            ((applied.0 - before.index.0) * entry, scene.env.setup.settings.pinned_bytes_max);
+        // A node that its leader has removed need not get all of it.
+        let is_member = |to: &usize| raft.configuration().names(scene.cluster.members[*to]);
+        // The one message that ends a requested transfer may be lost.
+        let lacks_it = |to: &usize| {
+            let follower = scene.cluster.nodes[*to].running();
+            follower.is_none_or(|follower| follower.replica.raft().snapshot_last() < before)
+        };
+        match self.needs(node, term, before, time(scene)).filter(is_member).filter(lacks_it) {
+            Some(to) if bytes <= pinned => Err(wasted(format!(
+                "n{} replaces its snapshot of {before}, which n{} is getting: {bytes} bytes at most were applied since \
+                 then, and {pinned} must be",
+                node + 1,
+                to + 1
+            ))),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// A node handled a message.
+    fn note_took(&mut self, scene: Scene<'_>, from: usize, to: usize, envelope: &Envelope) {
+        let waits = |running: &Running<'_>| running.announced.is_none_or(|change| change.leader.is_none());
+        if matches!(envelope.message, Message::SnapshotChunk(_))
+            && scene.cluster.nodes[to].running().is_some_and(waits)
+        {
+            return; // It may drop what its leader sends, until the others have told what they heard of it.
+        }
+        // A leader refuses the requests of an incarnation that its configuration has replaced.
+        let replaces = |running: &Running<'_>| {
+            let present = running.replica.raft().configuration();
+            !present.names(envelope.from) && present.member(envelope.from.id).is_some()
+        };
+        let is_request = matches!(envelope.message, Message::SnapshotRequest(_));
+        if is_request && scene.cluster.nodes[to].running().is_some_and(replaces) {
+            return;
+        }
+        let time = time(scene);
+        self.took(from, to, envelope, time);
+    }
+
+    /// Checks the bytes that did not fit into links. A new leader does not know how much a link takes, and sends a window at
+    /// once.
+    fn check_overflows(&self, scene: Scene<'_>, notes: &mut Notes<'_>) -> Result<(), Breach> {
+        let settings = &scene.env.setup.settings;
+        let burst = settings.window_bytes_max + settings.window_appends_max * FRAME;
+        let queuefuls = scene.env.queuefuls();
+        for (ends, passed, overflowed) in
+            scene.env.network.overflows().filter(|(.., overflowed)| *overflowed > 0)
+        {
+            let offices = self.links.get(&ends).map_or(0, |link| link.offices);
+            let times = if scene.env.setup.mode == Mode::Jam { JAM_DROPS_MAX } else { REPEATS_MAX };
+            let allowed = times * (passed + offices.max(1) * burst);
+            notes.measure(Measure::Overflow, overflowed * 100 / allowed);
+            if overflowed > allowed && overflowed <= allowed * queuefuls {
+                notes.exempt(Exemption::LongCommand);
+            } else if overflowed > allowed {
+                let what =
+                    format!("{overflowed} bytes did not fit into a link that took {passed}; {allowed} may");
+                return Err(wasted(what));
+            }
+        }
+        Ok(())
+    }
+
+    /// The run is over.
+    fn finish_waste(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>) -> Result<(), Breach> {
+        self.check_overflows(scene, notes)?;
+        let installed = scene.env.counts.get(Effect::Installs);
+        if self.transfers > 0 {
+            notes.measure(Measure::Transfers, self.transfers * 100 / installed.max(1));
+        }
+        if !scene.is_faultless() {
+            return Ok(());
+        }
+        let Waste { fresh, again, messages, digests, requests, .. } = *self;
+        let rounds = scene.env.now / scene.env.setup.settings.heartbeat_interval + 1;
+        let entries = scene.cluster.oracles.committed().0;
+        let allowed = messages_max(scene.cluster.nodes.len() as u64, rounds, entries, requests);
+        notes.measure(Measure::EntriesAgain, again * 100 / (REPEATS_MAX * fresh).max(1));
+        notes.measure(Measure::Messages, messages * 100 / allowed);
+        // In a short life, one sync that takes thirty times the mean outweighs everything else.
+        let is_long = scene.env.now >= LONG_TIMEOUTS * scene.env.setup.settings.election_timeout;
+        if is_long && again > REPEATS_MAX * fresh {
+            return Err(wasted(format!("{again} bytes of entries were sent again, and {fresh} once")));
+        }
+        let nodes = scene.cluster.nodes.len() as u64;
+        let taken = entries.checked_div(scene.env.setup.settings.digest_every).unwrap_or(0);
+        if digests > taken * nodes * (nodes - 1) {
+            return Err(wasted(format!("{digests} digests were sent, and {nodes} nodes took {taken} each")));
+        }
+        if messages > allowed {
+            let what = format!(
+                "{messages} messages for {entries} entries, {requests} requests and {rounds} rounds; {allowed} will do"
+            );
+            return Err(wasted(what));
+        }
+        Ok(())
+    }
+}
+
+fn time(scene: Scene<'_>) -> Time {
+    Time { now: scene.env.now, timeout: scene.env.setup.settings.election_timeout }
+}
+
+/// A load is done.
+fn check_reads(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize, reads: &Reads) -> Result<(), Breach> {
+    // A batch can exceed its limit by one append or entry, and by the entries that the append releases from the reorder
+    // buffer. On the disk, each sector has a mark.
+    let settings = &scene.env.setup.settings;
+    let batch = settings.batch_bytes_max
+        + settings.append_bytes_max
+        + settings.reorder_bytes_max
+        + 2 * scene.env.setup.load.padding
+        + 4_096 * scene.env.setup.scale;
+    let batch = batch * 512 / 508 + 1_024;
+    let allowed = reads.count.saturating_sub(1) * batch;
+    let again = reads.again();
+    if reads.count > 1 {
+        notes.measure(Measure::ReadAgain, again * 100 / allowed.max(1));
+    }
+    if again <= allowed {
+        return Ok(());
+    }
+    let what = format!("n{} read {again} bytes twice in {} reads of one load", node + 1, reads.count);
+    Err(wasted(what))
+}
+
+pub(crate) fn wasted(what: String) -> Breach {
+    Breach::new(FailureKind::Liveness, "waste", what)
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use raft_core::message::{
+        Append, AppendAcknowledgement, HeartbeatAnswer, SnapshotChunk, SnapshotRequest,
+    };
+    use raft_core::snapshot::SnapshotMeta;
+    use raft_core::{
+        ClusterId, Configuration, Entry, Epoch, FeatureLevel, Incarnation, LogId, Member, NodeId, Payload,
+        Round,
+    };
+
+    use super::*;
+
+    fn envelope(message: Message) -> Envelope {
+        let member = |id| Member { id: NodeId(id), incarnation: Incarnation(1) };
+        Envelope {
+            cluster: ClusterId(1),
+            epoch: Epoch(0),
+            from: member(1),
+            to: member(2),
+            from_boot: Boot(1),
+            to_boot: Boot(1),
+            message,
+        }
+    }
+
+    const AT: Time = Time { now: 1_000, timeout: 100 };
+
+    fn append(through: u64) -> Message {
+        let entry = |index| Entry { term: Term(3), index: Index(index), payload: Payload::Noop };
+        let entries: Vec<Entry> = (1..=through).map(entry).collect();
+        let (term, round, previous, commit) = (Term(3), Round(1), LogId::default(), Index(0));
+        Message::Append(Append { term, round, previous, entries: entries.into(), commit })
+    }
+
+    fn piece(last: u64) -> Message {
+        let last = LogId { term: Term(2), index: Index(last) };
+        let configuration = Configuration::default();
+        let snapshot = Box::new(SnapshotMeta { last, configuration, length: 0, digest: 0 });
+        let (term, round, offset, bytes) = (Term(3), Round(1), 0, Bytes::new());
+        Message::SnapshotChunk(SnapshotChunk { term, round, snapshot, offset, bytes })
+    }
+
+    #[test]
+    fn entries_that_were_sent_before_are_told_apart() {
+        let mut waste = Waste::default();
+        waste.sent(0, 1, &envelope(append(2))).unwrap();
+        assert_eq!(waste.again, 0);
+        let once = waste.fresh / 2;
+        waste.sent(0, 1, &envelope(append(3))).unwrap();
+        waste.sent(0, 2, &envelope(append(1))).unwrap();
+        assert_eq!((waste.fresh, waste.again), (4 * once, 2 * once));
+    }
+
+    #[test]
+    fn a_snapshot_for_a_follower_that_holds_its_entries_is_caught() {
+        let mut waste = Waste::default();
+        let holds = AppendAcknowledgement {
+            term: Term(3),
+            round: Round(1),
+            matched: Index(7),
+            feature_level: FeatureLevel::LATEST,
+        };
+        let holds = envelope(Message::AppendAcknowledgement(holds));
+        waste.sent(0, 1, &envelope(piece(7))).expect("nothing is known of the follower");
+        waste.took(1, 0, &holds, AT);
+        waste.sent(0, 1, &envelope(piece(8))).expect("it lacks an entry");
+        assert!(waste.sent(0, 1, &envelope(piece(7))).is_err());
+        waste.took(1, 0, &Envelope { from_boot: Boot(2), ..holds }, AT);
+        waste.sent(0, 2, &envelope(piece(7))).expect("another follower");
+        let young = Envelope {
+            from_boot: Boot(3),
+            ..envelope(Message::HeartbeatAnswer(HeartbeatAnswer {
+                term: Term(3),
+                round: Round(1),
+                is_quiet: false,
+                feature_level: FeatureLevel::LATEST,
+            }))
+        };
+        waste.took(1, 0, &young, AT);
+        waste.sent(0, 1, &envelope(piece(7))).expect("what another boot held may be gone");
+    }
+
+    #[test]
+    fn a_follower_may_ask_for_a_snapshot_that_its_log_does_not_need() {
+        let mut waste = Waste::default();
+        let holds = AppendAcknowledgement {
+            term: Term(3),
+            round: Round(1),
+            matched: Index(9),
+            feature_level: FeatureLevel::LATEST,
+        };
+        let asks = |least| Message::SnapshotRequest(SnapshotRequest { term: Term(3), least: Index(least) });
+        waste.sent(0, 1, &envelope(append(0))).expect("a probe");
+        waste.took(1, 0, &envelope(Message::AppendAcknowledgement(holds)), AT);
+        waste.took(1, 0, &envelope(asks(7)), AT);
+        waste.sent(0, 1, &envelope(piece(7))).expect("it asked for this one");
+        assert!(waste.sent(0, 1, &envelope(piece(6))).is_err(), "it has applied more");
+        waste.took(1, 0, &envelope(asks(0)), AT);
+        assert!(waste.sent(0, 1, &envelope(piece(7))).is_err(), "it needs none any more");
+        assert_eq!(waste.needs(0, Term(3), LogId { term: Term(2), index: Index(7) }, AT), None);
+    }
+
+    #[test]
+    fn a_live_follower_needs_its_snapshot_until_it_has_what_that_covers() {
+        let alive = envelope(Message::HeartbeatAnswer(HeartbeatAnswer {
+            term: Term(3),
+            round: Round(1),
+            is_quiet: false,
+            feature_level: FeatureLevel::LATEST,
+        }));
+        let holds = |matched| {
+            let (term, round) = (Term(3), Round(1));
+            let matched = Index(matched);
+            envelope(Message::AppendAcknowledgement(AppendAcknowledgement {
+                term,
+                round,
+                matched,
+                feature_level: FeatureLevel::LATEST,
+            }))
+        };
+        let last = |index| LogId { term: Term(2), index: Index(index) };
+        let needs = |waste: &Waste, time| waste.needs(0, Term(3), last(7), time);
+        let mut waste = Waste::default();
+        waste.sent(0, 1, &envelope(append(0))).expect("a probe");
+        waste.took(1, 0, &holds(2), AT);
+        assert_eq!(needs(&waste, AT), None, "nothing is sent");
+        waste.sent(0, 1, &envelope(piece(7))).expect("it lacks that");
+        waste.took(1, 0, &alive, AT);
+        assert_eq!(needs(&waste, AT), Some(1));
+        assert_eq!(waste.needs(0, Term(3), last(9), AT), None, "another snapshot");
+        assert_eq!(needs(&waste, Time { now: AT.now + 50, ..AT }), None, "it is silent");
+
+        let (mut echoed, later) = (waste.clone(), Time { now: AT.now + 49, ..AT });
+        echoed.took(1, 0, &Envelope { from_boot: Boot(0), ..alive.clone() }, later);
+        assert_eq!(needs(&echoed, Time { now: AT.now + 50, ..AT }), None, "an earlier process has answered");
+
+        let mut late = waste.clone();
+        late.took(1, 0, &holds(5), AT);
+        assert_eq!(needs(&late, AT), None, "late appends came in");
+        waste.excuse(0);
+        assert_eq!(needs(&waste, AT), None, "the leader's clock jumped");
+    }
+
+    #[test]
+    fn a_run_has_a_bound_on_its_messages() {
+        assert_eq!(messages_max(1, 100, 100, 100), 416, "a sole voter sends none");
+        assert_eq!(messages_max(3, 10, 5, 2), 2 * (20 + 40 + 8) + 8 + 144);
+    }
+}

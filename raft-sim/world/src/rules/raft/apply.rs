@@ -1,0 +1,36 @@
+//! No two servers apply different entries at one index (Raft figure 3), and each applies them in the order of the log.
+
+use raft_sim_oracles::failure::Breach;
+use raft_sim_oracles::sorted::Map;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::{Fact, Rule, View, broken, contradicts};
+
+/// By index: a hash of the entry, and the node that applied it first.
+#[derive(Debug, Default)]
+pub(super) struct Applied(Map<u64, (u64, usize)>);
+
+impl Rule for Applied {
+    fn check(&mut self, node: usize, fact: &Fact<'_>, view: &View) -> Result<(), Breach> {
+        let Fact::Applied { index, content } = *fact else { return Ok(()) };
+        let (before, digest) = (view.nodes[node].applied, xxh3_64(content));
+        if index <= before {
+            return broken("apply-order", node, &format!("applies entry {index} after entry {before}"));
+        }
+        if let Some((skipped, (_, other))) = self.0.range(before + 1..index).next() {
+            return contradicts(
+                "apply-order",
+                (node, *other),
+                &format!("leaves entry {skipped} out, which n{} applied", other + 1),
+            );
+        }
+        match *self.0.entry(index).or_insert((digest, node)) {
+            (first, _) if first == digest => Ok(()),
+            (_, other) => contradicts(
+                "state-machine-safety",
+                (node, other),
+                &format!("applies another entry at {index} than n{} did", other + 1),
+            ),
+        }
+    }
+}

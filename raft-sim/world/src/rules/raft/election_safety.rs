@@ -1,0 +1,25 @@
+//! At most one leader is elected in a term (Raft figure 3).
+
+use raft_sim_oracles::failure::Breach;
+use raft_sim_oracles::sorted::Map;
+
+use super::{Fact, Rule, View, contradicts};
+use crate::trace::Role;
+
+/// By term: its leader.
+#[derive(Debug, Default)]
+pub(super) struct Leaders(Map<u64, usize>);
+
+impl Rule for Leaders {
+    fn check(&mut self, node: usize, fact: &Fact<'_>, _: &View) -> Result<(), Breach> {
+        let Fact::Role { role: Role::Leader, term } = *fact else { return Ok(()) };
+        match *self.0.entry(term).or_insert(node) {
+            first if first == node => Ok(()),
+            first => contradicts(
+                "election-safety",
+                (node, first),
+                &format!("leads in term {term}, as n{} did", first + 1),
+            ),
+        }
+    }
+}

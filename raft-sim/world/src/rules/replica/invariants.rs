@@ -1,0 +1,37 @@
+//! The invariants that a core checks by itself.
+
+use raft_sim_oracles::failure::{Breach, FailureKind};
+
+use crate::cluster::Scene;
+use crate::rules::fact::Fact;
+use crate::rules::notes::Notes;
+
+/// Events between two checks of a core's own invariants.
+const CORE_CHECK_STRIDE: u64 = if cfg!(debug_assertions) { 16 } else { 256 };
+
+/// Each core keeps its own invariants.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Invariants;
+
+impl Invariants {
+    #[inline(always)]
+    pub(in crate::rules) fn see(
+        &mut self,
+        fact: Fact<'_>,
+        scene: Scene<'_>,
+        _: &mut Notes<'_>,
+    ) -> Result<(), Breach> {
+        if let Fact::Rests { node, .. } = fact {
+            check_core(scene, node)?;
+        }
+        Ok(())
+    }
+}
+
+/// Checks the core's own invariants now and then. The check is slow, because it reads the whole log.
+fn check_core(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
+    let due = scene.env.events.is_multiple_of(CORE_CHECK_STRIDE);
+    let Some(running) = scene.cluster.nodes[node].running().filter(|_| due) else { return Ok(()) };
+    let broken = |what| Breach::new(FailureKind::Invariant, "core", format!("n{}: {what}", node + 1));
+    running.replica.raft().check_invariants().map_err(broken)
+}

@@ -1,0 +1,55 @@
+//! Hosts that keep a part of their disk in reserve, and tell the core when nothing else is left.
+//!
+//! From then on, no command of a client may enter the log of a node that leads, unless it closes a session. The check sees the commands that such a leader sends.
+
+use raft_core::Payload;
+use raft_core::message::Message;
+use raft_core::replica::command::ReplicaCommand;
+use raft_sim_oracles::failure::{Breach, FailureKind};
+
+use crate::cluster::Scene;
+use crate::rules::fact::Fact;
+use crate::rules::notes::Notes;
+
+/// No command takes the reserve of a disk.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Reserve;
+
+impl Reserve {
+    #[inline(always)]
+    pub(in crate::rules) fn see(
+        &mut self,
+        fact: Fact<'_>,
+        scene: Scene<'_>,
+        _: &mut Notes<'_>,
+    ) -> Result<(), Breach> {
+        if let Fact::Sent { node, envelope } = fact {
+            check_reserve(scene, node, &envelope.message)?;
+        }
+        Ok(())
+    }
+}
+
+/// A node sends a message.
+fn check_reserve(scene: Scene<'_>, node: usize, message: &Message) -> Result<(), Breach> {
+    let Message::Append(append) = message else { return Ok(()) };
+    let Some(from) = scene.cluster.nodes[node].running().and_then(|running| running.reserve_from) else {
+        return Ok(());
+    };
+    let is_new = |entry: &&raft_core::Entry| {
+        let Payload::Command(bytes) = &entry.payload else { return false };
+        let closes = || matches!(ReplicaCommand::decode(bytes), Ok(ReplicaCommand::Close { .. }));
+        entry.term == append.term && entry.index > from && !closes()
+    };
+    match append.entries.iter().find(is_new) {
+        Some(entry) => {
+            let what = format!(
+                "n{} took the command {}, and only the reserve of its disk is left since {from}",
+                node + 1,
+                entry.id()
+            );
+            Err(Breach::new(FailureKind::Invariant, "disk-reserve", what))
+        }
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,73 @@
+//! No node uses a feature level that its own version or that of another member does not know.
+
+use raft_core::message::Message;
+use raft_core::{Configuration, FeatureLevel, Index, Raft};
+use raft_sim_oracles::failure::{Breach, FailureKind};
+
+use crate::cluster::Scene;
+use crate::cluster::versions::{EARLIER, level_of};
+use crate::rules::fact::Fact;
+use crate::rules::notes::Notes;
+
+/// The rules about feature levels.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Levels;
+
+impl Levels {
+    #[inline(always)]
+    pub(in crate::rules) fn see(
+        &mut self,
+        fact: Fact<'_>,
+        scene: Scene<'_>,
+        _: &mut Notes<'_>,
+    ) -> Result<(), Breach> {
+        match fact {
+            Fact::Sent { node, envelope } => check_level(scene, node, &envelope.message)?,
+            Fact::LevelAccepted { node, present, to } => check_raise(scene, node, present, to)?,
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+/// Nobody may send what the earlier version does not know, unless its log has the newer level. And the earlier version does not go on with
+/// a log that got the newer level.
+fn check_level(scene: Scene<'_>, node: usize, message: &Message) -> Result<(), Breach> {
+    let known = scene.cluster.versions.of(node);
+    // A damaged node may begin with the founding configuration although the level was lowered since.
+    let is_newer = |raft: &Raft| {
+        let later = raft.configurations().iter().filter(|(at, _)| *at > Index(0));
+        later.into_iter().any(|(_, configuration)| configuration.feature_level > known)
+    };
+    if known == EARLIER
+        && scene.cluster.nodes[node].running().is_some_and(|running| is_newer(running.replica.raft()))
+    {
+        let what = format!("n{} knows {known}, and goes on with a log that needs more", node + 1);
+        return Err(Breach::new(FailureKind::Invariant, "feature-level", what));
+    }
+    let level = level_of(message);
+    let has_level = |raft: &Raft| raft.configurations().iter().any(|(_, known)| known.feature_level >= level);
+    if level == EARLIER
+        || scene.cluster.nodes[node].running().is_none_or(|running| has_level(running.replica.raft()))
+    {
+        return Ok(());
+    }
+    let what = format!("n{} sends {}, which the earlier version does not know", node + 1, message.name());
+    Err(Breach::new(FailureKind::Invariant, "feature-level", what))
+}
+
+/// A leader has accepted to change the feature level of this configuration.
+fn check_raise(
+    scene: Scene<'_>,
+    leader: usize,
+    present: &Configuration,
+    to: FeatureLevel,
+) -> Result<(), Breach> {
+    let members = scene.cluster.members.iter().enumerate();
+    let mut named = members.filter(|(_, member)| present.names(**member)).map(|(node, _)| node);
+    let Some(node) = named.find(|node| to > EARLIER && scene.cluster.versions.once >> node & 1 == 0) else {
+        return Ok(());
+    };
+    let what = format!("n{} raises the level, and n{} never knew it", leader + 1, node + 1);
+    Err(Breach::new(FailureKind::Invariant, "feature-level", what))
+}

@@ -1,0 +1,420 @@
+//! Faults as a list: what happens, when, to which nodes, and for how long. The list can be printed, edited and run again.
+
+use raft_core::message::Message;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::counts::Effect;
+
+/// One fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Fault {
+    /// When it begins, in microseconds of virtual time.
+    pub at: u64,
+    /// How long it lasts; for a crash, how long the node stays down.
+    pub duration: u64,
+    /// The kind of the fault.
+    pub what: FaultKind,
+}
+
+/// The nodes that a fault strikes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Target {
+    /// The nodes whose bit is set; node 0 is the lowest bit.
+    Nodes(u16),
+    /// The node that leads when the fault begins. If no node leads, the time of the fault picks one.
+    Leader,
+}
+
+/// The kind of a fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FaultKind {
+    /// The process is killed; the cache survives.
+    Kill(Target),
+    /// The machine loses power.
+    PowerLoss(Target),
+    /// The process is killed, and the machine loses power half of the duration later.
+    KillThenPowerLoss(Target),
+    /// All machines lose power.
+    ClusterPowerLoss,
+    /// The process is stopped, and its clock runs on.
+    Pause(Target),
+    /// Everything on the node takes longer, by this many times the usual time.
+    Slow(Target, u32),
+    /// The node's clock jumps ahead by this many microseconds.
+    ClockJump(Target, u64),
+    /// The node's clock is set back by this many microseconds, but never below zero.
+    ClockBack(Target, u64),
+    /// No disk operation ends.
+    DiskStall(Target),
+    /// The next sync fails.
+    SyncError(Target),
+    /// The next write fails.
+    WriteError(Target),
+    /// No file can grow, and no new file can have a length. Existing bytes can be overwritten, because files are allocated whole.
+    DiskFull(Target),
+    /// The host keeps a part of the disk in reserve, and nothing else is left for the duration.
+    DiskLow(Target),
+    /// Reads of the disk fail for the duration, each with this probability in parts per million.
+    ReadErrors(Target, u32),
+    /// A synced sector decays; the number picks the sector. Then the node is restarted.
+    Rot(Target, u64),
+    /// A synced sector decays; the number picks the sector. The process goes on, and may read the sector much later or never.
+    RotUnnoticed(Target, u64),
+    /// The host requests a snapshot, whatever the snapshot policy is.
+    Snapshot(Target),
+    /// The state machine of a process is damaged in memory. Its host asks for the leader's state, or restarts the process if no other
+    /// node can send it.
+    StateDamage(Target),
+    /// The leader is cut off, and the other nodes take snapshots of the entries that they commit meanwhile. When the leader is
+    /// back, it receives a snapshot that does not contain its tail (the uncommitted entries at the end of its log).
+    Overtake,
+    /// The leader stays leader in its own view while the others elect a new one and write: see [`Deception`].
+    StaleLeader(Deception),
+    /// The leader is cut off with a tail for the duration. Then its successor is cut off, so that the old leader may lead once
+    /// more, in a later term and among different logs. It then receives the answers and the forwarded commands of its first term
+    /// again.
+    OldAnswers,
+    /// No node receives entries of another node, and the others receive nothing from a new leader until the next one is elected.
+    /// Each leader leaves a tail of its own term, longer or shorter than the other tails, as in figure 7 of the Raft paper. At
+    /// the end all nodes reach each other.
+    Tails,
+    /// One node is cut off while the others write. Then half of the disks decay, and the cut-off node reaches only the nodes with
+    /// these disks. Together they are a majority, and none of them can detect that it lacks committed entries.
+    Forgotten,
+    /// The operator of the cluster asks the leader for other members, again and again until the duration is over.
+    Change(Change),
+    /// The operator asks the leader for other members, and the leader is cut off before another node has the first configuration of
+    /// the change. Perhaps a node lost its disk just before, or the leader is asked to hand over.
+    CutOffChange(Change),
+    /// A member is shut down for the duration, and the operator removes it meanwhile. It comes back, and was not told.
+    Retire(u8),
+    /// The operator cancels the changes under way.
+    CancelChange,
+    /// The operator asks the leader to hand its leadership over to this node, or to the best successor.
+    Transfer(Option<u8>),
+    /// A node loses its whole directory. It comes back as a new member with an empty one, and the operator asks for a change in
+    /// which it replaces its earlier incarnation.
+    Wipe(Target),
+    /// The operator asks the leader to give its leadership up.
+    StepDown,
+    /// The hosts learn that the leader is gone. Half of the time that is true: its process is killed.
+    LeaderGone,
+    /// The hosts of these nodes lower some bounds by this factor, while the nodes run.
+    LowerBounds(Target, u64),
+    /// The state of a node is wrong from now on, in a way that only its digest shows. The number is the difference.
+    Diverge(Target, u64),
+    /// The operator starts all nodes with the newer version, one by one, and raises the feature level of the cluster.
+    Upgrade,
+    /// The operator lowers the feature level, and starts all nodes with the earlier version once no log needs the newer one.
+    Downgrade,
+    /// The disks of these nodes are copied. When the fault ends, the copies replace them, and the nodes restart.
+    SetBack(Target),
+    /// All links lose this many datagrams in a million.
+    Losses(u32),
+    /// Links are cut.
+    Partition {
+        /// The shape of the partition.
+        shape: Shape,
+        /// For each sender, the receivers that it can't reach, as bits. Empty for [`Shape::Leader`] and [`Shape::Overtake`].
+        cut: Vec<u16>,
+        /// The kinds of message that are dropped, as bits in the order of [`message_kind`].
+        messages: u32,
+    },
+    /// Some kinds of message from some nodes are held back, and then arrive at once. Answers arrive long after their requests
+    /// were dropped.
+    Hold {
+        /// The senders, as bits.
+        from: u16,
+        /// The kinds, as bits in the order of [`message_kind`].
+        messages: u32,
+    },
+    /// A link holds all datagrams back, and then delivers them at once.
+    Clog {
+        /// The sender.
+        from: u8,
+        /// The receiver.
+        to: u8,
+    },
+}
+
+impl FaultKind {
+    /// Its name in a setup file, as words.
+    #[must_use]
+    pub fn words(&self) -> String {
+        let name = match serde_json::to_value(self) {
+            Ok(Value::String(name)) => name,
+            Ok(Value::Object(fields)) => fields.keys().next().cloned().unwrap_or_default(),
+            Ok(_) | Err(_) => String::from("fault"),
+        };
+        name.replace('_', " ")
+    }
+
+    /// The nodes that it strikes, if it names them.
+    #[doc(hidden)]
+    pub fn target(&self) -> Option<Target> {
+        self.clone().target_mut().copied()
+    }
+
+    /// The same, to be changed.
+    #[allow(clippy::wildcard_enum_match_arm, reason = "most kinds have no target")]
+    #[doc(hidden)]
+    pub fn target_mut(&mut self) -> Option<&mut Target> {
+        match self {
+            FaultKind::Kill(target)
+            | FaultKind::PowerLoss(target)
+            | FaultKind::KillThenPowerLoss(target)
+            | FaultKind::Pause(target)
+            | FaultKind::DiskStall(target)
+            | FaultKind::SyncError(target)
+            | FaultKind::WriteError(target)
+            | FaultKind::DiskFull(target)
+            | FaultKind::DiskLow(target)
+            | FaultKind::Snapshot(target)
+            | FaultKind::StateDamage(target)
+            | FaultKind::Wipe(target)
+            | FaultKind::SetBack(target)
+            | FaultKind::Slow(target, _)
+            | FaultKind::ClockJump(target, _)
+            | FaultKind::ClockBack(target, _)
+            | FaultKind::ReadErrors(target, _)
+            | FaultKind::Rot(target, _)
+            | FaultKind::RotUnnoticed(target, _)
+            | FaultKind::LowerBounds(target, _)
+            | FaultKind::Diverge(target, _) => Some(target),
+            _ => None,
+        }
+    }
+
+    /// Whether a clock jumps ahead or changes its rate. Leases rest on clocks that do neither.
+    #[must_use]
+    pub fn breaks_leases(&self) -> bool {
+        matches!(self, FaultKind::ClockJump(..) | FaultKind::StaleLeader(Deception::SlowClock(_)))
+    }
+
+    /// Whether this is no fault, but what an operator does.
+    #[must_use]
+    pub fn is_operation(&self) -> bool {
+        matches!(
+            self,
+            FaultKind::Change(_)
+                | FaultKind::CutOffChange(_)
+                | FaultKind::Retire(_)
+                | FaultKind::CancelChange
+                | FaultKind::Transfer(_)
+                | FaultKind::StepDown
+                | FaultKind::Wipe(_)
+                | FaultKind::Upgrade
+                | FaultKind::Downgrade
+        )
+    }
+}
+
+/// The members that an operator asks for. All but the first are relative to the configuration at that time, and a number picks
+/// the node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Change {
+    /// These nodes, as bits.
+    To {
+        /// The voters.
+        voters: u16,
+        /// The learners.
+        learners: u16,
+    },
+    /// One more voter.
+    AddVoter(u8),
+    /// One more learner.
+    AddLearner(u8),
+    /// One member fewer.
+    Remove(u8),
+    /// One node in the place of another one.
+    Replace(u8),
+    /// A voter becomes a learner.
+    Demote(u8),
+    /// The leader leaves the cluster.
+    RemoveLeader,
+}
+
+/// Why an old leader does not notice that it is deposed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Deception {
+    /// Messages to the leader arrive later and later; the delay grows up to the duration. Then the other nodes receive nothing
+    /// from the leader, while it still receives their earlier messages.
+    LateAnswers,
+    /// The leader is paused. When it goes on, it handles its clients, its timers and its socket in any order.
+    Pause,
+    /// The leader's clock runs slower by this factor, and the leader is cut off from the other members.
+    SlowClock(u32),
+}
+
+/// The shapes of partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Shape {
+    /// One node against the rest.
+    Isolate,
+    /// Two halves.
+    Halves,
+    /// Some links in one direction.
+    OneWay,
+    /// Two halves that share one node.
+    Bridge,
+    /// Each node reaches a majority, and no two nodes reach the same one.
+    Ring,
+    /// The leader, alone.
+    Leader,
+    /// Some kinds of message only.
+    Kinds,
+    /// The leader, alone, while the others compact.
+    Overtake,
+    /// The others receive nothing from the leader.
+    Unheard,
+    /// One voter of the healed core does not hear its leader.
+    BadLink,
+}
+
+impl Shape {
+    /// The effect that counts a datagram dropped by this partition.
+    #[must_use]
+    pub fn effect(self) -> Effect {
+        match self {
+            Shape::Isolate => Effect::DroppedIsolate,
+            Shape::Halves => Effect::DroppedHalves,
+            Shape::OneWay => Effect::DroppedOneWay,
+            Shape::Bridge => Effect::DroppedBridge,
+            Shape::Ring => Effect::DroppedRing,
+            Shape::Leader => Effect::DroppedLeader,
+            Shape::Kinds => Effect::DroppedKind,
+            Shape::Overtake => Effect::DroppedOvertake,
+            Shape::Unheard => Effect::DroppedUnheard,
+            Shape::BadLink => Effect::DroppedBadLink,
+        }
+    }
+}
+
+/// Some of the numbers of [`message_kind`].
+pub(crate) mod kinds {
+    pub(crate) const PRE_VOTE: u8 = 0;
+    pub(crate) const REQUEST_VOTE: u8 = 2;
+    pub(crate) const VOTE_ANSWER: u8 = 3;
+    pub(crate) const APPEND: u8 = 4;
+    pub(crate) const ACKNOWLEDGEMENT: u8 = 5;
+    pub(crate) const REJECTION: u8 = 6;
+    pub(crate) const HEARTBEAT_ANSWER: u8 = 8;
+    pub(crate) const READ_INDEX_ANSWER: u8 = 11;
+    pub(crate) const FORWARD: u8 = 14;
+    pub(crate) const CHUNK: u8 = 16;
+    pub(crate) const CHUNK_ANSWER: u8 = 17;
+}
+
+/// How many kinds of message there are.
+pub const MESSAGE_KINDS: u8 = 27;
+
+/// A message's kind as a small number.
+#[must_use]
+pub fn message_kind(message: &Message) -> u8 {
+    match message {
+        Message::PreVote(_) => 0,
+        Message::PreVoteAnswer(_) => 1,
+        Message::RequestVote(_) => 2,
+        Message::VoteAnswer(_) => 3,
+        Message::Append(_) => 4,
+        Message::AppendAcknowledgement(_) => 5,
+        Message::AppendRejection(_) => 6,
+        Message::Heartbeat(_) => 7,
+        Message::HeartbeatAnswer(_) => 8,
+        Message::StaleTerm(_) => 9,
+        Message::ReadIndex(_) => 10,
+        Message::ReadIndexAnswer(_) => 11,
+        Message::Abstention(_) => 12,
+        Message::AbstentionAnswer(_) => 13,
+        Message::Forward(_) => 14,
+        Message::ForwardAnswer(_) => 15,
+        Message::SnapshotChunk(_) => 16,
+        Message::SnapshotChunkAnswer(_) => 17,
+        Message::TimeoutNow(_) => 18,
+        Message::NotMember(_) => 19,
+        Message::Claim(_) => 20,
+        Message::Recall(_) => 21,
+        Message::RecallAnswer(_) => 22,
+        Message::StateDigest(_) => 23,
+        Message::SnapshotRequest(_) => 24,
+        Message::Quiesce(_) => 25,
+        Message::Wake(_) => 26,
+    }
+}
+
+/// The nodes of a mask.
+pub fn nodes_of(mask: u16) -> impl Iterator<Item = usize> {
+    (0..16).filter(move |node| mask >> node & 1 == 1)
+}
+
+/// The first node of a mask, counted from a node on.
+pub(crate) fn first_of(mask: u16, from: u8) -> u16 {
+    let from = u32::from(from) % 16;
+    let turned = mask.rotate_right(from);
+    if turned == 0 { 0 } else { (1u16 << turned.trailing_zeros()).rotate_left(from) }
+}
+
+/// The voters and learners after a change, in a cluster of these nodes.
+pub(crate) fn members_after(
+    change: Change,
+    (voters, learners): (u16, u16),
+    leader: u16,
+    all: u16,
+) -> (u16, u16) {
+    let spares = all & !voters & !learners;
+    let after = match change {
+        Change::To { voters, learners } => (voters & all, learners & all & !voters),
+        Change::AddVoter(node) => {
+            let new = first_of(all & !voters, node);
+            (voters | new, learners & !new)
+        }
+        Change::AddLearner(node) => (voters, learners | first_of(spares, node)),
+        Change::Remove(node) => {
+            let old = first_of(voters | learners, node);
+            (voters & !old, learners & !old)
+        }
+        Change::Replace(node) => {
+            let (old, new) = (first_of(voters, node), first_of(all & !voters, node));
+            if new == 0 { (voters, learners) } else { (voters & !old | new, learners & !new) }
+        }
+        Change::Demote(node) => {
+            let old = first_of(voters, node);
+            (voters & !old, learners | old)
+        }
+        Change::RemoveLeader => (voters & !leader, learners),
+    };
+    // A cluster keeps a voter.
+    if after.0 == 0 { (voters, learners) } else { after }
+}
+
+/// Puts faults in the order of their times. Those of one time keep their order.
+pub(crate) fn sort(faults: &mut [Fault]) {
+    faults.sort_by_key(|fault| fault.at);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_takes_the_next_node_that_it_can_take() {
+        let (all, present) = (0b1_1111, (0b0_0111, 0b0_1000));
+        let after = |change| members_after(change, present, 0b0_0001, all);
+        assert_eq!(after(Change::AddVoter(0)), (0b0_1111, 0), "a learner first");
+        assert_eq!(after(Change::AddVoter(4)), (0b1_0111, 0b0_1000));
+        assert_eq!(after(Change::AddLearner(0)), (0b0_0111, 0b1_1000));
+        assert_eq!(after(Change::Remove(3)), (0b0_0111, 0));
+        assert_eq!(after(Change::Remove(4)), (0b0_0110, 0b0_1000), "from the beginning");
+        assert_eq!(after(Change::Replace(1)), (0b0_1101, 0));
+        assert_eq!(after(Change::Demote(1)), (0b0_0101, 0b0_1010));
+        assert_eq!(after(Change::RemoveLeader), (0b0_0110, 0b0_1000));
+        assert_eq!(after(Change::To { voters: 0, learners: 1 }), present, "nobody would vote");
+    }
+}

@@ -1,0 +1,401 @@
+//! The processes of a subject on the machines of a run: they start, get their calls, and end.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
+
+use raft_core::replica::Outcome;
+use raft_core::{ReadBasis, Refused};
+use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
+use raft_sim_oracles::sorted::Map;
+
+use super::closing::Closing;
+use super::io::{End, Port};
+use super::old_datagrams::{Datagram, OldDatagrams};
+use super::operator::Operator;
+use super::store::encode;
+use super::{Capabilities, Io, Reply, Request, Role, Start, Subject};
+use crate::clients::{self, Asker, Body, Clients, OutcomeOf, Servers};
+use crate::counts::Effect;
+use crate::disk_ops::interrupt;
+use crate::env::{Crash, Env, Event};
+use crate::erased::Desk;
+use crate::faults::Processes;
+use crate::kv::{Kv, Response, Versioned};
+use crate::rules::raft::{Rules, View};
+use crate::schedule::{Fault, FaultKind};
+use crate::trace::What;
+use crate::workload::Ask;
+use crate::world::{Findings, Hosts};
+
+/// A timer is looked at again after so many election timeouts. So an idle cluster does not jump to the end of time.
+const TIMER_TIMEOUTS_MAX: u64 = 4;
+/// A process may catch up on so many ticks in a row after a pause. More than this is a loop.
+const OVERDUE_MAX: u32 = 10_000;
+
+/// The processes of a subject, and what is known of them.
+pub(crate) struct Subjects<'a, 's> {
+    start: &'a Start<'s>,
+    pub(super) capabilities: &'a Capabilities,
+    desk: Rc<Desk<Kv>>,
+    /// By node.
+    pub(super) processes: Vec<Option<Process<'s>>>,
+    rules: Rules,
+    pub(super) view: View,
+    /// The requests that processes have got and not ended, by id.
+    pub(super) open: Map<u64, Open>,
+    last_id: u64,
+    /// The nodes that were members once, as bits.
+    pub(super) known: u16,
+    pub(super) operator: Operator,
+    pub(super) old: OldDatagrams,
+    pub(super) closing: Option<Closing>,
+}
+
+pub(super) struct Process<'s> {
+    /// None until its start has returned.
+    subject: Option<Box<dyn Subject + 's>>,
+    port: Port,
+    /// When the event of its timer is due.
+    timer_at: Option<u64>,
+    /// How often in a row its timer was due again at once.
+    overdue: u32,
+}
+
+/// A request that a process has got.
+pub(super) struct Open {
+    pub(super) node: usize,
+    pub(super) since: u64,
+    pub(super) is_query: bool,
+    asker: Asker,
+}
+
+impl<'a, 's> Subjects<'a, 's> {
+    pub(crate) fn new(
+        env: &Env,
+        start: &'a Start<'s>,
+        capabilities: &'a Capabilities,
+        desk: Rc<Desk<Kv>>,
+    ) -> Self {
+        Subjects {
+            start,
+            capabilities,
+            desk,
+            processes: env.machines.iter().map(|_| None).collect(),
+            rules: Rules::default(),
+            view: View::new(env.machines.len()),
+            open: Map::new(),
+            last_id: 0,
+            known: (1 << env.setup.voters) - 1,
+            operator: Operator::default(),
+            old: OldDatagrams::default(),
+            closing: None,
+        }
+    }
+
+    /// Hands a request to a process, if there is one.
+    pub(super) fn ask(
+        &mut self,
+        env: &mut Env,
+        clients: &mut Clients<'_>,
+        node: usize,
+        request: Request,
+    ) -> Result<(), Breach> {
+        self.call(env, clients, node, |subject, io| subject.handle_request(io, request))
+    }
+
+    pub(super) fn call(
+        &mut self,
+        env: &mut Env,
+        clients: &mut Clients<'_>,
+        node: usize,
+        call: impl FnOnce(&mut dyn Subject, &mut Io<'_>),
+    ) -> Result<(), Breach> {
+        self.run(env, clients, node, |subject, io| {
+            if let Some(subject) = subject {
+                call(&mut **subject, io);
+            }
+        })
+    }
+
+    /// Runs code of the subject, and then does what it has left to do.
+    fn run(
+        &mut self,
+        env: &mut Env,
+        clients: &mut Clients<'_>,
+        node: usize,
+        code: impl FnOnce(&mut Option<Box<dyn Subject + 's>>, &mut Io<'_>),
+    ) -> Result<(), Breach> {
+        let Subjects { processes, rules, view, capabilities, .. } = self;
+        let Some(Process { subject, port, .. }) = &mut processes[node] else { return Ok(()) };
+        let is_uncounted = matches!(env.present, Event::Tick { .. });
+        let mut io = Io { env, node, port, rules, view, capabilities, is_uncounted, acts: 0 };
+        let ended = catch_unwind(AssertUnwindSafe(|| code(subject, &mut io)));
+        let replies = std::mem::take(&mut port.replies);
+        let crash = match ended.map_err(|panic| panic.downcast::<End>().map(|end| *end)) {
+            Ok(()) => None,
+            Err(Ok(End::Crash(crash))) => Some(crash),
+            Err(Ok(End::Breach(breach))) => return Err(breach),
+            Err(Err(panic)) => {
+                let what = format!("n{}: {}", node + 1, panic_message(&*panic));
+                return Err(Breach::new(FailureKind::Panic, "panic", what).at(node));
+            }
+        };
+        self.known |= self.view.nodes[node].members.map_or(0, |members| members.all()) & env.all();
+        replies.into_iter().try_for_each(|(id, reply)| self.reply(env, clients, node, id, reply))?;
+        match crash {
+            Some(crash) => self.end(env, node, crash),
+            None => self.arm_timer(env, node),
+        }
+        Ok(())
+    }
+
+    fn arm_timer(&mut self, env: &mut Env, node: usize) {
+        let Some(process) = &mut self.processes[node] else { return };
+        let machine = &env.machines[node];
+        let latest = env.now + TIMER_TIMEOUTS_MAX * env.setup.settings.election_timeout;
+        let at = process.port.timer.map(|due| machine.clock.when(due).clamp(env.now + 1, latest));
+        if let Some(at) = at.filter(|at| process.timer_at.is_none_or(|planned| *at < planned)) {
+            process.timer_at = Some(at);
+            env.plan(at, Event::Tick { node: node as u8, generation: machine.generation });
+        }
+    }
+
+    fn tick(&mut self, env: &mut Env, clients: &mut Clients<'_>, node: usize) -> Result<(), Breach> {
+        // An earlier event may have replaced this one.
+        let is_planned = |process: &&mut Process<'_>| process.timer_at == Some(env.now);
+        let Some(process) = self.processes[node].as_mut().filter(is_planned) else { return Ok(()) };
+        process.timer_at = env.put_off(node, env.present);
+        let shown = env.machines[node].clock.at(env.now);
+        if process.timer_at.is_some() {
+            Ok(())
+        } else if process.port.timer.take_if(|due| *due <= shown).is_some() {
+            self.call(env, clients, node, |subject, io| subject.handle_timer(io))?;
+            let Some(process) = &mut self.processes[node] else { return Ok(()) };
+            process.overdue =
+                if process.port.timer.is_some_and(|due| due <= shown) { process.overdue + 1 } else { 0 };
+            if process.overdue < OVERDUE_MAX {
+                return Ok(());
+            }
+            let what = format!("n{} sets its timer to a time that is over, again and again", node + 1);
+            Err(Breach::new(FailureKind::Liveness, "busy-loop", what).at(node))
+        } else {
+            self.arm_timer(env, node);
+            Ok(())
+        }
+    }
+
+    fn reply(
+        &mut self,
+        env: &mut Env,
+        clients: &mut Clients<'_>,
+        node: usize,
+        id: u64,
+        reply: Reply,
+    ) -> Result<(), Breach> {
+        let Some(&Open { asker, is_query, .. }) = self.open.get(&id).filter(|open| open.node == node) else {
+            return Ok(());
+        };
+        self.open.remove(&id);
+        self.view.asked.remove(&id);
+        let outcome = match reply {
+            Reply::Refused => Outcome::Refused(Refused::NotLeader(None)),
+            Reply::Unknown => Outcome::Unknown,
+            Reply::Done(bytes) => self.done(is_query, &bytes).ok_or_else(|| {
+                let what = format!(
+                    "n{} replies with bytes that the store did not return for such a request",
+                    node + 1
+                );
+                Breach::new(FailureKind::Invariant, "outcome", what).at(node)
+            })?,
+        };
+        clients.answer(env, node, asker, Some(outcome), self.leads(node));
+        Ok(())
+    }
+
+    /// Reads what the store returned, and notes of which entry the client learns.
+    fn done(&mut self, is_query: bool, bytes: &[u8]) -> Option<OutcomeOf<'static>> {
+        let (Versioned { version, .. }, outcome) = if is_query {
+            let held = postcard::from_bytes(bytes).ok()?;
+            (held, Outcome::Answer(self.desk.answers.wrap(held), ReadBasis::Round))
+        } else {
+            let response @ (Response::Changed(held) | Response::Mismatch(held)) =
+                postcard::from_bytes(bytes).ok()?;
+            (held, Outcome::Done(self.desk.responses.wrap(response)))
+        };
+        self.view.told = self.view.told.max(version.0);
+        Some(outcome)
+    }
+
+    /// Ends the process of a node, if there is one, and plans its next start.
+    pub(super) fn end(&mut self, env: &mut Env, node: usize, crash: Crash) {
+        let (loses_power, down) = env.draw_crash(node, crash);
+        let process = self.processes[node].take();
+        if process.is_none() && !loses_power {
+            return;
+        }
+        for op in process.iter().flat_map(|process| process.port.jobs.values()).filter_map(|ops| ops.front())
+        {
+            interrupt(env, node, op);
+        }
+        env.end_process(node, loses_power, down);
+        self.view.forget(node);
+        self.open.retain(|_, open| open.node != node);
+        self.view.asked.retain(|id, _| self.open.contains_key(id));
+    }
+}
+
+impl Servers for Subjects<'_, '_> {
+    fn addressed(&self) -> u16 {
+        if self.closing.is_some() { self.members() } else { self.known }
+    }
+
+    fn leads(&self, node: usize) -> bool {
+        self.view.nodes[node].role == Role::Leader
+    }
+}
+
+impl<'c> Processes<'c> for Subjects<'_, '_> {
+    fn leader(&self) -> Option<usize> {
+        self.view.leader()
+    }
+
+    fn is_down(&self, node: usize) -> bool {
+        self.processes[node].is_none()
+    }
+
+    fn crash(&mut self, env: &mut Env, _: &mut Clients<'c>, node: usize, crash: Crash) -> Result<(), Breach> {
+        self.end(env, node, crash);
+        Ok(())
+    }
+
+    fn clock_jumped(&mut self, env: &mut Env, _: &mut Clients<'c>, node: usize) -> Result<(), Breach> {
+        self.arm_timer(env, node);
+        Ok(())
+    }
+
+    fn strike(
+        &mut self,
+        env: &mut Env,
+        clients: &mut Clients<'c>,
+        number: u32,
+        fault: &Fault,
+    ) -> Result<(), Breach> {
+        if let (FaultKind::OldAnswers, Some(leader)) = (&fault.what, self.view.leader()) {
+            self.old.begin(env, number, leader);
+        }
+        self.order(env, clients, number, fault)
+    }
+}
+
+impl<'c> Hosts<'c> for Subjects<'_, '_> {
+    fn start(&mut self, env: &mut Env, clients: &mut Clients<'c>, node: usize) -> Result<(), Breach> {
+        if env.machines[node].condition.abandoned || self.processes[node].is_some() {
+            return Ok(());
+        }
+        env.counts.add_many(Effect::Restarts, (env.machines[node].generation > 0).into());
+        env.record(Some(node), || What::Started { torn: 0, damaged: None });
+        self.processes[node] =
+            Some(Process { subject: None, port: Port::new(env, node), timer_at: None, overdue: 0 });
+        let (start, mut refusal) = (self.start, None);
+        self.run(env, clients, node, |subject, io| match start(io) {
+            Ok(started) => *subject = Some(started),
+            Err(_) if io.port.has_failed => io.exit(),
+            Err(error) => refusal = Some(format!("n{} can't start: {error}", node + 1)),
+        })?;
+        refusal.map_or(Ok(()), |what| {
+            Err(Breach::new(FailureKind::Invariant, "recovery-refused", what).at(node))
+        })
+    }
+
+    fn listens(&self, node: usize) -> bool {
+        self.processes[node].is_some()
+    }
+
+    fn receive(
+        &mut self,
+        env: &mut Env,
+        clients: &mut Clients<'c>,
+        node: usize,
+        id: u32,
+    ) -> Result<(), Breach> {
+        let packet = env.network.packet(id);
+        let datagram =
+            Datagram { from: packet.from.into(), message: packet.message, bytes: packet.bytes.clone() };
+        let is_again = packet.duplicate;
+        if self.processes[node].is_some() {
+            env.counts.add(Effect::Delivered);
+            env.counts.add_many(Effect::DuplicateDelivered, is_again.into());
+            env.record_received(node, id);
+        } else {
+            env.counts.add(Effect::DroppedDown);
+            env.record_fate(id, Effect::DroppedDown);
+        }
+        env.network.release(id);
+        self.call(env, clients, node, |subject, io| subject.handle_datagram(io, &datagram.bytes))?;
+        self.old.keep(node, datagram);
+        Ok(())
+    }
+
+    fn request(
+        &mut self,
+        env: &mut Env,
+        clients: &mut Clients<'c>,
+        node: usize,
+        request: clients::Request<'c>,
+    ) -> Result<(), Breach> {
+        // Only an edited plan has clients with sessions.
+        let Body::Ask(ask, None) = &request.body else { return Ok(()) };
+        self.last_id += 1;
+        let (id, is_query) = (self.last_id, matches!(ask, Ask::Query(_)));
+        self.open.insert(id, Open { node, since: env.now, is_query, asker: request.asker });
+        self.view.asked.insert(id, self.view.told);
+        let request = match ask {
+            Ask::Command(command) => {
+                let bytes = [&encode(&self.desk.commands.content(command)), &request.padding[..]].concat();
+                Request::Command { id, bytes }
+            }
+            Ask::Query(query) => Request::Query { id, bytes: encode(&self.desk.queries.content(query)) },
+        };
+        self.ask(env, clients, node, request)
+    }
+
+    #[allow(clippy::wildcard_enum_match_arm, reason = "the others are not planned here")]
+    fn handle(&mut self, env: &mut Env, clients: &mut Clients<'c>, event: Event) -> Result<(), Breach> {
+        match event {
+            Event::Tick { node, generation } if env.machines[usize::from(node)].generation == generation => {
+                self.tick(env, clients, node.into())
+            }
+            Event::JobDone { node, generation, job } if env.is_op_over(node.into(), generation, event) => {
+                env.count_event(event, job.into());
+                self.call(env, clients, node.into(), |subject, io| {
+                    if let Some(result) = io.continue_job(job) {
+                        subject.handle_disk(io, job.into(), result);
+                    }
+                })
+            }
+            Event::FaultGoesOn { fault } if self.old.is_due(fault) => self.deliver_old(env, clients, fault),
+            Event::FaultGoesOn { fault } => self.operate(env, clients, fault),
+            _ => Ok(()),
+        }
+    }
+
+    fn heal(&mut self, env: &mut Env, clients: &mut Clients<'c>) -> Result<(), Breach> {
+        self.closing = Some(Closing::begin(env, clients, &self.view));
+        Ok(())
+    }
+
+    fn has_settled(&mut self, env: &mut Env, clients: &mut Clients<'c>) -> Result<bool, Breach> {
+        self.retire_outsiders(env);
+        self.advance_closing(env, clients)
+    }
+
+    fn pass_idle_time(&mut self, env: &mut Env, _: &mut Clients<'c>) -> bool {
+        env.now += u64::from(env.is_healed()) * env.setup.settings.election_timeout / 16;
+        env.is_healed()
+    }
+
+    fn findings(self, env: &mut Env) -> Findings {
+        let took = self.closing.map_or(0, |closing| closing.took(env.now));
+        Findings { converged_in: took * 100 / env.setup.settings.election_timeout, ..Findings::default() }
+    }
+}

@@ -1,0 +1,144 @@
+//! The JSON of a plan. A [`Setup`] is read through it too, so that a program that knows only setups reads every plan.
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::Plan;
+use crate::choices::Decisions;
+use crate::schedule::Fault;
+use crate::swarm::{CrashSetup, Deployment, DiskSetup, LoadSetup, Mode, NetworkSetup, Settings, Setup};
+
+/// The version of a file with a deployment. A file without the key `version` has version 1.
+#[doc(hidden)]
+pub const VERSION: u64 = 2;
+
+/// A plan as it is written.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum Written {
+    /// All additions are off, and release 0.1.0 reads the file.
+    Plain(Setup),
+    Deployed {
+        version: u64,
+        deployment: Deployment,
+        #[serde(flatten)]
+        setup: Setup,
+    },
+}
+
+impl From<Plan> for Written {
+    fn from(Plan { setup, deployment }: Plan) -> Written {
+        if deployment == Deployment::default() {
+            return Written::Plain(setup);
+        }
+        Written::Deployed { version: VERSION, deployment, setup }
+    }
+}
+
+/// The lines that a deployment adds to the text of a setup. Additions that are off are left out.
+#[inline]
+pub(super) fn additions(deployment: &Deployment) -> Vec<String> {
+    if *deployment == Deployment::default() {
+        return Vec::new();
+    }
+    let (mut all, off) = (json!(deployment), json!(Deployment::default()));
+    if let Some(fields) = all.as_object_mut() {
+        fields.retain(|field, value| off[field] != *value);
+    }
+    vec![format!("\"version\": {VERSION}"), format!("\"deployment\": {all}")]
+}
+
+/// A plan as it is read. The fields of [`Setup`] are repeated, because with `flatten` an error would lose its line and column.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a setup")]
+pub(super) struct Read {
+    #[serde(default = "one")]
+    version: u64,
+    #[serde(default)]
+    deployment: Deployment,
+    /// In the file of a `Check`: the command that repeats its run.
+    #[serde(default, rename = "again")]
+    _again: Option<String>,
+    seed: u64,
+    mode: Mode,
+    #[serde(default = "one")]
+    scale: u64,
+    voters: u8,
+    #[serde(default)]
+    spares: u8,
+    lives: u32,
+    events: u64,
+    horizon: u64,
+    #[serde(default)]
+    skips_healing: bool,
+    outage: u64,
+    laggard: bool,
+    leftovers: bool,
+    #[serde(default)]
+    bad_link: bool,
+    #[serde(default)]
+    loses_leader: bool,
+    #[serde(default)]
+    loses_quorum: bool,
+    #[serde(default)]
+    old_version: bool,
+    #[serde(default)]
+    excuses_stale_reads: bool,
+    settings: Settings,
+    network: NetworkSetup,
+    disk: DiskSetup,
+    crash: CrashSetup,
+    load: LoadSetup,
+    clock_ppm: Vec<i32>,
+    #[serde(default)]
+    priorities: Vec<u8>,
+    faults: Vec<Fault>,
+    #[serde(default)]
+    decisions: Option<Decisions>,
+}
+
+fn one() -> u64 {
+    1
+}
+
+impl TryFrom<Read> for Plan {
+    type Error = String;
+
+    fn try_from(read: Read) -> Result<Plan, String> {
+        if !(1..=VERSION).contains(&read.version) {
+            return Err(format!(
+                "it has version {}, and this program reads version 1 to {VERSION}",
+                read.version
+            ));
+        }
+        let setup = Setup {
+            seed: read.seed,
+            mode: read.mode,
+            scale: read.scale,
+            voters: read.voters,
+            spares: read.spares,
+            lives: read.lives,
+            events: read.events,
+            horizon: read.horizon,
+            skips_healing: read.skips_healing,
+            outage: read.outage,
+            laggard: read.laggard,
+            leftovers: read.leftovers,
+            bad_link: read.bad_link,
+            loses_leader: read.loses_leader,
+            loses_quorum: read.loses_quorum,
+            old_version: read.old_version,
+            excuses_stale_reads: read.excuses_stale_reads,
+            settings: read.settings,
+            network: read.network,
+            disk: read.disk,
+            crash: read.crash,
+            load: read.load,
+            clock_ppm: read.clock_ppm,
+            priorities: read.priorities,
+            faults: read.faults,
+            decisions: read.decisions,
+        };
+        Ok(Plan { setup, deployment: read.deployment })
+    }
+}

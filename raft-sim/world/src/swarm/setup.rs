@@ -1,0 +1,553 @@
+//! A setup: everything that a run starts from, as plain data. A setup that is printed as JSON and read again gives the same run.
+
+use serde::{Deserialize, Serialize};
+
+use raft_core::ConfigError;
+
+use super::scale::SCALE_MAX;
+use super::settings::{Settings, is_false};
+use crate::choices::{Choices, Decisions, PPM};
+use crate::disk::SECTOR;
+use crate::schedule::{Fault, FaultKind};
+
+/// The longest span in a setup, in microseconds: about 19 hours. Sums and products of a few spans then fit into a number.
+pub(super) const SPAN_MAX: u64 = 1 << 36;
+
+/// What a run starts from, without the additions of a [`Plan`](super::plan::Plan). As JSON it can be printed, edited and run again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "super::plan::Plan")]
+pub struct Setup {
+    /// The source of the decisions during the run.
+    pub seed: u64,
+    /// How the faults were drawn.
+    pub mode: Mode,
+    /// Commands and states are so many times as long as those of the built-in key-value store. All limits and rates in bytes are as many
+    /// times higher.
+    #[serde(skip_serializing_if = "is_one")]
+    pub scale: u64,
+    /// The number of members that found the cluster. All of them are voters.
+    pub voters: u8,
+    /// The number of further nodes. Each has an initialised directory without members, and waits to be added.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub spares: u8,
+    /// The run consists of this many clusters, one after the other, each from its first start. They share the events, the horizon
+    /// and the faults.
+    pub lives: u32,
+    /// The chaos ends after this many events.
+    pub events: u64,
+    /// The chaos ends at this time at the latest, in microseconds.
+    pub horizon: u64,
+    /// The run ends with the chaos: what the clients saw until then is judged, and progress is not. `shrink` sets this.
+    #[serde(skip_serializing_if = "is_false")]
+    pub skips_healing: bool,
+    /// After the chaos, no node reaches another one for this many microseconds. Then the nodes are healed.
+    pub outage: u64,
+    /// One node is cut off for the last eighth of the chaos, so that it has much to catch up with when it is healed.
+    pub laggard: bool,
+    /// Some of the healed nodes still have a full disk for a while, and some have a clock that was just corrected.
+    pub leftovers: bool,
+    /// At the end, one voter of the healed nodes does not hear its leader for a while.
+    #[serde(skip_serializing_if = "is_false")]
+    pub bad_link: bool,
+    /// At the end, the leader is lost for ever.
+    #[serde(skip_serializing_if = "is_false")]
+    pub loses_leader: bool,
+    /// At the end, all members but one are lost, and the cluster is founded anew. Then the others come back.
+    #[serde(skip_serializing_if = "is_false")]
+    pub loses_quorum: bool,
+    /// All nodes run an earlier version at first, and the cluster has its feature level.
+    #[serde(skip_serializing_if = "is_false")]
+    pub old_version: bool,
+    /// Clocks break the bound of the leases, and stale reads under a lease are counted instead of failing the run.
+    #[serde(skip_serializing_if = "is_false")]
+    pub excuses_stale_reads: bool,
+    /// The limits and times of every node.
+    pub settings: Settings,
+    /// The links.
+    pub network: NetworkSetup,
+    /// The disks.
+    pub disk: DiskSetup,
+    /// Crashes that are drawn during the run.
+    pub crash: CrashSetup,
+    /// The clients.
+    pub load: LoadSetup,
+    /// By node: how much faster than true time its clock runs, in parts per million.
+    pub clock_ppm: Vec<i32>,
+    /// By node: its priority as a leader. The nodes after the last one have none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub priorities: Vec<u8>,
+    /// The faults, in order of time.
+    pub faults: Vec<Fault>,
+    /// If present, the run takes these decisions and the default answer for all others. The seed then decides only the nodes' election
+    /// timeouts. `docs/simulator.md` lists the streams.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub decisions: Option<Decisions>,
+}
+
+/// A setup without spares looks as it did before there were any, so old setups and their hashes stay valid.
+#[allow(clippy::trivially_copy_pass_by_ref)] // serde passes a reference.
+fn is_zero(spares: &u8) -> bool {
+    *spares == 0
+}
+
+/// The asymmetry of links without one.
+fn one() -> u64 {
+    1
+}
+
+/// See [`is_zero`].
+#[allow(clippy::trivially_copy_pass_by_ref)] // serde passes a reference.
+fn is_one(scale: &u64) -> bool {
+    *scale == 1
+}
+
+/// A configuration with the addresses of nine nodes takes at most this many bytes. Each piece of a snapshot has one.
+pub(super) const CONFIGURATION_BYTES: u64 = 256;
+
+/// The highest rate, in bytes a second.
+pub(super) const RATE_MAX: u64 = 1 << 40;
+
+impl Setup {
+    /// The source of its decisions.
+    pub(crate) fn choices(&self) -> Choices {
+        self.decisions.clone().map_or_else(|| Choices::seeded(self.seed), Choices::recorded)
+    }
+
+    /// The number of nodes: founders and spares.
+    #[must_use]
+    pub fn nodes(&self) -> u8 {
+        self.voters + self.spares
+    }
+
+    /// Whether some nodes may be no members, or no longer.
+    #[must_use]
+    pub fn has_changes(&self) -> bool {
+        let changes = |what: &FaultKind| {
+            matches!(
+                what,
+                FaultKind::Change(_) | FaultKind::Wipe(_) | FaultKind::Retire(_) | FaultKind::CutOffChange(_)
+            )
+        };
+        self.spares > 0 || self.faults.iter().any(|fault| changes(&fault.what))
+    }
+
+    /// Whether disks are set back to an older state.
+    #[doc(hidden)]
+    pub fn has_set_backs(&self) -> bool {
+        self.faults.iter().any(|fault| matches!(fault.what, FaultKind::SetBack(_)))
+    }
+
+    /// By how many parts per million the fastest clock is faster than the slowest one, at most. None if a clock jumps ahead or changes its
+    /// rate: then there is no such bound.
+    pub(super) fn drift_ppm(&self) -> Option<u32> {
+        let rates = || self.clock_ppm.iter().map(|ppm| PPM.saturating_add_signed((*ppm).into()));
+        let (slowest, fastest) = (rates().min()?, rates().max()?);
+        let ppm = ((fastest - slowest) * PPM).div_ceil(slowest) as u32;
+        Some(ppm).filter(|_| !self.faults.iter().any(|fault| fault.what.breaks_leases()))
+    }
+
+    /// Whether the clocks are as good as the nodes are told, so that their leases must hold.
+    #[must_use]
+    pub fn keeps_leases(&self) -> bool {
+        self.drift_ppm().is_some_and(|ppm| Some(ppm) <= self.settings.lease_drift_ppm)
+    }
+
+    /// Whether the links always have only such faults as a cluster must tolerate.
+    #[must_use]
+    pub(crate) fn is_mild(&self) -> bool {
+        let configuration = if self.has_changes() { CONFIGURATION_BYTES } else { 0 };
+        let network = &self.network;
+        let late = network.loss_ppm + network.spike_ppm + network.corrupt_ppm + network.misdirect_ppm;
+        let datagram = self.settings.datagram_bytes_max / self.scale;
+        u64::from(late) <= mild_ppm_max(datagram, self.load.padding + configuration)
+    }
+
+    /// The setup of one life: its share of the time, and the faults that strike in it.
+    pub(crate) fn of_life(&self, life: u32) -> Setup {
+        let lives = u64::from(self.lives.max(1));
+        let horizon = self.horizon / lives;
+        let begin = horizon * u64::from(life);
+        let (events, outage) = (self.events / lives, self.outage / lives);
+        let mut own = Setup { lives: 1, events, horizon, outage, ..self.clone() };
+        own.faults.retain(|fault| (begin..begin + horizon).contains(&fault.at));
+        for fault in &mut own.faults {
+            fault.at -= begin;
+        }
+        own
+    }
+
+    /// Whether no fault strikes, links only take time, and clocks agree. Also, a message and its answer, the disk operations for
+    /// them and the next heartbeat together take less than an election timeout. Each datagram takes `distance` longer.
+    pub(crate) fn is_faultless(&self, distance: u64) -> bool {
+        let Setup { settings, network, disk, crash, clock_ppm, faults, outage, laggard, leftovers, .. } =
+            self;
+        let links = NetworkSetup {
+            latency: network.latency,
+            jitter: network.jitter,
+            asymmetry: network.asymmetry,
+            spike: network.spike,
+            old: network.old,
+            ..NetworkSetup::default()
+        };
+        let crashes = [crash.action_ppm, crash.disk_ppm, crash.recovery_ppm, crash.transfer_ppm];
+        let round_trip = 2 * ((network.latency + network.jitter) * network.asymmetry.max(1) + distance);
+        let span = round_trip + 8 * (disk.write_latency + disk.sync_latency) + settings.heartbeat_interval;
+        faults.is_empty()
+            // A spare may be added near the end and cut off, without a fault of the schedule: see `replicas/faults/late_news.rs`.
+            && self.spares == 0
+            && self.priorities.is_empty()
+            && !self.bad_link
+            && !self.loses_leader
+            && !self.loses_quorum
+            && !self.old_version
+            && *outage == 0
+            && !laggard
+            && !leftovers
+            && *network == links
+            && crashes == [0; 4]
+            && clock_ppm.iter().all(|ppm| *ppm == 0)
+            && (disk.sync_steady, disk.bytes_per_second) == (0, 0)
+            && span < settings.election_timeout
+    }
+
+    /// Checks that a run can start from this setup, even if it was edited.
+    ///
+    /// # Errors
+    /// The first number that is not allowed.
+    pub fn validate(&self) -> Result<(), ConfigError> {
+        let Setup {
+            scale,
+            voters,
+            spares,
+            lives,
+            events,
+            horizon,
+            outage,
+            settings,
+            network,
+            disk,
+            crash,
+            load,
+            clock_ppm,
+            priorities,
+            faults,
+            ..
+        } = self;
+        let spans = [
+            (*horizon, "horizon"),
+            (*outage, "outage"),
+            (network.latency, "network.latency"),
+            (network.jitter, "network.jitter"),
+            (network.spike, "network.spike"),
+            (network.old, "network.old"),
+            (network.noise.spike, "network.noise.spike"),
+            (disk.write_latency, "disk.write_latency"),
+            (disk.sync_latency, "disk.sync_latency"),
+            (disk.sync_steady, "disk.sync_steady"),
+            (disk.read_latency, "disk.read_latency"),
+            (crash.down, "crash.down"),
+            (load.think, "load.think"),
+            (load.timeout, "load.timeout"),
+            (load.latency, "load.latency"),
+            (settings.election_timeout, "settings.election_timeout"),
+            (settings.retransmit_after, "settings.retransmit_after"),
+            (settings.retransmit_min, "settings.retransmit_min"),
+            (settings.read_timeout, "settings.read_timeout"),
+            (settings.proposal_timeout, "settings.proposal_timeout"),
+            (settings.forward_retry, "settings.forward_retry"),
+        ];
+        let shares = [
+            (network.loss_ppm, "network.loss_ppm"),
+            (network.duplicate_ppm, "network.duplicate_ppm"),
+            (network.reorder_ppm, "network.reorder_ppm"),
+            (network.spike_ppm, "network.spike_ppm"),
+            (network.old_ppm, "network.old_ppm"),
+            (network.corrupt_ppm, "network.corrupt_ppm"),
+            (network.misdirect_ppm, "network.misdirect_ppm"),
+            (network.foreign_ppm, "network.foreign_ppm"),
+            (network.noise.loss_ppm, "network.noise.loss_ppm"),
+            (network.noise.duplicate_ppm, "network.noise.duplicate_ppm"),
+            (network.noise.reorder_ppm, "network.noise.reorder_ppm"),
+            (network.noise.spike_ppm, "network.noise.spike_ppm"),
+            (crash.action_ppm, "crash.action_ppm"),
+            (crash.disk_ppm, "crash.disk_ppm"),
+            (crash.recovery_ppm, "crash.recovery_ppm"),
+            (crash.transfer_ppm, "crash.transfer_ppm"),
+            (crash.power_ppm, "crash.power_ppm"),
+            (load.burst_ppm, "load.burst_ppm"),
+            (load.sessionless_ppm, "load.sessionless_ppm"),
+            (load.sticking_ppm, "load.sticking_ppm"),
+        ];
+        let is_whole = |bytes: u64| bytes.is_multiple_of(SECTOR as u64) && (4_096..=1 << 30).contains(&bytes);
+        let weights = load.weights;
+        let is_rate = |rate: u64| rate == 0 || (1_000..=RATE_MAX).contains(&rate);
+        // For snapshots, the highest number means never.
+        let is_limit = |(name, value): (&String, &serde_json::Value)| {
+            name.starts_with("snapshot_after_") || value.as_u64().is_none_or(|number| number <= RATE_MAX)
+        };
+        let rules = [
+            ((1..=SCALE_MAX).contains(scale), "scale", "must be from 1 to 1,024"),
+            ((1..=15).contains(voters), "voters", "must be from 1 to 15"),
+            (voters.saturating_add(*spares) <= 15, "spares", "must be at most 15, together with the voters"),
+            ((1..=1 << 32).contains(events), "events", "must be from 1 to 2^32"),
+            ((1..=100_000).contains(lives), "lives", "must be from 1 to 100,000"),
+            ((1..=100).contains(&network.asymmetry), "network.asymmetry", "must be from 1 to 100"),
+            (
+                is_rate(network.bytes_per_second),
+                "network.bytes_per_second",
+                "must be 0, or from 1,000 to 2^40",
+            ),
+            (is_rate(disk.bytes_per_second), "disk.bytes_per_second", "must be 0, or from 1,000 to 2^40"),
+            (network.queue_bytes <= RATE_MAX, "network.queue_bytes", "must be at most 2^40"),
+            ((1..=10_000).contains(&load.clients), "load.clients", "must be from 1 to 10,000"),
+            (load.keys <= 1_000_000, "load.keys", "must be at most 1,000,000"),
+            (load.timeout > 0, "load.timeout", "must be above zero"),
+            (load.padding <= 1 << 20, "load.padding", "must be at most 2^20"),
+            (weights.iter().all(|weight| *weight <= 1 << 20), "load.weights", "must be at most 2^20 each"),
+            (weights.iter().any(|weight| *weight > 0), "load.weights", "must not all be zero"),
+            (
+                clock_ppm.len() == usize::from(voters.saturating_add(*spares)),
+                "clock_ppm",
+                "must have one number for each node",
+            ),
+            (priorities.len() <= 15, "priorities", "must be at most 15"),
+            (
+                clock_ppm.iter().all(|ppm| ppm.unsigned_abs() < PPM as u32),
+                "clock_ppm",
+                "must be between -1,000,000 and 1,000,000",
+            ),
+            (
+                is_whole(settings.segment_bytes),
+                "settings.segment_bytes",
+                "must be whole sectors, 4,096 to 2^30",
+            ),
+            (settings.to_map().iter().all(is_limit), "settings", "must be at most 2^40 each"),
+            (faults.len() <= 100_000, "faults", "must be at most 100,000"),
+            (faults.iter().all(Fault::is_possible), "faults", "must have spans of at most 2^36 microseconds"),
+        ];
+        let spans =
+            spans.map(|(span, setting)| (span <= SPAN_MAX, setting, "must be at most 2^36 microseconds"));
+        let shares =
+            shares.map(|(ppm, setting)| (u64::from(ppm) <= PPM, setting, "must be at most 1,000,000"));
+        for (holds, setting, rule) in rules.into_iter().chain(spans).chain(shares) {
+            if !holds {
+                return Err(ConfigError { setting, rule });
+            }
+        }
+        settings.replica().validate()?;
+        settings.wire().validate()
+    }
+}
+
+impl Fault {
+    /// Whether its numbers are in their ranges.
+    fn is_possible(&self) -> bool {
+        let more = match self.what {
+            FaultKind::Slow(_, factor) => u64::from(factor) << 20,
+            FaultKind::ClockJump(_, by) | FaultKind::ClockBack(_, by) => by,
+            FaultKind::StaleLeader(_) | FaultKind::OldAnswers => self.duration.saturating_mul(4),
+            FaultKind::Kill(_)
+            | FaultKind::PowerLoss(_)
+            | FaultKind::KillThenPowerLoss(_)
+            | FaultKind::ClusterPowerLoss
+            | FaultKind::Pause(_)
+            | FaultKind::DiskStall(_)
+            | FaultKind::SyncError(_)
+            | FaultKind::WriteError(_)
+            | FaultKind::DiskFull(_)
+            | FaultKind::DiskLow(_)
+            | FaultKind::StateDamage(_)
+            | FaultKind::ReadErrors(..)
+            | FaultKind::Rot(..)
+            | FaultKind::RotUnnoticed(..)
+            | FaultKind::Snapshot(_)
+            | FaultKind::Overtake
+            | FaultKind::Tails
+            | FaultKind::Forgotten
+            | FaultKind::SetBack(_)
+            | FaultKind::Change(_)
+            | FaultKind::CutOffChange(_)
+            | FaultKind::Retire(_)
+            | FaultKind::CancelChange
+            | FaultKind::Transfer(_)
+            | FaultKind::Wipe(_)
+            | FaultKind::StepDown
+            | FaultKind::LeaderGone
+            | FaultKind::LowerBounds(..)
+            | FaultKind::Diverge(..)
+            | FaultKind::Upgrade
+            | FaultKind::Downgrade
+            | FaultKind::Partition { .. }
+            | FaultKind::Losses(_)
+            | FaultKind::Hold { .. }
+            | FaultKind::Clog { .. } => 0,
+        };
+        self.at.max(self.duration).max(more) <= SPAN_MAX
+    }
+}
+
+/// How the faults of a run are drawn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Mode {
+    /// Each kind is off half of the time.
+    Swarm,
+    /// Every kind is on.
+    Everything,
+    /// Latency only: every failure is a false alarm or a plain bug.
+    Control,
+    /// Latency only, and losses for a while.
+    Losses,
+    /// Latency only, and links that take less than is sent.
+    Jam,
+}
+
+/// The links. Times are in microseconds, probabilities in parts per million of datagrams.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct NetworkSetup {
+    /// The shortest time from one node to another.
+    pub latency: u64,
+    /// A random time up to this is added.
+    pub jitter: u64,
+    /// Each link multiplies latency and jitter by a factor, from 1 up to this.
+    #[serde(default = "one")]
+    pub asymmetry: u64,
+    /// Datagrams that are lost.
+    pub loss_ppm: u32,
+    /// Datagrams that are delivered twice.
+    pub duplicate_ppm: u32,
+    /// Datagrams that are delayed, so that others overtake them.
+    pub reorder_ppm: u32,
+    /// Datagrams that are delayed by up to `spike`.
+    pub spike_ppm: u32,
+    /// See `spike_ppm`.
+    pub spike: u64,
+    /// Datagrams that are delivered twice, the second time up to `old` later, perhaps to or from another boot.
+    pub old_ppm: u32,
+    /// See `old_ppm`.
+    pub old: u64,
+    /// Datagrams in which a bit flips.
+    pub corrupt_ppm: u32,
+    /// Datagrams that reach another node.
+    pub misdirect_ppm: u32,
+    /// How many bytes a link takes in a second; 0: any number. More bytes wait at the sender.
+    pub bytes_per_second: u64,
+    /// How many bytes may wait for a link. Datagrams beyond this are lost.
+    pub queue_bytes: u64,
+    /// Messages that are followed by a message of another cluster whose members have the same numbers.
+    pub foreign_ppm: u32,
+    /// The faults that the links of the healed core still have, while the core must converge.
+    pub noise: Noise,
+}
+
+/// The faults that a cluster must tolerate. Probabilities are in parts per million of datagrams.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Noise {
+    /// Datagrams that are lost.
+    pub loss_ppm: u32,
+    /// Datagrams that are delivered twice.
+    pub duplicate_ppm: u32,
+    /// Datagrams that are delayed, so that others overtake them.
+    pub reorder_ppm: u32,
+    /// Datagrams that are delayed by up to `spike` microseconds.
+    pub spike_ppm: u32,
+    /// See `spike_ppm`.
+    pub spike: u64,
+}
+
+impl NetworkSetup {
+    /// The links of the healed core.
+    #[must_use]
+    pub(crate) fn healed(&self) -> NetworkSetup {
+        let Noise { loss_ppm, duplicate_ppm, reorder_ppm, spike_ppm, spike } = self.noise;
+        let (old_ppm, corrupt_ppm, misdirect_ppm) = (0, 0, 0);
+        NetworkSetup {
+            loss_ppm,
+            duplicate_ppm,
+            reorder_ppm,
+            spike_ppm,
+            spike,
+            old_ppm,
+            corrupt_ppm,
+            misdirect_ppm,
+            ..self.clone()
+        }
+    }
+}
+
+/// The most datagrams that may be lost, in parts per million, if the cluster must still work. An append with one entry must
+/// arrive, and so must a piece of a snapshot of one kilobyte; senders make neither smaller. At most one of the datagrams of such
+/// a message is lost on average, and one message in three arrives whole.
+pub(super) fn mild_ppm_max(datagram_bytes_max: u64, padding: u64) -> u64 {
+    let message = (padding + 128).max(1_024) + 256;
+    let content = datagram_bytes_max.saturating_sub(63).max(1);
+    (PPM / (message / content + 1)).min(100_000)
+}
+
+/// The disks. Times are in microseconds.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct DiskSetup {
+    /// The longest time of an operation that is not a sync.
+    pub write_latency: u64,
+    /// The average time of a sync. `sync_steady` is added to it.
+    pub sync_latency: u64,
+    /// The time that every sync takes at least.
+    pub sync_steady: u64,
+    /// The average time of a read; one read in 64 takes up to eight election timeouts. 0: a read takes as long as a sync.
+    pub read_latency: u64,
+    /// A write, a creation and a sync take longer by the time that their bytes need at this rate. 0: bytes take no time.
+    pub bytes_per_second: u64,
+}
+
+/// Crashes that are drawn during the run. Probabilities are in parts per million, times in microseconds.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct CrashSetup {
+    /// Before an action is performed.
+    pub action_ppm: u32,
+    /// Before or inside a disk operation.
+    pub disk_ppm: u32,
+    /// Before or inside a disk operation of a recovery.
+    pub recovery_ppm: u32,
+    /// When a piece of a long transfer (ten or more pieces) arrives. One end of the transfer crashes.
+    pub transfer_ppm: u32,
+    /// In a hot window (a write is under way, or the node campaigns), a crash is this many times as likely.
+    pub hot: u32,
+    /// The part of these crashes that are power losses.
+    pub power_ppm: u32,
+    /// The average time for which the node stays down.
+    pub down: u64,
+}
+
+/// The clients. Times are in microseconds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LoadSetup {
+    /// The number of clients.
+    pub clients: u32,
+    /// The number of keys. Few keys are hot keys.
+    pub keys: u32,
+    /// The average time between an answer and the next operation.
+    pub think: u64,
+    /// How often several operations follow an answer at once, in parts per million of answers.
+    pub burst_ppm: u32,
+    /// The most operations that follow at once.
+    pub burst: u32,
+    /// How long a client waits for an answer.
+    pub timeout: u64,
+    /// How often a client tries an operation at most. After a timeout, it tries another node.
+    pub attempts: u32,
+    /// The part of the clients that have no session, in parts per million.
+    pub sessionless_ppm: u32,
+    /// The part of the clients that stay with one node, whatever it answers, in parts per million.
+    pub sticking_ppm: u32,
+    /// Weights of put, delete, compare-and-set, increment, get.
+    pub weights: [u32; 5],
+    /// The longest time of a request or an answer on its way.
+    pub latency: u64,
+    /// Commands are padded by up to this many bytes.
+    pub padding: u64,
+}

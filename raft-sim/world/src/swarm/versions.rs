@@ -1,0 +1,27 @@
+//! Runs in which the operator replaces the version of the nodes, and goes back.
+
+use super::{Mode, Setup, one_in};
+use crate::choices::{Choices, Draw};
+use crate::schedule::{self, Fault, FaultKind};
+
+/// Turns one run in five into such a run. The draws have a stream of their own.
+pub(super) fn draw(setup: &mut Setup, choices: &mut Choices) {
+    let stream = choices.stream("versions", 0, 0);
+    let mut d = Draw::new(choices, stream);
+    if !one_in(&mut d, 5) || !matches!(setup.mode, Mode::Swarm | Mode::Everything) {
+        return;
+    }
+    setup.old_version = d.below(2) == 0;
+    let timeout = setup.settings.election_timeout;
+    let kinds = [FaultKind::Upgrade, FaultKind::Downgrade];
+    let mut at = d.exponential(setup.horizon / 16);
+    for what in kinds.iter().cycle().skip(usize::from(!setup.old_version)) {
+        if at >= setup.horizon {
+            break;
+        }
+        let duration = timeout * d.between(20, 100);
+        setup.faults.push(Fault { at, duration, what: what.clone() });
+        at += duration + d.exponential(timeout * 10);
+    }
+    schedule::sort(&mut setup.faults);
+}

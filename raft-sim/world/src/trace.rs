@@ -1,0 +1,146 @@
+//! The record of a run: what happened, one typed [`Record`] after the other; and a hash over all events.
+//!
+//! Everything that shows a run is made from these records: sentences for people (`words.rs`), JSON lines for programs
+//! (`docs/traces.md` describes them), and the page.
+
+mod facts;
+mod files;
+mod plain;
+mod shiviz;
+mod watcher;
+mod what;
+mod words;
+
+use raft_core::Raft;
+use raft_sim_oracles::failure::Culprit;
+
+use crate::swarm::Deployment;
+
+pub use crate::compat::trace::header;
+pub use facts::Facts;
+pub(crate) use files::to_json;
+#[doc(hidden)]
+pub use plain::counted;
+pub use plain::plain;
+#[doc(hidden)]
+pub use words::{names, seconds};
+
+pub use what::{Arrival, DiskAction, Kind, Loss, OperationEnd, Role, What};
+
+use watcher::Watcher;
+
+/// One thing that happened.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    /// The number of the simulator's event during which it happened. Several things may happen in one event.
+    pub event: u64,
+    /// Microseconds of virtual time.
+    pub time: u64,
+    /// The node to which it happened, counted from 1; none if it concerns no single node.
+    pub node: Option<u8>,
+    /// What happened.
+    pub what: What,
+}
+
+/// The records of a run. Of a run with several lives, these are the records of the last one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Trace {
+    is_on: bool,
+    /// In the order in which it happened.
+    pub records: Vec<Record>,
+    /// For each record: how many of a fuzzer's bytes the decisions had taken by then
+    /// ([`Choices::bytes_asked`](crate::choices::Choices::bytes_asked)). The record does not depend on later bytes.
+    pub bytes_asked: Vec<usize>,
+    /// By number of the message: the place of its [`What::Sent`] in `records`.
+    sent: Vec<usize>,
+    watchers: Vec<Watcher>,
+    /// The run is that of a subject, and not of our replicas.
+    #[doc(hidden)]
+    pub is_of_subject: bool,
+    /// The deployment of the whole run, recorded or not. It is kept here because a report is frozen, and has no private field.
+    #[doc(hidden)]
+    pub deployment: Deployment,
+    /// The node that broke a rule, if the run failed at one node. It is kept here for the same reason.
+    #[doc(hidden)]
+    pub culprit: Option<Culprit>,
+}
+
+impl Trace {
+    #[doc(hidden)]
+    pub fn new(is_on: bool) -> Trace {
+        Trace { is_on, ..Trace::default() }
+    }
+
+    #[doc(hidden)]
+    pub fn is_on(&self) -> bool {
+        self.is_on
+    }
+
+    /// An empty trace for the next life.
+    pub(crate) fn anew(&self) -> Trace {
+        Trace::new(self.is_on)
+    }
+
+    /// Adds a record; `asked` goes to [`bytes_asked`](Trace::bytes_asked).
+    #[doc(hidden)]
+    pub fn add(&mut self, record: Record, asked: usize) {
+        if let What::Sent { .. } = record.what {
+            self.sent.push(self.records.len());
+        }
+        self.records.push(record);
+        self.bytes_asked.push(asked);
+    }
+
+    /// The number of the next message.
+    pub(crate) fn next_message(&self) -> u32 {
+        self.sent.len() as u32
+    }
+
+    /// The sending of a message, and what the message says.
+    #[must_use]
+    pub fn sent(&self, message: u32) -> Option<(&Record, &Facts)> {
+        let record = self.records.get(*self.sent.get(message as usize)?)?;
+        let What::Sent { facts, .. } = &record.what else { return None };
+        Some((record, facts))
+    }
+
+    /// What has changed in a node since the last look.
+    #[doc(hidden)]
+    pub fn changes(&mut self, node: usize, raft: &Raft) -> Vec<What> {
+        self.watcher(node).look(raft)
+    }
+
+    /// The process of a node has ended. Its next one begins with what the disk has.
+    #[doc(hidden)]
+    pub fn forget(&mut self, node: usize) {
+        if self.is_on {
+            *self.watcher(node) = Watcher::default();
+        }
+    }
+
+    fn watcher(&mut self, node: usize) -> &mut Watcher {
+        if self.watchers.len() <= node {
+            self.watchers.resize_with(node + 1, Watcher::default);
+        }
+        &mut self.watchers[node]
+    }
+}
+
+/// A rolling hash over all events: equal runs have equal fingerprints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fingerprint(pub u64);
+
+impl Default for Fingerprint {
+    fn default() -> Fingerprint {
+        Fingerprint(0x9e37_79b9_7f4a_7c15)
+    }
+}
+
+impl Fingerprint {
+    /// Mixes in one word.
+    pub fn add(&mut self, word: u64) {
+        let product = u128::from(self.0 ^ word) * 0xa076_1d64_78bd_642f;
+        let folded = (product as u64) ^ ((product >> 64) as u64);
+        self.0 = folded.rotate_left(23) ^ word;
+    }
+}

@@ -1,0 +1,389 @@
+//! The kinds of things that happen in a run.
+
+use std::str::FromStr;
+
+use raft_sim_oracles::failure::FailureKind;
+use serde::Serialize;
+
+use super::Facts;
+use crate::counts::Effect;
+
+/// What happened. Nodes are counted from 1. `docs/traces.md` has the JSON form of each.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "what", rename_all = "snake_case")]
+pub enum What {
+    /// The node sent a message. Messages are numbered from 0 in the order of their sending.
+    Sent {
+        /// The number of the message.
+        message: u32,
+        /// The receiver.
+        to: u8,
+        /// What the message says.
+        #[serde(flatten)]
+        facts: Facts,
+    },
+    /// The node received a message, whole.
+    Received {
+        /// Its number.
+        message: u32,
+        /// The sender.
+        from: u8,
+        /// How it came.
+        how: Arrival,
+    },
+    /// A message was lost, or a part of it. A copy of it may still arrive.
+    Lost {
+        /// Its number.
+        message: u32,
+        /// The reason.
+        why: Loss,
+    },
+
+    /// The node has another role, term or leader.
+    Role {
+        /// Its role.
+        role: Role,
+        /// Its term.
+        term: u64,
+        /// The leader that it knows.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        leader: Option<u8>,
+    },
+    /// The node voted.
+    Voted {
+        /// In this term.
+        term: u64,
+        /// For this node.
+        candidate: u8,
+    },
+    /// Entries of one term are at the end of the node's log.
+    Appended {
+        /// The first.
+        from: u64,
+        /// The last.
+        through: u64,
+        /// Their term.
+        term: u64,
+    },
+    /// The node's log lost its end.
+    Truncated {
+        /// The first entry that is gone.
+        from: u64,
+    },
+    /// The node's log is synced through this entry.
+    Durable {
+        /// The index of the entry.
+        through: u64,
+    },
+    /// The node knows that this entry is committed.
+    Committed {
+        /// The index of the entry.
+        through: u64,
+    },
+    /// The state machine of the node applied a command.
+    Applied {
+        /// The index of its entry.
+        index: u64,
+        /// A hash of the command.
+        command: String,
+    },
+    /// The node has a newer snapshot, or a shorter log.
+    Snapshot {
+        /// The last entry that the snapshot covers.
+        through: u64,
+        /// The term of that entry.
+        term: u64,
+        /// The first entry that is left in the log.
+        log_start: u64,
+    },
+    /// The newest configuration in the node's log is another one.
+    Members {
+        /// The index of its entry.
+        index: u64,
+        /// The members that vote.
+        voters: Vec<u8>,
+        /// While a change is under way, the voters before it.
+        outgoing: Vec<u8>,
+        /// The members that only receive the log.
+        learners: Vec<u8>,
+    },
+    /// The node's disk was damaged, so it neither votes by its log nor campaigns; or it is repaired.
+    Abstains {
+        /// Whether it abstains from now on.
+        on: bool,
+    },
+
+    /// A disk operation ended.
+    Disk {
+        /// The operation.
+        action: DiskAction,
+        /// The file.
+        #[serde(skip_serializing_if = "String::is_empty")]
+        file: String,
+        /// How many bytes it wrote, or made durable.
+        bytes: u64,
+        /// Whether it failed.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        failed: bool,
+    },
+    /// The process was killed. What it had written stays.
+    Killed,
+    /// The machine lost power.
+    PowerLost {
+        /// Sectors that were written and not synced, and are gone.
+        sectors: u64,
+        /// Files that were created or removed without a sync, and whose names are as before.
+        names: u64,
+    },
+    /// The process started, and reads its disk.
+    Started {
+        /// Batches at the end of the log that were torn.
+        torn: u64,
+        /// Where the disk is damaged.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        damaged: Option<String>,
+    },
+    /// The process runs, with what it found on its disk.
+    Recovered {
+        /// The number of this start.
+        boot: u64,
+        /// Its term.
+        term: u64,
+        /// The last entry of its log.
+        last: u64,
+    },
+    /// The process stands still.
+    Paused {
+        /// Until this time.
+        until: u64,
+    },
+
+    /// A client called an operation. Operations are numbered in the order of their calls.
+    Called {
+        /// The client.
+        client: u32,
+        /// The number of the operation.
+        operation: u64,
+        /// The key, if the state machine has keys.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        key: Option<String>,
+        /// The operation, in words.
+        asks: String,
+    },
+    /// An attempt of a client reached a node.
+    Requested {
+        /// The client.
+        client: u32,
+        /// What it asks for.
+        asks: String,
+    },
+    /// A client's operation ended.
+    Ended {
+        /// The client.
+        client: u32,
+        /// The number of the operation.
+        operation: u64,
+        /// How.
+        outcome: OperationEnd,
+        /// The operation and its answer, in words.
+        #[serde(skip_serializing_if = "String::is_empty")]
+        answer: String,
+    },
+    /// A node's answer reached a client, and does not end its operation.
+    Answered {
+        /// The client.
+        client: u32,
+        /// The answer.
+        answer: String,
+    },
+
+    /// A fault of the schedule began, or something that the operator does.
+    Fault {
+        /// Its kind.
+        name: String,
+        /// The nodes that it strikes, if it names them.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        nodes: Vec<u8>,
+        /// When it is over.
+        until: u64,
+        /// Whether it is no fault, but what an operator does.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        operator: bool,
+    },
+    /// The faults are over. These nodes must make progress from now on.
+    Healed {
+        /// The healed nodes.
+        core: Vec<u8>,
+    },
+    /// Something that has no kind of its own.
+    Note {
+        /// What it is about.
+        about: &'static str,
+        /// The rest.
+        #[serde(skip_serializing_if = "String::is_empty")]
+        detail: String,
+    },
+    /// The run failed here. This is the last record.
+    Failed {
+        /// The kind of failure.
+        failure: FailureKind,
+        /// The oracle or the check that found it.
+        oracle: String,
+        /// What it found.
+        found: String,
+    },
+}
+
+/// What a record is about, in five kinds that can be shown or hidden.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    /// Messages between nodes.
+    Messages,
+    /// Roles, votes, logs, commits, members.
+    Raft,
+    /// Disk operations.
+    Disk,
+    /// Clients and their operations.
+    Clients,
+    /// Faults, crashes, starts, the operator, and the failure.
+    Faults,
+}
+
+impl FromStr for Kind {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Kind, String> {
+        match name {
+            "messages" => Ok(Kind::Messages),
+            "raft" => Ok(Kind::Raft),
+            "disk" => Ok(Kind::Disk),
+            "clients" => Ok(Kind::Clients),
+            "faults" => Ok(Kind::Faults),
+            other => Err(format!("no kind is called {other:?}; use messages, raft, disk, clients or faults")),
+        }
+    }
+}
+
+impl What {
+    /// Its kind.
+    #[must_use]
+    pub fn kind(&self) -> Kind {
+        match self {
+            What::Sent { .. } | What::Received { .. } | What::Lost { .. } => Kind::Messages,
+            What::Role { .. }
+            | What::Voted { .. }
+            | What::Appended { .. }
+            | What::Truncated { .. }
+            | What::Durable { .. }
+            | What::Committed { .. }
+            | What::Applied { .. }
+            | What::Snapshot { .. }
+            | What::Members { .. }
+            | What::Abstains { .. } => Kind::Raft,
+            What::Disk { .. } => Kind::Disk,
+            What::Called { .. } | What::Requested { .. } | What::Ended { .. } | What::Answered { .. } => {
+                Kind::Clients
+            }
+            What::Killed
+            | What::PowerLost { .. }
+            | What::Started { .. }
+            | What::Recovered { .. }
+            | What::Paused { .. }
+            | What::Fault { .. }
+            | What::Healed { .. }
+            | What::Note { .. }
+            | What::Failed { .. } => Kind::Faults,
+        }
+    }
+}
+
+/// The role of a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Role {
+    /// It follows a leader, or waits for one.
+    #[default]
+    Follower,
+    /// It asks whether it could win an election.
+    PreCandidate,
+    /// It asks for votes.
+    Candidate,
+    /// It leads.
+    Leader,
+}
+
+/// How a message arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Arrival {
+    /// As expected.
+    OnTime,
+    /// Much later than usual.
+    Late,
+    /// A copy of a message that may have arrived before.
+    Again,
+    /// At another node than the one it was sent to.
+    Astray,
+}
+
+/// Why a message was lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Loss {
+    /// The link lost it.
+    Link,
+    /// The queue of the link was full.
+    Queue,
+    /// A partition cut the link.
+    Partition,
+    /// No process ran at the receiver.
+    Down,
+    /// A bit had flipped, and the receiver noticed it.
+    Corrupted,
+    /// The receiver could not join its parts, or does not know this kind of message.
+    Unreadable,
+}
+
+impl Loss {
+    /// The reason behind the effect that counts a lost datagram.
+    #[allow(clippy::wildcard_enum_match_arm, reason = "all other drops are by a cut link")]
+    pub(crate) fn of(effect: Effect) -> Loss {
+        match effect {
+            Effect::DroppedLoss | Effect::DroppedNoise => Loss::Link,
+            Effect::DroppedQueue => Loss::Queue,
+            Effect::DroppedDown => Loss::Down,
+            Effect::CorruptRefused => Loss::Corrupted,
+            Effect::Violations | Effect::UnknownMessages => Loss::Unreadable,
+            _ => Loss::Partition,
+        }
+    }
+}
+
+/// A disk operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DiskAction {
+    /// A file was created.
+    Create,
+    /// Bytes were written. A power loss can still take them.
+    Write,
+    /// A file was synced.
+    Sync,
+    /// A file was removed.
+    Remove,
+    /// The names of the files were synced.
+    SyncDirectory,
+}
+
+/// How an operation of a client ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OperationEnd {
+    /// It was answered.
+    Ok,
+    /// It had no effect.
+    Failed,
+    /// It may have an effect, now or later.
+    Unknown,
+}
