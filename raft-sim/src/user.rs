@@ -33,12 +33,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use raft_core::replica::{Plain, PlainMachine, StateMachine};
 use raft_sim_inspect::why::{self, Why};
 use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::Plan;
 use raft_sim_world::choices::{Choices, Draw};
 use raft_sim_world::machine::Machine;
 use raft_sim_world::moment::Moment;
 use raft_sim_world::run::{FailureReport, RunOptions, RunReport, run_with};
 use raft_sim_world::store::{Disk, DiskMachine, Simulated, StoreError};
-use raft_sim_world::swarm::plan::Plan;
 use raft_sim_world::swarm::{Mode, Setup, Wishes, draw_as};
 use raft_sim_world::workload::{AnswerOf, AskOf};
 

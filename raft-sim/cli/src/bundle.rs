@@ -12,8 +12,8 @@ use indicatif::ProgressBar;
 use raft_sim_inspect::page;
 use raft_sim_inspect::shrink::{Shrunk, shrink_plan};
 use raft_sim_inspect::story::Story;
+use raft_sim_world::Plan;
 use raft_sim_world::run::RunReport;
-use raft_sim_world::swarm::plan::Plan;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::hint;

@@ -10,8 +10,8 @@ use clap::Args;
 use indicatif::ProgressBar;
 use raft_sim_explore::explore::{self, Verdict};
 use raft_sim_inspect::shrink::{Size, shrink_plan};
+use raft_sim_world::Plan;
 use raft_sim_world::run::RunReport;
-use raft_sim_world::swarm::plan::Plan;
 
 use super::output::{Output, check_distinct};
 use super::{EXIT_OK, EXIT_USAGE, hint, out, parse_duration, setup};

@@ -12,8 +12,8 @@ use indicatif::ProgressBar;
 use raft_sim_inspect::page;
 use raft_sim_inspect::why::{Jump, NoAnswer, Why, memories_of_plan, why_plan};
 use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::Plan;
 use raft_sim_world::run::RunReport;
-use raft_sim_world::swarm::plan::Plan;
 use raft_sim_world::trace::plain;
 
 use super::output::{Output, check_distinct, quoted};

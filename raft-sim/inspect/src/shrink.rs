@@ -18,9 +18,9 @@ mod size;
 mod sketches;
 
 use raft_sim_oracles::failure::{Wanted, wanted};
+use raft_sim_world::Plan;
 use raft_sim_world::run::{RunOptions, RunReport, run_plan};
 use raft_sim_world::swarm::Setup;
-use raft_sim_world::swarm::plan::Plan;
 use raft_sim_world::trace::plain;
 use search::Search;
 pub use size::Size;

@@ -14,10 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::mpsc;
 
+use raft_sim_world::Plan;
 use raft_sim_world::moment::Moment;
 use raft_sim_world::run::{FailureReport, RunOptions, run_plan};
 use raft_sim_world::swarm::Setup;
-use raft_sim_world::swarm::plan::Plan;
 
 /// For the plot and the earlier rise, the run is divided into so many parts.
 const PARTS: u64 = 12;

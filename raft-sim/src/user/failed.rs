@@ -12,8 +12,8 @@ use std::time::{Duration, Instant as WallClock};
 use raft_sim_inspect::page;
 use raft_sim_inspect::shrink::{Run, failure_line, shrink_with};
 use raft_sim_inspect::why::Why;
+use raft_sim_world::Plan;
 use raft_sim_world::run::{RunOptions, RunReport};
-use raft_sim_world::swarm::plan::Plan;
 
 use super::Summary;
 use super::settings::REPLAY;

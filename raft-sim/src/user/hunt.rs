@@ -5,10 +5,10 @@ use std::fmt;
 use std::ops::Range;
 
 use raft_sim_inspect::shrink::{Shrunk, shrink_with};
+use raft_sim_world::Plan;
 use raft_sim_world::run::{RunOptions, RunReport, run_subject};
 use raft_sim_world::subject::{Capabilities, Io, Start, Subject};
 use raft_sim_world::swarm::Wishes;
-use raft_sim_world::swarm::plan::Plan;
 
 use super::panics::quietly;
 use super::{Faults, Summary, failed, seeds, settings};

@@ -4,8 +4,8 @@ use std::fmt::Debug;
 
 use raft_sim_inspect::shrink::Run;
 use raft_sim_oracles::failure::{Failure, FailureKind};
+use raft_sim_world::Plan;
 use raft_sim_world::run::RunOptions;
-use raft_sim_world::swarm::plan::Plan;
 
 use super::failed::{file_of, write_plan};
 use super::process::{identity, identity_in_new_process};

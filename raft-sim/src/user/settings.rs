@@ -4,7 +4,7 @@ use std::env;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use raft_sim_world::swarm::plan::Plan;
+use raft_sim_world::Plan;
 use raft_sim_world::text_file;
 
 /// The number of seeds, in the place of the number in the code.

@@ -4,7 +4,6 @@ use std::path::Path;
 
 use raft_sim::run::{RunOptions, run_plan, run_seed};
 use raft_sim::swarm::Setup;
-use raft_sim::swarm::plan::VERSION;
 use raft_sim::{Plan, text_file};
 use serde_json::json;
 
@@ -78,7 +77,7 @@ fn a_report_keeps_the_additions_and_its_hash_covers_them() {
 #[test]
 fn an_unknown_version_is_refused_as_such() {
     let mut later = json!(far());
-    later["version"] = json!(VERSION + 1);
+    later["version"] = json!(3);
     assert!(serde_json::from_value::<Plan>(later.clone()).unwrap_err().to_string().contains("version 3"));
     later["new"] = json!(1);
     assert!(parse(&later.to_string()).unwrap_err().starts_with("plan.json has version 3"));

@@ -37,3 +37,5 @@ pub mod text_file;
 pub mod trace;
 pub mod workload;
 mod world;
+
+pub use swarm::plan::Plan;

@@ -13,8 +13,7 @@ mod losses;
 mod membership;
 mod openings;
 pub(crate) mod pairs;
-#[doc(hidden)]
-pub mod plan;
+pub(crate) mod plan;
 mod scale;
 mod settings;
 mod setup;

@@ -7,9 +7,9 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::Plan;
 use raft_sim_world::choices::{Choices, Draw};
 use raft_sim_world::run::{RunOptions, RunReport};
-use raft_sim_world::swarm::plan::Plan;
 use raft_sim_world::swarm::{Deployment, Setup};
 
 use super::{DECISIONS_MAX, Run, Wanted, decisions, setups, wanted};

@@ -4,11 +4,11 @@
 //! it has a few of the nodes and of the faults, and little time in which nothing happens.
 
 use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::Plan;
 use raft_sim_world::choices::Draw;
 use raft_sim_world::run::FailureReport;
 use raft_sim_world::schedule::{Fault, FaultKind, Target};
 use raft_sim_world::swarm::Setup;
-use raft_sim_world::swarm::plan::Plan;
 
 use super::search::Search;
 use super::setups::{FEATURES, end_sooner, harsher, remove_nodes};

@@ -12,8 +12,7 @@ use crate::choices::Choices;
 use crate::swarm::{Deployment, Setup, USUAL_PADDING, Wishes, draw_as};
 use crate::text_file;
 
-#[doc(hidden)]
-pub use file::VERSION;
+pub(crate) use file::VERSION;
 
 /// Everything that a run starts from: a [`Setup`], and the additions to it. [`run_plan`](crate::run::run_plan) runs it.
 ///

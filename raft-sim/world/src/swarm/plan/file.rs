@@ -9,8 +9,7 @@ use crate::schedule::Fault;
 use crate::swarm::{CrashSetup, Deployment, DiskSetup, LoadSetup, Mode, NetworkSetup, Settings, Setup};
 
 /// The version of a file with a deployment. A file without the key `version` has version 1.
-#[doc(hidden)]
-pub const VERSION: u64 = 2;
+pub(crate) const VERSION: u64 = 2;
 
 /// A plan as it is written.
 #[derive(Serialize)]
