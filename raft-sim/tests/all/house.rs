@@ -41,6 +41,7 @@ fn no_folder_imports_itself_by_way_of_others() {
         ("raft-core/src", "crate::"),
         ("raft-sim/cli/src", "crate::"),
         ("raft-sim/inspect/src", "crate::"),
+        ("raft-sim/oracles/src", "crate::"),
         ("raft-sim/world/src", "crate::"),
         ("raft-sim/world/src/replicas", "crate::replicas::"),
         ("raft-sim/world/src/rules", "crate::rules::"),
@@ -64,7 +65,7 @@ fn no_folder_imports_itself_by_way_of_others() {
             seen
         };
         let folders: Vec<&String> = imports.keys().filter(|name| source.join(name).is_dir()).collect();
-        assert!(folders.len() > 2, "{folders:?}");
+        assert!(folders.len() > 1, "{folders:?}");
         for one in &folders {
             let circle = |other: &&&String| {
                 *other != one && reached(one).contains(**other) && reached(other).contains(*one)

@@ -34,7 +34,8 @@ impl Totals {
         out!("\n{:>15} {:>15} {:>8}  effects: deployments", "times", "in seeds", "minimum");
         for (tally, name) in TALLIES {
             let total = self.tally(name);
-            row(&format!("{:>15} {}", group(total.times), seeds(total.seeds, of_tally(*tally).1)), name);
+            let cells = format!("{:>15} {}", group(total.times), seeds(total.seeds, of_tally(*tally).1));
+            row(&cells, labels::of_tally(*tally));
         }
         out!("\n{:>15} {:>15} {:>8}  exemptions, see docs/limits.md", "in seeds", "per 1,000", "ceiling");
         for (_, name, ceiling, _) in EXEMPTIONS {

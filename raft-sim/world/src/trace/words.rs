@@ -117,11 +117,11 @@ impl Trace {
             What::Fault { name, nodes, until, operator } => {
                 let kind = if *operator { "operator" } else { "fault" };
                 let whom = if nodes.is_empty() { String::new() } else { format!(" at {}", names(nodes)) };
-                format!("{kind}: {name}{whom}, until {}", seconds(*until))
+                format!("{kind}: {}{whom}, until {}", term(name), seconds(*until))
             }
             What::Healed { core } => format!("the faults are over; {} must make progress now", names(core)),
-            What::Note { about, detail } if detail.is_empty() => format!("{who}: {about}"),
-            What::Note { about, detail } => format!("{who}: {about}: {}", plain(detail)),
+            What::Note { about, detail } if detail.is_empty() => format!("{who}: {}", term(about)),
+            What::Note { about, detail } => format!("{who}: {}: {}", term(about), plain(detail)),
             What::Failed { oracle, .. } => format!("the run fails here, by the rule {oracle}"),
         }
     }
@@ -252,4 +252,13 @@ fn short(file: &str) -> String {
 #[doc(hidden)]
 pub fn seconds(time: u64) -> String {
     format!("{}.{:03} s", time / 1_000_000, time / 1_000 % 1_000)
+}
+
+/// The manual's word for a name that the JSON of a trace must keep.
+fn term(name: &str) -> &str {
+    match name {
+        "set back" => "rollback",
+        "founded anew" | "founding anew" => "forced bootstrap",
+        other => other,
+    }
 }
