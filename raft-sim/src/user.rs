@@ -28,9 +28,12 @@ mod watched;
 use std::fmt::Debug;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use raft_core::replica::{Plain, PlainMachine, StateMachine};
+use raft_sim_inspect::story::rule_of;
 use raft_sim_inspect::why::{self, Why};
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::Plan;
@@ -120,6 +123,7 @@ pub struct Check<S: Machine, C> {
     rules: Rules<S>,
     seeds: Range<u64>,
     wishes: Wishes,
+    shrinking: Duration,
 }
 
 /// The events of the run that is repeated in a new process.
@@ -214,18 +218,48 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// Takes the empty state machine, and a model of its clients.
     pub fn with_clients(mut prototype: S, clients: C) -> Check<S, C> {
         let wishes = Wishes { is_users: true, has_store: prototype.store().is_some(), ..Wishes::default() };
-        Check { prototype, clients, rules: Rules::none(), seeds: 0..20, wishes }
+        Check { prototype, clients, rules: Rules::none(), seeds: 0..20, wishes, shrinking: failed::SHRINKING }
     }
 
     /// Adds a rule about the states of all replicas that run. It must hold after each command that any of them applies. Replicas lag
     /// behind each other, so their states may differ. A rule is broken if it returns false or panics.
     #[must_use]
-    pub fn invariant(
+    pub fn invariant(self, name: &str, holds: impl Fn(&[&S]) -> bool + Send + Sync + 'static) -> Check<S, C> {
+        self.try_invariant(name, move |states| if holds(states) { Ok(()) } else { Err(String::new()) })
+    }
+
+    /// As [`invariant`](Check::invariant), for a rule that says why it is broken. The message of the failure has that reason.
+    #[must_use]
+    pub fn try_invariant(
         mut self,
         name: &str,
-        holds: impl Fn(&[&S]) -> bool + Send + Sync + 'static,
+        holds: impl Fn(&[&S]) -> Result<(), String> + Send + Sync + 'static,
     ) -> Check<S, C> {
         self.rules.invariants.push((name.to_owned(), Arc::new(holds)));
+        self
+    }
+
+    /// Turns a rule off, by the name that a failure shows: one of the simulator's, or an invariant that was added before. Use it to see what
+    /// a known failure hides. The output names the rule.
+    ///
+    /// A run can't go on after a rule about the cluster is broken. It ends there, and what has happened until then is judged.
+    ///
+    /// # Panics
+    /// If no rule has that name.
+    #[must_use]
+    pub fn without_rule(mut self, name: &str) -> Check<S, C> {
+        assert!(
+            rule_of(name).is_some() || self.rules.invariants.iter().any(|(own, _)| own == name),
+            "no rule is named `{name}`: take the name from a failure or from docs/rules.md, and add an invariant before you turn it off"
+        );
+        self.rules.off.push(name.to_owned());
+        self
+    }
+
+    /// For how long a failing run is made smaller; without it, 15 seconds. The environment variable `RAFT_SIM_SHRINK_SECONDS` replaces it.
+    #[must_use]
+    pub fn shrink_for(mut self, time: Duration) -> Check<S, C> {
+        self.shrinking = time;
         self
     }
 
@@ -328,8 +362,15 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     }
 
     fn run_plan(&self, plan: &Plan, options: RunOptions) -> RunReport {
-        let setup = &plan.setup;
-        run_with(setup.seed, Some(plan), &options, Watched::new(self.prototype.clone()), |_| self.kit(setup))
+        self.run_or_end(plan, options).0
+    }
+
+    /// Also says whether a rule that is off has ended the run.
+    fn run_or_end(&self, plan: &Plan, options: RunOptions) -> (RunReport, bool) {
+        let (setup, prototype) = (&plan.setup, Watched::new(self.prototype.clone()));
+        let mut report = run_with(setup.seed, Some(plan), &options, prototype, |_| self.kit(setup));
+        let is_ended = report.failure.take_if(|failure| self.rules.is_off(&failure.oracle)).is_some();
+        (report, is_ended)
     }
 
     fn kit(&self, setup: &Setup) -> Kit<S, C> {
@@ -379,10 +420,19 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
             (Purpose::Answer, None) => 0,
         };
         let (seeds, scale) = (settings::seeds(&self.seeds), self.scale());
+        let shrinking = settings::shrinking(self.shrinking);
+        let (ended, has_asked) = (&AtomicU64::new(0), &AtomicBool::new(false));
         let (summary, failed) = seeds::run(seeds.clone(), &|| {
             let check = self.clone();
-            Box::new(move |seed| check.run_plan(&plan_of(seed, &check.wishes, scale), RunOptions::default()))
+            Box::new(move |seed| {
+                let (report, is_ended) =
+                    check.run_or_end(&plan_of(seed, &check.wishes, scale), RunOptions::default());
+                ended.fetch_add(is_ended.into(), Ordering::Relaxed);
+                has_asked.fetch_or(report.operations() != (0, 0, 0), Ordering::Relaxed);
+                report
+            })
         });
+        let off = rules_off(&self.rules.off);
         let shared = Mutex::new(self.clone());
         let run = |plan: &Plan, options| {
             // The lock is not held while the run may panic.
@@ -395,18 +445,38 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
                 true => leaks::depends(&self.prototype, &run, &report.plan(), number).advice(),
                 false => None,
             };
-            panic!("{}", failed::describe(&report, &run, &|small, is_over| self.why(small, is_over), advice));
+            let text = failed::describe(
+                &report,
+                &run,
+                shrinking,
+                &|small, is_over| self.why(small, is_over),
+                advice,
+            );
+            panic!("{text}{}", off.map(|off| format!("\noff:    {off}")).unwrap_or_default());
         }
+        assert!(
+            has_asked.load(Ordering::Relaxed) || self.rules.is_off("vacuity"),
+            "[gate] vacuity: no client has asked anything, so nothing was tested: run more seeds"
+        );
         // A short run will do. It comes last, when much has run before.
         let wishes = Wishes { events: Some(REPEATED_EVENTS), ..self.wishes.clone() };
         let plan = plan_of(seeds.start, &wishes, scale);
-        if let Some(failure) = leaks::depends(&self.prototype, &run, &plan, number).failure() {
+        if let Some(failure) = leaks::depends(&self.prototype, &run, &plan, number).failure()
+            && !self.rules.is_off(&failure.oracle)
+        {
             panic!("[{}] {}: {}", failure.kind.name(), failure.oracle, failure.what);
         }
         let test = failed::test_name().map(|test| format!("{test}: ")).unwrap_or_default();
-        println!("{test}{summary}");
+        let ended = ended.load(Ordering::Relaxed);
+        let off = off.map(|off| format!("; turned off: {off}, which ended {ended} of the runs early"));
+        println!("{test}{summary}{}", off.unwrap_or_default());
         summary
     }
+}
+
+/// The names of the rules that are off, if there are any.
+fn rules_off(names: &[String]) -> Option<String> {
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 /// The world of a seed, for commands and states of this scale.

@@ -19,11 +19,13 @@ mod sketches;
 
 use raft_sim_oracles::failure::{Wanted, wanted};
 use raft_sim_world::Plan;
-use raft_sim_world::run::{RunOptions, RunReport, run_plan};
+use raft_sim_world::run::{FailureReport, RunOptions, RunReport, run_plan};
 use raft_sim_world::swarm::Setup;
 use raft_sim_world::trace::plain;
 use search::Search;
 pub use size::Size;
+
+use crate::story::rule_of;
 
 /// For each turn: how many other seeds a candidate gets.
 const SEEDS: [u64; 4] = [1, 7, 31, 127];
@@ -90,6 +92,10 @@ pub fn shrink_with(
         }
     };
     let mut search = Search::new(run, first.clone(), is_over, &mut keep)?;
+    // Each other try would cost a whole run, and those of a user's store take long.
+    if first.setup.lives == 1 && first.failure.as_ref().is_some_and(is_of_machine) {
+        setups::end_early(&mut search);
+    }
     let mut branched = None;
     for seeds in SEEDS {
         search.seeds = seeds;
@@ -110,6 +116,17 @@ pub fn shrink_with(
     let last = Some(traced(&smallest.plan()))
         .filter(|report| search::wanted_of(report) == search::wanted_of(&first));
     Some(Shrunk { before: Size::of(&first), report: last.unwrap_or(first) })
+}
+
+/// Whether a failure may show only when the run is over, however early it happened.
+fn is_judged_at_end(failure: &FailureReport) -> bool {
+    failure.is_of_history() || is_of_machine(failure)
+}
+
+/// Whether a user's state machine has failed by itself, or by an invariant. Its log is applied again at the end of a run.
+fn is_of_machine(failure: &FailureReport) -> bool {
+    let is_users = rule_of(&failure.oracle).is_none_or(|rule| rule.file.starts_with("user/"));
+    is_users && failure.oracle != "clients" && !failure.is_of_history()
 }
 
 impl Shrunk {

@@ -18,8 +18,8 @@ use raft_sim_world::run::{RunOptions, RunReport};
 use super::Summary;
 use super::settings::REPLAY;
 
-/// A failing run is made smaller for so long.
-const SHRINKING: Duration = Duration::from_secs(15);
+/// A failing run is made smaller for so long, unless the user says otherwise.
+pub(super) const SHRINKING: Duration = Duration::from_secs(15);
 /// Then the event at which it was lost is looked for, for so long.
 const LOOKING: Duration = Duration::from_secs(5);
 
@@ -27,10 +27,16 @@ const LOOKING: Duration = Duration::from_secs(5);
 type AskWhy<'a> = &'a dyn Fn(&RunReport, &dyn Fn() -> bool) -> Option<Why>;
 
 /// The text of a failure, with more advice if there is some. Writes the setup and the page of the smallest run that fails in the same way.
-pub(super) fn describe(report: &RunReport, run: Run<'_>, why: AskWhy<'_>, advice: Option<&str>) -> String {
+pub(super) fn describe(
+    report: &RunReport,
+    run: Run<'_>,
+    shrinking: Duration,
+    why: AskWhy<'_>,
+    advice: Option<&str>,
+) -> String {
     let test = test_name();
     let began = WallClock::now();
-    let is_over = || began.elapsed() >= SHRINKING;
+    let is_over = || began.elapsed() >= shrinking;
     let shrunk = shrink_with(run, &report.plan(), &is_over, &mut |_| {});
     let fails_again = shrunk.is_some();
     let (paragraph, recorded) = match shrunk {

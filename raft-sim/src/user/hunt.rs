@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::fmt;
 use std::ops::Range;
+use std::time::Duration;
 
 use raft_sim_inspect::shrink::{Shrunk, shrink_with};
 use raft_sim_world::Plan;
@@ -59,6 +60,7 @@ pub struct Hunt<'s> {
     capabilities: Capabilities,
     seeds: Range<u64>,
     wishes: Wishes,
+    shrinking: Duration,
 }
 
 impl<'s> Hunt<'s> {
@@ -74,6 +76,7 @@ impl<'s> Hunt<'s> {
             capabilities,
             seeds: 0..20,
             wishes: Wishes { is_users: true, ..Wishes::default() },
+            shrinking: failed::SHRINKING,
         }
     }
 
@@ -110,6 +113,12 @@ impl<'s> Hunt<'s> {
         self
     }
 
+    /// See [`Check::shrink_for`](super::Check::shrink_for).
+    #[must_use]
+    pub fn shrink_for(self, shrinking: Duration) -> Hunt<'s> {
+        Hunt { shrinking, ..self }
+    }
+
     /// Runs the seeds on all processors, and prints one line that says what was run. A subject does not report the snapshots that it takes.
     ///
     /// # Panics
@@ -119,13 +128,17 @@ impl<'s> Hunt<'s> {
         if let Some((file, plan)) = settings::replay() {
             return failed::replayed(&file, &self.run_plan(&plan, &RunOptions::traced()));
         }
-        let seeds = settings::seeds(&self.seeds);
+        let (seeds, shrinking) = (settings::seeds(&self.seeds), settings::shrinking(self.shrinking));
         let (summary, found) = self.run_seeds(seeds.clone());
         let plan = found.as_ref().map_or_else(|| self.plan(seeds.start), RunReport::plan);
         let run = |plan: &Plan, options| self.run_candidate(plan, options);
         let mut report = found.unwrap_or_else(|| run(&plan, RunOptions::default()));
         report.compare(&run(&plan, RunOptions::default()));
-        assert!(report.failure.is_none(), "{}", failed::describe(&report, &run, &|_, _| None, None));
+        assert!(
+            report.failure.is_none(),
+            "{}",
+            failed::describe(&report, &run, shrinking, &|_, _| None, None)
+        );
         let test = failed::test_name().map(|test| format!("{test}: ")).unwrap_or_default();
         let Summary { seeds, operations, crashes, .. } = summary;
         println!("{test}{seeds} seeds passed: {operations} operations answered, {crashes} crashes");

@@ -27,8 +27,8 @@ const QUERIES: usize = 8;
 /// A copy of a store takes long, so a replay makes so many times fewer.
 const STORE_STRIDE: usize = 64;
 
-/// A rule about the states of all replicas.
-pub(super) type Invariant<S> = Arc<dyn Fn(&[&S]) -> bool + Send + Sync>;
+/// A rule about the states of all replicas. The reason in its error may be empty.
+pub(super) type Invariant<S> = Arc<dyn Fn(&[&S]) -> Result<(), String> + Send + Sync>;
 
 /// Checks what clients saw against a specification.
 pub(super) type Specification<S> = Arc<dyn Fn(&[Operation<S>], &Log<S>) -> Result<(), String> + Send + Sync>;
@@ -37,17 +37,29 @@ pub(super) type Specification<S> = Arc<dyn Fn(&[Operation<S>], &Log<S>) -> Resul
 pub(super) struct Rules<S: Machine> {
     pub(super) invariants: Vec<(String, Invariant<S>)>,
     pub(super) specifications: Vec<Specification<S>>,
+    /// The names of the rules that are turned off, of the user or of the simulator.
+    pub(super) off: Vec<String>,
 }
 
 impl<S: Machine> Clone for Rules<S> {
     fn clone(&self) -> Rules<S> {
-        Rules { invariants: self.invariants.clone(), specifications: self.specifications.clone() }
+        let Rules { invariants, specifications, off } = self;
+        Rules { invariants: invariants.clone(), specifications: specifications.clone(), off: off.clone() }
     }
 }
 
 impl<S: Machine> Rules<S> {
     pub(super) fn none() -> Rules<S> {
-        Rules { invariants: Vec::new(), specifications: Vec::new() }
+        Rules { invariants: Vec::new(), specifications: Vec::new(), off: Vec::new() }
+    }
+
+    pub(super) fn is_off(&self, name: &str) -> bool {
+        self.off.iter().any(|off| off == name)
+    }
+
+    /// A verdict, unless its rule is off.
+    fn heed(&self, verdict: Result<(), Failure>) -> Result<(), Failure> {
+        verdict.or_else(|failure| if self.is_off(&failure.oracle) { Ok(()) } else { Err(failure) })
     }
 }
 
@@ -65,6 +77,7 @@ pub(super) fn specification<S: Machine, T: Clone + Send + Sync + 'static>(
 #[derive(Clone)]
 pub(super) struct Kit<S: Machine, C> {
     prototype: S,
+    has_store: bool,
     clients: C,
     rules: Rules<S>,
     /// See `Setup::scale`.
@@ -78,8 +91,9 @@ pub(super) struct Kit<S: Machine, C> {
 }
 
 impl<S: Machine, C: Clients<S>> Kit<S, C> {
-    pub(super) fn new(prototype: S, clients: C, rules: Rules<S>, scale: u64) -> Kit<S, C> {
+    pub(super) fn new(mut prototype: S, clients: C, rules: Rules<S>, scale: u64) -> Kit<S, C> {
         Kit {
+            has_store: prototype.store().is_some(),
             prototype,
             clients,
             rules,
@@ -107,19 +121,20 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
     }
 
     fn check_invariants(&self, node: usize, states: &[&S], step: &Step<S>) -> Result<(), Failure> {
-        for (name, holds) in &self.rules.invariants {
+        for (name, holds) in self.rules.invariants.iter().filter(|(name, _)| !self.rules.is_off(name)) {
             let why = match catch_unwind(AssertUnwindSafe(|| holds(states))) {
-                Ok(true) => continue,
-                Ok(false) => String::new(),
-                Err(panic) => format!(": {}", panic_message(panic.as_ref())),
+                Ok(Ok(())) => continue,
+                Ok(Err(reason)) => reason,
+                Err(panic) => panic_message(panic.as_ref()),
             };
-            let what = format!(
-                "does not hold after n{} applied {:?} at index {}{why}. The states: {}",
-                node + 1,
-                step.command,
-                step.index.0,
-                states.iter().map(short).collect::<Vec<_>>().join("; ")
-            );
+            let why = if why.is_empty() { why } else { format!(": {why}") };
+            let applied = format!("applied {:?} at index {}{why}", step.command, step.index.0);
+            let what = if self.has_store {
+                format!("does not hold after a store has {applied}")
+            } else {
+                let states = states.iter().map(short).collect::<Vec<_>>().join("; ");
+                format!("does not hold after n{} {applied}. The states: {states}", node + 1)
+            };
             return Err(Failure::new(FailureKind::Invariant, name, what));
         }
         Ok(())
@@ -145,7 +160,7 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
                 break;
             }
         }
-        let stride = self.scale as usize * if self.has_store() { STORE_STRIDE } else { 1 };
+        let stride = self.scale as usize * if self.has_store { STORE_STRIDE } else { 1 };
         // A store that came back wrong gives other answers too, and so looks like one that is not deterministic.
         let stores = self.log.check_stores(&self.prototype);
         if stores.is_ok() || !is_determined(&self.prototype, &self.log.steps) {
@@ -154,13 +169,9 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
         stores
     }
 
-    fn has_store(&self) -> bool {
-        self.prototype.clone().store().is_some()
-    }
-
     /// The states of stores can't be copied after each command. So their invariants are checked on one store that applies the log.
     fn check_invariants_alone(&self) -> Result<(), Failure> {
-        if self.rules.invariants.is_empty() || !self.has_store() {
+        if self.rules.invariants.is_empty() || !self.has_store {
             return Ok(());
         }
         let mut alone = self.prototype.clone();
@@ -261,22 +272,19 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
     }
 
     fn verdict(&self, is_whole: bool) -> Result<Witnessed, Failure> {
-        if self.operations.is_empty() {
-            let what = "no client asked anything".to_owned();
-            return Err(Failure::new(FailureKind::Gate, "vacuity", what));
-        }
-        self.replay()?;
+        self.rules.heed(self.replay())?;
         self.check_invariants_alone()?;
         let wrong =
             |oracle: &'static str| move |what| Failure::new(FailureKind::Linearizability, oracle, what);
         let itself = Itself(self.prototype.clone());
-        check_order(&self.operations, &self.log, itself).map_err(wrong("linearizability"))?;
+        self.rules
+            .heed(check_order(&self.operations, &self.log, itself).map_err(wrong("linearizability")))?;
         for specification in &self.rules.specifications {
-            specification(&self.operations, &self.log).map_err(wrong("specification"))?;
+            self.rules.heed(specification(&self.operations, &self.log).map_err(wrong("specification")))?;
         }
         if is_whole {
             let seen = call("Clients::check", || self.clients.check(&self.operations));
-            seen.map_err(|what| Failure::new(FailureKind::Invariant, "clients", what))?;
+            self.rules.heed(seen.map_err(|what| Failure::new(FailureKind::Invariant, "clients", what)))?;
         }
         Ok(Witnessed::default())
     }
@@ -286,7 +294,11 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
         if let Some(function) = take_panicked().filter(|_| failure.kind == FailureKind::Panic) {
             return panicked(function, &failure.what);
         }
-        match catch_unwind(AssertUnwindSafe(|| self.replay())) {
+        // A rule that is off ends the run, and what has happened until then is judged.
+        let is_off = self.rules.is_off(&failure.oracle);
+        match catch_unwind(AssertUnwindSafe(|| {
+            if is_off { self.verdict(false).map(drop) } else { self.replay() }
+        })) {
             Ok(Ok(())) => failure,
             Ok(Err(cause)) => cause,
             Err(panic) => panicked(take_panicked().unwrap_or("apply"), &panic_message(panic.as_ref())),

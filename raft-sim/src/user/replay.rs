@@ -4,10 +4,11 @@
 //! have the same state after each command.
 
 use std::fmt::{Debug, Display};
+use std::time::Duration;
 
 use raft_core::Index;
-use raft_core::replica::Time;
 use raft_core::replica::store::Mark;
+use raft_core::replica::{Now, Time};
 use raft_sim_oracles::failure::{Failure, FailureKind};
 use raft_sim_world::machine::{Machine, Unread};
 
@@ -40,8 +41,9 @@ pub(crate) fn replay<S: Machine>(
         let apply = |machine: &mut S| step.take(machine);
         let (response, again) = (apply(&mut one), apply(&mut other));
         let digest = is_due.then(|| digest_of(&one));
-        let different_state =
-            |other: &S| digest.filter(|digest| *digest != digest_of(other)).map(|_| states(&one, other));
+        let different_state = |other: &S| {
+            digest.filter(|digest| *digest != digest_of(other)).map(|_| states(prototype, &one, other))
+        };
         let differs = difference(&response, &again)
             .or_else(|| difference(&response, &step.response))
             .or_else(|| different_state(&other));
@@ -57,10 +59,12 @@ pub(crate) fn replay<S: Machine>(
             let differs = difference(&response, &again)
                 .map(|differs| format!("the command {:?} {differs}", step.command))
                 .or_else(|| different_answer(&one, copy, queries))
-                .or_else(|| different_state(copy));
+                .or_else(|| {
+                    different_state(copy).map(|differs| format!("the command {:?} {differs}", step.command))
+                });
             if let Some(differs) = differs {
                 let failure = if is_determined(prototype, &log[..place]) {
-                    unrestored(&one, copy, &differs)
+                    unrestored(prototype, &one, copy, &differs)
                 } else {
                     undetermined(prototype, step, &differs)
                 };
@@ -77,26 +81,54 @@ pub(crate) fn replay<S: Machine>(
             old = restored(prototype, &one)?;
         }
     }
-    Ok(())
+    check_wake_up(&mut one, log.last().map_or(Index(0), |step| step.index))
+}
+
+/// A wake-up that is due gets done. A machine may do a part of it in each call of `advance`.
+fn check_wake_up<S: Machine>(machine: &mut S, last: Index) -> Result<(), Failure> {
+    const CALLS: u64 = 1_000;
+    let wake_at = |machine: &S| call("wake_at", || machine.wake_at());
+    let Some((time, first)) = machine.time().zip(wake_at(machine)) else { return Ok(()) };
+    for number in 1..=CALLS {
+        let now = Now::new(Index(last.0 + number), time.max(first) + Duration::from_micros(number));
+        call("advance", || machine.advance(now));
+        if wake_at(machine).is_none_or(|due| due > now.time) {
+            return Ok(());
+        }
+    }
+    let what = format!(
+        "`wake_at` still returns a time that has come, after {CALLS} calls of `advance`. The leader would write one entry after the other \
+         for ever: let `advance` remove what is due, or let `wake_at` return a later time"
+    );
+    Err(Failure::new(FailureKind::Invariant, "wake-up", what))
+}
+
+fn is_on_disk<S: Machine>(prototype: &S) -> bool {
+    prototype.clone().store().is_some()
 }
 
 /// Whether the same commands give the same answers and the same state each time. Two replicas that toss a coin may agree for a while.
 pub(super) fn is_determined<S: Machine>(prototype: &S, log: &[Step<S>]) -> bool {
-    const TIMES: usize = 32;
+    // A store takes long, and a long log gives chance many tries.
+    let times = if is_on_disk(prototype) { (1_024 / log.len().max(1)).clamp(4, 32) } else { 32 };
     let run = || {
         let mut machine = prototype.clone();
         let answers = log.iter().map(|step| step.take(&mut machine));
         (answers.collect::<Vec<_>>(), snapshot_of(&machine))
     };
     let first = run();
-    (1..TIMES).all(|_| run() == first)
+    (1..times).all(|_| run() == first)
 }
 
 fn difference<T: PartialEq + Debug>(one: &T, other: &T) -> Option<String> {
     (one != other).then(|| format!("answers {} on one replica and {} on another", short(one), short(other)))
 }
 
-fn states<S: Machine>(one: &S, other: &S) -> String {
+/// A store can't be printed.
+fn states<S: Machine>(prototype: &S, one: &S, other: &S) -> String {
+    if is_on_disk(prototype) {
+        return "leaves different data in the stores of two replicas".to_owned();
+    }
     format!("leads to the state {} on one replica and to {} on another", short(one), short(other))
 }
 
@@ -148,7 +180,7 @@ fn undetermined<S: Machine>(prototype: &S, step: &Step<S>, differs: &str) -> Fai
 }
 
 /// A replica that was restored from a snapshot differs from the one that wrote it.
-fn unrestored<S: Machine>(one: &S, copy: &S, differs: &str) -> Failure {
+fn unrestored<S: Machine>(prototype: &S, one: &S, copy: &S, differs: &str) -> Failure {
     let sorted = |machine: &S| {
         let mut bytes = snapshot_of(machine);
         bytes.sort_unstable();
@@ -160,9 +192,10 @@ fn unrestored<S: Machine>(one: &S, copy: &S, differs: &str) -> Failure {
          BTreeMap or BTreeSet in the place of a HashMap or HashSet, or implement `digest`"
             .to_owned()
     } else {
+        let restore = if is_on_disk(prototype) { "install" } else { "restore" };
         format!(
             "a snapshot does not restore the state that it was taken of: {differs}, after the same commands. `write` must write all that \
-             `apply` and `query` use, and `restore` must read it back"
+             `apply` and `query` use, and `{restore}` must read it back"
         )
     };
     Failure::new(FailureKind::Invariant, SNAPSHOT, what)

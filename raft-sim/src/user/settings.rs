@@ -3,6 +3,7 @@
 use std::env;
 use std::ops::Range;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use raft_sim_world::Plan;
 use raft_sim_world::text_file;
@@ -11,6 +12,8 @@ use raft_sim_world::text_file;
 const SEEDS: &str = "RAFT_SIM_SEEDS";
 /// The first seed.
 const START: &str = "RAFT_SIM_START";
+/// For how many seconds a failing run is made smaller.
+const SHRINK: &str = "RAFT_SIM_SHRINK_SECONDS";
 /// The file of a setup: only this run is repeated.
 pub(super) const REPLAY: &str = "RAFT_SIM_REPLAY";
 
@@ -27,6 +30,17 @@ pub(super) fn seeds(in_code: &Range<u64>) -> Range<u64> {
     let count = number(SEEDS).unwrap_or(in_code.end.saturating_sub(in_code.start));
     assert!(count > 0, "no seed to run: {SEEDS} and the range in the code must not be empty");
     start..start.saturating_add(count)
+}
+
+/// For how long a failing run is made smaller.
+///
+/// # Panics
+/// If the variable is not a number.
+pub(super) fn shrinking(in_code: Duration) -> Duration {
+    let Ok(text) = env::var(SHRINK) else { return in_code };
+    Duration::from_secs(
+        text.trim().parse().unwrap_or_else(|_| panic!("{SHRINK}={text} is not a whole number of seconds")),
+    )
 }
 
 /// The run to repeat, and its file.

@@ -42,6 +42,8 @@ pub(crate) struct Cluster<'s> {
     pub(crate) epochs: Vec<Epoch>,
     /// The state of a node was wrong once.
     pub(crate) has_diverged: bool,
+    /// A loss that nobody could notice has broken a rule about the cluster.
+    pub(crate) has_two_histories: bool,
     /// The operator has raised the deployment's limit for snapshots.
     pub(crate) has_raised_limit: bool,
 }

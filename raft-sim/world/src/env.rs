@@ -20,7 +20,7 @@ use crate::swarm::{Deployment, Setup};
 use crate::trace::{Fingerprint, Trace};
 
 pub(crate) use events::{Event, Queue};
-pub(crate) use machine::{Condition, Crash, Machine};
+pub(crate) use machine::{Clock, Condition, Crash, Machine};
 use network::{Network, Outgoing};
 pub(crate) use records::number;
 

@@ -1,7 +1,9 @@
 //! The state machine under test, with a record of the applied commands for the oracles.
 
+mod head;
 pub(crate) mod model;
 mod on_disk;
+pub(crate) mod timer;
 
 use std::fmt::Debug;
 
@@ -14,8 +16,9 @@ use raft_core::snapshot::{Sink, Source, SourceError};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use self::head::Head;
 use self::model::Model;
-use crate::swarm::STATE_BYTES_MAX;
+use self::timer::Timer;
 
 /// A state machine that can be simulated: it can be cloned, its commands and answers can be printed, and its answers can be compared.
 /// `#[derive(Clone, Debug, PartialEq)]` on your types is all that it takes.
@@ -69,8 +72,8 @@ pub(crate) struct Padded<C> {
     pub(crate) padding: Bytes,
 }
 
-/// The content of a snapshot: the image of the machine, the ballast, and by how much the state is wrong.
-pub(crate) type ImageOf<S> = (<S as StateMachine>::Image, Bytes, u64);
+/// The content of a snapshot: the image of the machine, and what the simulator adds.
+pub(crate) type ImageOf<S> = (<S as StateMachine>::Image, Head);
 
 /// Wraps a state machine and records its calls.
 #[derive(Clone, Debug)]
@@ -82,13 +85,11 @@ pub(crate) struct Observed<S> {
 /// What the simulator keeps beside a state, whatever its type is.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Observations {
-    /// The padding of the last command. Snapshots contain it too, so that they come in all sizes.
-    ballast: Bytes,
+    head: Head,
     /// The ballast of snapshots, if it is the longer one.
     filler: Bytes,
     applied: Vec<Applied>,
-    /// If it is not zero, the digest is wrong by this. Snapshots keep that.
-    difference: u64,
+    advanced: Vec<Now>,
     /// The oracles get the digest after each entry whose index is a multiple of this. 0 counts as 1.
     digest_every: u64,
     /// The simulator's store, if the state is in it.
@@ -96,6 +97,11 @@ pub(crate) struct Observations {
 }
 
 impl Observations {
+    /// For an empty state, which keeps the time if it has a timer.
+    pub(crate) fn new(timer: Option<Timer>) -> Observations {
+        Observations { head: Head { timer, ..Head::default() }, ..Observations::default() }
+    }
+
     /// A digest of a long state takes its time, so there are fewer of them.
     pub(crate) fn digest_every(&mut self, entries: u64) {
         self.digest_every = entries;
@@ -108,17 +114,17 @@ impl Observations {
 
     /// The digest of the state is wrong from now on.
     pub(crate) fn diverge(&mut self, difference: u64) {
-        self.difference = difference;
+        self.head.difference = difference;
     }
 
     /// The memory is lost, and the store is not.
     pub(crate) fn forget(&mut self) {
-        *self = Observations { model: self.model.take(), ..Observations::default() };
+        *self = Observations { model: self.model.take(), ..Observations::new(self.head.timer) };
     }
 
     /// Whether the digest is wrong.
     pub(crate) fn differs(&self) -> bool {
-        self.difference != 0
+        self.head.difference != 0
     }
 
     /// The commands that were applied since the last call.
@@ -126,12 +132,23 @@ impl Observations {
         std::mem::take(&mut self.applied)
     }
 
+    /// The entries that have moved the time since the last call.
+    pub(crate) fn take_advanced(&mut self) -> Vec<Now> {
+        std::mem::take(&mut self.advanced)
+    }
+
+    fn advance(&mut self, now: Now) {
+        self.head.timer.iter_mut().for_each(|timer| timer.advance(now.time));
+        self.advanced.push(now);
+    }
+
     /// A command is about to be applied.
     fn begin<C: Serialize>(&mut self, index: Index, padded: &Padded<C>) -> Applied {
         let bytes =
             postcard::to_extend(padded, Vec::with_capacity(64 + padded.padding.len())).unwrap_or_default();
-        self.ballast = padded.padding.clone();
-        let (attempt, padding_bytes, differs) = (padded.attempt, self.ballast.len() as u64, self.differs());
+        self.head.ballast = padded.padding.clone();
+        self.head.timer.iter_mut().for_each(|timer| timer.note_command(padded.attempt));
+        let (attempt, padding_bytes, differs) = (padded.attempt, padded.padding.len() as u64, self.differs());
         Applied {
             index,
             command: xxh3_64(&bytes),
@@ -152,8 +169,9 @@ impl Observations {
 
 impl<S: StateMachine> Observed<S> {
     fn with_ballast(&self, image: S::Image) -> ImageOf<S> {
-        let Observations { filler, ballast, difference, .. } = &self.observations;
-        (image, if filler.len() > ballast.len() { filler } else { ballast }.clone(), *difference)
+        let Observations { filler, head, .. } = &self.observations;
+        let ballast = if filler.len() > head.ballast.len() { filler } else { &head.ballast }.clone();
+        (image, Head { ballast, ..*head })
     }
 }
 
@@ -187,52 +205,36 @@ impl<S: StateMachine> StateMachine for Observed<S> {
         Observed::<S>::try_write(image, out).expect("the state can be read");
     }
 
-    fn try_write((image, ballast, difference): &ImageOf<S>, out: &mut dyn Sink) -> Result<(), StoreError> {
-        out.write(&difference.to_le_bytes());
-        out.write(&(ballast.len() as u32).to_le_bytes());
-        out.write(ballast);
+    fn try_write((image, head): &ImageOf<S>, out: &mut dyn Sink) -> Result<(), StoreError> {
+        head.write(out);
         S::try_write(image, out)
     }
 
     fn restore(input: &mut dyn Source) -> Result<Observed<S>, SourceError> {
-        let (ballast, difference) = read_head(input)?;
-        let observations = Observations { ballast, difference, ..Observations::default() };
+        let observations = Observations { head: Head::read(input)?, ..Observations::default() };
         Ok(Observed { inner: S::restore(input)?, observations })
     }
 
     fn digest(&self) -> Option<u64> {
-        self.inner.digest().map(|digest| digest ^ self.observations.difference)
+        self.inner.digest().map(|digest| digest ^ self.observations.head.difference)
     }
 
     fn time(&self) -> Option<Time> {
-        self.inner.time()
+        self.observations.head.timer.map_or_else(|| self.inner.time(), |timer| Some(timer.time))
     }
 
     fn advance(&mut self, now: Now) {
+        self.observations.advance(now);
         self.inner.advance(now);
     }
 
     fn wake_at(&self) -> Option<Time> {
-        self.inner.wake_at()
+        self.observations.head.timer.map_or_else(|| self.inner.wake_at(), |timer| timer.wake_at)
     }
 
     fn store(&mut self) -> Option<&mut dyn Store<Self>> {
         if self.observations.model.is_some() || self.inner.store().is_some() { Some(self) } else { None }
     }
-}
-
-/// The ballast and the difference of a snapshot.
-fn read_head(input: &mut dyn Source) -> Result<(Bytes, u64), SourceError> {
-    let (mut difference, mut length) = ([0; 8], [0; 4]);
-    read_exactly(input, &mut difference)?;
-    read_exactly(input, &mut length)?;
-    let length = u32::from_le_bytes(length);
-    if u64::from(length) > STATE_BYTES_MAX {
-        return Err(SourceError { what: format!("{length} bytes of ballast") });
-    }
-    let mut ballast = vec![0; length as usize];
-    read_exactly(input, &mut ballast)?;
-    Ok((ballast.into(), u64::from_le_bytes(difference)))
 }
 
 /// What a state writes into its snapshot.
@@ -262,13 +264,5 @@ impl Source for Unread<'_> {
         buffer[..now.len()].copy_from_slice(now);
         self.0 = rest;
         Ok(now.len())
-    }
-}
-
-fn read_exactly(input: &mut dyn Source, buffer: &mut [u8]) -> Result<(), SourceError> {
-    if input.read(buffer)? == buffer.len() {
-        Ok(())
-    } else {
-        Err(SourceError { what: "the snapshot ends too early".to_owned() })
     }
 }

@@ -49,7 +49,12 @@ macro_rules! rules {
 }
 
 // If one fact breaks several rules, the first one is reported. In brackets: the rules whose state it reads.
+// The first four go on after a loss that nobody could notice, so no other rule may keep a fact from them.
 rules! {
+    promises: replica::promises::Promises,
+    set_back: replica::set_back::RollbackChecks,
+    stores: replica::stores::Stores,
+    one_history: replica::one_history::OneHistory,
     busy_loops: progress::busy_loop::BusyLoops,
     damage: replica::damage::Damage,
     foundings: replica::epoch::Foundings,
@@ -62,10 +67,8 @@ rules! {
     waste: progress::waste::Waste,
     versions: replica::versions::Levels,
     divergence: replica::divergence::Divergence,
-    promises: replica::promises::Promises,
     long_snapshots: progress::long_snapshots::LongSnapshots,
     reserve: replica::reserve::Reserve,
-    stores: replica::stores::Stores,
     memory: progress::memory::MemoryUse,
     handover: progress::handover::Handovers,
     timers: progress::timers::Timers,
@@ -80,7 +83,7 @@ rules! {
     outcomes: replica::outcomes::Outcomes,
     throughput: progress::throughput::Throughput [waste],
     room: progress::room::Room,
-    set_back: replica::set_back::RollbackChecks,
+    time: replica::time::Times,
 }
 
 impl Rules {

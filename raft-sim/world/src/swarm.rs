@@ -14,6 +14,7 @@ mod membership;
 mod openings;
 pub(crate) mod pairs;
 pub(crate) mod plan;
+mod rollbacks;
 mod scale;
 mod settings;
 mod setup;

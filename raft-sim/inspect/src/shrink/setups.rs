@@ -3,12 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use raft_sim_world::run::FailureReport;
 use raft_sim_world::schedule::{Fault, FaultKind, Target};
 use raft_sim_world::swarm::{CrashSetup, Deployment, NetworkSetup, Noise, Setup};
 
 use super::search::Search;
-use super::{EVENTS_SHORT, sketches};
+use super::{EVENTS_SHORT, is_judged_at_end, sketches};
 
 /// A search for other seeds alone gets so many times as many of them as a change does.
 const SEEDS_FACTOR: u64 = 4;
@@ -154,7 +153,7 @@ fn shorten(search: &mut Search<'_>) -> bool {
 
 /// A history that is wrong stays wrong. So the run needs no healing, and bisection finds an early event after which it may end.
 pub(super) fn end_sooner(search: &mut Search<'_>) -> bool {
-    if !search.best.failure.as_ref().is_some_and(FailureReport::is_of_history) {
+    if !search.best.failure.as_ref().is_some_and(is_judged_at_end) {
         return false;
     }
     let before = search.best.events;
@@ -169,6 +168,15 @@ pub(super) fn end_sooner(search: &mut Search<'_>) -> bool {
         end = u64::midpoint(passing, search.best.events);
     }
     search.best.events < before
+}
+
+/// The same for runs that take long: the shortest ends are tried first, each twice as late as the one before.
+pub(super) fn end_early(search: &mut Search<'_>) -> bool {
+    let events = search.best.events;
+    (1..=6)
+        .rev()
+        .map(|halvings| events >> halvings)
+        .any(|end| search.try_within(0, end, |setup| (setup.events, setup.skips_healing) = (end, true)))
 }
 
 /// What happens by chance happens more often, and so the failure may come sooner. The list of decisions later keeps only what it needs.
@@ -273,7 +281,7 @@ fn only_chance(search: &mut Search<'_>) -> bool {
     if search.is_liveness() || search.setup().decisions.is_some() {
         return false;
     }
-    let is_of_history = search.best.failure.as_ref().is_some_and(FailureReport::is_of_history);
+    let is_of_history = search.best.failure.as_ref().is_some_and(is_judged_at_end);
     let mut is_smaller = false;
     for (voters, crashes) in [(2, false), (2, true), (3, false), (3, true)] {
         is_smaller |= search.try_within(search.seeds.max(CHANCE_SEEDS), EVENTS_SHORT, |setup| {

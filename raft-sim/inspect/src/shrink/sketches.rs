@@ -44,12 +44,12 @@ fn try_some(search: &mut Search<'_>) -> bool {
 
 /// Whether the failure came after the chaos, and could not have been seen at its end.
 fn needs_healing(life: &Setup, failure: &FailureReport) -> bool {
-    (failure.event > life.events || failure.time > life.horizon) && !failure.is_of_history()
+    (failure.event > life.events || failure.time > life.horizon) && !super::is_judged_at_end(failure)
 }
 
 /// A sketch of the life that failed, with so many events of chaos at most.
 fn draw(life: &Setup, failure: &FailureReport, events: u64, d: &mut Draw<'_>) -> Setup {
-    let mut setup = Setup { events, skips_healing: failure.is_of_history(), ..life.clone() };
+    let mut setup = Setup { events, skips_healing: super::is_judged_at_end(failure), ..life.clone() };
     let end = draw_faults(&mut setup, failure, d);
     setup.horizon = if needs_healing(life, failure) { end } else { setup.horizon.max(2 * end) };
     draw_participants(&mut setup, d);

@@ -5,7 +5,7 @@
 //! and a client may hear that its session has expired only if the model has refused that command.
 
 use raft_core::replica::SessionRequest;
-use raft_core::replica::command::ReplicaCommand;
+use raft_core::replica::command::{ReplicaCommand, split_stamp};
 use raft_core::replica::sessions::RESPONSE_OVERHEAD_BYTES;
 use raft_core::{Entry, Index, LogId, Payload};
 
@@ -50,7 +50,7 @@ impl Sessions {
     /// An entry is on a disk.
     pub(super) fn seen(&mut self, entry: &Entry) {
         let command = if let Payload::Command(bytes) = &entry.payload {
-            ReplicaCommand::decode(bytes).ok()
+            split_stamp(bytes).and_then(|(_, command)| ReplicaCommand::decode(command)).ok()
         } else {
             None
         };

@@ -10,7 +10,7 @@ use raft_core::replica::sessions::Sessions;
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{
     Applier, DetachError, LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction, ReplicaConfig, RestoreJob,
-    SessionId, SessionRequest, SnapshotJob, StopReason, Ticket, Work, Worked,
+    SessionId, SessionRequest, SnapshotJob, StateMachine, StopReason, Ticket, Work, Worked,
 };
 use raft_core::{
     Advice, ChangeId, ChangeOutcome, Config, ConfigError, FeatureLevel, Index, Instant, LogId, Member,
@@ -19,6 +19,7 @@ use raft_core::{
 
 use super::{Typed, Value};
 use crate::machine::model::Model;
+use crate::machine::timer::Timer;
 use crate::machine::{Machine, Observations, Observed, Padded};
 use crate::store::Disk;
 
@@ -31,6 +32,7 @@ pub(crate) trait Program {
         now: Instant,
         seed: u64,
         home: Home,
+        timer: Option<Timer>,
     ) -> Result<Box<dyn AnyReplica + 's>, DetachError>
     where
         Self: 's;
@@ -177,6 +179,8 @@ pub(crate) trait AnyReplica: Untyped + Debug {
     fn is_detached(&self) -> bool;
     fn is_on_disk(&self) -> bool;
     fn is_timed(&self) -> bool;
+    /// How long after its time the state wants to be woken, in microseconds.
+    fn wakes_in(&self) -> Option<u64>;
     fn observations(&self) -> &Observations;
     fn observations_mut(&mut self) -> &mut Observations;
     /// The digest of the state, as an oracle sees it.
@@ -195,12 +199,13 @@ impl<S: Machine> Program for Typed<S, ()> {
         now: Instant,
         seed: u64,
         home: Home,
+        timer: Option<Timer>,
     ) -> Result<Box<dyn AnyReplica + 's>, DetachError>
     where
         Self: 's,
     {
         let mut state =
-            Observed { inner: self.desk.prototype.clone(), observations: Observations::default() };
+            Observed { inner: self.desk.prototype.clone(), observations: Observations::new(timer) };
         let (is_detached, disk) = match home {
             Home::Replica => (false, None),
             Home::Applier => (true, None),
@@ -316,7 +321,12 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
     }
 
     fn is_timed(&self) -> bool {
-        self.inner.state().inner.time().is_some()
+        self.inner.state().time().is_some()
+    }
+
+    fn wakes_in(&self) -> Option<u64> {
+        let state = self.inner.state();
+        Some(state.wake_at()?.as_micros().saturating_sub(state.time()?.as_micros()))
     }
 
     fn is_detached(&self) -> bool {

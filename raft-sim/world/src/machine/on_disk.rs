@@ -6,21 +6,22 @@ use raft_core::replica::store::{Mark, Store, StoreError, Stored};
 use raft_core::replica::{Now, StateMachine};
 use raft_core::snapshot::Source;
 
-use super::{ImageOf, Observed, Padded, Unread, read_head, snapshot_of};
+use super::{Head, ImageOf, Observed, Padded, Unread, Written};
 
 impl<S: StateMachine> Observed<S> {
     /// The state as the simulator's store keeps it. That of a snapshot has ballast too.
-    fn kept_bytes(inner: &S, difference: u64) -> Bytes {
-        [&difference.to_le_bytes()[..], &[0; 4], &snapshot_of(inner)].concat().into()
+    fn kept_bytes(inner: &S, head: &Head) -> Bytes {
+        let mut bytes = Written(Vec::new());
+        Head { ballast: Bytes::new(), ..*head }.write(&mut bytes);
+        S::write(&inner.freeze(), &mut bytes);
+        bytes.0.into()
     }
 
     /// Replaces the state, and returns its bytes for the simulator's store.
     fn load(&mut self, input: &mut dyn Source) -> Result<Bytes, StoreError> {
         let restored = Observed::<S>::restore(input)?;
-        self.inner = restored.inner;
-        (self.observations.ballast, self.observations.difference) =
-            (restored.observations.ballast, restored.observations.difference);
-        Ok(Observed::kept_bytes(&self.inner, self.observations.difference))
+        (self.inner, self.observations.head) = (restored.inner, restored.observations.head);
+        Ok(Observed::kept_bytes(&self.inner, &self.observations.head))
     }
 }
 
@@ -38,6 +39,7 @@ impl<S: StateMachine> Store<Observed<S>> for Observed<S> {
             Some(store) => store.advance(now)?,
             None => self.inner.advance(now),
         }
+        self.observations.advance(now);
         Ok(())
     }
 
@@ -51,17 +53,17 @@ impl<S: StateMachine> Store<Observed<S>> for Observed<S> {
     }
 
     fn commit(&mut self, mark: &Mark) -> Result<(), StoreError> {
-        let difference = self.observations.difference;
+        let head = &self.observations.head;
         match &mut self.observations.model {
-            Some(model) => model.commit(mark, || Observed::kept_bytes(&self.inner, difference)),
+            Some(model) => model.commit(mark, || Observed::kept_bytes(&self.inner, head)),
             None => users(&mut self.inner).commit(mark),
         }
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {
-        let difference = self.observations.difference;
+        let head = &self.observations.head;
         match &mut self.observations.model {
-            Some(model) => model.sync(Observed::kept_bytes(&self.inner, difference)),
+            Some(model) => model.sync(Observed::kept_bytes(&self.inner, head)),
             None => users(&mut self.inner).sync(),
         }
     }
@@ -83,9 +85,9 @@ impl<S: StateMachine> Store<Observed<S>> for Observed<S> {
 
     fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError> {
         if let Some(store) = self.inner.store() {
-            let (ballast, difference) = read_head(input)?;
+            let head = Head::read(input)?;
             store.install(input, mark)?;
-            (self.observations.ballast, self.observations.difference) = (ballast, difference);
+            self.observations.head = head;
             return Ok(());
         }
         let state = self.load(input)?;

@@ -135,6 +135,7 @@ impl<'s> State<'s> {
             lost_quorum: None,
             epochs: vec![Epoch(0)],
             has_diverged: false,
+            has_two_histories: false,
             has_raised_limit: false,
         };
         State {
@@ -263,7 +264,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Shows a fact to the rules.
     #[inline(always)]
     pub(super) fn check(&mut self, fact: Fact<'_>) -> Result<(), Breach> {
-        self.rules.check(fact, Scene { env: self.env, cluster: self.cluster }, self.watch)
+        let checked = self.rules.check(fact, Scene { env: self.env, cluster: self.cluster }, self.watch);
+        checked.or_else(|breach| self.tolerate(breach))
     }
 
     /// The same, for a fact that breaks no rule by itself.

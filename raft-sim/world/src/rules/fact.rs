@@ -2,7 +2,7 @@
 
 use raft_core::journal::DiskOp;
 use raft_core::message::{Envelope, Message};
-use raft_core::replica::{StopReason, Ticket};
+use raft_core::replica::{Now, StopReason, Ticket};
 use raft_core::{
     ChangeId, ChangeOutcome, Config, Configuration, FeatureLevel, Index, Instant, LogId, Refused, Restored,
     RoleChange, Span, Term, Violation,
@@ -56,6 +56,8 @@ pub(crate) enum Fact<'a> {
     Answers { node: usize, asker: Asker, outcome: &'a OutcomeOf<'a> },
     /// A state machine has applied a command.
     Applied { node: usize, applied: &'a Applied },
+    /// An entry has moved the time of a state machine.
+    Advanced { node: usize, now: Now },
     /// A process announces another role, term or leader. Its host still knows the old ones.
     RoleAnnounced { node: usize, change: &'a RoleChange },
     /// A process that did not lead was elected.
@@ -157,6 +159,7 @@ impl Fact<'_> {
             Fact::Sent { envelope, .. } => acts::sent(envelope),
             Fact::SentAfterRollback { message, .. } => acts::of_message("sent", message),
             Fact::Applied { applied, .. } => Act::new("applied").index(applied.index.0),
+            Fact::Advanced { now, .. } => Act::new("applied").index(now.index.0),
             Fact::RoleAnnounced { change, .. } | Fact::RoleChanged { change, .. } => {
                 Act::new("role").term(change.term.0)
             }
@@ -194,6 +197,7 @@ impl Fact<'_> {
             | Fact::Replied { node, .. }
             | Fact::Answers { node, .. }
             | Fact::Applied { node, .. }
+            | Fact::Advanced { node, .. }
             | Fact::RoleAnnounced { node, .. }
             | Fact::Elected { node, .. }
             | Fact::Campaigns { node }

@@ -53,6 +53,9 @@ pub struct Deployment {
     pub(crate) is_detached: bool,
     /// During the chaos, a work of such a state machine takes up to so long.
     pub(crate) work_time: u64,
+    /// The state keeps the time, and some commands ask for a wake-up after so long; with 0, none does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) wakes_after: Option<u64>,
     /// States are on disk, in the simulator's own store.
     pub(crate) is_on_disk: bool,
     /// During the chaos, operations of stores fail, and processes end in them.
@@ -122,6 +125,7 @@ impl Deployment {
             (self.steady_reads <= SPAN_MAX, "deployment.steady_reads", span),
             (self.apply_time <= SPAN_MAX, "deployment.apply_time", span),
             (self.work_time <= SPAN_MAX, "deployment.work_time", span),
+            (self.wakes_after <= Some(SPAN_MAX), "deployment.wakes_after", span),
             (self.disk_bytes != Some(0), "deployment.disk_bytes", "must be above zero"),
             (last <= SPAN_MAX, "deployment.faults", span),
             (self.faults.len() <= 1_000, "deployment.faults", "must be at most 1,000"),
@@ -199,6 +203,7 @@ impl Deployment {
         add("a slow state machine", &|it| it.apply_time = 0);
         add("detached state machines", &|it| it.is_detached = false);
         add("slow work", &|it| it.work_time = 0);
+        add("replicated time", &|it| it.wakes_after = None);
         add("states on disk", &|it| it.is_on_disk = false);
         add("failing stores", &|it| it.has_failing_stores = false);
         add("lost stores", &|it| it.loses_stores = 0);

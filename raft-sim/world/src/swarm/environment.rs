@@ -11,7 +11,7 @@ use raft_core::wire::LOSS_PERCENT_MAX;
 use raft_core::journal::JournalConfig;
 
 use super::deployment::{Deployment, Further, FurtherFault};
-use super::{Mode, Settings, Setup, Wishes, changes, one_in, openings, pairs};
+use super::{Mode, Settings, Setup, Wishes, changes, one_in, openings, pairs, rollbacks};
 use crate::choices::{Choices, Draw};
 use crate::schedule::{self, Fault, FaultKind, Target};
 
@@ -79,6 +79,10 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     }
     let stream = d.stream("environment", 4, 0);
     draw_applier(setup, &mut deployment, &mut d.of(stream), wishes);
+    if !wishes.is_users {
+        let stream = d.stream("time", 0, 0);
+        deployment.wakes_after = draw_time(setup, &mut d.of(stream));
+    }
     if setup.mode == Mode::Control {
         return deployment;
     }
@@ -115,6 +119,10 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     }
     let stream = d.stream("environment", 3, 0);
     draw_machines(setup, &mut deployment, &mut d.of(stream), origin, wishes);
+    if !wishes.is_users {
+        let stream = d.stream("rollbacks", 0, 0);
+        rollbacks::draw(setup, &mut d.of(stream));
+    }
     setup.faults.retain(|fault| fault.at < setup.horizon);
     schedule::sort(&mut setup.faults);
     deployment.faults.sort_by_key(|fault| fault.at);
@@ -236,6 +244,12 @@ fn draw_applier(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>, wi
         deployment.has_failing_stores = one_in(d, 2) || setup.mode == Mode::Everything;
         deployment.loses_stores = if one_in(d, 2) { 1 << d.below(setup.nodes().into()) } else { 0 };
     }
+}
+
+/// A quarter of the simulator's own state machines keep the time, and most of those ask for wake-ups.
+fn draw_time(setup: &Setup, d: &mut Draw<'_>) -> Option<u64> {
+    let timeout = setup.settings.election_timeout;
+    one_in(d, 4).then(|| if one_in(d, 4) { 0 } else { d.log_uniform(1 + timeout / 64, 64 * timeout) })
 }
 
 /// Disks and state machines that are not what they should be, and readers that do not wait.

@@ -281,7 +281,7 @@ fn partition(shape: Shape, cut: Vec<u16>, messages: u32) -> FaultKind {
 }
 
 /// Cuts a side from the rest, in both directions.
-fn split(nodes: u64, side: u16) -> Vec<u16> {
+pub(super) fn split(nodes: u64, side: u16) -> Vec<u16> {
     let all = (1u16 << nodes) - 1;
     (0..nodes).map(|node| if side >> node & 1 == 1 { all & !side } else { side }).collect()
 }

@@ -11,7 +11,6 @@ use crate::counts::{Effect, Tally};
 use crate::disk::SECTOR;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::env::Crash;
-use crate::exemptions::Exemption;
 use crate::replicas::host::first_member;
 use crate::schedule::{FaultKind, Target};
 
@@ -143,7 +142,7 @@ fn lose_file(host: &mut Host<'_, '_>, node: usize, file: Option<&str>, pick: u64
     };
     let Some(is_silent) = vanishing(host, node, file) else { return false };
     let is_lost = host.env.machines[node].disk.lose(file);
-    note_silent_loss(host, is_lost && is_silent);
+    note_silent_loss(host, node, is_lost && is_silent);
     is_lost
 }
 
@@ -161,10 +160,10 @@ fn vanishing(host: &Host<'_, '_>, node: usize, file: &str) -> Option<bool> {
     (if is_end { host.scene().is_reckless() } else { host.env.deployment.damages_again }).then_some(is_end)
 }
 
-fn note_silent_loss(host: &mut Host<'_, '_>, has_struck: bool) {
+fn note_silent_loss(host: &mut Host<'_, '_>, node: usize, has_struck: bool) {
     if has_struck {
         host.env.counts.tally(Tally::SilentLosses);
-        host.excuse_all(Exemption::SilentLoss);
+        host.note_silent_loss(node);
     }
 }
 
@@ -192,6 +191,6 @@ fn rot_sector(host: &mut Host<'_, '_>, node: usize, file: Option<String>, pick: 
         4.. => bytes.fill(0xff),
         _ => bytes[bit / 8] ^= 1 << (bit % 8),
     });
-    note_silent_loss(host, has_struck && zeros == Some(true));
+    note_silent_loss(host, node, has_struck && zeros == Some(true));
     has_struck
 }

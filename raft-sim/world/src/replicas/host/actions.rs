@@ -56,7 +56,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if let Some(running) = self.cluster.nodes[node].running_mut() {
             running.replica.note_drained();
         }
-        self.cluster.oracles.check_paper(node).map_err(blame(node, || Act::new("handled")))?;
+        self.cluster
+            .oracles
+            .check_paper(node)
+            .map_err(blame(node, || Act::new("handled")))
+            .or_else(|breach| self.tolerate(breach))?;
         self.note_stop(node)?;
         self.begin_work(node);
         self.check(Fact::Drained { node })?;
@@ -82,10 +86,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// Shows a message to all rules, before it leaves.
     fn check_outgoing(&mut self, node: usize, envelope: &Envelope) -> Result<(), Breach> {
+        self.note_telling(node, envelope);
         self.check_going_on(node, envelope)?;
         let checked = self.cluster.oracles.sent(node, envelope);
         self.record_objection(node, envelope, checked.is_err());
-        checked.map_err(blame(node, || acts::sent(envelope)))?;
+        checked.map_err(blame(node, || acts::sent(envelope))).or_else(|breach| self.tolerate(breach))?;
         self.check(Fact::Sent { node, envelope })?;
         let has_several = matches!(&envelope.message, Message::Append(append) if append.entries.len() > 1);
         self.env.counts.add_many(Effect::LongAppends, has_several.into());
@@ -100,7 +105,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     pub(super) fn report_applied(&mut self, node: usize) -> Result<(), Breach> {
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
-        let applied = running.replica.observations_mut().take_applied();
+        let observations = running.replica.observations_mut();
+        let (applied, advanced) = (observations.take_applied(), observations.take_advanced());
         self.env.counts.add_many(Effect::Applied, applied.len() as u64);
         // An entry without a command may have moved the time.
         let index = running.replica.state_index();
@@ -109,6 +115,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         {
             self.show_states(node)?;
         }
+        advanced.into_iter().try_for_each(|now| self.check(Fact::Advanced { node, now }))?;
         for one in applied {
             self.env.fingerprint.add(one.command ^ one.index.0);
             let (index, command) = (one.index.0, one.command);
@@ -116,7 +123,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             self.cluster
                 .oracles
                 .applied(node, one.index, one.command)
-                .map_err(blame(node, || Act::new("applied").index(index)))?;
+                .map_err(blame(node, || Act::new("applied").index(index)))
+                .or_else(|breach| self.tolerate(breach))?;
             if !self.scene().is_really_wrong(one.differs) {
                 self.cluster.oracles.responded(one.index, one.response_bytes);
             }
@@ -125,7 +133,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 self.cluster
                     .oracles
                     .state(node, one.index, state)
-                    .map_err(blame(node, || Act::new("applied").index(index)))?;
+                    .map_err(blame(node, || Act::new("applied").index(index)))
+                    .or_else(|breach| self.tolerate(breach))?;
             }
         }
         Ok(())

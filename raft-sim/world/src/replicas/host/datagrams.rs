@@ -166,6 +166,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         counts.add_many(Effect::DigestsCompared, u64::from(is_compared && result.is_ok()));
         if let Some(acknowledged) = acknowledged.filter(|_| result.is_ok() && raft.is_leader())
             && acknowledged.term == raft.term()
+            && !self.rollbacks.goes_on(from)
         {
             self.cluster.oracles.took(self.cluster.members[to], sender, acknowledged);
         }

@@ -44,17 +44,19 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let writing = running.writing.as_ref().and_then(|writing| writing.job.ops.iter().find_map(created));
         oracles
             .files_removed(node, &self.env.machines[node].disk, writing.as_deref(), &running.incoming)
-            .map_err(blame(node, || Act::new("removed")))?;
+            .map_err(blame(node, || Act::new("removed")))
+            .or_else(|breach| self.tolerate(breach))?;
         Ok(())
     }
 
     /// A host sealed its journal. If nothing is left to write, the whole journal must be vouched for.
-    pub(super) fn check_sealed(&self, node: usize) -> Result<(), Breach> {
+    pub(super) fn check_sealed(&mut self, node: usize) -> Result<(), Breach> {
         if self.cluster.nodes[node].running().is_some_and(|running| running.replica.is_disk_idle()) {
             self.cluster
                 .oracles
                 .sealed(node, &self.env.machines[node].disk)
-                .map_err(blame(node, || Act::new("sealed")))?;
+                .map_err(blame(node, || Act::new("sealed")))
+                .or_else(|breach| self.tolerate(breach))?;
         }
         Ok(())
     }
@@ -106,13 +108,18 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         match op {
             DiskOp::Sync { file } => {
                 self.env.counts.add(Effect::Syncs);
-                self.cluster.oracles.synced(node, file, disk).map_err(blame(node, || Act::new("synced")))?;
+                self.cluster
+                    .oracles
+                    .synced(node, file, disk)
+                    .map_err(blame(node, || Act::new("synced")))
+                    .or_else(|breach| self.tolerate(breach))?;
             }
             DiskOp::SyncDirectory => self
                 .cluster
                 .oracles
                 .directory_synced(node, disk)
-                .map_err(blame(node, || Act::new("synced")))?,
+                .map_err(blame(node, || Act::new("synced")))
+                .or_else(|breach| self.tolerate(breach))?,
             DiskOp::Remove { file }
                 if file.starts_with(SEGMENTS) && self.cluster.nodes[node].running().is_some() =>
             {

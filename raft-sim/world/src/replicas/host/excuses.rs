@@ -1,5 +1,6 @@
 //! Where the [exemptions](crate::exemptions) apply. A fault that no Raft can survive still strikes, and the run goes on. Only if a rule
-//! fails that the exemption covers does the run end without a failure.
+//! fails that the exemption covers does the run end without a failure. After a loss that nobody could notice it goes on even then, since
+//! the members that know better must still act on what they know.
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::oracle::Oracles;
@@ -9,7 +10,7 @@ use crate::cluster::node::Node;
 use crate::exemptions::Exemption;
 
 /// Rules that each node can keep by itself, whatever the others have lost.
-const OF_ONE_NODE: [&str; 12] = [
+const OF_ONE_NODE: [&str; 13] = [
     "advice",
     "batch-synced",
     "busy-loop",
@@ -17,12 +18,16 @@ const OF_ONE_NODE: [&str; 12] = [
     "disk-operation",
     "disk-use",
     "message-size",
+    "one-history",
     "recall-first",
     "ruined-disk",
     "set-back",
     "snapshot-allocated",
     "wire-checksum",
 ];
+
+/// Those of them that are judged beside two histories. The others miss facts then.
+const AFTER_LOSS: [&str; 3] = ["one-history", "recall-first", "set-back"];
 
 /// Whether wrong responses can explain a failure: they have other lengths, so other sessions expire, and other commands are applied.
 fn is_of_sessions(Breach { oracle, .. }: &Breach, oracles: &Oracles) -> bool {
@@ -47,6 +52,27 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             self.env.trace(None, "outside the fault model", || format!("{exemption:?}"));
             self.excuses.all = Some(exemption);
         }
+    }
+
+    /// A rule is broken. `Ok` if a loss that nobody could notice explains that, and the run can go on.
+    #[cold]
+    pub(super) fn tolerate(&mut self, breach: Breach) -> Result<(), Breach> {
+        let Some(loss @ (Exemption::UnnoticedRollback | Exemption::SilentLoss)) = self.excuses.all else {
+            return Err(breach);
+        };
+        if breach.kind != FailureKind::Invariant || !self.is_of_cluster(&breach) {
+            return Err(breach);
+        }
+        if !std::mem::replace(&mut self.cluster.has_two_histories, true) {
+            self.env.trace(None, "two histories", || breach.what);
+            self.env.counts.exempt(loss);
+        }
+        Ok(())
+    }
+
+    fn is_of_cluster(&self, breach: &Breach) -> bool {
+        let kept: &[&str] = if self.cluster.has_two_histories { &AFTER_LOSS } else { &OF_ONE_NODE };
+        !kept.contains(&breach.oracle.as_str())
     }
 
     /// Judges the history of the clients now, and never again.
@@ -99,7 +125,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// Whether an exemption covers this failure. It is counted then.
     pub(in crate::replicas) fn excuses(&mut self, failure: &Breach) -> bool {
-        let is_of_cluster = !OF_ONE_NODE.contains(&failure.oracle.as_str());
+        let is_of_cluster = self.is_of_cluster(failure);
         let is_of_progress = failure.kind == FailureKind::Liveness && is_of_cluster;
         let is_stuck = is_of_progress && ["liveness", "standstill"].contains(&failure.oracle.as_str());
         let exemption = if is_stuck

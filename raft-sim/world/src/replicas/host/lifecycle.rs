@@ -18,6 +18,7 @@ use crate::disk_ops::{SNAPSHOTS, Unreadable};
 use crate::env::{Crash, Event};
 use crate::erased::Remembered;
 use crate::exemptions::Exemption;
+use crate::machine::timer::Timer;
 use crate::marks::{Mark, Situation};
 use crate::rules::fact::Fact;
 use crate::rules::replica::errors;
@@ -80,6 +81,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             self.env.network.note_restart(node);
         }
         self.cluster.nodes[node].started = true;
+        self.note_shortened(node);
         let reads = self.env.reads_left(node);
         let files = Unreadable::after(&self.env.machines[node].disk, reads);
         let config = self.env.setup.settings.journal();
@@ -157,7 +159,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.cluster
             .oracles
             .recovered(node, &restored, &report, &self.env.machines[node].disk)
-            .map_err(blame(node, || acts::recovered(&restored)))?;
+            .map_err(blame(node, || acts::recovered(&restored)))
+            .or_else(|breach| self.tolerate(breach))?;
         self.env.fingerprint.add(restored.boot().0);
         self.env.struck = self.env.struck.max(self.env.now);
         if std::mem::take(&mut self.cluster.nodes[node].was_full) {
@@ -184,7 +187,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let seed = self.env.setup.seed ^ u64::from(self.env.machines[node].generation) << 32;
         let (is_whole, home) =
             (restored.snapshot().is_some_and(|snapshot| snapshot.length > 0), self.home(node));
-        let replica = match self.program.start(config, (journal, restored), now, seed, home) {
+        let timer = self.env.deployment.wakes_after.map(Timer::new);
+        let replica = match self.program.start(config, (journal, restored), now, seed, home, timer) {
             Err(error @ DetachError::Misfit(_)) => {
                 self.note_refused_store(node, &error)?;
                 self.start_again(node);
@@ -268,7 +272,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.env.machines[node].disk = initialised(&self.env.setup, epoch, member, &Configuration::default());
         one.forget_damage();
         (one.store, one.has_lost_store, one.has_lost_log, one.lacks_state) = Default::default();
-        self.rollbacks.end(node);
+        self.rollbacks.forget(node);
     }
 
     pub(in crate::replicas) fn recovery_of(

@@ -80,7 +80,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 self.cluster
                     .oracles
                     .read_answered(node, ticket, basis)
-                    .map_err(blame(node, || Act::new("read")))?;
+                    .map_err(blame(node, || Act::new("read")))
+                    .or_else(|breach| self.tolerate(breach))?;
                 if basis == ReadBasis::Lease {
                     let overlaps = &self.watch.overlaps;
                     let (changes, hands_over) =
@@ -116,7 +117,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                         .cluster
                         .oracles
                         .expired(node, running.replica.applied(), request)
-                        .map_err(blame(node, || Act::new("expired")))?;
+                        .map_err(blame(node, || Act::new("expired")))
+                        .or_else(|breach| self.tolerate(breach).map(|()| false))?;
                     self.env.counts.tally_many(Tally::ExpiriesChecked, is_checked.into());
                 }
                 if matches!(outcome, Outcome::Done(_) | Outcome::Answer(..)) {

@@ -3,8 +3,9 @@
 //! The other members remember what the node has promised, and it must not promise anything before it has asked them. If one of them
 //! has heard more, the node marks its disk, and starts again like a node with a damaged disk.
 //!
-//! Nobody can notice what only nodes know that are down or cut off. Such a node goes on, and so does the run, under an
-//! [exemption](crate::exemptions). But if a member that has heard more has answered, a stop is due.
+//! Nobody can notice what only nodes know that are down or cut off. Such a node goes on, and from its first promise the run has an
+//! [exemption](crate::exemptions). But if a member that has heard more has answered, a stop is due. And a node whose own store shows the
+//! loss gets no exemption. A disk that loses the end of its log without a trace is an old copy too.
 
 use raft_core::message::{Envelope, Message, Recall};
 use raft_core::{Boot, FeatureLevel, LogId, Nonce, Restored, Term};
@@ -34,9 +35,19 @@ struct SetBack {
     told: u16,
     /// The nodes that have heard a promise of it since, as bits.
     promised: u16,
-    /// The term in which its process started.
-    term: Term,
+    /// The last of these, and the event in which it did.
+    first_promise: (usize, u64),
+    /// The nodes that have sent it what they had heard, at the latest in the event of that promise. It may have been lost.
+    warned: u16,
+    /// The nodes that it has asked.
+    asked: u16,
+    /// The term in which its process started, and the last end of its log in that term.
+    start: LogId,
     goes_on: bool,
+    /// Its process has a store with entries that the log lacks.
+    is_shown: bool,
+    /// Its disk has lost the end of the log, and was not replaced.
+    is_shortened: bool,
     /// It has kept its disk, and another process runs on a copy.
     is_cloned: bool,
 }
@@ -58,6 +69,8 @@ pub(super) struct Rollbacks {
     nodes: ByNode<Option<SetBack>>,
     /// The generation of its first process after the last rollback.
     rolled_back: ByNode<u32>,
+    /// Its disk has lost the end of the log, and no process has started since.
+    shortened: ByNode<bool>,
     /// Clones of nodes, each the last one of its node.
     twins: Vec<Twin>,
 }
@@ -71,6 +84,16 @@ impl Rollbacks {
     /// A node has noticed, or its disk is whole by definition. Returns whether it ran on an old copy until now.
     pub(super) fn end(&mut self, node: usize) -> bool {
         self.nodes[node].take().is_some()
+    }
+
+    /// A node has a new disk.
+    pub(super) fn forget(&mut self, node: usize) {
+        (self.nodes[node], self.shortened[node]) = (None, false);
+    }
+
+    /// Whether a node has gone on after a rollback. What it promises now must not hide what it has promised before.
+    pub(super) fn goes_on(&self, node: usize) -> bool {
+        self.nodes[node].as_ref().is_some_and(|set_back| set_back.goes_on)
     }
 }
 
@@ -103,13 +126,36 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.watch.overlaps.begin(Situation::SetBack, node);
     }
 
+    /// The disk of a node has lost the end of its log, and nothing on it may show that.
+    pub(in crate::replicas) fn note_silent_loss(&mut self, node: usize) {
+        self.rollbacks.shortened[node] = true;
+    }
+
+    /// A process is about to read its disk.
+    pub(super) fn note_shortened(&mut self, node: usize) {
+        if std::mem::take(&mut self.rollbacks.shortened[node]) {
+            self.note_rollback(node, OldDisk::Restored { is_damaged: true });
+            self.rollbacks.nodes[node].iter_mut().for_each(|set_back| set_back.is_shortened = true);
+        }
+    }
+
+    /// A process has opened a store with entries that its log lacks.
+    pub(super) fn note_shown_loss(&mut self, node: usize) {
+        self.env.counts.tally(Tally::StoresAhead);
+        self.rollbacks.nodes[node].iter_mut().for_each(|set_back| set_back.is_shown = true);
+        self.cluster.nodes[node].damaged = true;
+        self.note_quorum();
+    }
+
     /// A process starts from this disk, which may be an old one.
     pub(super) fn note_old_start(&mut self, node: usize, restored: &Restored) {
         let Some(set_back) = &mut self.rollbacks.nodes[node] else { return };
-        set_back.term = restored.hard_state().term;
+        set_back.start = LogId { term: restored.hard_state().term, index: restored.last().index };
+        (set_back.is_shown, set_back.asked) = (false, 0);
         // A sole voter needs nobody, and sends nothing that would show that it goes on.
         if restored.configuration().voters.iter().eq([self.cluster.members[node]]) {
             self.go_on(node);
+            self.excuse_loss(node);
         }
     }
 
@@ -120,6 +166,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         message: Option<(Term, raft_core::Index)>,
     ) {
         if let Some(set_back) = &mut self.rollbacks.nodes[from] {
+            if set_back.promised >> to & 1 == 0 {
+                set_back.first_promise = (to, self.env.events);
+            }
             set_back.promised |= 1 << to;
         }
         let Some(raft) = self.cluster.nodes[to].running().map(|running| running.replica.raft()) else {
@@ -131,7 +180,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let is_own = raft.id_at(commit).is_some_and(|entry| entry.term == term);
         let is_promise = is_followed && is_own && raft.feature_level() >= FeatureLevel::DURABLE_COMMITS;
         self.update_view(to);
-        if is_promise && self.scene().commit_of(to) >= commit {
+        if is_promise && self.scene().commit_of(to) >= commit && !self.rollbacks.goes_on(from) {
             self.cluster.oracles.took(
                 self.cluster.members[to],
                 self.cluster.members[from],
@@ -144,26 +193,54 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(super) fn note_late_promise(&mut self, from: usize, generation: u32, message: &Message) {
         if generation < self.rollbacks.rolled_back[from] && message.promised_term().is_some() {
             self.env.counts.tally(Tally::LatePromises);
-            self.excuse_all(Exemption::UnnoticedRollback);
+            self.excuse_all(self.exemption_of(from));
+        }
+    }
+
+    /// A node sends a message, which may say what it has heard of another one.
+    #[inline]
+    pub(super) fn note_telling(&mut self, node: usize, envelope: &Envelope) {
+        if let Message::RecallAnswer(_) = envelope.message
+            && let Some(to) = self.cluster.members.iter().position(|member| *member == envelope.to)
+            && let Some(set_back) = &mut self.rollbacks.nodes[to]
+            && (set_back.promised >> node & 1 == 0 || set_back.first_promise == (node, self.env.events))
+        {
+            set_back.warned |= 1 << node;
+        }
+    }
+
+    /// A node that runs on an old copy of its disk sends or receives.
+    fn note_end_of_log(&mut self, node: usize) {
+        if let Some(set_back) = &mut self.rollbacks.nodes[node]
+            && let Some(raft) = self.cluster.nodes[node].running().map(|running| running.replica.raft())
+            && raft.term() == set_back.start.term
+        {
+            set_back.start.index = raft.standing().last.index;
         }
     }
 
     /// A member tells a node what it has heard of it.
     pub(super) fn note_told(&mut self, (from, to): (usize, usize), envelope: &Envelope) {
+        self.note_end_of_log(to);
         let Message::RecallAnswer(answer) = &envelope.message else { return };
         let Some(running) = self.cluster.nodes[to].running() else { return };
-        let (boot, last) = (running.replica.raft().boot(), self.scene().end_of(to));
+        let boot = running.replica.raft().boot();
         if !self.cluster.oracles.is_answer_to(to, answer.nonce) || envelope.to_boot != boot {
             return; // An earlier start had asked.
         }
         let Some(set_back) = &mut self.rollbacks.nodes[to] else { return };
+        let has = |set: u16| set >> from & 1 == 1;
+        // A new promise replaces the old ones at the member that hears it. So that one must say first what it has heard.
+        let is_awaited = set_back.goes_on && has(set_back.asked & !set_back.told) && !self.env.has_changes;
+        let is_due = is_awaited && (!has(set_back.warned) || answer.heard.boot < boot);
+        let is_forgotten = has(set_back.promised) && !is_due;
         set_back.told |= 1 << from;
         // Nobody remembers what a member promised that is removed.
-        if !answer.configuration.names(self.cluster.members[to]) || set_back.promised >> from & 1 == 1 {
+        if !answer.configuration.names(self.cluster.members[to]) || is_forgotten {
             return;
         }
         if set_back.goes_on {
-            return self.cluster.oracles.told_late(to, from, LogId { term: set_back.term, index: last });
+            return self.cluster.oracles.told_late(to, from, set_back.start);
         }
         let has_heard_twin = self.has_heard_twin(from, to);
         self.cluster.oracles.told(to, from, has_heard_twin);
@@ -175,16 +252,43 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// A node sends a message. If its disk was set back, anything but the rollback check shows that it goes on.
     pub(super) fn check_going_on(&mut self, node: usize, envelope: &Envelope) -> Result<(), Breach> {
         let message = &envelope.message;
-        if self.rollbacks.nodes[node].is_none() {
+        let Some(set_back) = &mut self.rollbacks.nodes[node] else { return Ok(()) };
+        if set_back.is_shown {
+            // From here on its disk says that it abstains, or the log is whole again.
+            if let Message::AppendAcknowledgement(_) = message {
+                self.rollbacks.end(node);
+                self.watch.ended(Situation::SetBack, node);
+                self.env.counts.add(Effect::SetBacksNoticed);
+            }
             return Ok(());
         }
+        if let Message::Recall(_) = message {
+            let to = self.cluster.members.iter().position(|member| *member == envelope.to);
+            set_back.asked |= to.map_or(0, |to| 1 << to);
+        }
+        self.note_end_of_log(node);
         self.check(Fact::SentAfterRollback { node, message })?;
         if matches!(message, Message::Recall(_) | Message::RecallAnswer(_) | Message::StateDigest(_)) {
             return Ok(());
         }
         self.cluster.oracles.goes_on(node).map_err(blame(node, || acts::sent(envelope)))?;
         self.go_on(node);
+        if !matches!(message, Message::PreVote(_)) {
+            self.excuse_loss(node);
+        }
         Ok(())
+    }
+
+    /// Others may rely on a node that runs on an old copy of its disk.
+    fn excuse_loss(&mut self, node: usize) {
+        if self.rollbacks.nodes[node].as_ref().is_some_and(|set_back| !set_back.is_cloned) {
+            self.excuse_all(self.exemption_of(node));
+        }
+    }
+
+    fn exemption_of(&self, node: usize) -> Exemption {
+        let is_shortened = self.rollbacks.nodes[node].as_ref().is_some_and(|set_back| set_back.is_shortened);
+        if is_shortened { Exemption::SilentLoss } else { Exemption::UnnoticedRollback }
     }
 
     fn go_on(&mut self, node: usize) {
@@ -193,13 +297,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return;
         };
         set_back.goes_on = true;
-        let (is_told, is_cloned) = (others & !set_back.told == 0, set_back.is_cloned);
+        let is_told = others & !set_back.told == 0;
         self.env.counts.add(if is_told { Effect::SetBacksWithoutLoss } else { Effect::SetBacksUnnoticed });
         self.cluster.nodes[node].damaged = false; // It votes like any other.
         self.watch.ended(Situation::SetBack, node);
-        if !is_cloned {
-            self.excuse_all(Exemption::UnnoticedRollback);
-        }
     }
 
     /// A node hears a start of another one. It remembers the first start with a boot number.

@@ -33,7 +33,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.cluster
             .oracles
             .froze_as(node, last, Some(digests).filter(|_| !self.scene().is_really_wrong(differs)))
-            .map_err(blame(node, || Act::new("froze").term(last.term.0).index(last.index.0)))?;
+            .map_err(blame(node, || Act::new("froze").term(last.term.0).index(last.index.0)))
+            .or_else(|breach| self.tolerate(breach))?;
         self.env.trace(Some(node), "snapshot", || format!("of {last}"));
         self.plan_writing(node);
         Ok(())
@@ -233,7 +234,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.cluster
             .oracles
             .restored_as(node, applied, Some(digests).filter(|_| !self.scene().is_really_wrong(is_wrong)))
-            .map_err(blame(node, || Act::new("restored").index(applied.0)))?;
+            .map_err(blame(node, || Act::new("restored").index(applied.0)))
+            .or_else(|breach| self.tolerate(breach))?;
         self.env.fingerprint.add(applied.0);
         self.env.trace(Some(node), "restored", || format!("{applied}"));
         Ok(has_failed)

@@ -139,9 +139,13 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return Ok(());
         }
         let (index, is_repaired) = (replica.state_index(), replica.misfit().is_some());
+        let is_ahead = matches!(replica.misfit(), Some(Misfit::Ahead { .. }));
         let digests = Some((replica.true_digest(), replica.sessions().digest()));
         let digests = digests.filter(|_| !self.scene().is_really_wrong(replica.observations().differs()));
         self.env.trace(Some(node), "store", || format!("opens at {index}"));
+        if is_ahead && self.cluster.nodes[node].has_lost_log {
+            self.note_shown_loss(node);
+        }
         self.show_states(node)?;
         self.check(Fact::Opened { node, index, checkpoint: Some(covered.0).filter(|_| !covered.1) })?;
         self.env.counts.tally(if is_repaired { Tally::StoresRepaired } else { Tally::StoresResumed });
@@ -152,7 +156,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let opened = self.cluster.oracles.restored_as(node, index, digests);
         let of_store =
             |breach: Breach| Breach { what: format!("{}; its store has opened so", breach.what), ..breach };
-        opened.map_err(blame(node, || Act::new("restored").index(index.0))).map_err(of_store)
+        opened
+            .map_err(blame(node, || Act::new("restored").index(index.0)))
+            .or_else(|breach| self.tolerate(of_store(breach)))
     }
 
     /// Shows the states of all replicas that run to the workload, after this one has changed.

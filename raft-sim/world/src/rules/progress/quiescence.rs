@@ -48,9 +48,14 @@ impl Quiescence {
         let has_priorities = scene.env.setup.priorities.iter().any(|priority| *priority > 0);
         let may_sleep =
             scene.env.setup.settings.quiescence && scene.may_sleep(scene.cluster.members_of(core));
-        let must_sleep = may_sleep && !has_priorities && scene.is_whole(core);
-        let awake = nodes_of(scene.cluster.members_of(core)).find(is_awake).filter(|_| must_sleep);
         let within = QUIET_TIMEOUTS * scene.longest_timeout();
+        // A state that wants to be woken soon is something to do, and it may ask again and again.
+        let is_busy = |node: usize| {
+            let wakes_in = scene.cluster.nodes[node].running().and_then(|running| running.replica.wakes_in());
+            wakes_in.is_some_and(|span| span < within)
+        };
+        let must_sleep = may_sleep && !has_priorities && scene.is_whole(core) && !nodes_of(core).any(is_busy);
+        let awake = nodes_of(scene.cluster.members_of(core)).find(is_awake).filter(|_| must_sleep);
         let is_restless = scene.env.now > since + WAKINGS_MAX * within;
         let has_outsider = nodes_of(scene.env.all() & !scene.cluster.members_of(core))
             .any(|node| scene.cluster.nodes[node].running().is_some());

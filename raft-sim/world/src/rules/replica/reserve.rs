@@ -1,10 +1,11 @@
 //! Hosts that keep a part of their disk in reserve, and tell the core when nothing else is left.
 //!
-//! From then on, no command of a client may enter the log of a node that leads, unless it closes a session. The check sees the commands that such a leader sends.
+//! From then on, no command of a client may enter the log of a node that leads, unless it closes a session. A wake-up is no
+//! command of a client. The check sees the commands that such a leader sends.
 
 use raft_core::Payload;
 use raft_core::message::Message;
-use raft_core::replica::command::ReplicaCommand;
+use raft_core::replica::command::{ReplicaCommand, split_stamp};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::Scene;
@@ -38,8 +39,13 @@ fn check_reserve(scene: Scene<'_>, node: usize, message: &Message) -> Result<(),
     };
     let is_new = |entry: &&raft_core::Entry| {
         let Payload::Command(bytes) = &entry.payload else { return false };
-        let closes = || matches!(ReplicaCommand::decode(bytes), Ok(ReplicaCommand::Close { .. }));
-        entry.term == append.term && entry.index > from && !closes()
+        let passes = || {
+            split_stamp(bytes).is_ok_and(|(_, command)| {
+                command.is_empty()
+                    || matches!(ReplicaCommand::decode(command), Ok(ReplicaCommand::Close { .. }))
+            })
+        };
+        entry.term == append.term && entry.index > from && !passes()
     };
     match append.entries.iter().find(is_new) {
         Some(entry) => {

@@ -1,0 +1,33 @@
+//! A rollback that matters: only a bare majority has the newest entries, one of its members loses them, and the others of it are away
+//! for a while. Faults that are drawn one by one hardly ever meet in this way.
+
+use super::faults::split;
+use super::{Setup, one_in};
+use crate::choices::Draw;
+use crate::schedule::{Fault, FaultKind, Shape, Target};
+
+pub(super) fn draw(setup: &mut Setup, d: &mut Draw<'_>) {
+    if setup.voters < 3 || !one_in(d, 24) {
+        return;
+    }
+    let (voters, timeout) = (u64::from(setup.voters), setup.settings.election_timeout);
+    let first = d.below(voters);
+    let set =
+        |places: std::ops::Range<u64>| places.fold(0, |set, place| set | 1 << ((first + place) % voters));
+    let majority = voters / 2 + 1;
+    let (restored, informed, behind) = (set(0..1), set(1..majority), set(majority..voters));
+    let nodes = u64::from(setup.nodes());
+    let apart =
+        |side| FaultKind::Partition { shape: Shape::Halves, cut: split(nodes, side), messages: u32::MAX };
+    let (copied, age) = (timeout * d.between(4, 16), timeout * d.between(6, 16));
+    let (end, away) = (copied + age - 1, timeout * d.between(2, 24));
+    let mut add = |at, duration, what| setup.faults.push(Fault { at, duration, what });
+    add(copied, age, FaultKind::SetBack(Target::Nodes(restored)));
+    add(copied, age, apart(behind));
+    match d.below(4) {
+        0 => add(end, away, FaultKind::Kill(Target::Nodes(informed))),
+        // The restored machine is the first one after a power cut.
+        1 => add(end, away, FaultKind::PowerLoss(Target::Nodes(informed | behind))),
+        _ => add(end, away, apart(informed)),
+    }
+}
