@@ -176,7 +176,6 @@ impl Raft {
             leaderships_lost: 0,
             changes: 0,
             commit,
-            restored_commit: commit,
             applying: Applying::new(disk.snapshot.clone()),
             loads: Loads::default(),
             snapshot: disk.snapshot.map(Box::new),
@@ -215,15 +214,13 @@ impl Raft {
     ///
     /// # Errors
     /// A [`Violation`] means that a peer broke a rule of Raft, or that the message is not for this node. The message is dropped.
-    /// Report the violation and continue.
+    /// Report the violation and continue. After [`Violation::CommittedConflict`] the node has [stopped](StopCause::Contradicted).
     pub fn handle_message(&mut self, now: Instant, envelope: Envelope) -> Result<(), Violation> {
         if self.node.leads_idly && self.take_idle_answer(now, &envelope) {
             return Ok(());
         }
         let result = self.dispatch(now, &envelope);
-        if let Err(Violation::CommittedConflict { ours, theirs }) = result
-            && ours.index <= self.node.restored_commit
-        {
+        if let Err(Violation::CommittedConflict { ours, theirs }) = result {
             self.stop(StopCause::Contradicted { ours, theirs });
         }
         if let Role::Leader(leader) = &mut self.role
@@ -320,7 +317,7 @@ impl Raft {
             }
             (Role::Leader(leader), Message::Wake(_)) => leader.quiet_from = None,
             (Role::Follower(follower), Message::ReadIndexAnswer(m)) => {
-                follower.handle_read_index_answer(node, from, m);
+                return follower.handle_read_index_answer(node, from, m);
             }
             (Role::Follower(follower), Message::AbstentionAnswer(m)) => {
                 follower.handle_abstention_answer(node, from, m);

@@ -2,7 +2,8 @@
 //! campaign, and can't compare logs. Its vote counts only where another voter is sure to have compared them
 //! ([`Configuration::elects`](crate::Configuration::elects)).
 //!
-//! 1. Recovery finds damage, and makes an abstaining hard state durable before it cuts the log.
+//! 1. Recovery finds damage, and makes an abstaining hard state durable before it cuts the log. Or the log looks whole, and another member
+//!    or the node's own store shows that it is not.
 //! 2. The node requests the last index of its leader's log. The leader's term is at least the node's durable term, so the
 //!    leader's log holds every committed entry that the node ever acknowledged: that index is the target.
 //! 3. Once the log is durable through the target, and a leader has confirmed it that far, a write ends the abstention. Votes wait
@@ -17,10 +18,10 @@ use serde::{Deserialize, Serialize};
 
 use super::follower::Follower;
 use super::leader::Leader;
-use super::{Node, Sender};
+use super::{Node, Raft, Sender};
 use crate::heard::FORGOTTEN_CANDIDATE;
 use crate::message::{Abstention, AbstentionAnswer, Message};
-use crate::types::{Index, Instant, Member};
+use crate::types::{Index, Instant, Member, Term};
 
 /// The state of a damaged node's repair.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -34,6 +35,20 @@ pub(crate) struct Abstaining {
 impl Abstaining {
     pub(super) fn target(&self) -> Option<Index> {
         self.target
+    }
+}
+
+impl Raft {
+    /// At a start: the host has proof that the log has lost a committed entry of this term. Only a leader of that term or a later one can repair it.
+    pub(crate) fn abstain(&mut self, term: Term) {
+        if !self.node.hard_state.abstaining {
+            self.node.hard_state.abstaining = true;
+            self.node.abstaining = Some(Box::default());
+            self.node.durability.hard_state_changed(false);
+        }
+        if term > self.node.hard_state.term {
+            self.use_up_vote(term);
+        }
     }
 }
 

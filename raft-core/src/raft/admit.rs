@@ -5,12 +5,12 @@ use super::{Node, Raft, Sender};
 use crate::error::Violation;
 use crate::heard::Heard;
 use crate::message::{Envelope, Message, MessageClass};
-use crate::types::{Boot, Member, Nonce, Term};
+use crate::types::{Boot, Member, Nonce, Span, Term};
 use crate::write::Identity;
 
 impl Raft {
     /// Whether a message is addressed to this node, in this cluster and, if it is an answer, in this boot.
-    /// `Ok(false)` means an answer to a question of an earlier boot: drop it.
+    /// `Ok(false)` means that it must be dropped, as an answer to a question of an earlier boot is.
     ///
     /// # Errors
     /// The message is for another cluster, epoch or member, or its sender, boot or term is impossible.
@@ -42,10 +42,30 @@ impl Raft {
             return Err(Violation::Stranger(envelope.from));
         }
         if !self.node.has_heard_all(envelope) && is_named() {
-            self.note_boot(envelope)?;
-            self.node.note_promise(envelope);
+            return self.take_news(envelope);
         }
         Ok(true)
+    }
+
+    /// Notes the boot and the promises of a member. If that boot is new and has not asked, it first learns what was heard of the ones before.
+    /// Returns whether the message is handled.
+    #[cold]
+    fn take_news(&mut self, envelope: &Envelope) -> Result<bool, Violation> {
+        let before = self.node.heard_of(envelope.from).copied();
+        self.note_boot(envelope)?;
+        self.node.note_promise(envelope);
+        let is_unasked = |heard: &Heard| {
+            heard.boot < envelope.from_boot
+                && heard.term > Term(0)
+                && !matches!(envelope.message, Message::Recall(_))
+        };
+        let Some(before) = before.filter(|heard| is_unasked(heard) && self.node.recall_timeout() > Span(0))
+        else {
+            return Ok(true);
+        };
+        self.node.tell(Sender { member: envelope.from, boot: envelope.from_boot }, Nonce(0), before);
+        // If the sender has lost committed entries, its entries stop this node, and a node that has stopped sends nothing.
+        Ok(!matches!(envelope.message, Message::Append(_)))
     }
 
     /// What others say of this node has the limits of what they say of themselves, since its disk keeps that: the others must still answer its

@@ -30,7 +30,6 @@ impl Raft {
     /// At a start: the state has the entries through this index, which the log holds. So they are committed, whatever the journal knows.
     pub(crate) fn resume_after(&mut self, applied: Index) {
         self.node.commit = self.node.commit.max(applied);
-        self.node.restored_commit = self.node.commit;
         self.node.applying = Applying::after(applied);
         self.node.evict();
     }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::diagnosis::HeldMessage;
 use crate::heard::News;
-use crate::message::Envelope;
+use crate::message::{Envelope, Message};
 use crate::raft::log::Log;
 use crate::raft::queue::Queue;
 use crate::raft::short_queue::ShortQueue;
@@ -335,8 +335,10 @@ impl Durability {
     }
 
     /// The next held message whose write is durable. Messages of another term are dropped: their promises may no longer hold.
+    /// What was heard of a member is no promise, and stays true.
     pub(crate) fn poll_held(&mut self, term: Term) -> Option<Envelope> {
-        self.held.retain(|held| held.term == term);
+        self.held
+            .retain(|held| held.term == term || matches!(held.envelope.message, Message::RecallAnswer(_)));
         let ready = self.held.iter().position(|held| held.needs <= self.durable)?;
         self.held.remove(ready).map(|held| held.envelope)
     }

@@ -117,11 +117,12 @@ impl Follower {
         let agreed = self.confirmed.max(node.commit);
         let ids = core::iter::once(previous).chain(entries.iter().map(Entry::id));
         for theirs in ids.take_while(|id| id.index <= agreed) {
-            let Some(ours) = node.log.id_at(theirs.index) else { continue };
-            if ours != theirs && ours.index <= node.commit {
-                return Err(Violation::CommittedConflict { ours, theirs });
+            let ours = node.log.id_at(theirs.index);
+            if ours == Some(theirs) {
+                continue;
             }
-            if ours != theirs {
+            node.check_committed(theirs)?;
+            if let Some(ours) = ours {
                 return Err(Violation::LeaderRewrote { ours, theirs });
             }
         }
@@ -189,15 +190,23 @@ impl Follower {
         self.note_leaders_promise(node);
     }
 
-    /// The leader answers with the index that the reads must see.
-    pub(super) fn handle_read_index_answer(&self, node: &mut Node, from: Sender, m: &ReadIndexAnswer) {
+    /// The leader answers with the index that the reads must see. The entry there is of its own term. If this node has committed
+    /// another one, the reads would see another history, before any append shows that.
+    pub(super) fn handle_read_index_answer(
+        &self,
+        node: &mut Node,
+        from: Sender,
+        m: &ReadIndexAnswer,
+    ) -> Result<(), Violation> {
         if self.leader.is_none_or(|leader| leader.member != from.member) {
-            return;
+            return Ok(());
         }
+        node.check_committed(LogId { term: m.term, index: m.index })?;
         node.reads.note_answer(m.round, node.now);
         while let Some(id) = node.reads.take_answered(m.round) {
             node.notices.push_back(Action::ReadReady(id, m.index, ReadBasis::Round));
         }
+        Ok(())
     }
 
     /// Whether this node may have another message than an [`Answer`].

@@ -24,7 +24,7 @@ use super::stop::StopCause;
 use crate::action::{Action, RoleChange};
 use crate::config::Config;
 use crate::entry::{Entry, Payload};
-use crate::error::{Limit, Refused};
+use crate::error::{Limit, Refused, Violation};
 use crate::heard::{Heard, News};
 use crate::membership::Configuration;
 use crate::message::{Envelope, Message};
@@ -95,8 +95,6 @@ pub(super) struct Node {
     pub(super) recall: Option<Box<Recalling>>,
     /// This node's disk was set back.
     pub(super) set_back: Option<SetBack>,
-    /// The commit index with which this boot began.
-    pub(super) restored_commit: Index,
     /// The last index at the previous round of heartbeats, sent or received.
     pub(super) last_at_round: Index,
     /// Since a leader was last heard, a candidate with an older log has asked for this node's vote.
@@ -231,6 +229,20 @@ impl Node {
     /// §5.4), so the answer is yes through the commit index.
     pub(super) fn matches(&self, previous: LogId) -> bool {
         previous.index <= self.commit || self.log.holds(previous)
+    }
+
+    /// Checks that an entry of the leader's log is no other one than the entry that is committed here (Raft §5.4). Behind a snapshot only
+    /// the terms tell: they never fall.
+    pub(super) fn check_committed(&self, theirs: LogId) -> Result<(), Violation> {
+        if theirs.index > self.commit {
+            return Ok(());
+        }
+        let base = self.log.base();
+        let other = match self.log.id_at(theirs.index) {
+            Some(ours) => Some(ours).filter(|ours| *ours != theirs),
+            None => Some(base).filter(|base| base.term < theirs.term),
+        };
+        other.map_or(Ok(()), |ours| Err(Violation::CommittedConflict { ours, theirs }))
     }
 
     /// Appends an entry. A configuration in it is in force from now on.

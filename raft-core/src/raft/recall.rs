@@ -9,8 +9,11 @@
 //! 4. If a member has heard more than the node's disk holds, the node writes that it abstains, and stops. It starts again like a
 //!    node with a damaged disk, and its peers repair it: see `abstention.rs`.
 //!
-//! Members that did not answer in time are asked again and again. If one of them has heard more, the node stops then. It may have
-//! broken a promise meanwhile. What no member has heard, or no member that is up, is not noticed.
+//! Members that did not answer in time are asked again and again, and at once when they turn out to be up. A node without a leader then
+//! waits once more, so that it asks before it votes. If a late member has heard more, the node stops then. It may have broken a promise
+//! meanwhile. What no member has heard, or no member that is up, is not noticed.
+//!
+//! A promise of a new term replaces the earlier ones in [`Heard`]. So a member that meets a new boot which has not asked it tells unasked.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -24,7 +27,7 @@ use super::{Node, Raft, Sender};
 use crate::config::Config;
 use crate::heard::{FORGOTTEN_CANDIDATE, Heard};
 use crate::membership::Configuration;
-use crate::message::{Envelope, Message, Recall, RecallAnswer};
+use crate::message::{Envelope, Message, MessageClass, Recall, RecallAnswer};
 use crate::types::{Boot, FeatureLevel, Index, Instant, LogId, Member, Nonce, Span, Term};
 use crate::write::HardState;
 
@@ -48,6 +51,11 @@ pub(super) struct Recalling {
     asked: Vec<Member>,
     /// Those without an answer.
     pending: Vec<Member>,
+    /// Those of them that have spoken after their time, each with its last boot. Each one is waited for only once, since a link may work in
+    /// one direction alone.
+    met: Vec<Sender>,
+    /// The node had gone on before the present wait. That wait only keeps it out of elections.
+    waits_again: bool,
     /// No further member is asked before it is heard: somebody has answered, or this node has led or followed since its start.
     is_settled: bool,
     /// So many of them, the first ones, were members by this node's own log. Once they are not, they are not asked any more.
@@ -137,6 +145,8 @@ impl Node {
         let mut recall = Recalling {
             asked: others.clone(),
             pending: others.clone(),
+            met: Vec::new(),
+            waits_again: false,
             is_settled: false,
             known: others.len(),
             until: None,
@@ -154,7 +164,7 @@ impl Node {
 
     /// The node has to be ready when it may have to vote. In a cluster that has used the check, it stays on: otherwise directories
     /// that were all restored from copies would elect a second leader in one term, and nobody would notice.
-    fn recall_timeout(&self) -> Span {
+    pub(super) fn recall_timeout(&self) -> Span {
         let Config { recall_timeout, election_timeout, .. } = *self.config;
         let was_used = self.heard.iter().any(|(_, heard)| heard.nonce != Nonce(0));
         if recall_timeout == Span(0) && was_used {
@@ -183,7 +193,12 @@ impl Node {
         }
     }
 
-    /// Whether the node waits for answers, and must promise nothing.
+    /// Whether the node waits for answers, and has not gone on before. It handles no other message then.
+    fn is_starting(&self) -> bool {
+        self.is_recalling() && self.recall.as_ref().is_some_and(|recall| !recall.waits_again)
+    }
+
+    /// Whether the node waits for answers, and takes no part in elections.
     pub(super) fn is_recalling(&self) -> bool {
         self.recall.as_ref().is_some_and(|recall| !recall.is_over(self.now))
     }
@@ -197,7 +212,26 @@ impl Node {
     fn meet(&mut self, sender: Member) {
         let Some(mut recall) = self.recall.take() else { return };
         if !recall.is_settled && recall.ask(sender) {
+            recall.waits_again = false;
             recall.wait(self.now, self.longest_recall(recall.timeout));
+        }
+        self.recall = Some(recall);
+    }
+
+    /// A member speaks. If it has not answered, and would not be asked again before the node goes on, it is asked now. `may_vote`: the node
+    /// could vote before the answer comes, and so it waits.
+    fn ask_latecomer(&mut self, sender: Sender, may_vote: bool) {
+        let Some(mut recall) = self.recall.take() else { return };
+        let is_late = recall.until.is_some_and(|until| until <= recall.ask_again.max(self.now));
+        if is_late && recall.pending.contains(&sender.member) && !recall.met.contains(&sender) {
+            if may_vote && recall.met.iter().all(|met| met.member != sender.member) {
+                recall.waits_again |= recall.is_over(self.now);
+                recall.wait(self.now, self.longest_recall(recall.timeout));
+            }
+            recall.met.retain(|met| met.member != sender.member);
+            recall.met.push(sender);
+            recall.to_ask.retain(|member| *member != sender.member);
+            recall.to_ask.push(sender.member);
         }
         self.recall = Some(recall);
     }
@@ -270,6 +304,11 @@ impl Node {
     /// Tells a member what this node has heard of it. That promises nothing, and waits for nothing.
     pub(super) fn tell_heard(&mut self, to: Sender, nonce: Nonce) {
         let heard = self.heard_of(to.member).map_or(Heard::default(), |heard| *heard);
+        self.tell(to, nonce, heard);
+    }
+
+    /// The same, for what it had heard a moment ago.
+    pub(super) fn tell(&mut self, to: Sender, nonce: Nonce, heard: Heard) {
         // A server that joins stops if it does not know this level, the highest one of the log that it will get. One that is not committed may
         // be removed again.
         let committed = self.configurations.iter().filter(|(at, _)| *at <= self.commit);
@@ -301,8 +340,8 @@ impl Node {
     fn lacks(&self, witness: Member, heard: &Heard) -> bool {
         let entry = heard.acknowledged;
         let left = self.recall.as_ref().and_then(|recall| recall.left);
-        let (own, has_entry) = match left.filter(|left| heard.term < left.next && !left.hard_state.abstaining)
-        {
+        let is_earlier = |left: &Left| heard.term < left.next || heard.boot < self.boot;
+        let (own, has_entry) = match left.filter(|left| is_earlier(left) && !left.hard_state.abstaining) {
             Some(left) => (left.hard_state, entry.index <= left.last),
             None => {
                 let has_entry =
@@ -331,13 +370,19 @@ impl Follower {
 impl Raft {
     /// Whether this node has just started, or stops, and must not say anything that others rely on.
     pub(crate) fn is_silent(&self) -> bool {
-        self.node.is_recalling() || self.node.set_back.is_some()
+        self.node.is_starting() || self.node.set_back.is_some()
     }
 
-    /// Handles the questions and answers of members that have started. Returns whether this node handles other messages too.
+    /// Handles the questions and answers of members that have started. Returns whether this node handles the message further.
     pub(super) fn recall(&mut self, from: Sender, message: &Message) -> bool {
         if self.node.set_back.is_some() && !matches!(message, Message::RecallAnswer(_)) {
             return false;
+        }
+        if self.node.recall.is_some() && !matches!(message, Message::RecallAnswer(_)) {
+            let is_led =
+                message.class() == MessageClass::Replication && message.term() >= self.node.hard_state.term;
+            let may_vote = !is_led && (self.leader().is_none() || !self.is_sticky());
+            self.node.ask_latecomer(from, may_vote);
         }
         if let Message::Recall(m) = message {
             if let Role::Leader(leader) = &mut self.role {
@@ -358,7 +403,16 @@ impl Raft {
         } else if let Some(recall) = &mut self.node.recall {
             recall.is_settled = true; // Who leads or follows has promised already.
         }
-        !self.node.is_recalling() && self.node.set_back.is_none()
+        let is_of_election = || {
+            matches!(
+                message,
+                Message::PreVote(_)
+                    | Message::PreVoteAnswer(_)
+                    | Message::RequestVote(_)
+                    | Message::VoteAnswer(_)
+            )
+        };
+        !(self.is_silent() || (self.node.is_recalling() && is_of_election()))
     }
 
     /// Stops this node if the answer is to this start, and shows that its disk was set back.
@@ -378,7 +432,7 @@ impl Raft {
             return;
         }
         if self.node.lacks(from.member, &m.heard) {
-            self.use_up_vote(&m.heard);
+            self.use_up_vote(m.heard.term);
         }
         // A server that joins gets the log from its beginning, and would learn late that it does not understand it.
         let joins = self.node.configuration().voters.is_empty();
@@ -399,9 +453,9 @@ impl Raft {
     }
 
     /// This node has promised more than it knows. From now on it votes for nobody in the terms that it may have voted in.
-    fn use_up_vote(&mut self, heard: &Heard) {
-        if heard.term > self.node.hard_state.term {
-            self.adopt_term(heard.term);
+    pub(super) fn use_up_vote(&mut self, promised: Term) {
+        if promised > self.node.hard_state.term {
+            self.adopt_term(promised);
         }
         if self.node.hard_state.vote.is_none() {
             self.node.hard_state.vote = Some(FORGOTTEN_CANDIDATE);
@@ -413,7 +467,7 @@ impl Raft {
     fn stop_set_back(&mut self, witness: Member, heard: &Heard) {
         let used = Boot(heard.boot.max(self.node.boot).0.saturating_add(SKIPPED_BOOTS));
         self.abstain_and_stop(StopCause::SetBack { witness }, used);
-        self.use_up_vote(heard);
+        self.use_up_vote(heard.term);
     }
 
     /// The node writes that it abstains, and then stops. Its next start takes a higher boot than `used`.

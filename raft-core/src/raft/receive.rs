@@ -221,11 +221,7 @@ impl Follower {
     ) -> Result<(), Violation> {
         self.round = self.round.max(m.round);
         let last = m.snapshot.last;
-        if let Some(ours) =
-            node.log.id_at(last.index).filter(|ours| last.index <= node.commit && *ours != last)
-        {
-            return Err(Violation::CommittedConflict { ours, theirs: last });
-        }
+        node.check_committed(last)?;
         if node.has_all_of(last) && !node.needs_state_of(last) {
             self.confirm_through(node, last.index);
             return Ok(());

@@ -35,8 +35,8 @@ pub enum StopCause {
         /// The level.
         needed: FeatureLevel,
     },
-    /// The leader's log contradicts an entry that was committed before this node started: the other members have lost it, or this
-    /// node's disk is from another history.
+    /// The leader's log contradicts an entry that is committed here: the other members have lost it, or this node's disk is from
+    /// another history.
     Contradicted {
         /// The committed entry.
         ours: LogId,

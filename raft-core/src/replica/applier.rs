@@ -72,7 +72,15 @@ pub(super) struct Glance {
 
 impl<S: StateMachine> Applier<S> {
     pub(super) fn new(content: RestoredState<S>, last: LogId, owner: Owner) -> Applier<S> {
-        Applier { state: content.state, sessions: content.sessions, last, owner, is_in_batch: false }
+        let sessions = Applier::<S>::adopt(content.sessions);
+        Applier { state: content.state, sessions, last, owner, is_in_batch: false }
+    }
+
+    /// A table that an earlier release of the user's program may have written. A member that applies those entries again stores the
+    /// responses in the present version of their type, so this one does too.
+    pub(super) fn adopt(mut sessions: Sessions) -> Sessions {
+        sessions.recode(&|bytes| S::RESPONSES.recode(bytes));
+        sessions
     }
 
     /// The state, as applied so far.
@@ -244,9 +252,10 @@ impl<S: StateMachine> Applier<S> {
     pub(super) fn install(
         &mut self,
         last: LogId,
-        mut sessions: Sessions,
+        sessions: Sessions,
         input: &mut dyn Source,
     ) -> Result<(), StoreError> {
+        let mut sessions = Applier::<S>::adopt(sessions);
         sessions.follow_changes(true);
         let mark = Mark::new(self.owner, last, sessions.take_changes());
         self.state.store().map_or(Ok(()), |store| store.install(input, &mark))?;

@@ -97,7 +97,8 @@ impl<S: StateMachine> Applier<S> {
     /// Opens the store, if the state has one.
     pub(super) fn open(&mut self, take: &mut TakeStore<'_>) -> Result<Glance, Misfit> {
         if let Some(store) = self.state.store() {
-            (self.last, self.sessions) = take(&store.open().map_err(Misfit::Failed)?)?;
+            let (last, sessions) = take(&store.open().map_err(Misfit::Failed)?)?;
+            (self.last, self.sessions) = (last, Applier::<S>::adopt(sessions));
         }
         Ok(self.whole_glance())
     }

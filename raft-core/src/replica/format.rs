@@ -125,6 +125,11 @@ impl<T> Format<T> {
         (self.encode)(value)
     }
 
+    /// The bytes that this release writes for a value that any release has written. None if they can't be other ones.
+    pub(super) fn recode(&self, bytes: &[u8]) -> Option<Vec<u8>> {
+        if self.version == 1 { None } else { self.encode(&self.decode(bytes).ok()?).ok() }
+    }
+
     pub(super) fn decode(&self, bytes: &[u8]) -> Result<T, Unreadable> {
         (self.decode)(bytes)
     }

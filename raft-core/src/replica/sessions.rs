@@ -168,6 +168,23 @@ impl Sessions {
         self.open.values().flat_map(|session| session.responses.values())
     }
 
+    /// Replaces each stored response for which `recode` has other bytes.
+    pub(super) fn recode(&mut self, recode: &dyn Fn(&[u8]) -> Option<Vec<u8>>) {
+        for (id, session) in &mut self.open {
+            for (sequence, response) in &mut session.responses {
+                let Some(new) = recode(response).filter(|new| new != response) else { continue };
+                let old = core::mem::replace(response, new.into());
+                self.bytes = self.bytes - response_size(&old) + response_size(response);
+                self.digest = self.digest.wrapping_sub(response_digest(*id, *sequence, &old));
+                self.digest = self.digest.wrapping_add(response_digest(*id, *sequence, response));
+                self.changed.iter_mut().for_each(|changed| _ = changed.insert((*id, Some(*sequence))));
+            }
+        }
+        while self.bytes > self.bytes_max {
+            self.expire_oldest();
+        }
+    }
+
     /// Encodes the table in postcard, for a snapshot.
     pub(super) fn encode(&self) -> Vec<u8> {
         let table: Vec<_> = self.open.iter().map(|(id, session)| (*id, session)).collect();

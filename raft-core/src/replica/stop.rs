@@ -34,8 +34,8 @@ pub enum StopReason {
         /// The level.
         needed: FeatureLevel,
     },
-    /// The cluster's log contradicts an entry that was committed before this node started. Either the other members have lost
-    /// acknowledged writes, or this directory is from another history.
+    /// The cluster's log contradicts an entry that is committed here. Either the other members have lost acknowledged writes,
+    /// or this directory is from another history.
     Contradicted {
         /// The committed entry.
         ours: LogId,

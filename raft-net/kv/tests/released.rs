@@ -201,31 +201,30 @@ fn a_backup_of_d62c3969_is_restored_with_all_keys_and_versions() {
     check_backup_of("d62c3969");
 }
 
-/// A build whose core has a state of another form need only name the one that recorded, as for b0c71e6.
 #[test]
-fn a_recording_of_d62c3969_is_replayed_whole() {
-    let shown = said(&["replay", path("d62c3969/node-1.recording").to_str().unwrap()]);
-    for words in [
-        "by raft-kv 0.1.1 (another build)",
-        "3543 events, 1521 rounds of actions",
-        "5 checkpoints equal",
-        "ok: the same actions, and no rule is broken",
-    ] {
-        assert!(shown.contains(words), "no `{words}` in: {shown}");
-    }
+fn a_recording_of_b0c71e6_opens_and_names_the_build_that_replays_it() {
+    check_recording_of("b0c71e6", "0.1.0", 1);
 }
 
 #[test]
-fn a_recording_of_b0c71e6_opens_and_names_the_build_that_replays_it() {
-    let file = path("b0c71e6/node-1.recording");
+fn a_recording_of_d62c3969_opens_and_names_the_build_that_replays_it() {
+    check_recording_of("d62c3969", "0.1.1", 4);
+}
+
+/// The state of its core has another form than ours.
+fn check_recording_of(release: &str, version: &str, format: u32) {
+    let file = path(&format!("{release}/node-1.recording"));
     let build = Reader::open(&std::fs::read(&file).unwrap()).unwrap().head().build;
     let output = run(&["replay", file.to_str().unwrap()]);
     let (shown, said) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert_eq!(output.status.code(), Some(2), "{output:?}");
     assert!(shown.contains("node 1, start 1, part "), "{shown}");
-    assert!(shown.contains("by raft-kv 0.1.0 (another build); its clock began at "), "{shown}");
-    assert!(said.contains(&format!("raft-kv 0.1.0 recorded it, build {build:016x}; use that one")), "{said}");
-    assert!(said.contains("it has format 1") && !said.contains("damaged"), "{said}");
+    assert!(shown.contains(&format!("by raft-kv {version} (another build); its clock began at ")), "{shown}");
+    assert!(
+        said.contains(&format!("raft-kv {version} recorded it, build {build:016x}; use that one")),
+        "{said}"
+    );
+    assert!(said.contains(&format!("it has format {format}")) && !said.contains("damaged"), "{said}");
 }
 
 #[test]

@@ -297,7 +297,7 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
         // A rule that is off ends the run, and what has happened until then is judged.
         let is_off = self.rules.is_off(&failure.oracle);
         match catch_unwind(AssertUnwindSafe(|| {
-            if is_off { self.verdict(false).map(drop) } else { self.replay() }
+            if is_off { self.verdict(false).map(drop) } else { self.rules.heed(self.replay()) }
         })) {
             Ok(Ok(())) => failure,
             Ok(Err(cause)) => cause,

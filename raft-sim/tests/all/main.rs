@@ -7,6 +7,7 @@ mod check_edn;
 mod cli;
 #[cfg(feature = "cli")]
 mod contract;
+mod correct_machines;
 mod determinism;
 mod explore;
 mod faults;

@@ -19,9 +19,10 @@ exemptions! {
     ClocksBeyondBound "clocks-beyond-bound" 200
         "A read under a lease is stale, because clocks break their bound. The run counts the read, and its client asks again.",
     UnnoticedRollback "unnoticed-rollback" 50
-        "Nobody notices the rollback of a disk in time. If a rule about the cluster fails afterwards, the run ends there.",
+        "A node on an old copy of its disk makes a promise before anybody has told it better. If a rule about the cluster fails afterwards, \
+         the run goes on under the rules `set-back`, `recall-first` and `one-history`.",
     SilentLoss "silent-loss" 10
-        "A disk loses synced data without a trace. If a rule about the cluster fails afterwards, the run ends there.",
+        "The same, for a disk that has lost synced data without a trace.",
     QuorumLost "quorum-lost" 100
         "The voters that are left can't elect a leader. No progress is demanded.",
     WritesLost "writes-lost" 120

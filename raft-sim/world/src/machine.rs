@@ -90,6 +90,10 @@ pub(crate) struct Observations {
     filler: Bytes,
     applied: Vec<Applied>,
     advanced: Vec<Now>,
+    /// The entries that have moved the time since the last command.
+    idle_entries: u64,
+    /// The run waits for the cluster to come to rest.
+    pub(crate) is_resting: bool,
     /// The oracles get the digest after each entry whose index is a multiple of this. 0 counts as 1.
     digest_every: u64,
     /// The simulator's store, if the state is in it.
@@ -140,13 +144,20 @@ impl Observations {
     fn advance(&mut self, now: Now) {
         self.head.timer.iter_mut().for_each(|timer| timer.advance(now.time));
         self.advanced.push(now);
+        self.idle_entries += 1;
+    }
+
+    /// Wake-ups without end are a steady load. Like the requests of clients, they pause while the run waits for rest.
+    pub(crate) fn has_paused_wake_ups(&self) -> bool {
+        const ENDLESS: u64 = 8;
+        self.is_resting && self.idle_entries >= ENDLESS
     }
 
     /// A command is about to be applied.
     fn begin<C: Serialize>(&mut self, index: Index, padded: &Padded<C>) -> Applied {
         let bytes =
             postcard::to_extend(padded, Vec::with_capacity(64 + padded.padding.len())).unwrap_or_default();
-        self.head.ballast = padded.padding.clone();
+        (self.head.ballast, self.idle_entries) = (padded.padding.clone(), 0);
         self.head.timer.iter_mut().for_each(|timer| timer.note_command(padded.attempt));
         let (attempt, padding_bytes, differs) = (padded.attempt, padded.padding.len() as u64, self.differs());
         Applied {
@@ -229,7 +240,9 @@ impl<S: StateMachine> StateMachine for Observed<S> {
     }
 
     fn wake_at(&self) -> Option<Time> {
-        self.observations.head.timer.map_or_else(|| self.inner.wake_at(), |timer| timer.wake_at)
+        let wake_at =
+            self.observations.head.timer.map_or_else(|| self.inner.wake_at(), |timer| timer.wake_at);
+        wake_at.filter(|_| !self.observations.has_paused_wake_ups())
     }
 
     fn store(&mut self) -> Option<&mut dyn Store<Self>> {

@@ -3,15 +3,15 @@
 use alloc::vec::Vec;
 
 use super::cluster::{Cluster, Disk, identity, member, steady};
-use super::solo::append;
+use super::solo::{Solo, append, heartbeat, id};
 use crate::WaitsFor;
 use crate::action::{Action, ChangeOutcome};
 use crate::config::Config;
 use crate::error::Violation;
 use crate::membership::Target;
-use crate::message::{Envelope, Message};
+use crate::message::{Envelope, Message, ReadIndexAnswer};
 use crate::raft::StopCause;
-use crate::types::{Boot, LogId, NodeId, Span};
+use crate::types::{Boot, Index, LogId, NodeId, Round, Span, Term};
 use crate::write::Identity;
 
 /// A cluster whose servers ask each other at each start, and whose leader is server 1.
@@ -217,6 +217,126 @@ fn a_server_that_returns_to_another_history_stops() {
     assert_eq!(cluster.raft(1).status().commit.0, 6, "what was committed when it last wrote an entry");
     cluster.run(Span::from_millis(1_000));
     assert!(matches!(cluster.raft(1).stopped(), Some(StopCause::Contradicted { .. })));
+}
+
+/// Only servers 1 and 2 have the newest entries. Returns the disk of server 2 from before them.
+fn commit_without_3(cluster: &mut Cluster) -> Disk {
+    let copy = cluster.nodes[&2].disk.clone();
+    cluster.cut_off(3);
+    propose(cluster, 5);
+    propose(cluster, 1); // The last acknowledgement is written with the batch after it.
+    cluster.cut.clear();
+    copy
+}
+
+#[test]
+fn a_server_asks_the_members_that_start_after_it_however_late() {
+    for early_ms in (0..6_000).step_by(190) {
+        let mut cluster = cluster(3);
+        let copy = commit_without_3(&mut cluster);
+        let others = [3, 1].map(|id| (id, cluster.nodes.remove(&id).expect("it runs").disk));
+        set_back(&mut cluster, 2, &copy);
+        cluster.run(Span::from_millis(early_ms));
+        others.into_iter().for_each(|(id, disk)| cluster.start(id, disk));
+        cluster.run(Span::from_millis(200));
+        assert!(is_set_back(&mut cluster, 2, 1), "{early_ms} ms early");
+    }
+}
+
+/// Server 1 has run all the time, and is the first to speak when its links are back.
+#[test]
+fn a_server_without_a_leader_waits_for_a_member_that_speaks_late_but_only_once() {
+    let mut cluster = cluster(3);
+    cluster.nodes.remove(&3);
+    cluster.cut_off(2);
+    cluster.restart(2);
+    cluster.run(Span::from_millis(1_000));
+    cluster.cut = alloc::vec![(2, 1)];
+    let mut waited_ms = 0;
+    for _ in 0..1_000 {
+        cluster.run(Span::from_millis(5));
+        waited_ms += 5 * u64::from(cluster.raft(2).status().waits_for == WaitsFor::Recall);
+    }
+    assert_eq!(waited_ms, 600, "its questions do not arrive, and server 1 campaigns again and again");
+}
+
+/// The first message of the new term would replace all that server 1 has heard in the old one.
+#[test]
+fn a_late_member_stops_a_server_that_has_gone_on_and_speaks_to_it_first() {
+    let mut cluster = cluster(3);
+    let copy = commit_without_3(&mut cluster);
+    cluster.cut_off(1);
+    set_back(&mut cluster, 2, &copy);
+    cluster.run(Span::from_millis(200));
+    cluster.elect_node(2);
+    cluster.cut.clear();
+    cluster.run(Span::from_millis(200));
+    assert!(is_set_back(&mut cluster, 2, 1));
+}
+
+/// A server that has committed three entries of term 2, and follows a leader of term 3.
+fn follower_of_another_history() -> Solo {
+    let mut node = Solo::new(3, 2, &[]);
+    node.hear(2, append(2, id(0, 0), &[2, 2, 2], 3));
+    node.hear(3, heartbeat(3, 1, 0));
+    node
+}
+
+#[test]
+fn a_running_server_stops_when_an_append_contradicts_its_committed_entry() {
+    let mut node = follower_of_another_history();
+    let (ours, theirs) = (id(2, 2), id(3, 2));
+    assert_eq!(
+        node.try_hear(3, append(3, id(2, 1), &[3], 0)),
+        Err(Violation::CommittedConflict { ours, theirs })
+    );
+    assert_eq!(node.raft.stopped(), Some(StopCause::Contradicted { ours, theirs }));
+}
+
+#[test]
+fn a_read_index_of_another_history_stops_a_server_before_it_answers() {
+    let mut node = follower_of_another_history();
+    node.raft.read(node.now).expect("it runs");
+    node.drain();
+    let answer = ReadIndexAnswer { term: Term(3), round: Round(1), index: Index(2) };
+    assert!(node.try_hear(3, Message::ReadIndexAnswer(answer)).is_err());
+    assert_eq!(node.raft.stopped(), Some(StopCause::Contradicted { ours: id(2, 2), theirs: id(3, 2) }));
+    assert!(!node.notices.iter().any(|notice| matches!(notice, Action::ReadReady(..))));
+}
+
+#[test]
+fn a_server_stops_when_the_contradicted_entry_is_behind_its_snapshot() {
+    let config = Config { trailing_entries: 0, recall_timeout: Span::from_millis(100), ..steady() };
+    let mut cluster = Cluster::with_config(&alloc::vec![(0, Vec::new()); 3], config);
+    cluster.run(Span::from_millis(10));
+    cluster.elect_node(1);
+    propose(&mut cluster, 6);
+    assert!(cluster.snapshot(2));
+    let (now, term, from_boot) = (cluster.now, cluster.raft(2).term().0 + 1, cluster.raft(3).boot());
+    assert_eq!(cluster.raft(2).id_at(Index(2)), None);
+    let Identity { cluster: name, epoch, member: to } = identity(2);
+    let message = append(term, id(1, 1), &[term], 0);
+    let envelope =
+        Envelope { cluster: name, epoch, from: member(3), from_boot, to, to_boot: Boot(0), message };
+    assert!(cluster.raft(2).handle_message(now, envelope).is_err());
+    assert!(matches!(cluster.raft(2).stopped(), Some(StopCause::Contradicted { .. })));
+}
+
+/// The host has found entries in its store that the log lacks. The only other member that has them is down.
+#[test]
+fn a_server_whose_host_knows_of_a_loss_elects_nobody_and_is_repaired_later() {
+    let mut cluster = cluster(3);
+    let copy = commit_without_3(&mut cluster);
+    let (term, informed) = (cluster.raft(1).term(), cluster.nodes.remove(&1).expect("it leads").disk);
+    set_back(&mut cluster, 2, &copy);
+    cluster.raft(2).abstain(term);
+    cluster.run(Span::from_millis(5_000));
+    assert_eq!(cluster.leader(), None);
+    cluster.restart(2);
+    assert!(cluster.raft(2).status().abstaining, "its disk says so");
+    cluster.start(1, informed);
+    cluster.run(Span::from_millis(5_000));
+    assert_eq!((cluster.leader(), cluster.raft(2).status().abstaining), (Some(1), false));
 }
 
 /// Server 3 joins, and acknowledges what server 2 does not have. Then it starts with its empty directory again. Server 2 speaks first,

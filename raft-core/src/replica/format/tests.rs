@@ -4,6 +4,9 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::*;
+use crate::replica::sessions::{Claim, Sessions};
+use crate::replica::{Applier, Plain, PlainMachine, SessionRequest};
+use crate::types::Index;
 
 /// It begins with raw bytes, so it can begin like a later version.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -122,4 +125,56 @@ fn a_field_that_the_previous_version_did_not_store_is_not_lost() {
     }
     let stored = Format::VERSIONED.encode(&New(1, 7)).expect("it can be written");
     assert_eq!(Format::VERSIONED.decode(&stored), Ok(New(1, 7)));
+}
+
+/// A response that has dropped both fields of its first version.
+#[derive(Clone, Serialize, Deserialize)]
+struct Bare;
+
+impl Versioned for Bare {
+    type Previous = One;
+    const PREVIOUS: Format<One> = Format::FIRST;
+
+    fn upgrade(_: One) -> Bare {
+        Bare
+    }
+
+    fn downgrade(&self) -> Option<One> {
+        None
+    }
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Upgraded;
+
+impl PlainMachine for Upgraded {
+    type Command = ();
+    type Response = Bare;
+    type Query = ();
+    type Answer = ();
+    const RESPONSES: Format<Bare> = Format::VERSIONED;
+
+    fn apply(&mut self, (): ()) -> Bare {
+        Bare
+    }
+
+    fn query(&self, (): ()) {}
+}
+
+#[test]
+fn a_session_table_of_the_release_before_equals_one_whose_commands_were_applied_again() {
+    let table = |response: Vec<u8>| {
+        let mut sessions = Sessions::new(4, 1_000);
+        let request = SessionRequest { session: sessions.open(Index(1)), sequence: 1, unanswered: 1 };
+        assert_eq!(sessions.claim(Index(2), request), Claim::Fresh);
+        sessions.record(request, response.into());
+        sessions.follow_changes(false);
+        sessions
+    };
+    let stored = table(Format::FIRST.encode(&One([1, 2], vec![7; 400])).expect("it has an encoding"));
+    let again = table(Upgraded::RESPONSES.encode(&Bare).expect("it has an encoding"));
+    assert_ne!(stored.digest(), again.digest());
+    let mut adopted = Applier::<Plain<Upgraded>>::adopt(stored);
+    assert_eq!(adopted.take_changes().len(), 1, "a store gets the new bytes with its next batch");
+    assert_eq!(adopted, again);
 }

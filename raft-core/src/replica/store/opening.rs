@@ -24,7 +24,7 @@ pub enum Misfit {
         /// Its member.
         member: Member,
     },
-    /// The state has an entry that the log lacks: the log was damaged, or set back.
+    /// The state has an entry that the log lacks: the log was damaged, or set back. The node abstains until it is repaired.
     #[non_exhaustive]
     Ahead {
         /// The last entry of the state.
@@ -111,6 +111,10 @@ impl<S: StateMachine> Replica<S> {
             self.resume_after(covered.index);
         }
         self.request_snapshot(self.reading).map_err(|_| misfit.clone())?;
+        if let Misfit::Ahead { .. } = misfit {
+            self.raft.abstain(last.term);
+            self.notice_term();
+        }
         self.misfit = Some(misfit);
         Ok((last, sessions))
     }

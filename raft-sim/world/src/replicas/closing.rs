@@ -73,6 +73,7 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
     };
     let members = host.cluster().members_of(core);
     host.note_advice();
+    host.await_rest(!matches!(stage, Stage::Asking { .. }) || host.clients.are_finished())?;
     advice::follow_advice(host, core)?;
     host.retry_snapshots()?;
     if capacity::enlarge_disks(host) {

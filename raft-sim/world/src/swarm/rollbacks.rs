@@ -21,6 +21,8 @@ pub(super) fn draw(setup: &mut Setup, d: &mut Draw<'_>) {
         |side| FaultKind::Partition { shape: Shape::Halves, cut: split(nodes, side), messages: u32::MAX };
     let (copied, age) = (timeout * d.between(4, 16), timeout * d.between(6, 16));
     let (end, away) = (copied + age - 1, timeout * d.between(2, 24));
+    // The other faults begin when this one has had its effect.
+    setup.faults.retain(|fault| fault.at > end + away + 4 * timeout);
     let mut add = |at, duration, what| setup.faults.push(Fault { at, duration, what });
     add(copied, age, FaultKind::SetBack(Target::Nodes(restored)));
     add(copied, age, apart(behind));

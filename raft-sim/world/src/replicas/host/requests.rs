@@ -177,6 +177,23 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.env.setup.excuses_stale_reads && self.cluster.oracles.is_stale(node, ticket)
     }
 
+    /// Says whether the run waits for the cluster to come to rest. A replica asks for the next wake-up only after an entry, so the end
+    /// of a pause needs one.
+    pub(in crate::replicas) fn await_rest(&mut self, is_resting: bool) -> Result<(), Breach> {
+        for node in 0..self.cluster.nodes.len() {
+            let Some(running) = self.cluster.nodes[node].running_mut() else { continue };
+            if running.replica.observations().is_resting == is_resting || !running.replica.is_timed() {
+                continue;
+            }
+            let was_paused = running.replica.observations().has_paused_wake_ups();
+            running.replica.observations_mut().is_resting = is_resting;
+            if was_paused && running.leads {
+                self.grow_tail(node, 1)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Appends entries that will not be committed, if the node leads.
     pub(in crate::replicas) fn grow_tail(&mut self, node: usize, entries: u64) -> Result<(), Breach> {
         self.ask_for_entries(node, entries);

@@ -268,7 +268,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         self.note_end_of_log(node);
         self.check(Fact::SentAfterRollback { node, message })?;
-        if matches!(message, Message::Recall(_) | Message::RecallAnswer(_) | Message::StateDigest(_)) {
+        // A command is forwarded again whatever its node has learned meanwhile, and that promises nothing.
+        let is_forward = matches!(message, Message::Forward(_));
+        if is_forward
+            || matches!(message, Message::Recall(_) | Message::RecallAnswer(_) | Message::StateDigest(_))
+        {
             return Ok(());
         }
         self.cluster.oracles.goes_on(node).map_err(blame(node, || acts::sent(envelope)))?;

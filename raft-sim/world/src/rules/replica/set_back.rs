@@ -49,6 +49,11 @@ impl RollbackChecks {
             }
             Fact::SentAfterRollback { node, message } => self.check_asked(node, message)?,
             Fact::Started { node, .. } => self.questions[node] = ByNode::default(),
+            Fact::Took {
+                from, node, envelope: Envelope { message: Message::RecallAnswer(_), .. }, ..
+            } => {
+                self.questions[node][from] = Question::Settled;
+            }
             // Who has left is asked no more, even if it is added again.
             Fact::Took { from, node, envelope, result } if !scene.env.has_changes => {
                 if let Question::Open(at) = self.questions[node][from] {
