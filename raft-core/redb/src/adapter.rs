@@ -10,9 +10,10 @@ use raft_core::replica::{Format, Now, Time};
 use raft_core::snapshot::{Sink, Source};
 use redb::{Database, ReadTransaction, WriteTransaction};
 
+use crate::catalog::Catalog;
 use crate::machine::RedbMachine;
 use crate::transactions::Transactions;
-use crate::{copy, head, tables};
+use crate::{copy, head};
 
 /// A [`RedbMachine`] with its database. Run it as [`OnDisk`](crate::OnDisk).
 ///
@@ -29,14 +30,16 @@ pub struct Redb<T> {
 #[derive(Clone, Debug)]
 pub struct View {
     state: Arc<ReadTransaction>,
-    time: Time,
 }
 
 impl<T: RedbMachine> Redb<T> {
-    /// Takes a database that is new, or that this adapter has written. For a file, use [`Redb::open`].
+    /// Takes a database that is new, or that this adapter has written. Prefer [`Redb::open`] or [`Redb::with_backend`].
+    ///
+    /// The adapter can't reach the backend of such a database. Unless its `set_len` syncs a file that grows, a power loss can leave a
+    /// file at which redb panics. Those two functions prevent that, and open such a file without loss.
     #[must_use]
     pub fn new(database: Database, machine: T) -> Redb<T> {
-        let transactions = RefCell::new(Transactions::new(database));
+        let transactions = RefCell::new(Transactions::new(database, Catalog::of::<T>()));
         Redb { machine, transactions, time: Time::default(), wake_at: None }
     }
 }
@@ -47,7 +50,6 @@ fn finish<T: RedbMachine>(machine: &T, state: &WriteTransaction) -> Result<Optio
     if wake_at.is_some() && !T::KEEPS_TIME {
         return Err(StoreError::new("the state asks for a wake-up: set `RedbMachine::KEEPS_TIME`"));
     }
-    tables::match_list(state, T::TABLES)?;
     Ok(wake_at)
 }
 
@@ -62,9 +64,7 @@ impl<T: RedbMachine> DiskMachine for Redb<T> {
 
     fn open(&mut self) -> Result<Stored, StoreError> {
         self.transactions.get_mut().end_batch(|state| {
-            tables::check_names(T::TABLES)?;
             let (stored, time) = head::open(state)?;
-            tables::create(state, T::TABLES)?;
             (self.time, self.wake_at) = (time, finish(&self.machine, state)?);
             Ok(stored)
         })
@@ -93,18 +93,16 @@ impl<T: RedbMachine> DiskMachine for Redb<T> {
     }
 
     fn freeze(&self) -> Result<View, StoreError> {
-        Ok(View { state: self.transactions.borrow_mut().read()?, time: self.time })
+        Ok(View { state: self.transactions.borrow_mut().view()? })
     }
 
     fn write(view: &View, out: &mut dyn Sink) -> Result<(), StoreError> {
-        copy::write(&view.state, view.time, T::TABLES, out)
+        copy::write(&view.state, T::TABLES, out)
     }
 
     fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError> {
         (self.time, self.wake_at) = self.transactions.get_mut().replace(|state| {
-            tables::clear(state, T::TABLES)?;
             let time = copy::read(&self.machine, state, input)?;
-            head::clear_notes(state)?;
             head::write(state, mark, time)?;
             Ok((time, finish(&self.machine, state)?))
         })?;

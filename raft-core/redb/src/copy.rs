@@ -18,6 +18,7 @@ use redb::{ReadTransaction, WriteTransaction};
 use crate::fields::{Fields, write_field};
 use crate::machine::RedbMachine;
 use crate::tables::StateTable;
+use crate::{catalog, head};
 
 const MAGIC: [u8; 8] = *b"raftredb";
 const VERSION: u8 = 1;
@@ -25,24 +26,31 @@ const END: u8 = 0;
 const TABLE: u8 = 1;
 const ROW: u8 = 2;
 
+/// The store need not have been opened, so all is taken from the transaction.
 pub(crate) fn write(
     state: &ReadTransaction,
-    time: Time,
     tables: &[&dyn StateTable],
     out: &mut dyn Sink,
 ) -> Result<(), StoreError> {
+    let (time, used) = (head::time(state)?, catalog::names_with_rows(state)?);
+    if time.is_none() && catalog::names_in(state)?.is_empty() {
+        return Err(StoreError::new("the store is new, and has no state to copy; check its path"));
+    }
+    let unlisted = used.iter().find(|name| tables.iter().all(|table| table.table_name() != *name));
+    // Of a database that no replica has written, only the listed tables are wanted.
+    if let Some(name) = unlisted.filter(|_| time.is_some()) {
+        return Err(catalog::unlisted(name));
+    }
     out.write(&MAGIC);
     out.write(&[VERSION]);
-    out.write(&time.as_micros().to_le_bytes());
+    out.write(&time.unwrap_or_default().as_micros().to_le_bytes());
     let mut tables = tables.to_vec();
+    tables.retain(|table| used.iter().any(|name| name == table.table_name()));
     tables.sort_by_key(|table| table.table_name());
     for table in tables {
-        let mut unwritten = Some(signature(table));
+        out.write(&[TABLE]);
+        write_field(signature(table).as_bytes(), out)?;
         table.scan(state, &mut |key, value| {
-            if let Some(signature) = unwritten.take() {
-                out.write(&[TABLE]);
-                write_field(signature.as_bytes(), out)?;
-            }
             out.write(&[ROW]);
             write_field(key, out)?;
             write_field(value, out)

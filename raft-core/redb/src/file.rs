@@ -1,23 +1,32 @@
 //! Opens the file of a database, and creates it so that no crash leaves half of one.
 
 use std::fs::{self, File};
+use std::io;
+#[cfg(unix)]
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
+use std::sync::Arc;
 
 use raft_core::replica::store::StoreError;
 use redb::backends::FileBackend;
 use redb::{Builder, Database, StorageBackend};
 
 use crate::adapter::Redb;
+use crate::backend;
 use crate::machine::RedbMachine;
 
 /// redb's own default is 1 GiB. The cache of the operating system is below this one.
 const CACHE_BYTES: usize = 64 << 20;
+/// As the files of the log, which have the same data.
+#[cfg(unix)]
+const OWNER_ONLY: u32 = 0o600;
 
 impl<T: RedbMachine> Redb<T> {
-    /// Opens the database in this file, or creates it, with a cache of 64 MiB. Each member needs a file of its own.
+    /// Opens the database in this file, or creates it, with a cache of 64 MiB. Each member needs a file of its own. On Unix,
+    /// only its owner can read a new file.
     ///
     /// # Errors
-    /// The directory does not exist, or the file is in use, can't be read or is no database of redb.
+    /// The directory does not exist, or the file is in use, can't be read, is damaged or is no database of redb.
     pub fn open(path: impl AsRef<Path>, machine: T) -> Result<Redb<T>, StoreError> {
         Redb::open_with_cache(path, CACHE_BYTES, machine)
     }
@@ -36,18 +45,14 @@ impl<T: RedbMachine> Redb<T> {
         // Later versions of redb read only this format.
         builder.set_cache_size(cache_bytes).create_with_file_format_v3(true);
         let database = open_or_create(&builder, path).map_err(|error| {
-            StoreError::new(format_args!(
-                "can't open the store {}: {error}; it must be a file of redb that no other node uses, or a new name in an existing \
-                 directory",
-                path.display()
-            ))
+            StoreError::new(format_args!("can't open the store {}: {error}", path.display()))
         })?;
         Ok(Redb::new(database, machine))
     }
 }
 
 fn open_or_create(builder: &Builder, path: &Path) -> Result<Database, StoreError> {
-    let database = if path.try_exists()? { builder.open(path)? } else { create(builder, path)? };
+    let database = if path.try_exists()? { open(builder, path)? } else { create(builder, path)? };
     // Also for a file that exists: the process that renamed it may have ended before this sync.
     if cfg!(unix) {
         let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
@@ -56,17 +61,39 @@ fn open_or_create(builder: &Builder, path: &Path) -> Result<Database, StoreError
     Ok(database)
 }
 
+fn open(builder: &Builder, path: &Path) -> Result<Database, StoreError> {
+    let locked = lock(File::options().read(true).write(true).open(path))?;
+    if locked.len()? == 0 {
+        return Err(StoreError::new("the file is empty; remove it to begin with a new store"));
+    }
+    backend::open(builder, Arc::new(locked))
+}
+
 /// redb refuses a file whose creation was interrupted. So the file gets its name only after redb has synced it.
 fn create(builder: &Builder, path: &Path) -> Result<Database, StoreError> {
     let mut unfinished = path.as_os_str().to_owned();
     unfinished.push(".new");
-    let file = File::options().read(true).write(true).create(true).truncate(false).open(&unfinished)?;
-    let locked = FileBackend::new(file)?;
+    let mut options = File::options();
+    options.read(true).write(true).create(true).truncate(false);
+    #[cfg(unix)]
+    options.mode(OWNER_ONLY);
+    let locked = lock(options.open(&unfinished))?;
     if path.try_exists()? {
         return Err(StoreError::new("another process has just created it"));
     }
     locked.set_len(0)?;
-    let database = builder.create_with_backend(locked)?;
+    // The file may be left from an earlier release. A file system without modes refuses this, and has its own rule of access.
+    #[cfg(unix)]
+    let _ = fs::set_permissions(&unfinished, fs::Permissions::from_mode(OWNER_ONLY));
+    let database = backend::open(builder, Arc::new(locked))?;
     fs::rename(&unfinished, path)?;
     Ok(database)
+}
+
+fn lock(file: io::Result<File>) -> Result<FileBackend, StoreError> {
+    file.map_err(Into::into).and_then(FileBackend::new).map_err(|error| {
+        StoreError::new(format_args!(
+            "{error}; it must be a file of redb that no other node uses, or a new name in an existing directory"
+        ))
+    })
 }

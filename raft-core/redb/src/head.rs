@@ -8,9 +8,10 @@
 use raft_core::Index;
 use raft_core::replica::Time;
 use raft_core::replica::store::{Mark, StoreError, Stored};
-use redb::{ReadableTable, TableDefinition, WriteTransaction};
+use redb::{ReadTransaction, ReadableTable, ReadableTableMetadata, TableDefinition, WriteTransaction};
 
-use crate::tables;
+use crate::catalog;
+use crate::tables::Tables;
 
 /// The names of the adapter's tables begin with this, and no others do.
 pub(crate) const PREFIX: &str = "raft-redb/";
@@ -18,38 +19,52 @@ pub(crate) const PREFIX: &str = "raft-redb/";
 const HEAD: TableDefinition<&str, u64> = TableDefinition::new("raft-redb/head");
 const NOTES: TableDefinition<&[u8], &[u8]> = TableDefinition::new("raft-redb/notes");
 const VERSION: u64 = 1;
+pub(crate) const TABLES: Tables = &[&HEAD, &NOTES];
 
-/// Reads the tables. In a new database, it makes them first.
-pub(crate) fn open(state: &WriteTransaction) -> Result<(Stored, Time), StoreError> {
-    let names = tables::names_in(state)?;
-    match names.first() {
-        None => write(state, &Mark::at(Index(0)), Time::default())?,
-        Some(name) if !names.iter().any(|name| name.starts_with(PREFIX)) => {
-            return Err(StoreError::new(format_args!(
-                "the database has the table `{name}`, and no replica has written it; begin with a new file, and load data by commands"
-            )));
-        }
-        Some(_) => {}
+/// Refuses a database of another program or version.
+pub(crate) fn check(state: &ReadTransaction) -> Result<(), StoreError> {
+    match (time(state)?, catalog::names_in(state)?.first()) {
+        (None, Some(name)) => Err(StoreError::new(format_args!(
+            "the database has the table `{name}`, and no replica has written it; begin with a new file, and load data by commands"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// The time of the last mark, or `None` if no replica has written the database.
+pub(crate) fn time(state: &ReadTransaction) -> Result<Option<Time>, StoreError> {
+    if !catalog::names_in(state)?.iter().any(|name| name.starts_with(PREFIX)) {
+        return Ok(None);
     }
     let head = state.open_table(HEAD)?;
-    let number = |key: &str| match head.get(key)? {
-        Some(number) => Ok(number.value()),
-        None => Err(StoreError::new(format_args!(
-            "the table {HEAD} lacks `{key}`; remove the store, so that the other members send a state"
-        ))),
-    };
-    let version = number("version")?;
+    let version = number(&head, "version")?;
     if version != VERSION {
         return Err(StoreError::new(format_args!(
             "the database has version {version} of raft-redb's tables, and this program knows {VERSION}; run the program that wrote it"
         )));
     }
-    let mut notes = Vec::new();
+    Ok(Some(Time::from_micros(number(&head, "time")?)))
+}
+
+/// Reads the tables of a database that was checked. In a new one, it makes them first.
+pub(crate) fn open(state: &WriteTransaction) -> Result<(Stored, Time), StoreError> {
+    if state.open_table(HEAD)?.is_empty()? {
+        write(state, &Mark::at(Index(0)), Time::default())?;
+    }
+    let (head, mut notes) = (state.open_table(HEAD)?, Vec::new());
     for note in state.open_table(NOTES)?.iter()? {
         let (key, value) = note?;
         notes.push((key.value().to_vec(), value.value().to_vec()));
     }
-    Ok((Stored::new(Index(number("index")?), notes), Time::from_micros(number("time")?)))
+    Ok((Stored::new(Index(number(&head, "index")?), notes), Time::from_micros(number(&head, "time")?)))
+}
+
+fn number(head: &impl ReadableTable<&'static str, u64>, key: &str) -> Result<u64, StoreError> {
+    head.get(key)?.map(|number| number.value()).ok_or_else(|| {
+        StoreError::new(format_args!(
+            "the table {HEAD} lacks `{key}`; remove the store, so that the other members send a state"
+        ))
+    })
 }
 
 pub(crate) fn write(state: &WriteTransaction, mark: &Mark, time: Time) -> Result<(), StoreError> {
@@ -64,10 +79,5 @@ pub(crate) fn write(state: &WriteTransaction, mark: &Mark, time: Time) -> Result
             None => notes.remove(key)?,
         };
     }
-    Ok(())
-}
-
-pub(crate) fn clear_notes(state: &WriteTransaction) -> Result<(), StoreError> {
-    state.delete_table(NOTES)?;
     Ok(())
 }

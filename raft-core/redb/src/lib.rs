@@ -34,11 +34,14 @@
 #![forbid(unsafe_code)]
 
 mod adapter;
+mod backend;
+mod catalog;
 mod copy;
 mod fields;
 mod file;
 mod head;
 mod machine;
+mod moves;
 mod tables;
 mod transactions;
 

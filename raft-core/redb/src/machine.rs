@@ -12,7 +12,8 @@ use crate::tables::StateTable;
 /// A state machine whose whole state is in tables of redb. [`Redb`](crate::Redb) runs it.
 ///
 /// `self` is for settings that are the same on all members: nothing in it is stored or copied. One write transaction serves many
-/// commands, and only the adapter commits it. Savepoints are not supported.
+/// commands, and only the adapter commits it. Savepoints are refused. The results of `stats` differ from member to
+/// member, and tables whose names begin with `raft-redb/` are the adapter's: use neither.
 ///
 /// An error stops the node, so it is for failures of the store. A command that can't be carried out gets a response that says so.
 pub trait RedbMachine {
@@ -24,8 +25,17 @@ pub trait RedbMachine {
     type Query: Clone;
     /// The answer to a query.
     type Answer;
-    /// All tables of the state, in any order. The adapter creates and copies them. The use of another table is an error.
+    /// All tables of the state, in any order. The adapter creates and copies them.
+    ///
+    /// Each call finds all of them: one that a call deletes or renames is there again, and empty, at the next. A call that leaves
+    /// another table behind is an error. A table can be added to this list at any time, and removed from it when it is empty.
     const TABLES: &'static [&'static dyn StateTable];
+    /// Set this if one call deletes or renames a table, and then gives its name to another one or opens it again, so that no name is
+    /// missing afterwards. The adapter can't see that, and must work around two defects of redb 2.6: wrong checksums, and a panic in
+    /// debug builds.
+    ///
+    /// Each commit then rewrites the first key of each table; in a debug build, the whole state.
+    const REPLACES_TABLES: bool = false;
     /// Whether the machine needs the [replicated time](raft_core::replica::StateMachine::time). The adapter stores it.
     ///
     /// To turn it on later, stop all members, and start none of the old program again. In a rolling upgrade their times would differ.

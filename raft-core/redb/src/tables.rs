@@ -5,12 +5,17 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use raft_core::replica::store::StoreError;
 use redb::{
-    Key, MultimapTableDefinition, MultimapTableHandle, ReadTransaction, ReadableMultimapTable, ReadableTable,
-    TableDefinition, TableHandle, Value, WriteTransaction,
+    AccessGuard, Key, MultimapTableDefinition, MultimapTableHandle, ReadTransaction, ReadableMultimapTable,
+    ReadableTable, ReadableTableMetadata, TableDefinition, TableHandle, Value, WriteTransaction,
 };
 
 use self::sealed::{Erased, NextRow, TakeRow};
-use crate::head::PREFIX;
+use crate::moves::Row;
+
+pub(crate) type Tables = &'static [&'static dyn StateTable];
+
+/// A table has this name between two renames.
+const ASIDE: &str = "raft-redb/aside";
 
 /// A table of a [`RedbMachine`](crate::RedbMachine): any [`TableDefinition`] or [`MultimapTableDefinition`].
 pub trait StateTable: Erased {}
@@ -20,7 +25,7 @@ impl<K: Key + 'static, V: Value + 'static> StateTable for TableDefinition<'_, K,
 impl<K: Key + 'static, V: Key + 'static> StateTable for MultimapTableDefinition<'_, K, V> {}
 
 mod sealed {
-    use super::{Display, ReadTransaction, StoreError, WriteTransaction};
+    use super::{Display, ReadTransaction, Row, StoreError, WriteTransaction};
 
     /// Takes the key and the value of a row.
     pub(super) type TakeRow<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), StoreError> + 'a;
@@ -38,6 +43,12 @@ mod sealed {
         /// Gives all rows, in their order.
         fn scan(&self, state: &ReadTransaction, take: &mut TakeRow<'_>) -> Result<(), StoreError>;
         fn fill(&self, state: &WriteTransaction, next: &mut NextRow<'_>) -> Result<(), StoreError>;
+        fn is_empty(&self, state: &WriteTransaction) -> Result<bool, StoreError>;
+        fn rows(&self, state: &WriteTransaction) -> Result<Vec<Row>, StoreError>;
+        /// Removes the rows of the first key.
+        fn take_first(&self, state: &WriteTransaction) -> Result<Vec<Row>, StoreError>;
+        /// Renames the table and back, which makes redb store its present root.
+        fn store_root(&self, state: &WriteTransaction) -> Result<(), StoreError>;
     }
 }
 
@@ -72,6 +83,27 @@ impl<K: Key + 'static, V: Value + 'static> Erased for TableDefinition<'_, K, V> 
             table.insert(decode::<K>(&key, self)?, decode::<V>(&value, self)?)?;
         }
         Ok(())
+    }
+
+    fn is_empty(&self, state: &WriteTransaction) -> Result<bool, StoreError> {
+        Ok(state.open_table(*self)?.is_empty()?)
+    }
+
+    fn rows(&self, state: &WriteTransaction) -> Result<Vec<Row>, StoreError> {
+        let table = state.open_table(*self)?;
+        let rows = table.iter()?.map(|row| row.map(|(key, value)| (bytes_of(&key), bytes_of(&value))));
+        Ok(rows.collect::<Result<_, _>>()?)
+    }
+
+    fn take_first(&self, state: &WriteTransaction) -> Result<Vec<Row>, StoreError> {
+        let mut table = state.open_table(*self)?;
+        Ok(table.pop_first()?.iter().map(|(key, value)| (bytes_of(key), bytes_of(value))).collect())
+    }
+
+    fn store_root(&self, state: &WriteTransaction) -> Result<(), StoreError> {
+        let aside = TableDefinition::<K, V>::new(ASIDE);
+        state.rename_table(*self, aside)?;
+        Ok(state.rename_table(aside, *self)?)
     }
 }
 
@@ -109,6 +141,40 @@ impl<K: Key + 'static, V: Key + 'static> Erased for MultimapTableDefinition<'_, 
         }
         Ok(())
     }
+
+    fn is_empty(&self, state: &WriteTransaction) -> Result<bool, StoreError> {
+        Ok(state.open_multimap_table(*self)?.is_empty()?)
+    }
+
+    fn rows(&self, state: &WriteTransaction) -> Result<Vec<Row>, StoreError> {
+        let (table, mut rows) = (state.open_multimap_table(*self)?, Vec::new());
+        for row in table.iter()? {
+            let (key, values) = row?;
+            for value in values {
+                rows.push((bytes_of(&key), bytes_of(&value?)));
+            }
+        }
+        Ok(rows)
+    }
+
+    fn take_first(&self, state: &WriteTransaction) -> Result<Vec<Row>, StoreError> {
+        let mut table = state.open_multimap_table(*self)?;
+        let Some(key) = table.iter()?.next().transpose()?.map(|(key, _)| bytes_of(&key)) else {
+            return Ok(Vec::new());
+        };
+        let values = table.remove_all(K::from_bytes(&key))?;
+        values.map(|value| Ok((key.clone(), bytes_of(&value?)))).collect()
+    }
+
+    fn store_root(&self, state: &WriteTransaction) -> Result<(), StoreError> {
+        let aside = MultimapTableDefinition::<K, V>::new(ASIDE);
+        state.rename_multimap_table(*self, aside)?;
+        Ok(state.rename_multimap_table(aside, *self)?)
+    }
+}
+
+fn bytes_of<V: Value + 'static>(guard: &AccessGuard<'_, V>) -> Vec<u8> {
+    V::as_bytes(&guard.value()).as_ref().to_vec()
 }
 
 /// redb's `from_bytes` has no error: it panics, for example at a string that is no UTF-8.
@@ -120,52 +186,4 @@ fn decode<'a, V: Value + 'a>(bytes: &'a [u8], table: &dyn Display) -> Result<V::
             bytes.len()
         ))
     })
-}
-
-pub(crate) fn check_names(tables: &[&dyn StateTable]) -> Result<(), StoreError> {
-    for (place, name) in tables.iter().map(|table| table.table_name()).enumerate() {
-        if name.starts_with(PREFIX) {
-            let what = format!(
-                "the name of the table `{name}` begins with `{PREFIX}`, which is reserved; rename it"
-            );
-            return Err(StoreError::new(what));
-        }
-        if tables[..place].iter().any(|earlier| earlier.table_name() == name) {
-            let what = format!("`RedbMachine::TABLES` has two tables named `{name}`; remove or rename one");
-            return Err(StoreError::new(what));
-        }
-    }
-    Ok(())
-}
-
-pub(crate) fn create(state: &WriteTransaction, tables: &[&dyn StateTable]) -> Result<(), StoreError> {
-    tables.iter().try_for_each(|table| {
-        table
-            .create(state)
-            .map_err(|error| StoreError::new(format_args!("the table {table} can't be opened: {error}")))
-    })
-}
-
-/// Leaves all tables empty.
-pub(crate) fn clear(state: &WriteTransaction, tables: &[&dyn StateTable]) -> Result<(), StoreError> {
-    tables.iter().try_for_each(|table| table.delete(state))?;
-    create(state, tables)
-}
-
-/// Refuses a table that is not listed, since a copy would lack it. Creates a deleted one again, as an installation would.
-pub(crate) fn match_list(state: &WriteTransaction, tables: &[&dyn StateTable]) -> Result<(), StoreError> {
-    let mut names = names_in(state)?;
-    names.retain(|name| !name.starts_with(PREFIX));
-    if let Some(name) = names.iter().find(|name| tables.iter().all(|table| table.table_name() != *name)) {
-        return Err(StoreError::new(format_args!(
-            "the table `{name}` is not in `RedbMachine::TABLES`, so other members would not get it; add it there"
-        )));
-    }
-    if names.len() < tables.len() { create(state, tables) } else { Ok(()) }
-}
-
-pub(crate) fn names_in(state: &WriteTransaction) -> Result<Vec<String>, StoreError> {
-    let mut names: Vec<_> = state.list_tables()?.map(|table| table.name().to_owned()).collect();
-    names.extend(state.list_multimap_tables()?.map(|table| table.name().to_owned()));
-    Ok(names)
 }

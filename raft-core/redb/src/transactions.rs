@@ -6,9 +6,14 @@
 //! Architecture Invariant: a transaction with a part of a batch is never committed.
 
 use std::sync::Arc;
+use std::{mem, thread};
 
 use raft_core::replica::store::StoreError;
 use redb::{Database, Durability, ReadTransaction, WriteTransaction};
+
+use crate::catalog::Catalog;
+use crate::head;
+use crate::moves::{self, Rows};
 
 /// Only a durable commit lets redb reuse pages. Without a limit, queries between the batches would make the file grow.
 const UNSYNCED_COMMITS_MAX: u32 = 256;
@@ -19,10 +24,13 @@ const UNSYNCED_CHANGES_MAX: u64 = 16_384;
 pub(crate) struct Transactions {
     /// Invariant: declared before the database, whose drop would wait for this transaction. Its own drop aborts it.
     writer: Option<WriteTransaction>,
-    /// Sees all batches, if there is one.
+    /// Sees all batches and all listed tables, if there is one.
     reader: Option<Arc<ReadTransaction>>,
     database: Database,
+    catalog: Catalog,
     phase: Phase,
+    /// Whether the writer may have deleted or renamed a table.
+    has_moves: bool,
     unsynced_commits: u32,
     /// Commands, advances of the time, and marks.
     unsynced_changes: u64,
@@ -38,12 +46,14 @@ enum Phase {
 }
 
 impl Transactions {
-    pub(crate) fn new(database: Database) -> Transactions {
+    pub(crate) fn new(database: Database, catalog: Catalog) -> Transactions {
         Transactions {
             writer: None,
             reader: None,
             database,
+            catalog,
             phase: Phase::Committed,
+            has_moves: false,
             unsynced_commits: 0,
             unsynced_changes: 0,
         }
@@ -66,6 +76,7 @@ impl Transactions {
         change: impl FnOnce(&WriteTransaction) -> Result<R, StoreError>,
     ) -> Result<R, StoreError> {
         let result = self.extend_batch(change)?;
+        self.check_not_failed()?;
         self.phase = Phase::BetweenBatches;
         if self.unsynced_changes >= UNSYNCED_CHANGES_MAX {
             self.sync()?;
@@ -73,26 +84,40 @@ impl Transactions {
         Ok(result)
     }
 
-    /// Reads through the writer, which costs no commit.
+    /// Reads through the writer, which costs no commit. If wrong tables are left behind, the next step fails.
     pub(crate) fn look<R>(
         &mut self,
         look: impl FnOnce(&WriteTransaction) -> Result<R, StoreError>,
     ) -> Result<R, StoreError> {
         self.or_fail(|this| {
-            let writer = this.take_writer()?;
-            look(this.writer.insert(writer))
+            let writer = this.writer.take().map_or_else(|| this.begin(), Ok)?;
+            let writer = this.writer.insert(writer);
+            let result = look(writer)?;
+            match this.catalog.restore(writer) {
+                Ok(has_moves) => this.has_moves |= has_moves,
+                Err(error) => this.phase = Phase::Failed(error),
+            }
+            Ok(result)
         })
     }
 
-    /// A view of all batches.
+    /// A view of all batches, which has all listed tables.
     pub(crate) fn read(&mut self) -> Result<Arc<ReadTransaction>, StoreError> {
         self.or_fail(|this| {
-            this.publish()?;
-            let reader = match this.reader.take() {
-                Some(reader) => reader,
-                None => Arc::new(this.database.begin_read()?),
-            };
+            let mut reader = this.view()?;
+            if this.reader.is_none() && this.unsynced_commits == 0 && !this.catalog.is_complete(&reader)? {
+                this.commit_lightly()?;
+                reader = this.view()?;
+            }
             Ok(Arc::clone(this.reader.insert(reader)))
+        })
+    }
+
+    /// A view of all batches, which may lack empty tables.
+    pub(crate) fn view(&mut self) -> Result<Arc<ReadTransaction>, StoreError> {
+        self.or_fail(|this| {
+            this.publish()?;
+            this.reader.clone().map_or_else(|| Ok(Arc::new(this.database.begin_read()?)), Ok)
         })
     }
 
@@ -100,54 +125,86 @@ impl Transactions {
     pub(crate) fn sync(&mut self) -> Result<(), StoreError> {
         self.or_fail(|this| {
             if this.has_uncommitted_batches()? || this.unsynced_commits > 0 {
-                let writer = this.take_writer()?;
-                this.commit_durably(writer)?;
+                this.commit_durably()?;
             }
             Ok(())
         })
     }
 
-    /// Makes a change durably, in a transaction of its own. If `change` fails, all batches are kept, and more may follow.
+    /// Empties all tables and fills them, durably, in a transaction of its own. If `fill` fails, all batches are kept, and more may
+    /// follow.
     pub(crate) fn replace<R>(
         &mut self,
-        change: impl FnOnce(&WriteTransaction) -> Result<R, StoreError>,
+        fill: impl FnOnce(&WriteTransaction) -> Result<R, StoreError>,
     ) -> Result<R, StoreError> {
-        let writer = self.or_fail(|this| this.publish().and_then(|()| this.take_writer()))?;
-        let result = change(&writer)?;
-        self.or_fail(|this| this.commit_durably(writer))?;
+        self.or_fail(Transactions::publish)?;
+        self.writer = None; // It has only read.
+        let writer = self.or_fail(Transactions::take_writer)?;
+        self.catalog.listed().iter().chain(head::TABLES).try_for_each(|table| {
+            table.delete(&writer)?;
+            table.create(&writer)
+        })?;
+        let result = fill(&writer)?;
+        (self.has_moves, self.writer) = (self.catalog.restore(&writer)?, Some(writer));
+        self.or_fail(Transactions::commit_durably)?;
         Ok(result)
     }
 
     /// Makes all batches visible to read transactions.
     fn publish(&mut self) -> Result<(), StoreError> {
         if !self.has_uncommitted_batches()? {
-            return Ok(());
+            Ok(())
+        } else if self.unsynced_commits >= UNSYNCED_COMMITS_MAX {
+            self.commit_durably()
+        } else {
+            self.commit_lightly()
         }
+    }
+
+    fn commit_lightly(&mut self) -> Result<(), StoreError> {
         let mut writer = self.take_writer()?;
-        if self.unsynced_commits >= UNSYNCED_COMMITS_MAX {
-            return self.commit_durably(writer);
-        }
         writer.set_durability(Durability::None);
-        writer.commit()?;
+        moves::commit(&self.database, writer)?;
         self.phase = Phase::Committed;
         self.unsynced_commits += 1;
         Ok(())
     }
 
-    fn commit_durably(&mut self, mut writer: WriteTransaction) -> Result<(), StoreError> {
+    fn commit_durably(&mut self) -> Result<(), StoreError> {
         self.reader = None;
+        let mut writer = self.take_writer()?;
+        self.catalog.remove_empty(&writer)?;
         // This stores which pages are free. Otherwise the start after a crash reads the whole file to find that out.
         writer.set_quick_repair(true);
-        writer.commit()?;
+        moves::commit(&self.database, writer)?;
         (self.phase, self.unsynced_commits, self.unsynced_changes) = (Phase::Committed, 0, 0);
         Ok(())
     }
 
+    /// The writer, or a new one, in a form that redb can commit.
     fn take_writer(&mut self) -> Result<WriteTransaction, StoreError> {
-        match self.writer.take() {
-            Some(writer) => Ok(writer),
-            None => Ok(self.database.begin_write()?),
+        let has_moves = mem::take(&mut self.has_moves);
+        let Some(writer) = self.writer.take() else { return self.begin() };
+        if !has_moves {
+            return Ok(writer);
         }
+        if !cfg!(debug_assertions) {
+            return moves::renew_roots(&writer, self.catalog.listed()).map(|()| writer);
+        }
+        let rows = Rows::read(&writer, self.catalog.listed())?;
+        writer.abort()?;
+        let writer = self.begin()?;
+        rows.write(&writer).map(|()| writer)
+    }
+
+    /// Since this opens the tables, redb refuses savepoints to each command alike, and not only to those after the first.
+    fn begin(&self) -> Result<WriteTransaction, StoreError> {
+        let writer = self.database.begin_write()?;
+        if self.unsynced_commits == 0 {
+            self.catalog.admit(&self.database.begin_read()?, &writer)?;
+        }
+        self.catalog.create(&writer)?;
+        Ok(writer)
     }
 
     fn has_uncommitted_batches(&self) -> Result<bool, StoreError> {
@@ -172,5 +229,15 @@ impl Transactions {
     ) -> Result<R, StoreError> {
         self.check_not_failed()?;
         step(self).inspect_err(|error| self.phase = Phase::Failed(error.clone()))
+    }
+}
+
+/// The drop of the database would make the last commit durable with its empty tables.
+impl Drop for Transactions {
+    fn drop(&mut self) {
+        self.writer = None;
+        if self.unsynced_commits > 0 && !thread::panicking() {
+            let _ = self.commit_durably(); // An error here is as a crash.
+        }
     }
 }

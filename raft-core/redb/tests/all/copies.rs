@@ -3,7 +3,7 @@
 use raft_core::Index;
 use raft_core::replica::store::{DiskMachine, Mark};
 use raft_core::snapshot::{Sink, Source, SourceError};
-use raft_redb::{Now, Redb, StoreError, Time, View};
+use raft_redb::{Now, Redb, RedbMachine, StoreError, Time, View};
 
 use crate::disk::Disk;
 use crate::shelf::{Shelf, check_error, open, put};
@@ -18,7 +18,7 @@ const GOLDEN: &[u8] = b"raftredb\x01\x07\0\0\0\0\0\0\0\
     \x02\x02\0\0\0\x02\x01\x01\0\0\0a\
     \0";
 
-struct Output(Vec<u8>);
+pub(crate) struct Output(pub(crate) Vec<u8>);
 
 impl Sink for Output {
     fn write(&mut self, bytes: &[u8]) {
@@ -41,13 +41,17 @@ impl Source for Input<'_> {
     }
 }
 
-fn bytes_of(view: &View) -> Vec<u8> {
+pub(crate) fn bytes_of<T: RedbMachine>(view: &View) -> Vec<u8> {
     let mut output = Output(Vec::new());
-    Redb::<Shelf>::write(view, &mut output).unwrap();
+    Redb::<T>::write(view, &mut output).unwrap();
     output.0
 }
 
-fn install(store: &mut Redb<Shelf>, rest: &[u8], fails_at_end: bool) -> Result<(), StoreError> {
+pub(crate) fn install<T: RedbMachine>(
+    store: &mut Redb<T>,
+    rest: &[u8],
+    fails_at_end: bool,
+) -> Result<(), StoreError> {
     store.install(&mut Input { rest, fails_at_end }, &Mark::at(Index(50)))
 }
 
@@ -67,7 +71,15 @@ fn a_view_has_the_golden_bytes_whatever_follows_it() {
     store.advance(Now::new(Index(3), Time::from_micros(9))).unwrap();
     put(&mut store, 3, 1, "b");
     store.sync().unwrap();
-    assert_eq!(bytes_of(&view), GOLDEN);
+    assert_eq!(bytes_of::<Shelf>(&view), GOLDEN);
+}
+
+/// `found_with` gets such a store, to restore a backup.
+#[test]
+fn the_view_of_a_store_that_was_not_opened_has_its_time() {
+    let disk = Disk::default();
+    install(&mut open(&disk).0, GOLDEN, false).unwrap();
+    assert_eq!(bytes_of::<Shelf>(&Redb::new(disk.database(), Shelf).freeze().unwrap()), GOLDEN);
 }
 
 #[test]
@@ -76,17 +88,17 @@ fn an_installation_replaces_the_state_durably() {
     let (mut store, _) = open(&disk);
     put(&mut store, 1, 9, "old");
     install(&mut store, GOLDEN, false).unwrap();
-    assert_eq!(bytes_of(&store.freeze().unwrap()), GOLDEN);
+    assert_eq!(bytes_of::<Shelf>(&store.freeze().unwrap()), GOLDEN);
 
     let (store, index) = open(&disk.after_power_cut());
-    assert_eq!((index, bytes_of(&store.freeze().unwrap())), (50, GOLDEN.to_vec()));
+    assert_eq!((index, bytes_of::<Shelf>(&store.freeze().unwrap())), (50, GOLDEN.to_vec()));
 }
 
 #[test]
 fn a_value_of_many_pieces_is_installed() {
     let ((mut sender, _), (mut receiver, _)) = (open(&Disk::default()), open(&Disk::default()));
     put(&mut sender, 1, 1, &"0123456".repeat(20_000));
-    install(&mut receiver, &bytes_of(&sender.freeze().unwrap()), false).unwrap();
+    install(&mut receiver, &bytes_of::<Shelf>(&sender.freeze().unwrap()), false).unwrap();
     assert!(receiver.query(()) == sender.query(()));
 }
 

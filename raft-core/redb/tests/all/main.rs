@@ -4,5 +4,7 @@
 mod batches;
 mod copies;
 mod disk;
+mod growth;
 mod opening;
 mod shelf;
+mod tables;

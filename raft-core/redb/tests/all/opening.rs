@@ -68,7 +68,7 @@ fn a_mistake_in_the_machine_is_named_at_the_start() {
 fn a_database_of_another_program_or_version_is_refused() {
     let mut foreign = changed(Disk::default(), |state| drop(state.open_table(TITLES)));
     check_error(foreign.open(), "has the table `titles`, and no replica has written it");
-    let mut unlisted = changed(used_disk(), |state| drop(state.open_table(UNLISTED)));
+    let mut unlisted = changed(used_disk(), |state| drop(state.open_table(UNLISTED).unwrap().insert(1, 1)));
     check_error(unlisted.open(), "the table `unlisted` is not in");
     let mut later = changed(used_disk(), |state| drop(state.open_table(HEAD).unwrap().insert("version", 2)));
     check_error(later.open(), "has version 2 of raft-redb's tables");
@@ -89,4 +89,22 @@ fn an_interrupted_creation_is_repeated_and_no_other_file_is_overwritten() {
     check_error(Redb::open(&path, Shelf), &format!("can't open the store {}", path.display()));
     assert_eq!(fs::read(&path).unwrap(), b"a letter that is no database");
     check_error(Redb::open(root.path().join("absent/state"), Shelf), "an existing directory");
+}
+
+#[cfg(unix)]
+#[test]
+fn only_its_owner_can_read_a_new_file_and_an_old_one_keeps_its_mode() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let root = tempfile::tempdir().unwrap();
+    let mode_after_opening = |name: &str| {
+        drop(Redb::open(root.path().join(name), Shelf).unwrap());
+        fs::metadata(root.path().join(name)).unwrap().permissions().mode() & 0o777
+    };
+    let share = |name: &str| fs::set_permissions(root.path().join(name), PermissionsExt::from_mode(0o640));
+    assert_eq!(mode_after_opening("state"), 0o600);
+    share("state").unwrap();
+    assert_eq!(mode_after_opening("state"), 0o640);
+    fs::write(root.path().join("interrupted.new"), []).and_then(|()| share("interrupted.new")).unwrap();
+    assert_eq!(mode_after_opening("interrupted"), 0o600);
 }
