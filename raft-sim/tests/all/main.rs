@@ -24,6 +24,7 @@ mod plans;
 #[cfg(feature = "cli")]
 mod program;
 mod readme;
+mod redb;
 mod regressions;
 #[cfg(feature = "cli")]
 mod released;

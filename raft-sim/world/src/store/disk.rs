@@ -32,11 +32,38 @@ struct State {
 /// What is to strike a disk.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Fuse {
-    /// So many operations that change something succeed before.
+    /// At least so many operations that change something succeed before.
     pub(crate) after: u64,
     pub(crate) mishap: Mishap,
-    /// A write that it strikes gets as far as so many sectors, modulo its length.
+    /// A write that it strikes gets as far as so many sectors, modulo its length. The number is below 64.
     pub(crate) sectors: u64,
+}
+
+impl Fuse {
+    /// A store that writes many pages has few syncs, and most is at stake in them. So a quarter of the fuses waits for a sync, and
+    /// another quarter for the sync of a file that has grown.
+    fn strikes(self, operation: Operation) -> bool {
+        self.after == 0
+            && match self.sectors {
+                0..32 => true,
+                32..48 => matches!(operation, Operation::Sync | Operation::SyncOfGrowth),
+                48.. => operation == Operation::SyncOfGrowth,
+            }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Operation {
+    Growth,
+    Sync,
+    SyncOfGrowth,
+    Other,
+}
+
+impl Operation {
+    fn write(grows: bool) -> Operation {
+        if grows { Operation::Growth } else { Operation::Other }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +83,7 @@ impl Disk {
     /// This and all other methods: a fault has struck, the process has ended, or a file that is named does not exist.
     pub fn create(&self, file: &str) -> io::Result<()> {
         self.change(
-            |_| true,
+            |_| Operation::Growth,
             |files| {
                 files.create(file, 0);
                 Ok(())
@@ -88,7 +115,7 @@ impl Disk {
         let (end, length) = (end.ok_or(ErrorKind::FileTooLarge)?, self.len(file)?);
         let mut state = self.alive()?;
         let sectors = state.fuse.map_or(0, |fuse| fuse.sectors) as usize % (bytes.len() / SECTOR + 1);
-        let result = state.operate(end > length);
+        let result = state.operate(Operation::write(end > length));
         let is_full = result.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull);
         let written = if result.is_ok() { bytes } else { &bytes[..sectors * SECTOR] };
         if !is_full && !written.is_empty() {
@@ -103,28 +130,32 @@ impl Disk {
             return Err(ErrorKind::FileTooLarge.into());
         }
         let grows = |files: &VirtualDisk| files.read(file).is_some_and(|bytes| length > bytes.len() as u64);
-        self.change(grows, |files| files.set_len(file, length as usize))
+        self.change(|files| Operation::write(grows(files)), |files| files.set_len(file, length as usize))
     }
 
     /// Makes the bytes and the length of a file durable, but not its name. After a failure, a later sync still writes them.
     pub fn sync(&self, file: &str) -> io::Result<()> {
-        self.change(|_| false, |files| files.settle_length(file).and_then(|()| files.sync(file)))
+        let operation = |files: &VirtualDisk| match (files.durable(file), files.read(file)) {
+            (Some(durable), Some(written)) if durable.len() < written.len() => Operation::SyncOfGrowth,
+            _ => Operation::Sync,
+        };
+        self.change(operation, |files| files.settle_length(file).and_then(|()| files.sync(file)))
     }
 
     /// Gives a file another name, in the place of one with that name.
     pub fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.change(|_| false, |files| files.rename(from, to))
+        self.change(|_| Operation::Other, |files| files.rename(from, to))
     }
 
     /// Removes a file.
     pub fn remove(&self, file: &str) -> io::Result<()> {
-        self.change(|_| false, |files| files.remove(file))
+        self.change(|_| Operation::Other, |files| files.remove(file))
     }
 
     /// Makes all names durable.
     pub fn sync_directory(&self) -> io::Result<()> {
         self.change(
-            |_| false,
+            |_| Operation::Sync,
             |files| {
                 files.sync_directory();
                 Ok(())
@@ -134,12 +165,12 @@ impl Disk {
 
     fn change(
         &self,
-        grows: impl FnOnce(&VirtualDisk) -> bool,
+        operation: impl FnOnce(&VirtualDisk) -> Operation,
         perform: impl FnOnce(&mut VirtualDisk) -> Result<(), DiskError>,
     ) -> io::Result<()> {
         let mut state = self.alive()?;
-        let grows = grows(&state.files);
-        state.operate(grows)?;
+        let operation = operation(&state.files);
+        state.operate(operation)?;
         perform(&mut state.files).map_err(missing)
     }
 
@@ -178,9 +209,10 @@ impl Disk {
 }
 
 impl State {
-    fn operate(&mut self, grows: bool) -> io::Result<()> {
-        let mut mishap = self.fuse.take_if(|fuse| fuse.after == 0).map(|fuse| fuse.mishap);
-        self.fuse.iter_mut().for_each(|fuse| fuse.after -= 1);
+    fn operate(&mut self, operation: Operation) -> io::Result<()> {
+        let grows = operation == Operation::Growth;
+        let mut mishap = self.fuse.take_if(|fuse| fuse.strikes(operation)).map(|fuse| fuse.mishap);
+        self.fuse.iter_mut().for_each(|fuse| fuse.after = fuse.after.saturating_sub(1));
         self.is_full |= mishap.take_if(|mishap| *mishap == Mishap::Full).is_some();
         let Some(mishap) = mishap.or((self.is_full && grows).then_some(Mishap::Full)) else { return Ok(()) };
         self.struck.get_or_insert(mishap);
@@ -248,6 +280,25 @@ mod tests {
             assert!(disk.write("a", 0, b"late").is_err(), "its process has ended");
         }
         Ok(())
+    }
+
+    #[test]
+    fn a_fuse_may_wait_for_a_sync_or_for_that_of_a_growth() {
+        for (sectors, passed) in [(0, 2), (32, 3), (48, 5)] {
+            let disk = Disk::of_process(
+                VirtualDisk::default(),
+                Some(Fuse { after: 2, mishap: Mishap::Crash, sectors }),
+            );
+            let results = [
+                disk.create("a"),
+                disk.sync_directory(),
+                disk.set_len("a", 0),
+                disk.sync("a"),
+                disk.set_len("a", 9),
+                disk.sync("a"),
+            ];
+            assert_eq!(results.iter().position(Result::is_err), Some(passed));
+        }
     }
 
     #[test]

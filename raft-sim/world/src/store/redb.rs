@@ -1,6 +1,8 @@
 //! A database of redb on the virtual disk.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use raft_redb::redb::{Builder, StorageBackend};
 use raft_redb::{Redb, RedbMachine};
@@ -12,31 +14,65 @@ const UNFINISHED: &str = "state.redb.new";
 
 /// So small that redb writes pages back within a transaction.
 const CACHE_BYTES: usize = 256 << 10;
+/// Each read and write of redb begins at a page.
+const PAGE_BYTES: usize = 4_096;
 
-/// Opens the database on a disk, or creates it, as `Redb::open` does with a real file.
+/// Opens the database on a disk, or creates it, as `Redb::open` does with a real file. It also checks all checksums.
 ///
 /// # Errors
-/// The disk fails, or redb refuses the file.
+/// The disk fails, or redb refuses the file, or a checksum is wrong.
 pub fn open_redb<T: RedbMachine>(disk: &Disk, machine: T) -> Result<Redb<T>, StoreError> {
-    let open = |name| {
-        let mut builder = Builder::new();
-        builder.set_cache_size(CACHE_BYTES).create_with_file_format_v3(true);
-        builder.create_with_backend(File { disk: disk.clone(), name })
-    };
-    if !disk.names()?.iter().any(|name| name == FILE) {
+    let mut builder = Builder::new();
+    builder.set_cache_size(CACHE_BYTES).create_with_file_format_v3(true);
+    let is_new = !disk.names()?.iter().any(|name| name == FILE);
+    if is_new {
         disk.create(UNFINISHED)?;
-        drop(open(UNFINISHED)?);
+        drop(builder.create_with_backend(File::new(disk, UNFINISHED))?);
         disk.sync(UNFINISHED)?;
         disk.rename(UNFINISHED, FILE)?;
     }
     disk.sync_directory()?;
-    Ok(Redb::new(open(FILE)?, machine))
+    let store = Redb::with_backend(&builder, File::new(disk, FILE), machine)?;
+    if !is_new {
+        check_integrity(disk)?;
+    }
+    Ok(store)
 }
 
+/// redb reads no checksum by itself. Its check writes, so it gets a copy of the file.
+fn check_integrity(disk: &Disk) -> Result<(), StoreError> {
+    let copy = Disk::default();
+    copy.create(FILE)?;
+    copy.write(FILE, 0, &disk.read(FILE, 0, u64::MAX)?)?;
+    Builder::new().create_with_backend(File::new(&copy, FILE))?.check_integrity().map(drop).map_err(|error| {
+        StoreError::new(format_args!(
+            "redb's file has wrong checksums ({error}); if a command renames a table, set `RedbMachine::REPLACES_TABLES`"
+        ))
+    })
+}
+
+/// redb writes its pages in the order of a `HashMap`, so a fault between two of them would leave other bytes in each run of a seed.
+/// This holds them back until a sync or a change of the length, and then writes them in their order in the file.
 #[derive(Debug)]
 struct File {
     disk: Disk,
     name: &'static str,
+    held: Mutex<BTreeMap<u64, Vec<u8>>>,
+}
+
+impl File {
+    fn new(disk: &Disk, name: &'static str) -> File {
+        File { disk: disk.clone(), name, held: Mutex::default() }
+    }
+
+    fn held(&self) -> MutexGuard<'_, BTreeMap<u64, Vec<u8>>> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn write_held(&self) -> io::Result<()> {
+        let held = std::mem::take(&mut *self.held());
+        held.iter().try_for_each(|(offset, page)| self.disk.write(self.name, *offset, page))
+    }
 }
 
 impl StorageBackend for File {
@@ -45,19 +81,73 @@ impl StorageBackend for File {
     }
 
     fn read(&self, offset: u64, count: usize) -> io::Result<Vec<u8>> {
-        let bytes = self.disk.read(self.name, offset, count as u64)?;
-        if bytes.len() == count { Ok(bytes) } else { Err(ErrorKind::UnexpectedEof.into()) }
+        let mut bytes = self.disk.read(self.name, offset, count as u64)?;
+        if bytes.len() < count {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        for (start, page) in self.held().range(offset..offset + count as u64) {
+            overwrite(&mut bytes[(start - offset) as usize..], page);
+        }
+        Ok(bytes)
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
+        self.write_held()?;
         self.disk.set_len(self.name, length)
     }
 
     fn sync_data(&self, _is_eventual: bool) -> io::Result<()> {
+        self.write_held()?;
         self.disk.sync(self.name)
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.disk.write(self.name, offset, bytes)
+        self.disk.write(self.name, 0, &[])?; // A fault can strike here too.
+        let mut held = self.held();
+        for (start, piece) in (offset..).step_by(PAGE_BYTES).zip(bytes.chunks(PAGE_BYTES)) {
+            let page = held.entry(start).or_default();
+            page.resize(page.len().max(piece.len()), 0);
+            overwrite(page, piece);
+        }
+        Ok(())
+    }
+}
+
+fn overwrite(old: &mut [u8], new: &[u8]) {
+    let count = old.len().min(new.len());
+    old[..count].copy_from_slice(&new[..count]);
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_redb::redb::TableDefinition;
+
+    use super::*;
+    use crate::disk::VirtualDisk;
+    use crate::store::{Fuse, Mishap};
+
+    fn commit_rows(disk: &Disk) -> Result<(), StoreError> {
+        disk.create(FILE)?;
+        let database =
+            Builder::new().create_with_file_format_v3(true).create_with_backend(File::new(disk, FILE))?;
+        let writer = database.begin_write()?;
+        for key in 0..40 {
+            writer.open_table(TableDefinition::<u8, [u8; 3_000]>::new("rows"))?.insert(key, [key; 3_000])?;
+        }
+        Ok(writer.commit()?)
+    }
+
+    #[test]
+    fn a_crash_at_the_same_operation_leaves_the_same_bytes() {
+        let left = |after| {
+            let disk = Disk::of_process(
+                VirtualDisk::default(),
+                Some(Fuse { after, mishap: Mishap::Crash, sectors: 1 }),
+            );
+            commit_rows(&disk).err().map(|_| disk.end().read(FILE).map(<[u8]>::to_vec))
+        };
+        let crashes = (1..).step_by(7).map_while(|after| Some((after, left(after)?)));
+        let repeated = crashes.map(|(after, bytes)| assert!(left(after) == Some(bytes), "after {after}"));
+        assert!(repeated.count() > 5);
     }
 }
