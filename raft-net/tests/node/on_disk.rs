@@ -456,3 +456,25 @@ async fn the_time_and_a_wake_up_survive_a_restart() {
     let after = stores.nodes[&ONE].client().propose("time".into()).await.unwrap();
     assert!(before >= 500_000 && after >= before + 500_000, "replicated microseconds: {before}, {after}");
 }
+
+#[tokio::test]
+async fn a_cluster_that_is_founded_with_a_store_goes_on_from_its_time() {
+    let (mut stores, secret) = (Stores::initialised(1), ClusterSecret::generate().unwrap());
+    stores.cluster.secrets = secret.clone().into();
+    stores.start(ONE).await;
+    let client = stores.nodes[&ONE].client();
+    until("a second has passed", async || client.propose("time".into()).await.unwrap() > 1_000_000).await;
+    let before = client.propose("time".into()).await.unwrap();
+    let last = stores.nodes[&ONE].fresh_status().await.raft.last;
+    stores.stop(ONE).await;
+
+    let (folder, backup) = (stores.cluster.directory(ONE), stores.cluster.root.path().join("backup"));
+    fs::rename(stores.store(ONE), &backup).unwrap();
+    fs::remove_dir_all(&folder).unwrap();
+    let state = OnDisk(Redb::open(backup, DiskList::default()).unwrap());
+    directory::found_with(&folder, (ONE, Some(stores.cluster.addresses[&ONE])), &secret, (&state, last))
+        .unwrap();
+    stores.start(ONE).await;
+    let after = stores.nodes[&ONE].client().propose("time".into()).await.unwrap();
+    assert!(after >= before, "replicated microseconds: {before}, {after}");
+}
