@@ -142,6 +142,11 @@ impl HistoryFile {
 }
 
 fn content(text: &str, model: HistoryModel) -> LineResult<Content> {
+    if events::are_json(text) {
+        let what = "these are Jepsen's events as JSON, which this program does not read; give it history.edn or history.txt \
+                    of the same run, or write each event as EDN: {:process 0, :type :invoke, :f :read, :value nil}";
+        return Err(malformed(1, what));
+    }
     let (history, kv_model) = if jsonl::is_it(text) {
         if matches!(model, HistoryModel::Mutex | HistoryModel::MultiRegister) {
             return Err(malformed(1, "a history in JSON has keys and values; use --model kv"));

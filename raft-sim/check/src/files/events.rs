@@ -44,6 +44,14 @@ pub(super) struct Event {
     pub(super) is_of_old_log: bool,
 }
 
+/// Whether a text begins with an event as a JSON object, alone or in an array.
+pub(super) fn are_json(text: &str) -> bool {
+    let start = text.trim_start();
+    let values = serde_json::Deserializer::from_str(start.strip_prefix('[').unwrap_or(start));
+    let first = values.into_iter::<serde_json::Value>().next().and_then(Result::ok);
+    first.is_some_and(|event| event.get("type").is_some() && event.get("process").is_some())
+}
+
 /// The events of a text, but for those of the nemesis.
 pub(super) fn read(text: &str) -> LineResult<Vec<Event>> {
     let text = text.trim_end_matches(['\0', '\u{1a}']);

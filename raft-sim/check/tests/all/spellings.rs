@@ -286,3 +286,15 @@ fn what_is_not_understood_is_refused_at_its_line() {
         assert!(error.contains(problem), "{lines}: {error}");
     }
 }
+
+#[test]
+fn events_as_json_are_refused_as_such_with_a_form_that_is_read() {
+    let event = r#"{"index":0,"type":"invoke","process":0,"f":"read","value":null}"#;
+    let spread = event.replace(',', ",\n  ").replace(':', " : ");
+    for text in [format!("[{event},{event}]"), format!("{event}\n{event}\n"), format!("\n[\n {spread}\n]")] {
+        let error = HistoryFile::parse(text.into(), HistoryModel::Register).unwrap_err().to_string();
+        assert!(error.contains("as JSON") && error.contains("history.edn"), "{error}");
+        let example = &error[error.find('{').unwrap()..];
+        assert_eq!(HistoryFile::parse(example.into(), HistoryModel::Register).unwrap().operations(), (1, 0));
+    }
+}
