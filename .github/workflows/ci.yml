@@ -16,7 +16,7 @@ jobs:
           fetch-depth: 0 # The checks build earlier releases from the history.
       - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy
       - run: rustup toolchain install nightly --profile minimal
-      - run: sudo apt-get update && sudo apt-get install -y valgrind strace
+      - run: sudo apt-get update && sudo apt-get install -y valgrind strace nftables prometheus
       - run: .ci/run
       - run: .ci/full
         if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
