@@ -42,6 +42,7 @@ use raft_core::{
 
 use crate::config::NodeConfig;
 use crate::contact::Contact;
+use crate::disk::names::{self, COPY};
 use crate::disk::{self, DataFiles, DataReader, Faults, lock};
 use crate::error::{DirectoryError, failed};
 use crate::secure::{ClusterSecret, KeyError, PrivateKey};
@@ -53,9 +54,9 @@ pub use anew::{FoundAnew, found_anew};
 pub use beginning::found_with;
 pub use record::{FoundingRecord, MemberRecord};
 
-const PRIVATE_KEY: &str = "private-key";
-const MEMBERS: &str = "members";
-const SECRET: &str = "cluster-secret";
+const PRIVATE_KEY: &str = names::TWICE[0];
+const MEMBERS: &str = names::TWICE[1];
+const SECRET: &str = names::TWICE[2];
 /// A file that is being written, before it gets its name. A crash may leave it.
 const TEMPORARY: &str = "temporary";
 /// The files of this module. All others belong to the journal.
@@ -72,11 +73,9 @@ const OURS: &[&str] = &[
 ];
 /// The name of a file with which a program may note that it is still bringing nodes into a new cluster. It is hidden from the journal.
 pub const UNFINISHED: &str = "unfinished-setup";
-/// The second copy of a file has its name and this.
-const COPY: &str = ".copy";
 
 /// Step one of two: creates a directory with the member's identity and key, without the other members. `directory` must be absent
-/// or empty.
+/// or empty. What a new volume has, such as `lost+found` or `.snapshot`, does not count.
 ///
 /// # Errors
 /// [`DirectoryError`]. A directory that is not empty is not changed.
@@ -119,6 +118,7 @@ pub fn is_of_cluster(directory: &Path) -> Result<bool, DirectoryError> {
     match read::journal(directory) {
         Err(DirectoryError::NotInitialised(_)) => Ok(false),
         Err(error) => Err(error),
+        Ok((_, files)) if !files.iter().any(|name| names::is_of_journal(name)) => Ok(false),
         // The log of a member that has run. It may be long, and its recovery reads it anyway.
         Ok((_, names)) if names.iter().any(|name| name.starts_with("segment-")) => Ok(true),
         Ok(_) => read::is_initialised(directory),
@@ -416,7 +416,7 @@ fn make_empty(directory: &Path) -> Result<(), DirectoryError> {
     for entry in fs::read_dir(directory).map_err(|error| failed(directory, "list", error))? {
         let name = entry.map_err(|error| failed(directory, "list", error))?.file_name();
         // What a crash of `generate` may leave, and what the root of a new volume has.
-        if name != lock::NAME && name != TEMPORARY && name != "lost+found" {
+        if name != lock::NAME && name != TEMPORARY && !name.to_str().is_some_and(names::is_of_volume) {
             return Err(DirectoryError::NotEmpty(directory.to_path_buf()));
         }
     }

@@ -3,12 +3,14 @@
 mod activity;
 mod faults;
 mod files;
+mod inventory;
 mod jobs;
 pub(crate) mod lock;
+pub(crate) mod names;
 pub(crate) mod room;
 
 use std::io;
-use std::sync::mpsc;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -20,12 +22,15 @@ pub use faults::Faults;
 pub(crate) use files::{Closer, DataFiles, DataReader};
 pub(crate) use jobs::{JobDone, Jobs};
 
+/// How often the thread looks whether its directory and the files in it are still there.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+
 /// The result of a batch.
 #[derive(Debug)]
 pub(crate) enum Answer {
     /// The whole batch is durable.
     Done(BatchReport),
-    /// An operation failed. The thread performs no operation after it.
+    /// An operation failed, or files were taken away, which needs no batch. The thread performs no operation after it.
     Failed(String),
 }
 
@@ -88,13 +93,31 @@ impl Disk {
 }
 
 fn run(files: &mut DataFiles, batches: &mpsc::Receiver<Batch>, answers: &answers::Sender<Answer>) {
-    while let Ok(batch) = batches.recv() {
-        let (answer, is_last) = match perform(files, &batch.ops) {
-            Ok(report) => (Answer::Done(report), false),
-            Err(error) => (Answer::Failed(error), true),
-        };
-        if answers.blocking_send(answer).is_err() || is_last {
-            return;
+    if let Err(what) = perform_all(files, batches, answers) {
+        let _ = answers.blocking_send(Answer::Failed(what));
+    }
+}
+
+/// Returns when the node stops, or with the first failure.
+fn perform_all(
+    files: &mut DataFiles,
+    batches: &mpsc::Receiver<Batch>,
+    answers: &answers::Sender<Answer>,
+) -> Result<(), String> {
+    let mut checked = Instant::now();
+    loop {
+        match batches.recv_timeout(CHECK_EVERY.saturating_sub(checked.elapsed())) {
+            Ok(batch) => {
+                if answers.blocking_send(Answer::Done(perform(files, &batch.ops)?)).is_err() {
+                    return Ok(());
+                }
+            }
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return Ok(()),
+        }
+        if checked.elapsed() >= CHECK_EVERY {
+            files.check_present().map_err(|error| error.to_string())?;
+            checked = Instant::now();
         }
     }
 }

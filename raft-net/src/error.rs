@@ -149,11 +149,12 @@ impl fmt::Display for DirectoryError {
                 path.display()
             ),
             DirectoryError::NotEmpty(path) => {
-                write!(f, "{}: not empty; initialise a fresh directory, or serve this one", path.display())
+                let cure = "name a new or empty directory, or serve this one if it is a data directory";
+                write!(f, "{}: not empty; {cure}", path.display())
             }
             DirectoryError::NotInitialised(path) => write!(
                 f,
-                "{}: not an initialised data directory; initialise it first, with the founding record",
+                "{}: not an initialised data directory; check the path, or initialise it with the founding record",
                 path.display()
             ),
             DirectoryError::WrongCluster { directory, expected, found } => write!(
@@ -175,11 +176,14 @@ impl fmt::Display for DirectoryError {
             }
             DirectoryError::Damaged { path, what } => write!(
                 f,
-                "{}: {what}; put back a copy of this file, or wipe the directory and join as a new member",
+                "{}: {what}; put back a copy of this file, or replace this member; {KEEP}",
                 path.display()
             ),
             DirectoryError::Founding(what) => write!(f, "the founding record: {what}"),
             DirectoryError::FoundAnew { directory, error } => write!(f, "{}: {error}", directory.display()),
+            DirectoryError::Restore { directory, error } if is_beyond_repair(error) => {
+                write!(f, "{}: {error}; but {KEEP}", directory.display())
+            }
             DirectoryError::Restore { directory, error } => write!(f, "{}: {error}", directory.display()),
             DirectoryError::Random(what) => write!(f, "the system has no random numbers: {what}"),
         }
@@ -187,6 +191,15 @@ impl fmt::Display for DirectoryError {
 }
 
 impl std::error::Error for DirectoryError {}
+
+/// Goes with all advice to give a directory up.
+const KEEP: &str = "keep the directory until the other members have replaced this one: it may hold the only copy of the data";
+
+/// Whether peers can't repair this damage, so that the journal advises a new directory.
+fn is_beyond_repair(error: &RestoreError) -> bool {
+    matches!(error, RestoreError::HardStateLost { .. })
+        || matches!(error, RestoreError::Damaged { file, .. } if file == "identity" || file == "founding")
+}
 
 /// Why a command failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -290,7 +303,7 @@ impl std::error::Error for Stopped {}
 pub enum StopReason {
     /// The host called [`Node::shutdown`](crate::Node::shutdown) or dropped the last handle.
     Shutdown,
-    /// An operation on the data directory failed. The node sent nothing after it.
+    /// An operation on the data directory failed, or the directory or a file of it was taken away. The node sent nothing after it.
     DiskFailed(String),
     /// An operation on the data directory took longer than [`stop_after`](crate::DiskConfig::stop_after).
     DiskStalled(Duration),

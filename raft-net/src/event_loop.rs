@@ -163,7 +163,7 @@ pub(crate) fn start(
         counters: Counters::new(identity.member.id),
         watchdog,
         disk_timeouts: config.disk,
-        room: Room::new(space, reserve_bytes, segment_bytes),
+        room: Room::new(space, reserve_bytes, segment_bytes, config.replica.raft.election_timeout),
         contacts,
     };
     let (engine, status) = Engine::new(parts);

@@ -69,7 +69,7 @@ impl fmt::Display for MemberError {
                 write!(f, "below feature level {}, only the leader takes this; ask it, or raise the level", needed.0)
             }
             MemberError::TimedOut => f.write_str(
-                "no leader has taken the change: this node reaches none, or is no member; repeat the call to be sure",
+                "no leader answers: this node reaches none, or is no member; the members may change all the same, so repeat the call to be sure",
             ),
             MemberError::Stopped => f.write_str("the node has stopped; repeat the call at another one to be sure"),
         }

@@ -313,6 +313,8 @@ where
     }
 
     /// The published status, with a notice of each change.
+    ///
+    /// What `borrow` and `wait_for` return is a lock: **the node stands still while you hold it**. Clone what you need, and drop it.
     #[must_use]
     pub fn watch_status(&self) -> watch::Receiver<NodeStatus> {
         self.handle.watch_status()

@@ -12,6 +12,7 @@ use std::thread;
 use raft_core::journal::{Directory, DiskOp, ReadFailed};
 use rustix::io::Errno;
 
+use super::inventory::{Inventory, check_same};
 use super::lock::Lock;
 use super::{Activity, Faults};
 
@@ -54,6 +55,7 @@ struct OpenFile {
 struct Shared {
     /// Whether all writing has ended, because an operation failed or the node stops.
     closed: AtomicBool,
+    inventory: Inventory,
     /// The directory's lock. It is released when the last thread ends.
     _lock: Lock,
 }
@@ -61,7 +63,8 @@ struct Shared {
 impl DataFiles {
     pub(crate) fn new(path: PathBuf, lock: Lock, faults: Faults) -> io::Result<DataFiles> {
         let directory = File::open(&path)?;
-        let shared = Arc::new(Shared { closed: AtomicBool::new(false), _lock: lock });
+        let inventory = Inventory::take(&path)?;
+        let shared = Arc::new(Shared { closed: AtomicBool::new(false), inventory, _lock: lock });
         let activity = Activity::new("raft-journal");
         Ok(DataFiles { path, directory, open: BTreeMap::new(), writes_zeros: true, activity, faults, shared })
     }
@@ -128,6 +131,24 @@ impl DataFiles {
         }
     }
 
+    /// Fails like an operation if the directory or a needed file is gone, or if the directory or an open file was replaced.
+    pub(crate) fn check_present(&self) -> io::Result<()> {
+        if self.shared.closed.load(Ordering::SeqCst) {
+            return Ok(());
+        }
+        let checked = self.activity.during(|| {
+            check_same(&self.path, &self.directory)?;
+            self.shared.inventory.check()?;
+            self.open.iter().try_for_each(|(name, open)| check_same(&self.path.join(name), &open.file))
+        });
+        checked.inspect_err(|_| self.shared.closed.store(true, Ordering::SeqCst))
+    }
+
+    /// The path of a file that is about to be changed. A directory that has taken the place of this one must stay as it is.
+    fn path_of(&self, name: &str) -> io::Result<PathBuf> {
+        check_same(&self.path, &self.directory).map(|()| self.path.join(name))
+    }
+
     /// Closes all synced files. Another thread may remove one, and the disk frees its room only after it is closed.
     pub(crate) fn close_synced(&mut self) {
         self.open.retain(|_, open| open.unsynced.is_some());
@@ -142,7 +163,8 @@ impl DataFiles {
         self.faults.before(op)?;
         match op {
             DiskOp::Create { file, bytes } => {
-                let made = create(&self.path.join(file), *bytes, self.writes_zeros)?;
+                let made = create(&self.path_of(file)?, *bytes, self.writes_zeros)?;
+                self.shared.inventory.note_created(file);
                 self.keep(file, OpenFile { file: made, unsynced: Some(0) });
                 Ok(())
             }
@@ -155,7 +177,8 @@ impl DataFiles {
             }
             DiskOp::Sync { file } => self.file(file)?.sync(),
             DiskOp::Remove { file } => {
-                let path = self.path.join(file);
+                let path = self.path_of(file)?;
+                self.shared.inventory.note_removing(file);
                 let opened = self.open.remove(file).map(|open| open.file).or_else(|| File::open(&path).ok());
                 fs::remove_file(path)?;
                 close_elsewhere(opened);
@@ -167,7 +190,7 @@ impl DataFiles {
 
     fn file(&mut self, name: &str) -> io::Result<&mut OpenFile> {
         if !self.open.contains_key(name) {
-            let file = File::options().read(true).write(true).open(self.path.join(name))?;
+            let file = File::options().read(true).write(true).open(self.path_of(name)?)?;
             self.keep(name, OpenFile { file, unsynced: None });
         }
         self.open.get_mut(name).ok_or_else(|| ErrorKind::NotFound.into())
@@ -314,8 +337,9 @@ fn create(path: &Path, bytes: u64, writes_zeros: bool) -> io::Result<File> {
 /// Whether an error means that the operating system or the file system can't preallocate. Compares error numbers, since not every
 /// version of the standard library maps all of them to [`ErrorKind::Unsupported`].
 fn is_unsupported(error: &io::Error) -> bool {
-    // The first two are the same number on Linux, and different ones on other systems.
-    let unsupported = [Errno::OPNOTSUPP, Errno::NOTSUP, Errno::NOSYS];
+    // The first two are the same number on Linux, and different ones on other systems. The last one is the answer of
+    // `posix_fallocate` on some systems; its other cause, a length of 0, is not possible here.
+    let unsupported = [Errno::OPNOTSUPP, Errno::NOTSUP, Errno::NOSYS, Errno::INVAL];
     error.kind() == ErrorKind::Unsupported
         || Errno::from_io_error(error).is_some_and(|errno| unsupported.contains(&errno))
 }
@@ -407,11 +431,35 @@ mod tests {
     }
 
     #[test]
+    fn only_files_that_others_took_away_are_missed() {
+        let (_directory, mut files) = files();
+        let mut others = files.for_another_thread("another").unwrap();
+        perform(&mut others, [create(0), create(1)]);
+        perform(&mut files, [DiskOp::Remove { file: name(0) }]);
+        files.check_present().unwrap();
+        fs::remove_file(files.directory().join(name(1))).unwrap();
+        assert!(files.check_present().unwrap_err().to_string().contains("file-01 was removed"));
+        assert!(others.perform(&create(2)).is_err(), "no thread goes on");
+    }
+
+    #[test]
+    fn a_directory_that_took_the_place_of_this_one_is_not_changed() {
+        for op in [create(0), write(0), DiskOp::Remove { file: name(0) }] {
+            let ((directory, mut files), elsewhere) = (files(), tempfile::tempdir().unwrap());
+            fs::rename(&directory, elsewhere.path().join("moved")).unwrap();
+            fs::create_dir(&directory).unwrap();
+            fs::write(directory.path().join(name(0)), "theirs").unwrap();
+            assert!(files.perform(&op).unwrap_err().to_string().contains("was replaced"));
+            assert_eq!(fs::read(directory.path().join(name(0))).unwrap(), b"theirs");
+        }
+    }
+
+    #[test]
     fn a_file_system_that_cant_preallocate_is_told_by_its_number() {
-        for errno in [Errno::OPNOTSUPP, Errno::NOTSUP, Errno::NOSYS] {
+        for errno in [Errno::OPNOTSUPP, Errno::NOTSUP, Errno::NOSYS, Errno::INVAL] {
             assert!(is_unsupported(&io::Error::from_raw_os_error(errno.raw_os_error())), "{errno}");
         }
-        for errno in [Errno::NOSPC, Errno::IO, Errno::INVAL, Errno::FBIG] {
+        for errno in [Errno::NOSPC, Errno::IO, Errno::FBIG] {
             assert!(!is_unsupported(&io::Error::from_raw_os_error(errno.raw_os_error())), "{errno}");
         }
     }

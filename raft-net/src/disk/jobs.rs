@@ -11,7 +11,7 @@ use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob};
 use tokio::sync::mpsc as answers;
 
 use super::files::{DataFiles, DataReader};
-use super::{Activity, describe, perform_one};
+use super::{Activity, describe, perform_one, room};
 
 /// The result of a job.
 pub(crate) enum JobDone {
@@ -154,7 +154,7 @@ fn write(files: &mut DataFiles, job: &SnapshotJob<AnyImage>, spare_bytes: u64) -
             (name, length) = (file.clone(), *bytes);
             // A short one is the way out of a full disk, and needs little to spare.
             let needed = bytes.saturating_add(spare_bytes.min(*bytes));
-            if fs4::available_space(files.directory()).is_ok_and(|free| free < needed) {
+            if room::free_bytes(files.directory()).is_some_and(|free| free < needed) {
                 return Err(Unwritten::NoRoom);
             }
         }

@@ -33,7 +33,7 @@ pub(crate) fn watch(directory: PathBuf) -> io::Result<watch::Receiver<Space>> {
     thread::Builder::new().name(String::from("raft-room")).spawn(move || {
         let mut latest = VecDeque::new();
         while !sender.is_closed() {
-            if let Ok(free) = fs4::available_space(&directory) {
+            if let Some(free) = free_bytes(&directory) {
                 latest.truncate(REMEMBERED - 1);
                 latest.push_front(free.saturating_add(snapshot_bytes(&directory)));
                 sender.send_replace(Space {
@@ -45,6 +45,13 @@ pub(crate) fn watch(directory: PathBuf) -> io::Result<watch::Receiver<Space>> {
         }
     })?;
     Ok(receiver)
+}
+
+/// The room that is free for this user. None if the file system does not tell: ramfs, a tmpfs without a limit and many FUSE file
+/// systems report a size of 0.
+pub(super) fn free_bytes(directory: &Path) -> Option<u64> {
+    let disk = rustix::fs::statvfs(directory).ok()?;
+    (disk.f_blocks > 0 && disk.f_frsize > 0).then(|| disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
 fn snapshot_bytes(directory: &Path) -> u64 {

@@ -18,9 +18,9 @@ use crate::disk::room::Space;
 
 /// The shortest time between two looks at the room.
 const LOOK_EVERY: Span = Span::from_millis(20);
-/// How often a node that is low tells its leader, and how long that counts. A voter that is silent for so long does not answer.
+/// How often a node that is low tells its leader, and how long that counts at least.
 const REPORT_EVERY: Span = Span::from_millis(200);
-const REPORT_LASTS: Span = Span::from_millis(1_500);
+const REPORT_LASTS_MIN: Span = Span::from_millis(1_500);
 /// How often a leader whose disk is low tries to hand over.
 const HANDOVER_EVERY: Span = Span::from_millis(10_000);
 /// The shortest pause before a snapshot that is taken to make room. It is also four times as long as the last snapshot took.
@@ -38,6 +38,8 @@ pub(super) struct Room {
     space: Option<watch::Receiver<Space>>,
     reserve_bytes: u64,
     segment_bytes: u64,
+    /// How long a report counts. A voter that is silent for so long does not answer, so it spans several heartbeats.
+    report_lasts: Span,
     is_low: bool,
     /// When each peer was last heard, and when it last said that it is low.
     peers: BTreeMap<Member, (Instant, Option<Instant>)>,
@@ -50,11 +52,17 @@ pub(super) struct Room {
 }
 
 impl Room {
-    pub(super) fn new(space: Option<watch::Receiver<Space>>, reserve_bytes: u64, segment_bytes: u64) -> Room {
+    pub(super) fn new(
+        space: Option<watch::Receiver<Space>>,
+        reserve_bytes: u64,
+        segment_bytes: u64,
+        election_timeout: Span,
+    ) -> Room {
         Room {
             space,
             reserve_bytes,
             segment_bytes,
+            report_lasts: election_timeout.max(REPORT_LASTS_MIN),
             is_low: false,
             peers: BTreeMap::new(),
             is_put_off: false,
@@ -81,7 +89,8 @@ impl Room {
         self.is_low
     }
 
-    /// Whether the log can take entries of so many bytes.
+    /// Whether the log can take entries of so many bytes. On a file system that copies on write, the rest of a segment needs new
+    /// room all the same; only the reserve protects the log there.
     pub(super) fn takes(&self, bytes: u64, used: impl FnOnce() -> DiskUse) -> bool {
         // A start needs a segment too.
         let floor = self.reserve_bytes.clamp(self.segment_bytes, self.segment_bytes.saturating_mul(3));
@@ -100,13 +109,13 @@ impl Room {
 
     /// Whether a peer answers, and is not low.
     pub(super) fn has_room(&self, now: Instant, peer: Member) -> bool {
-        let is_recent = |at: Instant| now.since(at) < REPORT_LASTS;
+        let is_recent = |at: Instant| now.since(at) < self.report_lasts;
         self.peers.get(&peer).is_some_and(|(heard, low)| is_recent(*heard) && !low.is_some_and(is_recent))
     }
 
     /// Whether a leader's commands would need a voter that is low.
     pub(super) fn needs_low_peer(&mut self, now: Instant, own: Member, members: &Configuration) -> bool {
-        self.peers.retain(|_, (heard, _)| now.since(*heard) < REPORT_LASTS);
+        self.peers.retain(|_, (heard, _)| now.since(*heard) < self.report_lasts);
         let is_one_low = self.peers.keys().any(|peer| !self.has_room(now, *peer));
         is_one_low && !members.is_quorum(|voter| voter == own || self.has_room(now, voter))
     }
@@ -135,5 +144,25 @@ impl Room {
         let took = self.writes_since.take().map_or(0, |since| now.since(since).0);
         self.snapshot_at = now.plus(SNAPSHOT_PAUSE.max(Span(4 * took)));
         std::mem::replace(&mut self.is_put_off, is_put_off)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::{Incarnation, NodeId};
+
+    use super::*;
+
+    #[test]
+    fn a_voter_with_room_counts_between_two_rare_heartbeats() {
+        let [own, low, roomy] = [1, 2, 3].map(|id| Member { id: NodeId(id), incarnation: Incarnation(1) });
+        let (voters, at) =
+            (Configuration::of_voters([own, low, roomy]), |seconds: u64| Instant(seconds * 1_000_000));
+        let mut room = Room::new(None, 0, 0, Span::from_millis(9_000));
+        room.note_heard(at(0), roomy);
+        room.note_low(at(3), low);
+        assert!(!room.needs_low_peer(at(3), own, &voters));
+        room.note_low(at(10), low);
+        assert!(room.needs_low_peer(at(10), own, &voters), "it has been silent for an election timeout");
     }
 }

@@ -8,11 +8,15 @@ use crate::clock::micros;
 use crate::config::DiskConfig;
 use crate::disk::Activity;
 
+/// The shortest time between two checks. Timers are not exact enough for less, and the event loop must not spin.
+const LOOK_EVERY_MIN: Span = Span::from_millis(10);
+
 /// Watches all disk threads by one rule: an operation that takes too long is logged, and then stops the node.
 #[derive(Debug)]
 pub(super) struct Watchdog {
     warn_after: Span,
     stop_after: Span,
+    look_every: Span,
     looked: Instant,
     threads: Vec<Watched>,
 }
@@ -30,7 +34,8 @@ impl Watchdog {
     pub(super) fn new(config: &DiskConfig, threads: impl IntoIterator<Item = Activity>) -> Watchdog {
         let watched = |activity| Watched { activity, operation: None, lasts: Span(0) };
         Watchdog {
-            warn_after: Span(micros(config.warn_after)),
+            warn_after: Span(micros(config.warn_after).max(1)),
+            look_every: Span(micros(config.warn_after)).max(LOOK_EVERY_MIN),
             stop_after: Span(micros(config.stop_after)),
             looked: Instant(0),
             threads: threads.into_iter().map(watched).collect(),
@@ -40,7 +45,7 @@ impl Watchdog {
     /// Checks all threads. Returns whether one of them hangs.
     pub(super) fn look(&mut self, now: Instant) -> bool {
         // If this process was paused, its disk threads were paused too. So a long gap between two checks counts only in part.
-        let passed = now.since(self.looked).min(Span(2 * self.warn_after.0));
+        let passed = now.since(self.looked).min(Span(self.look_every.0.saturating_mul(2)));
         self.looked = now;
         for thread in &mut self.threads {
             let before = std::mem::replace(&mut thread.operation, thread.activity.under_way());
@@ -60,7 +65,7 @@ impl Watchdog {
 
     /// The latest time of the next check.
     pub(super) fn next_look(&self) -> Instant {
-        self.looked.plus(self.warn_after)
+        self.looked.plus(self.look_every)
     }
 }
 
@@ -106,6 +111,18 @@ mod tests {
         let (mut watchdog, threads) = watched();
         for second in 1..=10 {
             assert_eq!(threads[0].during(|| hangs_at(&mut watchdog, second * 900)), None);
+        }
+    }
+
+    #[test]
+    fn a_warning_at_once_leaves_the_watchdog_on() {
+        for warn_after in [Duration::ZERO, Duration::from_micros(1)] {
+            let config =
+                DiskConfig { warn_after, stop_after: Duration::from_secs(1), ..DiskConfig::default() };
+            let thread = Activity::new("one");
+            let mut watchdog = Watchdog::new(&config, [thread.clone()]);
+            assert_eq!(watchdog.next_look(), at(10));
+            assert_eq!(thread.during(|| hangs_at(&mut watchdog, 5_000)), Some(1_010));
         }
     }
 

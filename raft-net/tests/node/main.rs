@@ -24,6 +24,7 @@ mod secure_sessions;
 mod sequence;
 mod slow;
 mod snapshots;
+mod taken_away;
 mod tls_credentials;
 mod tls_guards;
 mod transport_custom;

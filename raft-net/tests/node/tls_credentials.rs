@@ -75,7 +75,7 @@ fn an_error_says_which_file_is_wrong_and_why_and_what_to_do_and_quotes_no_key() 
             "copy",
         ),
         (with_key(&hollow("ENCRYPTED PRIVATE KEY")), "node.key: the key is encrypted", "openssl pkey"),
-        (with_key(&hollow("PRIVATE KEY")), "node.key: the key is damaged", "P-256"),
+        (with_key(&hollow("PRIVATE KEY")), "node.key: the key is damaged", "openssl genpkey"),
         (with_key(&authority.issue(NAME).key), "node.key: the key does not belong", "give the key"),
         (of(Authority::new("another").issue(NAME)), invalid, "give the authority that issued it"),
         (of(expired), invalid, "clock"),

@@ -18,6 +18,7 @@ impl Engine {
             (self.disk.is_low, self.is_published) = (is_low, false);
             if is_low {
                 tracing::warn!(
+                    reserve_bytes = self.disk_timeouts.reserve_bytes,
                     next_snapshot = used.next_snapshot,
                     "the disk is nearly full: this node takes no new commands but those that free room"
                 );

@@ -56,8 +56,9 @@ impl Credentials {
                 return key.error(what, "give the key for which that certificate was issued");
             }
             key.error(
-                "the key is damaged, or of an unknown kind",
-                "use P-256, P-384, Ed25519, or RSA of 2,048 to 4,096 bits",
+                "the key is damaged, or is none of these: Ed25519; P-256 or P-384 with the curve's name and an uncompressed \
+                 public part; RSA of exactly 2,048, 3,072 or 4,096 bits",
+                "make a new one with `openssl genpkey -algorithm ed25519`, and have a certificate issued for it",
             )
         })?;
         let certified = Arc::new(SingleCertAndKey::from(certified));
