@@ -24,6 +24,8 @@ const DESCRIPTORS_RESERVED: u64 = 128;
 const DESCRIPTORS_MIN: u64 = 2 * DESCRIPTORS_RESERVED;
 /// More than a node ever needs.
 const DESCRIPTORS_MAX: u64 = 16_384;
+/// How long requests under way may take after the node stops, at least.
+pub(crate) const GRACE: Duration = Duration::from_secs(2);
 /// How long a client may take to read its last answer when the node stops.
 const LAST_ANSWER: Duration = Duration::from_millis(500);
 /// Further connections while all others are busy. They are answered at once, and closed.
@@ -86,13 +88,19 @@ pub(crate) struct Door {
     /// Room for those that come while all are busy, and the idle ones among them. Without it, they wait.
     lobby: Option<(Arc<Semaphore>, Idle)>,
     stop: watch::Receiver<bool>,
+    grace: Duration,
 }
 
 impl Door {
     /// Accepts connections of this listener, so many at a time.
     pub(crate) fn new(listener: TcpListener, connections_max: u32, stop: watch::Receiver<bool>) -> Door {
         let permits = Arc::new(Semaphore::new(connections_max as usize));
-        Door { listener, connections_max, permits, idle: Idle::default(), lobby: None, stop }
+        Door { listener, connections_max, permits, idle: Idle::default(), lobby: None, stop, grace: GRACE }
+    }
+
+    /// The same door, whose requests may take so long after the stop flag is set.
+    pub(crate) fn with_grace(self, grace: Duration) -> Door {
+        Door { grace, ..self }
     }
 
     /// The same door, at which nobody waits: see [`Guest::is_in_lobby`].
@@ -164,18 +172,24 @@ async fn make_room(permits: &Arc<Semaphore>, idle: &Idle, waits: bool) -> Option
 
 impl Door {
     /// Accepts no more connections, and waits until all have ended. Clients that do not read what they are answered are left after a moment.
-    /// Returns false if requests are still under way after the timeout.
-    pub(crate) async fn wait_empty(self, timeout: Duration) -> bool {
-        let Door { listener, connections_max, permits, idle, .. } = self;
+    pub(crate) async fn wait_empty(self) {
+        let Door { listener, connections_max, permits, idle, grace, .. } = self;
         drop(listener);
         // These are all permits of the semaphore.
         let all = || permits.acquire_many(connections_max);
         if tokio::time::timeout(LAST_ANSWER, all()).await.is_ok() {
-            return true;
+            return;
         }
         while idle.ask_one_to_leave() {}
-        tokio::time::timeout(timeout, all()).await.is_ok()
+        if tokio::time::timeout(grace, all()).await.is_err() {
+            tracing::warn!("requests were still under way after {grace:?}");
+        }
     }
+}
+
+/// Whether bytes have arrived on a connection that nobody has read yet.
+pub(crate) fn has_unread(stream: &TcpStream) -> bool {
+    rustix::io::ioctl_fionread(stream).is_ok_and(|bytes| bytes > 0)
 }
 
 /// Waits until the flag is set, or its sender is dropped.

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use crate::config::addresses::{host_of, port_of};
 use crate::exit::{Exit, Fatal};
-use crate::failure::Kind;
+use crate::failure::{FailureBody, Kind};
 use crate::files;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -73,6 +73,17 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
+    /// Sets the errors of proxies apart. A proxy may have passed the request on, even if it answers 503.
+    fn of_node(self) -> Result<Answer, NoAnswer> {
+        if self.status >= 500 && self.json::<FailureBody>().is_err() {
+            return Err(NoAnswer::Unknown(format!(
+                "{}: status {}, from a proxy or another server",
+                self.node, self.status
+            )));
+        }
+        Ok(self)
+    }
+
     /// Parses the body as JSON.
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Fatal> {
         serde_json::from_slice(&self.body).map_err(|error| {
@@ -109,7 +120,7 @@ pub(crate) async fn stream(
         if response.status() == 200 {
             Ok(Ok(response.into_body()))
         } else {
-            whole(node, response).await.map(Err)
+            whole(node, response).await?.of_node().map(Err)
         }
     };
     in_time(node, question.patience, exchange).await
@@ -221,7 +232,7 @@ pub(crate) async fn ask_any(
             let Ok(Answer { status: 307, location: Some(leader), .. }) = &answer else { break };
             answer = ask(host_of(leader), token, question).await;
         }
-        match answer {
+        match answer.and_then(Answer::of_node) {
             Ok(answer) if Kind::exit_of_status(answer.status) == Exit::Unavailable => refusal = Some(answer),
             Ok(answer) if matches!(answer.status, 401 | 403 | 408) => refusal = Some(answer),
             Ok(answer) => return Ok(answer),

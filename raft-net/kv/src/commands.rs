@@ -139,7 +139,10 @@ pub(crate) fn good(answer: Answer) -> Result<Answer, Fatal> {
             Some(value) => format!("{}; it is {}; {}", body.error, quoted(&value), in_hint(&body.hint)),
             None => format!("{}; {}", body.error, in_hint(&body.hint)),
         },
-        Err(_) => format!("the node answered {}; is this a raft-kv node?", answer.status),
+        Err(_) => format!(
+            "the node answered {}; is this a raft-kv node, or does a proxy refuse the request?",
+            answer.status
+        ),
     };
     Err(Fatal::new(exit, what))
 }

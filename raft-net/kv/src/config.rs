@@ -13,6 +13,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::ops::RangeInclusive;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::ValueEnum;
 use raft_core::ClusterId;
@@ -193,6 +194,18 @@ pub(crate) struct Settings {
     pub(crate) own: NodeAddresses,
     /// The nodes that the configuration lists, by ascending id. Others may have joined since.
     pub(crate) nodes: Vec<NodeAddresses>,
+}
+
+impl Settings {
+    /// So many election timeouts, and at least so long: the length of each wait that depends on the speed of the cluster.
+    pub(crate) fn timeouts(&self, count: u32, least: Duration) -> Duration {
+        least.max(Duration::from_millis(self.election_timeout_ms) * count)
+    }
+
+    /// How long a request waits for a leader. An election begins within two timeouts.
+    pub(crate) fn leader_patience(&self) -> Duration {
+        self.timeouts(3, Duration::from_secs(3))
+    }
 }
 
 /// An error in the configuration: its place, the error and the cure.

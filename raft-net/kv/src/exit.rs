@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use raft_core::RestoreError;
 use raft_net::DirectoryError;
 use raft_sim_oracles::failure::FailureKind;
+use rustix::io::Errno;
 
 /// The exit codes. raft-net/kv/README.md lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,12 +91,32 @@ impl From<DirectoryError> for Fatal {
         } else {
             matches!(error, DirectoryError::Restore { error: RestoreError::Unreadable { .. }, .. })
         };
-        if is_passing {
-            return Fatal::new(
-                Exit::DiskFailed,
-                format!("{error}; make room on the disk or mend it, then try again"),
-            );
+        let cure = if let DirectoryError::Io { error, .. } = &error {
+            cure_of(error)
+        } else if is_passing {
+            MEND
+        } else {
+            return Fatal::new(Exit::Directory, error.to_string());
+        };
+        Fatal::new(if is_passing { Exit::DiskFailed } else { Exit::Directory }, format!("{error}; {cure}"))
+    }
+}
+
+const MEND: &str = "make room on the disk or mend it, then try again";
+
+fn cure_of(error: &std::io::Error) -> &'static str {
+    match Errno::from_io_error(error) {
+        Some(Errno::ACCESS | Errno::PERM) => {
+            "let this user own the data directory and its files, or name another one"
         }
-        Fatal::new(Exit::Directory, error.to_string())
+        Some(
+            Errno::EXIST | Errno::ISDIR | Errno::NOTDIR | Errno::NOENT | Errno::LOOP | Errno::NAMETOOLONG,
+        ) => "check the path of the data directory",
+        Some(Errno::ROFS) => "mount the file system for writing, or name a directory on another one",
+        Some(Errno::NOLCK | Errno::NOSYS | Errno::OPNOTSUPP | Errno::INVAL) => {
+            "name a directory on a file system that can lock files and sync directories"
+        }
+        Some(Errno::MFILE | Errno::NFILE) => "raise the limit of open files, then try again",
+        Some(_) | None => MEND,
     }
 }

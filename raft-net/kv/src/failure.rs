@@ -130,6 +130,24 @@ impl Failure {
         )
     }
 
+    /// A request was sent behind one whose outcome is unknown, and that one might take effect after it.
+    pub(crate) fn after_unknown() -> Failure {
+        let error = "an earlier request of this connection has an unknown outcome, so this one was not tried";
+        let hint = "nothing happened; settle the earlier one, then send this one on a new connection";
+        Failure::new(Kind::Unavailable, error, hint)
+    }
+
+    /// The same failure, of a request that has had an effect before it. It no longer says that nothing happened.
+    pub(crate) fn after(mut self, effect: &str) -> Failure {
+        let body = &mut self.body;
+        body.error = format!("{effect}, but {}", body.error);
+        body.hint = body.hint.replace("nothing happened; ", "").replace("nothing has changed; ", "");
+        if self.kind == Kind::Unavailable {
+            (self.kind, body.unknown) = (Kind::Unknown, Some(true));
+        }
+        self
+    }
+
     /// The text in the line protocol, after `Error: `.
     pub(crate) fn line(&self) -> String {
         let body = &self.body;
@@ -141,5 +159,17 @@ impl Failure {
             (Kind::NotFound, _) => body.error.clone(),
             (..) => format!("{} ({})", body.error, body.hint),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_after_an_effect_does_not_say_that_nothing_happened() {
+        let failure = Failure::new(Kind::Unavailable, "no leader is known", "nothing happened; try again");
+        let expected = Failure::new(Kind::Unknown, "it has begun, but no leader is known", "try again");
+        assert_eq!(failure.after("it has begun"), expected);
     }
 }

@@ -82,7 +82,7 @@ pub(crate) fn router(service: Arc<Service>) -> Router {
 }
 
 async fn open_session(State(service): State<Arc<Service>>) -> Result<Response, Failure> {
-    Ok(answer(&service.open_session().await?))
+    Ok(answer(&service.open_session(None).await?))
 }
 
 async fn close_session(

@@ -83,6 +83,14 @@ pub(crate) fn cluster(directory: &Path, nodes: &[NodeAddresses]) -> Result<(), F
     let name = |id: u64| format!("node-{id}");
     let directories: Vec<(NodeId, PathBuf)> =
         nodes.iter().map(|node| (NodeId(node.id), directory.join(name(node.id)))).collect();
+    // This would fail only after the directories are made, and they would be in the way of the next try.
+    if directory.join(SECRET).exists() && !directories.iter().any(|(_, data)| data.exists()) {
+        let what = format!(
+            "{}: has the {SECRET} of another cluster; name a new folder with --data",
+            directory.display()
+        );
+        return Err(Fatal::new(Exit::Other, what));
+    }
     let founding = directory::initialise_set(&directories)?;
     secret(&directory.join(SECRET))?;
     for node in nodes {

@@ -10,6 +10,9 @@
 //!
 //! Every line except `quit` has an answer, even an empty one. A line that is too long ends the connection. With a token, the
 //! first line of a connection must be `auth TOKEN`.
+//!
+//! A command with an unknown outcome may still take effect, even after a later one. So the commands that were sent behind it are
+//! refused, and the connection ends with the last of them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,19 +21,18 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWrite, AsyncWr
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
-use crate::accept::{Busy, Door, Guest, told};
+use crate::accept::{Busy, Door, Guest, has_unread, told};
 use crate::command::{Wants, quoted};
 use crate::failure::{Failure, Kind};
 use crate::http::is_same;
 use crate::long;
 use crate::service::Service;
+use crate::service::turn::{Run, Turn};
 
 /// A connection that has not said anything, or not the token, is closed after this time, and any other after the second one. The clients of the line
 /// protocol are people and scripts, and each connection costs the node a descriptor.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(30);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1_800);
-/// How long commands under way may take after the node stops.
-const GRACE: Duration = Duration::from_secs(2);
 /// The most bytes of a line.
 const LINE_BYTES_MAX: u64 = 2 << 20;
 /// The same, before the token.
@@ -56,9 +58,7 @@ pub(crate) async fn serve(mut door: Door, service: Arc<Service>, stop: watch::Re
             }
         });
     }
-    if !door.wait_empty(GRACE).await {
-        tracing::warn!("commands were still under way after 2 s");
-    }
+    door.wait_empty().await;
 }
 
 async fn converse(
@@ -71,7 +71,7 @@ async fn converse(
     let mut read = BufReader::new(read);
     let mut is_trusted = service.settings().token.is_none();
     let mut line = Vec::new();
-    let mut is_known = false;
+    let (mut is_known, mut has_unknown, mut turns) = (false, false, Turns::default());
     loop {
         let timeout = if is_known { IDLE_TIMEOUT } else { FIRST_TIMEOUT };
         let next = tokio::select! {
@@ -80,6 +80,7 @@ async fn converse(
             next = read_line(&mut read, &mut line, if is_trusted { LINE_BYTES_MAX } else { TOKEN_BYTES_MAX }) => next?,
         };
         let busy: Busy = guest.work();
+        let turn = turns.next(read.buffer());
         let answer = match next {
             Line::End => return Ok(()),
             Line::TooLong => {
@@ -97,7 +98,8 @@ async fn converse(
                     is_trusted = text.strip_prefix("auth ").is_some_and(|shown| is_same(shown.trim(), token));
                     if is_trusted { Ok(String::from("welcome")) } else { Err(unauthorized()) }
                 }
-                (text, true) => run(service, text).await,
+                (_, true) if has_unknown => Err(Failure::after_unknown()),
+                (text, true) => run(service, text, turn).await,
             },
             Line::HasNoEnd => {
                 let error = "the line has no end, so it may be a part of what was meant";
@@ -112,6 +114,9 @@ async fn converse(
             Line::NotText => Err(Failure::new(Kind::BadRequest, "the line is not UTF-8", "send text")),
         };
         is_known = is_trusted;
+        let has_more = || !read.buffer().is_empty() || has_unread(read.get_ref().as_ref());
+        has_unknown |= answer.as_ref().is_err_and(|failure| failure.kind == Kind::Unknown) && has_more();
+        let is_last = has_unknown && !has_more();
         let mut answer = match answer {
             Ok(answer) => format!("Ok: {answer}"),
             Err(failure) => format!("Error: {}", failure.line()),
@@ -119,6 +124,31 @@ async fn converse(
         answer.push('\n');
         drop(busy);
         write.write_all(answer.as_bytes()).await?;
+        if is_last {
+            return hang_up(read, write, stop).await;
+        }
+    }
+}
+
+/// The turns of lines that have arrived together.
+#[derive(Default)]
+struct Turns {
+    run: Run,
+    places: std::ops::Range<usize>,
+}
+
+impl Turns {
+    /// The turn of the line that was just read, before these bytes. None if it came alone.
+    fn next(&mut self, behind: &[u8]) -> Option<Turn> {
+        if self.places.is_empty() {
+            let lines = behind.iter().filter(|byte| **byte == b'\n').count();
+            self.places = 0..if lines > 0 { lines + 1 } else { 0 };
+        }
+        let place = self.places.next()?;
+        // The run may have a copy of the store, which an idle connection must not keep.
+        let run = if self.places.is_empty() { std::mem::take(&mut self.run) } else { self.run.clone() };
+        run.advance_to(place);
+        Some(run.turn(place))
     }
 }
 
@@ -157,8 +187,8 @@ fn unauthorized() -> Failure {
     Failure::new(Kind::Unauthorized, "the token is missing or wrong", "say auth TOKEN first")
 }
 
-async fn run(service: &Service, text: &str) -> Result<String, Failure> {
-    let (wants, reply) = service.run(text).await?;
+async fn run(service: &Service, text: &str, turn: Option<Turn>) -> Result<String, Failure> {
+    let (wants, reply) = service.run(text, turn.as_ref()).await?;
     Ok(match wants {
         // The place of its entry in the log.
         Wants::Success => format!("Appended at {}", reply.version.unwrap_or_default()),

@@ -9,14 +9,14 @@ use tokio::time::Instant;
 use crate::args::{ClientArguments, Output};
 use crate::client::{self, Answer, NoAnswer, Question, read_token};
 use crate::commands::send;
-use crate::exit::Fatal;
+use crate::exit::{Exit, Fatal};
 use crate::print::{complain, say, table};
 use crate::report::MemberReport;
 use crate::service::members::Introduced;
 
 /// The pause between two reports of what a new node lacks.
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
-/// How long a cluster may take to find another leader, and how often it is looked for.
+/// How long a cluster may take to find another leader, unless `--timeout` says so, and how often it is looked for.
 const ELECTION_PATIENCE: Duration = Duration::from_secs(10);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -37,19 +37,32 @@ pub(crate) async fn connect(url: String, client: ClientArguments) -> Result<(), 
 
 /// `remove`.
 pub(crate) async fn remove(id: u64, is_shut_out: bool, client: ClientArguments) -> Result<(), Fatal> {
-    if is_shut_out {
-        shut_out(id, &client).await?;
+    let question = Question::new(Method::DELETE, format!("/members/{id}"), String::new());
+    if !is_shut_out || !shut_out(id, &client).await? {
+        return ask(&client, question).await;
     }
-    ask(&client, Question::new(Method::DELETE, format!("/members/{id}"), String::new())).await
+    let removed = async {
+        wait_for_another_leader(id, &client).await?;
+        ask(&client, question).await
+    };
+    removed.await.map_err(|Fatal { exit, what }| {
+        let exit = if exit == Exit::Unavailable { Exit::Unknown } else { exit };
+        Fatal::new(
+            exit,
+            format!("other nodes ignore node {id} until they restart; as to its removal: {what}"),
+        )
+    })
 }
 
-/// Tells all other members not to listen to one, and waits until another one leads.
-async fn shut_out(id: u64, client: &ClientArguments) -> Result<(), Fatal> {
-    let token = read_token(client.token_file.as_deref())?;
+/// Tells all other members not to listen to one. Returns whether any of them may have followed.
+async fn shut_out(id: u64, client: &ClientArguments) -> Result<bool, Fatal> {
+    let (token, mut has_effect) = (read_token(client.token_file.as_deref())?, false);
     for member in list(client).await?.iter().filter(|member| member.addresses.id != id) {
         let node = member.addresses.http.as_deref().unwrap_or_default();
         let question = Question::new(Method::POST, format!("/members/{id}/ignore"), String::new());
-        match client::ask(node, token.as_deref(), &question).await {
+        let answer = client::ask(node, token.as_deref(), &question.within(client.timeout)).await;
+        has_effect |= matches!(answer, Ok(Answer { status: 200, .. }) | Err(NoAnswer::Unknown(_)));
+        match answer {
             Ok(answer) if answer.status == 200 => {}
             Ok(Answer { status, .. }) => {
                 complain(format!("raft-kv: {node} still listens to it: status {status}"))
@@ -59,7 +72,11 @@ async fn shut_out(id: u64, client: &ClientArguments) -> Result<(), Fatal> {
             }
         }
     }
-    let deadline = Instant::now() + ELECTION_PATIENCE;
+    Ok(has_effect)
+}
+
+async fn wait_for_another_leader(id: u64, client: &ClientArguments) -> Result<(), Fatal> {
+    let deadline = Instant::now() + client.timeout.unwrap_or(ELECTION_PATIENCE);
     let leads = |member: &MemberReport| member.leads && member.addresses.id != id;
     while !list(client).await?.iter().any(leads) && Instant::now() < deadline {
         tokio::time::sleep(LOOK_EVERY).await;

@@ -36,13 +36,13 @@ use crate::http::{self, Access, body, json};
 use crate::program::in_hint;
 use crate::report::{Alone, Introduction, Invitation, MemberReport, Waiting};
 use crate::service::Service;
-use crate::service::members::Introduced;
+use crate::service::members::{Introduced, check_cofounder};
 use crate::service::setup::SetupRequest;
 
 /// The longest wait for the node after its cluster was founded.
 const START_PATIENCE: Duration = Duration::from_secs(30);
 
-/// How long this node waits for an invitation after another newcomer has reserved it.
+/// How long this node waits for an invitation after another newcomer has reserved it, beside the election of that one.
 const RESERVED_FOR: Duration = Duration::from_secs(30);
 /// How long two newcomers try to agree on who founds their cluster.
 const AGREE_PATIENCE: Duration = Duration::from_secs(10);
@@ -50,6 +50,9 @@ const AGREE_PATIENCE: Duration = Duration::from_secs(10);
 /// The next step, for people.
 const HINT: &str = "at a member of a cluster: raft-kv add THIS-NODE, or here: raft-kv connect OTHER-NODE; to found a cluster of this node \
                     alone: POST /setup; if it was a member and its disk is lost, at another member: raft-kv replace THIS-NODE";
+
+/// What a failure says first if the founding has succeeded.
+const FOUNDED: &str = "this node has founded a cluster";
 
 /// A node without a cluster.
 pub(crate) struct Newcomer {
@@ -81,13 +84,15 @@ impl Newcomer {
     ) -> Result<Arc<Newcomer>, Fatal> {
         let record = match directory::member(&settings.data) {
             Ok(record) => record,
-            Err(DirectoryError::NotInitialised(data)) => directory::generate(&data, NodeId(settings.id))?,
+            Err(DirectoryError::NotInitialised(data)) => generate(&data, NodeId(settings.id))?,
             Err(error) => return Err(error.into()),
         };
         if record.member.id != NodeId(settings.id) {
-            let what =
-                format!("{}: this directory is of node {}", settings.data.display(), record.member.id.0);
-            return Err(Fatal::new(Exit::Directory, format!("{what}; omit the id, or wipe the directory")));
+            let (data, id) = (settings.data.display(), record.member.id.0);
+            let what = format!(
+                "{data}: this directory is of node {id}; use --id {id}, or a new directory as --data"
+            );
+            return Err(Fatal::new(Exit::Directory, what));
         }
         let (joined, _) = watch::channel(false);
         Ok(Arc::new(Newcomer { settings, record, plans: Mutex::new(Plans::Free), joined, service }))
@@ -153,7 +158,7 @@ impl Newcomer {
                 Err(Failure::new(Kind::Unavailable, error, "ask again in a moment"))
             }
             Plans::Free | Plans::Reserved(_) => {
-                *plans = Plans::Reserved(Instant::now() + RESERVED_FOR);
+                *plans = Plans::Reserved(Instant::now() + RESERVED_FOR + self.settings.leader_patience());
                 Ok(())
             }
             Plans::Member => Err(just_joined()),
@@ -174,6 +179,10 @@ impl Newcomer {
 
     /// Makes this node, which is reserved, the only member of a new cluster.
     async fn found(&self) -> Result<(), Failure> {
+        self.try_to_found().await.inspect_err(|_| self.release())
+    }
+
+    async fn try_to_found(&self) -> Result<(), Failure> {
         let secret = match &self.settings.secrets {
             Some(secrets) => secrets.current.clone(),
             None => ClusterSecret::generate().map_err(|error| internal(error.to_string()))?,
@@ -235,9 +244,11 @@ impl Newcomer {
             if *self.plans() == Plans::Member {
                 return self.service().await?.connect(url).await;
             }
-            if Service::ask_introduction(token, url).await?.cluster.is_some() {
+            let other = Service::ask_introduction(token, url).await?;
+            if other.cluster.is_some() {
                 return Service::ask_to_add(token, url, &self.settings.own).await;
             }
+            check_cofounder(&self.settings, url, &other)?;
             let refused = match self.reserve() {
                 Err(refused) => refused,
                 Ok(()) => match Service::ask_to_reserve(token, url).await {
@@ -255,7 +266,8 @@ impl Newcomer {
             tokio::time::sleep(Duration::from_millis(20 + getrandom::u64().unwrap_or_default() % 200)).await;
         }
         self.found().await?;
-        self.service().await?.add(url, false).await
+        let added = async { self.service().await?.add(url, false).await };
+        added.await.map_err(|failure| failure.after(FOUNDED))
     }
 
     /// The service of the node that starts now.
@@ -265,6 +277,19 @@ impl Newcomer {
         let service = started.ok().and_then(Result::ok).and_then(|service| service.clone());
         service.ok_or_else(|| internal(String::from("the node did not start; its log says why")))
     }
+}
+
+/// Makes a data directory of one that is absent or empty.
+fn generate(data: &Path, id: NodeId) -> Result<MemberRecord, Fatal> {
+    directory::generate(data, id).map_err(|error| {
+        let DirectoryError::NotEmpty(_) = error else { return error.into() };
+        let (inner, data) = (data.join(format!("node-{}", id.0)), data.display());
+        let what = format!(
+            "{data}: not empty, and no data directory; check the path, or name a new directory: --data {}",
+            inner.display()
+        );
+        Fatal::new(Exit::Directory, what)
+    })
 }
 
 fn just_joined() -> Failure {
@@ -306,7 +331,8 @@ async fn setup(State(newcomer): State<Arc<Newcomer>>, request: Request) -> Resul
     wanted.check(&newcomer.settings).await?;
     newcomer.reserve()?;
     newcomer.found().await?;
-    Ok(json(&newcomer.service().await?.set_up(&wanted).await?))
+    let members = async { newcomer.service().await?.set_up(&wanted).await };
+    Ok(json(&members.await.map_err(|failure| failure.after(FOUNDED))?))
 }
 
 /// A lone node founds its cluster with its first change, watch or backup. Until then, it can still be connected to others.

@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
-use crate::accept::{Door, bind, connections_max, told};
+use crate::accept::{Door, GRACE, bind, connections_max, told};
 use crate::args::ServeArguments;
 use crate::config::{Settings, Source, addresses};
 use crate::exit::{Exit, Fatal};
@@ -69,10 +69,11 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
     tokio::spawn(Arc::clone(&service).follow_names());
 
     let (stop, stopped) = watch::channel(false);
-    let door = Door::new(http_listener, connections, stopped.clone());
+    let grace = service.settings().timeouts(2, GRACE);
+    let door = Door::new(http_listener, connections, stopped.clone()).with_grace(grace);
     let http = tokio::spawn(http::serve(door, http::router(Arc::clone(&service))));
     let line = line_listener.map(|listener| {
-        let door = Door::new(listener, connections, stopped.clone());
+        let door = Door::new(listener, connections, stopped.clone()).with_grace(grace);
         tokio::spawn(line::serve(door, Arc::clone(&service), stopped))
     });
     let settings = service.settings();
@@ -268,15 +269,18 @@ fn replacement(settings: &Settings) -> String {
     let data = settings.data.display();
     let program = program::name();
     format!(
-        "\nif its data is lost for ever: move {data} away, start the node again, and then: \
+        "\nif its data is lost for ever, and a majority of the other nodes runs: move the files of {data} away, start the node again, and then: \
          {program} replace {http} --node ANOTHER-NODE"
     )
 }
 
 /// The configuration of the node.
 async fn node_config(settings: &Settings) -> Result<(NodeConfig, ClusterSecrets), Fatal> {
-    let kept = directory::kept_secret(&settings.data)?.map(ClusterSecrets::from);
-    let secrets = settings.secrets.clone().or(kept).ok_or_else(|| {
+    let secrets = match &settings.secrets {
+        Some(secrets) => Some(secrets.clone()),
+        None => directory::kept_secret(&settings.data)?.map(ClusterSecrets::from),
+    };
+    let secrets = secrets.ok_or_else(|| {
         let what = "name the file with the secret that all nodes share: --secret-file, or secret_file";
         Fatal::new(Exit::Usage, what)
     })?;

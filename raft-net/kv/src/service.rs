@@ -16,10 +16,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusHandle;
-use raft_core::FeatureLevel;
 use raft_core::replica::SessionId;
+use raft_core::{FeatureLevel, Refused};
 use raft_net::secure::ClusterSecrets;
-use raft_net::{Node, ProposeError};
+use raft_net::{Node, ProposeError, QueryError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch as flag;
 use tokio::time::Instant;
@@ -32,8 +32,6 @@ use crate::failure::{Failure, Kind};
 use crate::report::TimingReport;
 use crate::store::{Answer, Command, Condition, Held, Query, Response, Store};
 
-/// How long a request waits for a leader. Longer than a usual election.
-const LEADER_PATIENCE: Duration = Duration::from_secs(3);
 /// A waiting request tries again after this time, even if the status did not change.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
@@ -135,7 +133,8 @@ impl Service {
         };
         let response = match ahead {
             Some(result) => result.map_err(|error| self.propose_failure(error).1)?,
-            None => self.propose(id, &command).await?,
+            None if turn.is_some_and(Turn::is_after_unknown) => return Err(Failure::after_unknown()),
+            None => self.propose(id, &command, turn).await?,
         };
         let mut writes = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
         writes.count += 1;
@@ -144,8 +143,13 @@ impl Service {
         reply_to(command, response)
     }
 
-    async fn propose(&self, id: Option<RequestId>, command: &Command) -> Result<Response, Failure> {
-        let deadline = Instant::now() + LEADER_PATIENCE;
+    async fn propose(
+        &self,
+        id: Option<RequestId>,
+        command: &Command,
+        turn: Option<&Turn>,
+    ) -> Result<Response, Failure> {
+        let wait = self.wait(turn);
         loop {
             self.check_member()?;
             let result = match id {
@@ -154,14 +158,14 @@ impl Service {
             };
             match result {
                 Ok(response) => return Ok(response),
-                Err(error) => self.wait_or_fail(self.propose_failure(error), deadline).await?,
+                Err(error) => wait.or_fail(self.propose_failure(error)).await?,
             }
         }
     }
 
     /// Runs a command of one line.
-    pub(crate) async fn run(&self, line: &str) -> Result<(Wants, Reply), Failure> {
-        self.answer(command::parse(line)?, None).await
+    pub(crate) async fn run(&self, line: &str, turn: Option<&Turn>) -> Result<(Wants, Reply), Failure> {
+        self.answer(command::parse(line)?, turn).await
     }
 
     /// Runs a parsed command.
@@ -170,22 +174,20 @@ impl Service {
         let reply = match ask {
             Ask::Change(id, command) => self.change(id, command, turn).await?,
             Ask::Get(key) => self.get(key, Consistency::Linearizable, turn).await?,
-            Ask::OpenSession => {
-                wait_for(turn).await;
-                self.open_session().await?
-            }
+            Ask::OpenSession => self.open_session(turn).await?,
         };
         Ok((wants, reply))
     }
 
     /// Opens a session.
-    pub(crate) async fn open_session(&self) -> Result<Reply, Failure> {
-        let deadline = Instant::now() + LEADER_PATIENCE;
+    pub(crate) async fn open_session(&self, turn: Option<&Turn>) -> Result<Reply, Failure> {
+        wait_for(turn).await;
+        let wait = self.wait(turn);
         loop {
             self.check_member()?;
             match self.node.open_session().await {
                 Ok(session) => return Ok(Reply { session: Some(session.0), ..Reply::default() }),
-                Err(error) => self.wait_or_fail(self.propose_failure(error), deadline).await?,
+                Err(error) => wait.or_fail(self.propose_failure(error)).await?,
             }
         }
     }
@@ -196,15 +198,20 @@ impl Service {
         if self.node.feature_levels().await.is_ok_and(|now| now.in_force < FeatureLevel::CLOSED_SESSIONS) {
             self.catch_up().await;
         }
-        let deadline = Instant::now() + LEADER_PATIENCE;
+        let (wait, mut is_unknown) = (self.wait(None), false);
         loop {
             match self.node.close_session(SessionId(session)).await {
                 Ok(()) => return Ok(Reply { session: Some(session), ..Reply::default() }),
                 Err(error) => {
                     // To close it twice does no harm.
-                    let is_open = matches!(error, ProposeError::Lost | ProposeError::UnknownOutcome);
-                    let (may_repeat, failure) = self.propose_failure(error);
-                    self.wait_or_fail((may_repeat || is_open, failure), deadline).await?;
+                    let is_open = error == ProposeError::UnknownOutcome;
+                    is_unknown |= is_open;
+                    let (may_repeat, mut failure) = self.propose_failure(error);
+                    if is_unknown {
+                        let error = "nobody knows whether the session was or will be closed";
+                        failure = Failure::new(Kind::Unknown, error, "it is safe to ask again");
+                    }
+                    wait.or_fail((may_repeat || is_open, failure)).await?;
                 }
             }
         }
@@ -220,39 +227,73 @@ impl Service {
         wait_for(turn).await;
         let answer = match turn.filter(|_| consistency == Consistency::Linearizable) {
             Some(turn) => Answer::Held(self.read_in_run(turn, &key).await?),
-            None => self.query(Query::Get { key: key.clone() }, consistency).await?,
+            None => self.query_in(turn, Query::Get { key: key.clone() }, consistency).await?,
         };
         let Answer::Held(Some(Held { value, version })) = answer else { return Err(Failure::absent()) };
         Ok(Reply { key: Some(key), value: Some(value), version: Some(version), ..Reply::default() })
     }
 
     async fn query(&self, query: Query, consistency: Consistency) -> Result<Answer, Failure> {
+        self.query_in(None, query, consistency).await
+    }
+
+    async fn query_in(
+        &self,
+        turn: Option<&Turn>,
+        query: Query,
+        consistency: Consistency,
+    ) -> Result<Answer, Failure> {
+        // The node itself would wait for a leader, as long as a read may take.
+        let is_in_vain =
+            turn.is_some_and(Turn::has_waited_in_vain) && self.node.status().raft.leader.is_none();
         let consistency = match consistency {
+            Consistency::Linearizable if is_in_vain => return Err(failures::no_leader()),
             Consistency::Linearizable => raft_net::Consistency::Linearizable,
             Consistency::Stale => raft_net::Consistency::Stale,
         };
-        let deadline = Instant::now() + LEADER_PATIENCE;
+        let wait = self.wait(turn);
         loop {
             match self.node.query(query.clone(), consistency).await {
                 Ok(answer) => return Ok(answer),
-                Err(error) => self.wait_or_fail(self.query_failure(error), deadline).await?,
+                Err(error) => {
+                    if error == QueryError::Refused(Refused::TimedOut) {
+                        turn.inspect(|turn| turn.note_waited_in_vain());
+                    }
+                    wait.or_fail(self.query_failure(error)).await?;
+                }
             }
         }
     }
 
-    /// Waits for a leader if a retry may succeed and the request certainly had no effect. Otherwise returns the failure.
-    async fn wait_or_fail(
-        &self,
-        (is_passing, failure): (bool, Failure),
-        deadline: Instant,
-    ) -> Result<(), Failure> {
-        if !is_passing || Instant::now() >= deadline {
+    /// Begins the time in which a request may wait for a leader.
+    fn wait<'a>(&'a self, turn: Option<&'a Turn>) -> Wait<'a> {
+        let has_time = !turn.is_some_and(Turn::has_waited_in_vain);
+        let patience = if has_time { self.settings.leader_patience() } else { Duration::ZERO };
+        Wait { node: &self.node, deadline: Instant::now() + patience, turn }
+    }
+}
+
+/// The wait of one request for a leader.
+struct Wait<'a> {
+    node: &'a Node<Store>,
+    deadline: Instant,
+    turn: Option<&'a Turn>,
+}
+
+impl Wait<'_> {
+    /// Waits a little if a retry may succeed and the request certainly had no effect. Otherwise returns the failure.
+    async fn or_fail(&self, (is_passing, failure): (bool, Failure)) -> Result<(), Failure> {
+        if !is_passing {
+            return Err(failure);
+        }
+        if Instant::now() >= self.deadline {
+            self.turn.inspect(|turn| turn.note_waited_in_vain());
             return Err(failure);
         }
         let mut status = self.node.watch_status();
         // A clone has seen nothing yet, and would not wait.
         status.mark_unchanged();
-        let again = (Instant::now() + LOOK_AGAIN).min(deadline);
+        let again = (Instant::now() + LOOK_AGAIN).min(self.deadline);
         // After a change or the timeout, the request is tried again.
         let _ = tokio::time::timeout_at(again, status.changed()).await;
         Ok(())

@@ -127,7 +127,13 @@ fn status_table(all: &[NodeStatus]) -> String {
 /// A line for each node whose disk is nearly full.
 fn disk_lines(all: &[NodeStatus]) -> String {
     let low = all.iter().filter(|node| node.state.as_ref().is_some_and(|state| state.disk.is_low));
-    low.map(|node| format!("DISK of node {} is nearly full; delete keys, or make room\n", node.id)).collect()
+    low.map(|node| {
+        format!(
+            "DISK of node {} is nearly full; delete keys, make room, or lower disk_reserve_mib\n",
+            node.id
+        )
+    })
+    .collect()
 }
 
 /// A line for each node that has advice.

@@ -7,10 +7,12 @@
 
 mod advice;
 mod bad_member;
+mod clients;
 mod command_line;
 mod conditions;
 mod containers;
 mod contract;
+mod cures;
 mod day_two;
 mod demo;
 mod downtime;

@@ -304,7 +304,7 @@ fn a_new_node_that_does_not_catch_up_is_told_of_and_can_be_given_up() {
     assert_eq!(ids(&operate(&cluster, 1, &["remove", "2"])), [1]);
     assert_eq!(ids(&operate(&cluster, 1, &["members"])), [1]);
     let said = std::io::read_to_string(errors).unwrap();
-    assert!(said.contains("cancelled"), "{said}");
+    assert!(said.contains("is of this cluster now, but the change was cancelled"), "{said}");
     assert_eq!(adding.wait().unwrap().code(), Some(9));
 }
 

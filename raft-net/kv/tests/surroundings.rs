@@ -59,7 +59,10 @@ fn the_root_of_a_new_volume_is_an_empty_directory_and_backups_are_private() {
     let at = |name: &str| cluster.directory.path().join(name).to_str().unwrap().to_owned();
     let (volumes, backup) = ([at("one"), at("two")], at("backup"));
     for (id, volume) in (1..).zip(&volumes) {
-        fs::create_dir_all(format!("{volume}/lost+found")).unwrap();
+        for name in ["lost+found", ".snapshot", ".zfs"] {
+            fs::create_dir_all(format!("{volume}/{name}")).unwrap();
+        }
+        fs::write(format!("{volume}/.DS_Store"), "").unwrap();
         let (http, raft) = (cluster.address(id).to_string(), format!("127.0.0.1:{}", cluster.raft[id - 1]));
         if id == 2 {
             said(&["backup", &backup, "--node", &cluster.address(1).to_string()]);

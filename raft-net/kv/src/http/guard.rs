@@ -45,7 +45,13 @@ pub(crate) async fn guard(State(access): State<Arc<Access>>, request: Request, n
         Ok(()) if is_preflight => StatusCode::NO_CONTENT.into_response(),
         Ok(()) if request.method().is_safe() => {
             let conditions = OfRead::new(request.headers());
-            conditions.apply(next.run(request).await, true)
+            let mut response = conditions.apply(next.run(request).await, true);
+            // Without this a cache may answer by itself (RFC 9111 §4.2.2), and a read would not be linearizable.
+            response
+                .headers_mut()
+                .entry(header::CACHE_CONTROL)
+                .or_insert(HeaderValue::from_static("no-cache"));
+            response
         }
         Ok(()) => match check_heard(&request) {
             Ok(()) => next.run(request).await,
@@ -63,7 +69,9 @@ fn check(access: &Access, request: &Request) -> Result<(), Failure> {
     let headers = request.headers();
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
     let token = access.token.as_deref();
-    if token.is_none() && !host.is_some_and(|host| is_loopback_host(without_port(host))) {
+    // The health checks of load balancers often name no host. A browser always does.
+    let is_probe = !headers.contains_key(header::HOST) && OPEN.contains(&request.uri().path());
+    if token.is_none() && !is_probe && !host.is_some_and(|host| is_loopback_host(without_port(host))) {
         let hint = "use 127.0.0.1 or localhost; to serve other names, start the node with --token-file";
         return Err(Failure::new(Kind::Forbidden, "the Host is not this machine", hint));
     }
@@ -73,14 +81,14 @@ fn check(access: &Access, request: &Request) -> Result<(), Failure> {
         let is_own =
             host.is_some() && origin.strip_prefix("http://").or(origin.strip_prefix("https://")) == host;
         if !is_own && !is_of_cluster(origin, &(access.nodes)()) {
-            let hint = "only the cluster's own status pages may ask from a browser";
+            let hint = "only the cluster's own status pages may ask from a browser; a proxy must pass the Host header on";
             return Err(Failure::new(Kind::Forbidden, format!("the page is a stranger: {origin:?}"), hint));
         }
     }
     let is_open = OPEN.contains(&request.uri().path()) || request.method() == Method::OPTIONS;
     match token {
         Some(token) if !is_open && !shows(headers, token) => {
-            let hint = "send the header Authorization: Bearer TOKEN";
+            let hint = "send the header Authorization: Bearer TOKEN, or give the command line --token-file";
             Err(Failure::new(Kind::Unauthorized, "the token is missing or wrong", hint))
         }
         Some(_) | None => Ok(()),

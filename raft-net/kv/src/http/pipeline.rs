@@ -1,7 +1,8 @@
 //! Pipelined requests for keys overlap. hyper hands over a request only after the answer to the one before, so the
 //! later ones are begun here, from a copy of their bytes. hyper still reads each request and writes each answer.
 //!
-//! [`crate::service::turn`] keeps their effects in order.
+//! [`crate::service::turn`] keeps their effects in order. A change that ends with a 504 may still take effect, even after a later one.
+//! So the requests behind it are refused, and the connection ends with the last of them.
 
 mod arrivals;
 mod socket;
@@ -12,13 +13,16 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
 use axum::Router;
+use axum::body::Body;
 use axum::extract::Request;
-use axum::response::Response;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 
+use crate::failure::Failure;
 use crate::service::turn::Run;
 
 pub(super) use socket::Socket;
@@ -34,6 +38,8 @@ pub(super) struct Pipeline {
     begun: VecDeque<(usize, Answer)>,
     waiting: VecDeque<(usize, Request)>,
     is_closing: bool,
+    /// A request has ended with a 504, and others had been sent behind it.
+    has_unknown: bool,
 }
 
 impl Pipeline {
@@ -45,6 +51,7 @@ impl Pipeline {
             begun: VecDeque::new(),
             waiting: VecDeque::new(),
             is_closing: false,
+            has_unknown: false,
         }
     }
 
@@ -52,6 +59,13 @@ impl Pipeline {
     pub(super) fn answer(&mut self, request: Request<Incoming>) -> Answer {
         if self.begun.is_empty() && self.waiting.is_empty() {
             self.waiting.extend(self.socket.next_run().into_iter().enumerate());
+        }
+        if self.begun.is_empty() && self.has_unknown {
+            self.waiting.pop_front();
+            return Box::pin(async move {
+                let _ = super::body(Body::new(request.into_body())).await;
+                Ok(Failure::after_unknown().into_response())
+            });
         }
         if self.begun.is_empty() {
             self.begin();
@@ -69,6 +83,26 @@ impl Pipeline {
             let _ = request.into_body().collect().await;
             answer.await
         })
+    }
+
+    /// Takes each answer before it is sent.
+    pub(super) fn finish(&mut self, mut answer: Response) -> Response {
+        if !self.has_unknown && answer.status() != StatusCode::GATEWAY_TIMEOUT {
+            return answer;
+        }
+        let is_in_run = !self.begun.is_empty() || !self.waiting.is_empty();
+        match if is_in_run { Some(true) } else { self.socket.has_more() } {
+            Some(true) => {
+                self.has_unknown = true;
+                self.run.note_unknown();
+            }
+            // The client waits for each answer, so it knows of this one before it goes on.
+            Some(false) if !self.has_unknown => {}
+            Some(false) | None => {
+                answer.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+            }
+        }
+        answer
     }
 
     /// No further request begins before its turn. Returns whether the connection may end after the present answer.

@@ -24,8 +24,6 @@ use crate::failure::{Failure, Kind};
 const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 /// The most bytes of a connection that are read and not handled yet; also of the headers of a request.
 const BUFFER_BYTES_MAX: usize = 64 << 10;
-/// How long requests under way may take after the node stops.
-const GRACE: Duration = Duration::from_secs(2);
 
 /// Serves until the stop flag is set, and then finishes the requests under way. A connection that has not asked yet gets a moment for
 /// that: clients do not repeat the first request of a connection, and a node that joins a cluster stops its first server while they come.
@@ -33,6 +31,9 @@ pub(crate) async fn serve(door: Door, router: Router) {
     let (mut door, lobby) = (door.with_lobby(), lobby(router.clone()));
     let mut server = http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT).max_buf_size(BUFFER_BYTES_MAX);
+    // A client that has closed its sending side still waits for its answers (RFC 9112 §9.6). One that is gone is noticed at a
+    // write; for a watch, that is a sign of life.
+    server.half_close(true);
     while let Some((stream, guest)) = door.next().await {
         let is_kept = !guest.is_in_lobby();
         let (socket, routes) = (Socket::new(stream, is_kept), if is_kept { &router } else { &lobby });
@@ -52,9 +53,7 @@ pub(crate) async fn serve(door: Door, router: Router) {
             }
         });
     }
-    if !door.wait_empty(GRACE).await {
-        tracing::warn!("requests were still under way after 2 s");
-    }
+    door.wait_empty().await;
 }
 
 /// Serves one connection. After the stop flag is set, it ends with the last answer to a request that has begun.
@@ -73,7 +72,7 @@ async fn converse(
         async move {
             let answer = answer.await;
             drop(busy);
-            answer.map(|answer| answer.map(|body| Sending { body, guest }))
+            answer.map(|answer| pipeline().finish(answer).map(|body| Sending { body, guest }))
         }
     });
     let mut connection = pin!(server.serve_connection(TokioIo::new(socket.clone()), service));

@@ -90,7 +90,11 @@ impl Service {
                 } else {
                     "too many disks of the cluster are"
                 };
-                let hint = "nothing happened; delete keys or make room on the disk, or ask another node; reads go on";
+                let hint = format!(
+                    "nothing happened; delete keys or make room on the disk, or ask another node; if the disk is small, lower \
+                     disk_reserve_mib, which is {} here; reads go on",
+                    self.settings.disk_reserve_mib
+                );
                 (false, Failure::new(Kind::NoRoom, format!("{whose} nearly full"), hint))
             }
             Refused::Busy(_) => {
@@ -122,13 +126,14 @@ impl Service {
             http: addresses.and_then(|node| node.http.clone()),
             line: addresses.and_then(|node| node.line.clone()),
         };
-        let at = address.http.clone().unwrap_or_else(|| String::from("an address that is not configured"));
-        let error = format!("{why}, and node {} leads", address.id);
-        let mut failure = Failure::new(
-            Kind::NotLeader,
-            error,
-            format!("ask the leader at {at} (curl -L does; with a token, curl --location-trusted)"),
-        );
+        let hint = match &address.http {
+            Some(at) => {
+                format!("ask the leader at {at} (curl -L does; with a token, curl --location-trusted)")
+            }
+            None => String::from("ask that node; this one does not know its address for HTTP"),
+        };
+        let mut failure =
+            Failure::new(Kind::NotLeader, format!("{why}, and node {} leads", address.id), hint);
         failure.body.leader = Some(address);
         failure
     }

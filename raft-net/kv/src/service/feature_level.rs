@@ -2,10 +2,9 @@
 
 use raft_core::{ChangeOutcome, FeatureLevel, MembershipRefused, Refused};
 use raft_net::ChangeError;
-use tokio::time::Instant;
 
+use super::Service;
 use super::failures::stopped;
-use super::{LEADER_PATIENCE, Service};
 use crate::failure::{Failure, Kind};
 use crate::level::Level;
 use crate::report::LevelReport;
@@ -31,19 +30,19 @@ impl Service {
             let hint = "nothing has changed; name one of these, or upgrade all members first";
             return Err(Failure::new(Kind::BadRequest, error, hint));
         }
-        let deadline = Instant::now() + LEADER_PATIENCE;
+        let wait = self.wait(None);
         loop {
             match self.node.change_feature_level(FeatureLevel(level)).await {
                 Ok(ChangeOutcome::Done) => {
                     tracing::info!(feature_level = level, "the feature level is set");
-                    return self.feature_level().await;
+                    return self.feature_level().await.map_err(|failure| failure.after("the level is set"));
                 }
                 // Only a change that waits for new voters times out or is cancelled.
                 Ok(ChangeOutcome::LeaderChanged | ChangeOutcome::TimedOut | ChangeOutcome::Cancelled) => {
                     let error = "the leader stepped down; the feature level may have changed";
                     return Err(Failure::new(Kind::Unknown, error, "it is safe to ask again"));
                 }
-                Err(error) => self.wait_or_fail(self.level_failure(error, level), deadline).await?,
+                Err(error) => wait.or_fail(self.level_failure(error, level)).await?,
             }
         }
     }

@@ -9,12 +9,11 @@ use raft_net::directory::{FoundingRecord, MemberRecord};
 use raft_net::secure::ClusterSecret;
 use raft_net::{ChangeError, Contact};
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
 
-use super::{LEADER_PATIENCE, Service};
+use super::Service;
 use crate::client::{Answer, NoAnswer, Question, ask, ask_any};
 use crate::config::addresses::{host_of, is_loopback_host, is_same_host, port_of, resolve, without_port};
-use crate::config::{NODES_MAX, NodeAddresses};
+use crate::config::{NODES_MAX, NodeAddresses, Settings};
 use crate::exit::Exit;
 use crate::failure::{Failure, FailureBody, Kind};
 use crate::report::{Introduction, Invitation, MemberReport};
@@ -125,11 +124,7 @@ impl Service {
     pub(crate) async fn add(&self, url: &str, replaces: bool) -> Result<Vec<MemberReport>, Failure> {
         self.expect_leader().await?;
         let token = self.settings.token.as_deref();
-        if token.is_none() && !is_loopback_host(without_port(host_of(url))) {
-            let error = format!("{} is not on this machine, and there is no token", host_of(url));
-            let hint = "the other node gets the cluster's secret; start all nodes with --token-file first";
-            return Err(Failure::new(Kind::Forbidden, error, hint));
-        }
+        check_trusted(token, url)?;
         let introduction = Service::ask_introduction(token, url).await?;
         let record: MemberRecord =
             introduction.member.parse().map_err(|error: String| odd_answer(url, &error))?;
@@ -156,7 +151,7 @@ impl Service {
             }
             Some(_) if !replaces => {
                 let error = format!("the cluster has another node {} already", member.id.0);
-                let hint = "if its disk is lost, replace it: raft-kv replace; if not, start the new node with another id";
+                let hint = "if its disk is lost, replace it: raft-kv replace; if not, start the new node with another --id and a new directory";
                 return Err(Failure::new(Kind::Conflict, error, hint));
             }
             None if replaces => {
@@ -170,20 +165,19 @@ impl Service {
             None => self.invite(url, MemberRecord { address: Some(address), ..record }).await?,
             // It was invited before, and the change did not end well; or it has moved.
             Some(cluster) if *cluster == format!("{:016x}", status.cluster.0) => {}
-            Some(cluster) => {
-                let error = format!("{} belongs to another cluster: {cluster}", host_of(url));
-                let hint = "stop it and wipe its data directory, if you are sure that nobody needs it";
-                return Err(Failure::new(Kind::Conflict, error, hint));
-            }
+            Some(cluster) => return Err(of_another_cluster(url, cluster)),
         }
-        self.change_members(move |present| {
+        let changed = self.change_members(move |present| {
             let stays = |other: &Member| *other != member && !(replaces && other.id == member.id);
             let mut target = Target::of_voters(present.voters.iter().filter(stays).chain([member]));
             target.learners = present.learners.iter().filter(stays).collect();
             target.addresses.insert(member, contact.clone());
             target
+        });
+        changed.await.map_err(|failure| match introduction.cluster {
+            None => failure.after(&format!("the directory of node {} is of this cluster now", member.id.0)),
+            Some(_) => failure,
         })
-        .await
     }
 
     /// Brings a node in, whichever member leads.
@@ -263,10 +257,13 @@ impl Service {
         self.node.transfer_leadership(to.map(NodeId)).await.map_err(|error| self.change_failure(error))?;
         let (own, mut status) = (self.node.status().raft.member, self.node.watch_status());
         let is_other = status.wait_for(|status| status.raft.leader.is_some_and(|leader| leader != own));
-        let patience = Duration::from_millis(self.settings.election_timeout_ms) * HANDOVER_TIMEOUTS;
+        let patience = self.settings.timeouts(HANDOVER_TIMEOUTS, Duration::ZERO);
         let is_done = matches!(tokio::time::timeout(patience, is_other).await, Ok(Ok(_)));
         if is_done {
             return Ok(self.members());
+        }
+        if self.node.status().raft.leader != Some(own) {
+            return Err(super::failures::no_leader().after("this node leads no more"));
         }
         let hint = "the other node may be down or far behind: see GET /members";
         Err(Failure::new(Kind::Unavailable, "nobody took the leadership over, and this node goes on", hint))
@@ -305,7 +302,8 @@ impl Service {
     /// Sends the newcomer what its directory is made with.
     async fn invite(&self, url: &str, newcomer: MemberRecord) -> Result<(), Failure> {
         if self.node.status().configuration.members().count() >= NODES_MAX {
-            return Err(Failure::new(Kind::Conflict, "the cluster has 64 nodes, and no room for more", ""));
+            let hint = "remove one first: raft-kv remove ID";
+            return Err(Failure::new(Kind::Conflict, "the cluster has 64 nodes, and no room for more", hint));
         }
         let mut record = self.record().await?;
         // A member with the newcomer's number is the one that it replaces.
@@ -349,7 +347,7 @@ impl Service {
             }
             target
         };
-        let deadline = Instant::now() + LEADER_PATIENCE;
+        let wait = self.wait(None);
         let changed = loop {
             match self.node.change_membership(edit.clone()).await {
                 Err(
@@ -357,7 +355,7 @@ impl Service {
                         MembershipRefused::NotReady | MembershipRefused::UnderWay,
                     )),
                 ) => {
-                    self.wait_or_fail((true, self.change_failure(error)), deadline).await?;
+                    wait.or_fail((true, self.change_failure(error))).await?;
                 }
                 changed => break changed,
             }
@@ -386,7 +384,7 @@ impl Service {
 
     /// Waits until there is a leader, which must be this node.
     pub(super) async fn expect_leader(&self) -> Result<(), Failure> {
-        let deadline = Instant::now() + LEADER_PATIENCE;
+        let wait = self.wait(None);
         loop {
             let status = self.node.status();
             match status.raft.leader {
@@ -395,7 +393,7 @@ impl Service {
                     return Err(self.not_leader(LEADER_ONLY, leader));
                 }
                 // A leader that was removed hands over.
-                Some(_) | None => self.wait_or_fail((true, super::failures::no_leader()), deadline).await?,
+                Some(_) | None => wait.or_fail((true, super::failures::no_leader())).await?,
             }
         }
     }
@@ -419,6 +417,11 @@ impl Service {
                 let hint = "a new node catches up: wait for it, or give it up with raft-kv remove";
                 Failure::new(Kind::Unavailable, text, hint)
             }
+            ChangeError::Refused(Refused::NoSuccessor) => {
+                let hint =
+                    "nothing has changed; only another voter can lead: see GET /members, or raft-kv add one";
+                Failure::new(Kind::Unavailable, text, hint)
+            }
             ChangeError::Refused(_) => {
                 Failure::new(Kind::Unavailable, text, "nothing has changed; try again")
             }
@@ -434,6 +437,39 @@ pub(crate) struct Wanted {
     voters: Vec<u64>,
     #[serde(default)]
     learners: Vec<u64>,
+}
+
+/// Checks that a node could be brought into a cluster that this node is about to found, which can't be undone.
+pub(crate) fn check_cofounder(settings: &Settings, url: &str, other: &Introduction) -> Result<(), Failure> {
+    check_trusted(settings.token.as_deref(), url)?;
+    if let Some(cluster) = &other.cluster {
+        return Err(of_another_cluster(url, cluster));
+    }
+    if other.addresses.id == settings.id && other.addresses != settings.own {
+        return Err(same_id(url, settings.id));
+    }
+    Ok(())
+}
+
+pub(super) fn same_id(url: &str, id: u64) -> Failure {
+    let error = format!("{} has the number {id}, and so has another node", host_of(url));
+    Failure::new(Kind::Conflict, error, "start it with another --id, and a new directory as --data")
+}
+
+fn check_trusted(token: Option<&str>, url: &str) -> Result<(), Failure> {
+    if token.is_none() && !is_loopback_host(without_port(host_of(url))) {
+        let error = format!("{} is not on this machine, and there is no token", host_of(url));
+        let hint = "the other node gets the cluster's secret; start all nodes with --token-file first";
+        return Err(Failure::new(Kind::Forbidden, error, hint));
+    }
+    Ok(())
+}
+
+fn of_another_cluster(url: &str, cluster: &str) -> Failure {
+    let error = format!("{} belongs to another cluster: {cluster}", host_of(url));
+    let hint =
+        "if that cluster can do without it, start it with a new directory as --data, and keep the old one";
+    Failure::new(Kind::Conflict, error, hint)
 }
 
 /// Whether a member says that it is elsewhere than is known. Another name for the host of its clients is no move: the operator's may be
@@ -477,7 +513,12 @@ fn read<T: serde::de::DeserializeOwned>(url: &str, answer: Answer) -> Result<T, 
         _ => Kind::Conflict,
     };
     match serde_json::from_slice::<FailureBody>(&answer.body) {
-        Ok(body) => Err(Failure::new(kind, format!("{} says: {}", host_of(url), body.error), body.hint)),
+        Ok(body) => {
+            // The client can't change what this node sends.
+            let hint =
+                if answer.status == 401 { "start all nodes with the same --token-file" } else { &body.hint };
+            Err(Failure::new(kind, format!("{} says: {}", host_of(url), body.error), hint))
+        }
         Err(_) => Err(odd_answer(url, &format!("status {}", answer.status))),
     }
 }

@@ -18,10 +18,12 @@ use crate::store::{Answer, Command, Query};
 const REMOVED: &str = "this node was removed from the cluster";
 const ADD_AGAIN: &str = "to bring it in again, at a member: raft-kv add THIS-NODE";
 
-/// How long a node that is ready takes to read, at most.
-const READ_PATIENCE: Duration = Duration::from_secs(1);
-
 impl Service {
+    /// How long a node that is ready takes to read, at most.
+    fn read_patience(&self) -> Duration {
+        self.settings.timeouts(1, Duration::from_secs(1))
+    }
+
     /// `GET /state`.
     pub(crate) async fn state(&self) -> StateReport {
         let (keys, digest, node) = match self.node.inspect(Query::Summary).await {
@@ -131,13 +133,14 @@ impl Service {
             return unready(String::from("the disk was damaged, and its repair is under way"));
         }
         let read = self.node.query(Query::Summary, raft_net::Consistency::Linearizable);
-        match tokio::time::timeout(READ_PATIENCE, read).await {
+        let patience = self.read_patience();
+        match tokio::time::timeout(patience, read).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => unready(error.to_string()),
             Err(_) => {
                 let (applied, commit) = (self.node.status().raft.applied.0, self.node.status().raft.commit.0);
                 unready(format!(
-                    "a read had no answer within a second; {applied} of {commit} entries are applied"
+                    "a read had no answer within {patience:?}; {applied} of {commit} entries are applied"
                 ))
             }
         }
@@ -156,7 +159,7 @@ impl Service {
     pub(crate) async fn catch_up(&self) {
         if !self.node.status().is_removed {
             let read = self.node.query(Query::Summary, raft_net::Consistency::Linearizable);
-            let _ = tokio::time::timeout(READ_PATIENCE, read).await;
+            let _ = tokio::time::timeout(self.read_patience(), read).await;
         }
         self.node.fresh_status().await;
     }

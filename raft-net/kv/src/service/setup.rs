@@ -4,12 +4,12 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::Service;
-use super::members::post;
+use super::members::{check_cofounder, post, same_id};
 use crate::client::{NoAnswer, Question, ask};
 use crate::config::addresses::{host_of, is_same_host, node_id, port_of, resolve};
 use crate::config::{NodeAddresses, Settings};
 use crate::failure::{Failure, Kind};
-use crate::report::MemberReport;
+use crate::report::{Introduction, MemberReport};
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
@@ -68,7 +68,8 @@ impl SetupRequest {
         })
     }
 
-    /// Checks before anything is done that the setup was sent to the node that it means, and that the nodes are what it says.
+    /// Checks before anything is done that the setup was sent to the node that it means, and that the nodes run, are what
+    /// it says, and can be brought in.
     pub(crate) async fn check(&self, settings: &Settings) -> Result<(), Failure> {
         let (own, hint) = (settings.id, "send the setup to the node that leads first");
         if let Some(id) = self.leader.id.filter(|id| *id != own) {
@@ -80,11 +81,9 @@ impl SetupRequest {
         }
         self.leader.check(&settings.own).await?;
         let token = settings.token.as_deref();
-        // A node that does not answer now is reported when it is brought in.
-        let find =
-            async |http: &str| Service::ask_introduction(token, http).await.ok().map(|found| found.addresses);
         if let Some(http) = self.leader.http.as_ref().filter(|http| !is_at(&settings.own, http))
-            && let Some(other) = find(http).await.filter(|found| found.id != own)
+            && let Ok(Introduction { addresses: other, .. }) = Service::ask_introduction(token, http).await
+            && other.id != own
         {
             return Err(Failure::new(
                 Kind::BadRequest,
@@ -92,15 +91,20 @@ impl SetupRequest {
                 hint,
             ));
         }
+        let mut others: Vec<NodeAddresses> = Vec::new();
         for client in &self.clients {
             let hint = "name the address for HTTP of each other node";
             let http = client
                 .http
                 .as_ref()
                 .ok_or_else(|| Failure::new(Kind::BadRequest, "the setup has no clientAddrs", hint))?;
-            if let Some(found) = find(http).await {
-                client.check(&found).await?;
+            let found = Service::ask_introduction(token, http).await?;
+            client.check(&found.addresses).await?;
+            check_cofounder(settings, http, &found)?;
+            if others.iter().any(|other| other.id == found.addresses.id && *other != found.addresses) {
+                return Err(same_id(http, found.addresses.id));
             }
+            others.push(found.addresses);
         }
         Ok(())
     }
@@ -188,7 +192,13 @@ impl Service {
                     .await?;
             }
         }
-        self.set_up(wanted).await
+        self.set_up(wanted).await.map_err(|failure| {
+            if self.members().len() > members.len() {
+                failure.after("some nodes were brought in")
+            } else {
+                failure
+            }
+        })
     }
 
     /// `POST /shutdown`: stops the members that are named, this node last; or only this node, if none are. Returns those that stop.

@@ -5,6 +5,7 @@
 //! - Reads in a row share one linearizable copy of the store. It is recent enough for all of them, since all had
 //!   arrived before it was asked for.
 //! - All else waits for its turn. So does the second try of a change.
+//! - If one has waited in vain for a leader, the later ones have waited as long, and wait no more.
 
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -32,6 +33,8 @@ struct State {
     proposed: Option<usize>,
     /// The copy that a read has used, and the place of that read.
     copy: Option<(Store, usize)>,
+    has_waited_in_vain: bool,
+    has_unknown: bool,
 }
 
 impl Run {
@@ -43,6 +46,11 @@ impl Run {
     /// All requests before this place are answered. The caller polls the one at this place next.
     pub(crate) fn advance_to(&self, place: usize) {
         self.state().due = place;
+    }
+
+    /// A request has ended with an unknown outcome. It may still take effect, so no later change is tried from now on.
+    pub(crate) fn note_unknown(&self) {
+        self.state().has_unknown = true;
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -61,6 +69,18 @@ impl Turn {
     /// Whether the next request may begin before this one is answered.
     pub(crate) fn is_proposed(&self) -> bool {
         self.run.state().proposed == Some(self.place)
+    }
+
+    pub(super) fn is_after_unknown(&self) -> bool {
+        self.run.state().has_unknown
+    }
+
+    pub(super) fn has_waited_in_vain(&self) -> bool {
+        self.run.state().has_waited_in_vain
+    }
+
+    pub(super) fn note_waited_in_vain(&self) {
+        self.run.state().has_waited_in_vain = true;
     }
 
     /// Waits until all earlier requests are answered. It needs no waker: see [`Run::advance_to`].
@@ -114,7 +134,7 @@ impl Service {
         let copy = match turn.take_copy() {
             Some(copy) => copy,
             None => {
-                let answer = self.query(Query::Copy, Consistency::Linearizable).await?;
+                let answer = self.query_in(Some(turn), Query::Copy, Consistency::Linearizable).await?;
                 let Answer::Copy(copy) = answer else { return Err(odd()) };
                 copy
             }

@@ -34,6 +34,11 @@ impl Arrivals {
         }
     }
 
+    /// Whether a further request has begun to arrive. None if that can't be told any more.
+    pub(super) fn has_more(&self) -> Option<bool> {
+        (!self.is_given_up && self.to_skip == 0).then_some(!self.bytes.is_empty())
+    }
+
     pub(super) fn give_up(&mut self) {
         *self = Arrivals { is_given_up: true, ..Arrivals::default() };
     }

@@ -10,6 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use super::arrivals::Arrivals;
+use crate::accept::has_unread;
 
 /// The most bytes of answers that are collected.
 const HELD_BYTES_MAX: usize = 32 << 10;
@@ -42,6 +43,12 @@ impl Socket {
         let run = state.arrivals.next_run();
         state.holds = !run.is_empty();
         run
+    }
+
+    /// As [`Arrivals::has_more`], with the bytes that hyper has not read yet.
+    pub(super) fn has_more(&self) -> Option<bool> {
+        let state = self.state();
+        state.arrivals.has_more().map(|has_more| has_more || has_unread(&state.stream))
     }
 
     /// Sends the collected answers.
