@@ -383,6 +383,9 @@ impl Raft {
                 message.class() == MessageClass::Replication && message.term() >= self.node.hard_state.term;
             let may_vote = !is_led && (self.leader().is_none() || !self.is_sticky());
             self.node.ask_latecomer(from, may_vote);
+            if self.node.is_recalling() && matches!(self.role, Role::PreCandidate(_) | Role::Candidate(_)) {
+                self.become_follower(None);
+            }
         }
         if let Message::Recall(m) = message {
             if let Role::Leader(leader) = &mut self.role {
@@ -403,16 +406,8 @@ impl Raft {
         } else if let Some(recall) = &mut self.node.recall {
             recall.is_settled = true; // Who leads or follows has promised already.
         }
-        let is_of_election = || {
-            matches!(
-                message,
-                Message::PreVote(_)
-                    | Message::PreVoteAnswer(_)
-                    | Message::RequestVote(_)
-                    | Message::VoteAnswer(_)
-            )
-        };
-        !(self.is_silent() || (self.node.is_recalling() && is_of_election()))
+        let wants_vote = matches!(message, Message::PreVote(_) | Message::RequestVote(_));
+        !(self.is_silent() || (wants_vote && self.node.is_recalling()))
     }
 
     /// Stops this node if the answer is to this start, and shows that its disk was set back.

@@ -20,6 +20,7 @@ const ROUNDING: i64 = 16;
 /// The times of the entries of the present epoch.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Times {
+    /// The state has kept the time from its beginning. Otherwise each entry counts as made at the start of the run.
     is_on: bool,
     epochs: usize,
     /// When each node was last polled, by the fastest clock.
@@ -40,6 +41,11 @@ impl Times {
         notes: &mut Notes<'_>,
     ) -> Result<(), Breach> {
         match fact {
+            Fact::Started { node, .. } if self.epochs == 0 => {
+                self.is_on =
+                    scene.cluster.nodes[node].running().is_some_and(|running| running.replica.is_timed());
+                self.epochs = 1;
+            }
             Fact::Polled { node, .. } if self.is_on => self.note_log(scene, node),
             Fact::Advanced { node, now } => return self.check(scene, node, now, notes),
             _ => {}
@@ -53,8 +59,7 @@ impl Times {
         let before = std::mem::replace(&mut self.polled[node], fastest_clock(scene));
         let last = running.replica.raft().standing().last.index;
         if self.made.last_key_value().is_none_or(|(known, _)| *known < last) {
-            // What was there before this rule looked may be of any age.
-            self.made.insert(last, if self.made.is_empty() { 0 } else { before });
+            self.made.insert(last, before);
         }
     }
 
@@ -67,7 +72,7 @@ impl Times {
     ) -> Result<(), Breach> {
         let (epochs, Now { index, time, .. }) = (&scene.cluster.epochs, now);
         if self.epochs != epochs.len() {
-            *self = Times { is_on: true, epochs: epochs.len(), ..Times::default() };
+            (self.epochs, self.times, self.least) = (epochs.len(), Map::new(), None);
         }
         let epoch =
             scene.cluster.nodes[node].running().map(|running| running.replica.raft().identity().epoch);
@@ -75,8 +80,7 @@ impl Times {
             return Ok(());
         }
         let breach = |what: String| {
-            let what =
-                format!("at index {index}, the time of n{} is {} us: {what}", node + 1, time.as_micros());
+            let what = format!("at {index}, the time of n{} is {} us: {what}", node + 1, time.as_micros());
             Err(Breach::new(FailureKind::Invariant, "replicated-time", what))
         };
         match (self.times.get(&index), self.times.last_key_value()) {
@@ -84,7 +88,7 @@ impl Times {
             (Some(first), _) => return breach(format!("it was {} us before", first.as_micros())),
             (None, Some((last, _))) if *last > index => return Ok(()),
             (None, Some((last, then))) if *then > time => {
-                return breach(format!("it has gone back from {} us at index {last}", then.as_micros()));
+                return breach(format!("it has gone back from {} us at {last}", then.as_micros()));
             }
             (None, _) => self.times.insert(index, time),
         };
@@ -93,7 +97,7 @@ impl Times {
         if let Some((least, since)) = self.least
             && let gain @ ROUNDING.. = time - fastest_clock(scene) - least
         {
-            return breach(format!("since index {since} it has gained {gain} us on the fastest clock"));
+            return breach(format!("since {since} it has gained {gain} us on the fastest clock"));
         }
         let own = (time - self.made.range(index..).next().map_or(0, |(_, made)| *made), index);
         self.least = Some(self.least.map_or(own, |least| least.min(own)));
