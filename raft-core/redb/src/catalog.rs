@@ -45,7 +45,7 @@ impl Catalog {
             }
         }
         for table in file.list_multimap_tables()? {
-            if file.open_untyped_multimap_table(table.clone())?.is_empty()? {
+            if is_empty(&file.open_untyped_multimap_table(table.clone())?)? {
                 state.delete_multimap_table(table)?;
             }
         }
@@ -116,11 +116,16 @@ pub(crate) fn names_with_rows(state: &ReadTransaction) -> Result<Vec<String>, St
         }
     }
     for table in state.list_multimap_tables()? {
-        if !state.open_untyped_multimap_table(table.clone())?.is_empty()? {
+        if !is_empty(&state.open_untyped_multimap_table(table.clone())?)? {
             names.push(table.name().to_owned());
         }
     }
     Ok(names)
+}
+
+/// After a rename, the `len` of a multimap table may be 0 although it has rows.
+fn is_empty(multimap: &impl ReadableTableMetadata) -> Result<bool, StoreError> {
+    Ok(multimap.is_empty()? && multimap.stats()?.tree_height() == 0)
 }
 
 pub(crate) fn unlisted(name: &str) -> StoreError {

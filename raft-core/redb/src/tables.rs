@@ -143,7 +143,7 @@ impl<K: Key + 'static, V: Key + 'static> Erased for MultimapTableDefinition<'_, 
     }
 
     fn is_empty(&self, state: &WriteTransaction) -> Result<bool, StoreError> {
-        Ok(state.open_multimap_table(*self)?.is_empty()?)
+        Ok(state.open_multimap_table(*self)?.iter()?.next().is_none()) // Its `len` may be wrong.
     }
 
     fn rows(&self, state: &WriteTransaction) -> Result<Vec<Row>, StoreError> {

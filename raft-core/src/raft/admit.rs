@@ -47,19 +47,19 @@ impl Raft {
         Ok(true)
     }
 
-    /// Notes the boot and the promises of a member. If that boot is new and has not asked, it first learns what was heard of the ones before.
+    /// Notes the boot and the promises of a member. If that boot is new, it first learns what was heard of the ones before.
     /// Returns whether the message is handled.
     #[cold]
     fn take_news(&mut self, envelope: &Envelope) -> Result<bool, Violation> {
         let before = self.node.heard_of(envelope.from).copied();
         self.note_boot(envelope)?;
         self.node.note_promise(envelope);
-        let is_unasked = |heard: &Heard| {
-            heard.boot < envelope.from_boot
-                && heard.term > Term(0)
-                && !matches!(envelope.message, Message::Recall(_))
-        };
-        let Some(before) = before.filter(|heard| is_unasked(heard) && self.node.recall_timeout() > Span(0))
+        // The answer to a question will do, unless it comes so late that the node has reached that term again.
+        let is_answered =
+            |heard: &Heard| matches!(envelope.message, Message::Recall(m) if heard.term <= m.term);
+        let is_news =
+            |heard: &Heard| heard.boot < envelope.from_boot && heard.term > Term(0) && !is_answered(heard);
+        let Some(before) = before.filter(|heard| is_news(heard) && self.node.recall_timeout() > Span(0))
         else {
             return Ok(true);
         };

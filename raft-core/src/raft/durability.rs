@@ -312,8 +312,13 @@ impl Durability {
     /// Holds a message until a write is durable. A newer message of the same kind to the same member replaces it. Among answers
     /// to numbered questions of one boot, the answer to the highest question stays, in whatever order the questions came.
     pub(crate) fn hold(&mut self, needs: WriteNumber, term: Term, envelope: Envelope) {
-        let same = |held: &Held| {
-            held.envelope.to == envelope.to && held.envelope.message.name() == envelope.message.name()
+        // What was heard of an earlier boot is not in a later answer.
+        let boot_of = |message: &Message| {
+            if let Message::RecallAnswer(m) = message { Some(m.heard.boot) } else { None }
+        };
+        let same = |Held { envelope: held, .. }: &Held| {
+            (held.to, held.message.name()) == (envelope.to, envelope.message.name())
+                && boot_of(&held.message) == boot_of(&envelope.message)
         };
         let is_overtaken = |held: &Held| {
             held.term == term

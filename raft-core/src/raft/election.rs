@@ -13,6 +13,7 @@ use super::role::Role;
 use super::votes::Votes;
 use super::{Node, Raft, Sender, earliest};
 use crate::error::Violation;
+use crate::heard::Heard;
 use crate::message::{Message, PreVote, PreVoteAnswer, RequestVote, VoteAnswer, VoteDecision};
 use crate::types::{Index, Instant, LogId, Member, Span, Term};
 
@@ -63,6 +64,7 @@ impl Raft {
             }
             Some(_) => {}
             None => {
+                self.node.check_only_leader(from.member)?;
                 self.become_follower(Some(from));
                 self.node.pre_votes = PreVotes::default();
             }
@@ -259,6 +261,27 @@ impl Raft {
 }
 
 impl Node {
+    /// A node that knows no leader of its term may have known one, or have been one. If a second one comes, a disk has lost a vote. Their
+    /// entries have equal ids, so no later comparison of logs would tell the two histories apart.
+    #[cold]
+    fn check_only_leader(&self, other: Member) -> Result<(), Violation> {
+        let term = self.hard_state.term;
+        let shows_first = |(member, heard): &&(Member, Heard)| {
+            heard.term == term
+                && if *member == other { heard.voted } else { heard.acknowledged.index > Index(0) }
+        };
+        let Some((member, heard)) = self.heard.iter().find(shows_first) else { return Ok(()) };
+        if let Some(ours) = self.log.id_at(self.commit).filter(|ours| ours.term == term) {
+            return Err(Violation::CommittedConflict { ours, theirs: ours });
+        }
+        let has_led = heard.voted || self.hard_state.vote == Some(self.identity.member);
+        Err(Violation::TwoLeaders {
+            term,
+            known: if has_led { self.identity.member } else { *member },
+            other,
+        })
+    }
+
     /// The vote for a candidate whose log ends with `last`, by the rules for logs and configurations.
     ///
     /// A candidate's log must be at least as up to date as the voter's (Raft §5.4.1). [`LogId`] has the paper's order: the later

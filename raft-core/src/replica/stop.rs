@@ -104,9 +104,11 @@ impl fmt::Display for StopReason {
                 )
             }
             StopReason::Contradicted { ours, theirs } => {
+                let other: &dyn fmt::Display =
+                    if ours == theirs { &"another one with the same term and index" } else { theirs };
                 write!(
                     f,
-                    "the committed entry {ours} is {theirs} at the leader: the other members have lost acknowledged writes, or this \
+                    "the committed entry {ours} is {other} at the leader: the other members have lost acknowledged writes, or this \
                      data directory is from another history; keep all directories, find out which one is right, then replace this \
                      member or restore the others"
                 )

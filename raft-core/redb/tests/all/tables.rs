@@ -303,3 +303,31 @@ fn a_store_that_was_not_opened_answers_queries_and_copies_no_less_than_it_has() 
     check_error(write(&disk), "the table `b` is not in `RedbMachine::TABLES`");
     check_error(write(&Disk::default()), "the store is new");
 }
+
+/// redb alone, as release 0.1.1 has used it.
+#[test]
+fn a_multimap_table_whose_len_is_wrongly_zero_keeps_its_rows() {
+    let disk = Disk::default();
+    let mut store = open(&disk, Steps::<1>);
+    batch(&mut store, &[]);
+    store.sync().unwrap();
+    drop(store);
+    let database = disk.database();
+    let state = database.begin_write().unwrap();
+    state.open_multimap_table(SETS[0]).unwrap().insert(0, 1).unwrap();
+    state.rename_multimap_table(SETS[0], SETS[1]).unwrap();
+    for value in [2, 3] {
+        state.open_multimap_table(SETS[1]).unwrap().insert(0, value).unwrap();
+    }
+    state.commit().unwrap();
+    let state = database.begin_write().unwrap();
+    state.open_multimap_table(SETS[1]).unwrap().remove(0, 1).unwrap();
+    state.commit().unwrap();
+    drop(database);
+    for _ in 0..2 {
+        let mut store = open(&disk, Steps::<1>);
+        assert_eq!(store.query(1).unwrap(), (vec![], 0, 2));
+        batch(&mut store, &[Put(0, 0, 1)]);
+        store.sync().unwrap();
+    }
+}

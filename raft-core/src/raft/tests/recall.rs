@@ -274,6 +274,55 @@ fn a_late_member_stops_a_server_that_has_gone_on_and_speaks_to_it_first() {
     assert!(is_set_back(&mut cluster, 2, 1));
 }
 
+/// Server 1 leads term 2, and commits with server 2. That one is set back to term 1, and helps server 3 to lead term 2 as well.
+#[test]
+fn a_server_does_not_follow_a_second_leader_of_the_term_of_its_committed_entries() {
+    let mut cluster = cluster(3);
+    let (copy, behind) = (cluster.nodes[&2].disk.clone(), cluster.nodes.remove(&3).expect("it runs").disk);
+    cluster.restart(1);
+    cluster.elect_node(1);
+    propose(&mut cluster, 2);
+    propose(&mut cluster, 1);
+    let (term, informed) = (cluster.raft(1).term(), cluster.nodes.remove(&1).expect("it leads").disk);
+    set_back(&mut cluster, 2, &copy);
+    cluster.start(3, behind);
+    cluster.run(Span::from_millis(150));
+    cluster.elect_node(3);
+    assert_eq!(cluster.raft(3).term(), term);
+    cluster.cut = alloc::vec![(1, 2), (2, 1)];
+    cluster.start(1, informed);
+    cluster.run(Span::from_millis(500));
+    assert!(
+        matches!(cluster.raft(1).stopped(), Some(StopCause::Contradicted { ours, theirs }) if ours == theirs)
+    );
+}
+
+/// The process stands still until its wait is over, and then handles a later term before the answer.
+#[test]
+fn an_answer_counts_although_the_server_has_passed_its_term_meanwhile() {
+    let mut cluster = cluster(3);
+    let copy = cluster.nodes[&2].disk.clone();
+    cluster.restart(1);
+    cluster.elect_node(1);
+    propose(&mut cluster, 2);
+    let used = cluster.nodes.remove(&2).map_or(0, |node| node.disk.copied);
+    cluster.start(2, Disk { copied: used + 1, ..copy });
+    cluster.drain(2);
+    for question in core::mem::take(&mut cluster.network) {
+        cluster.deliver(question);
+    }
+    let answers = core::mem::take(&mut cluster.network);
+    let (now, term) = (cluster.now.plus(Span::from_millis(1_000)), cluster.raft(1).term().0);
+    for term in [term, term + 1] {
+        let _ = cluster
+            .raft(2)
+            .handle_message(now, Envelope { message: heartbeat(term, 1, 0), ..answers[0].clone() });
+    }
+    cluster.now = now;
+    answers.into_iter().for_each(|answer| cluster.deliver(answer));
+    assert!(matches!(cluster.raft(2).stopped(), Some(StopCause::SetBack { .. })));
+}
+
 /// A server that has committed three entries of term 2, and follows a leader of term 3.
 fn follower_of_another_history() -> Solo {
     let mut node = Solo::new(3, 2, &[]);

@@ -59,7 +59,7 @@ impl OneHistory {
         };
         let is_of_term = self.first[node].is_some_and(|(term, first)| term == raft.term() && first <= ticket);
         let leader = scene.cluster.nodes.iter().filter_map(raft_of).find(leads).filter(|_| is_of_term);
-        // If a term had two leaders, equal ids say nothing.
+        // If a term had two leaders, equal ids say nothing: docs/limits.md has that case.
         let ours = raft.id_at(applied).filter(|ours| ours.term < raft.term());
         notes.tally_many(Tally::ReadsAfterLoss, leader.is_some().into());
         let Some((leader, ours)) = leader.zip(ours) else { return Ok(()) };
