@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use crate::error::RestoreError;
 use crate::journal::{Directory, JournalConfig, OnDamage, Recovery};
 use crate::raft::Raft;
+use crate::replica::{Bootstrap, BootstrapError, ReplicaConfig, StateMachine};
 use crate::types::LogId;
 use crate::write::Restored;
 
@@ -54,4 +55,29 @@ pub fn recover_translating(
     translate: Option<Translate>,
 ) -> Result<Recovery, RestoreError> {
     Recovery::start_with(config, directory, on_damage, translate)
+}
+
+/// As [`Recovery::salvage`], and as [`recover_translating`].
+///
+/// # Errors
+/// As [`Recovery::salvage`].
+pub fn salvage_translating(
+    config: JournalConfig,
+    directory: &dyn Directory,
+    translate: Option<Translate>,
+) -> Result<Recovery, RestoreError> {
+    Recovery::salvage_with(config, directory, None, translate)
+}
+
+/// As [`Bootstrap::plan`], and as [`recover_translating`].
+///
+/// # Errors
+/// As [`Bootstrap::plan`].
+pub fn plan_translating<S: StateMachine>(
+    directory: (&JournalConfig, &dyn Directory),
+    state: (S, &ReplicaConfig),
+    random: u64,
+    translate: Option<Translate>,
+) -> Result<Bootstrap<S>, BootstrapError> {
+    Bootstrap::plan_with(directory, state, random, translate)
 }

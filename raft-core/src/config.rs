@@ -34,7 +34,7 @@ pub struct Config {
     /// it waits twice as long as the first answer took, and two election timeouts at most.
     ///
     /// 0 turns the check off, in a cluster that has never had it on. To go back to a backup, restore one directory
-    /// and force a bootstrap: see `docs/membership.md`.
+    /// and force a bootstrap: see `docs/backups.md`.
     pub recall_timeout: Span,
     /// Bytes of entries in one append. At least one entry always fits.
     pub append_bytes_max: u64,

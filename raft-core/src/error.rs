@@ -369,7 +369,7 @@ pub enum RestoreError {
         /// The slot in both files.
         slot: u64,
     },
-    /// Data is damaged at the only voter, so no other copy exists. Use quorum-loss recovery. The node judges by the newest configuration
+    /// Data is damaged at the only voter, so no other copy exists. Force a bootstrap. The node judges by the newest configuration
     /// that is left on its disk. If the damage took a newer one with other voters, wipe the directory and replace the member.
     SoleVoterDamaged {
         /// The file.
@@ -418,13 +418,14 @@ impl fmt::Display for RestoreError {
             RestoreError::HardStateLost { slot } => write!(
                 f,
                 "both hard-state files are damaged in slot {slot}, which may have held the newest vote; wipe the \
-                 directory and let the server join again as a new member"
+                 directory and let the server join again as a new member; but if no majority of other voters is left, keep it, and \
+                 force a bootstrap (raft-kv recover, or directory::recover)"
             ),
             RestoreError::SoleVoterDamaged { file, offset } => write!(
                 f,
                 "{file}: damaged at byte {offset}, and as far as this disk shows, this is the only voter, so no peer can \
                  repair it; if the cluster has other voters, wipe the directory and let the server replace itself, and \
-                 otherwise restore a backup or use quorum-loss recovery"
+                 otherwise force a bootstrap, which keeps all that is whole (raft-kv recover, or directory::recover)"
             ),
             RestoreError::Unreadable { file, what } => {
                 write!(f, "{file} can't be read: {what}; check the disk, then start again")

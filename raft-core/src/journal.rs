@@ -33,12 +33,14 @@ pub mod read;
 mod record;
 mod recovery;
 mod replay;
+mod salvage;
 mod sector;
 mod segment;
 mod snapshot;
 mod snapshot_files;
 #[cfg(test)]
 mod tests;
+mod unfinished;
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -50,7 +52,7 @@ use crate::config::ConfigError;
 use crate::error::RestoreError;
 
 pub use directory::{Directory, ReadBytes, ReadFailed, perform};
-pub(crate) use found_anew::found_anew_by;
+pub(crate) use found_anew::Founding;
 pub use found_anew::{FoundAnewError, FoundedAnew, found_anew};
 pub use identity::initialise;
 pub use index::LoadPlan;
@@ -58,6 +60,7 @@ pub use queue::Journal;
 pub use recovery::Recovery;
 pub(crate) use snapshot::can_hold;
 pub use snapshot::{RestorePlan, SnapshotPlan, SnapshotSource, SnapshotWriteError, WrittenSnapshot};
+pub use unfinished::Unfinished;
 
 /// The unit that a disk writes whole or not at all.
 pub const SECTOR_BYTES: u64 = 512;

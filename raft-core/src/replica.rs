@@ -3,7 +3,9 @@
 mod action;
 mod applier;
 mod apply;
+mod backup;
 mod begin_with;
+mod bootstrap;
 mod clients;
 pub mod command;
 mod config;
@@ -37,7 +39,9 @@ use alloc::vec::Vec;
 
 pub use self::action::{ActionOf, ReplicaAction};
 pub use self::applier::Applier;
+pub use self::backup::{Backup, restore};
 pub use self::begin_with::begin_with;
+pub use self::bootstrap::{Bootstrap, BootstrapError, index_after_loss};
 pub use self::config::ReplicaConfig;
 pub use self::detached::DetachError;
 pub use self::format::{Format, Versioned};

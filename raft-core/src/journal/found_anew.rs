@@ -5,12 +5,12 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::{DiskOp, Journal};
+use super::{DiskOp, Journal, Unfinished};
 use crate::collections::inserted;
 use crate::entry::{Entry, Payload};
 use crate::heard::News;
 use crate::membership::Configuration;
-use crate::types::{Epoch, Index, LogId};
+use crate::types::{Epoch, Index, LogId, Term};
 use crate::write::{HardState, Persist, Restored, Write, WriteNumber};
 
 /// A cluster that was founded anew from the data of one member. Show it to the operator.
@@ -58,7 +58,7 @@ impl fmt::Display for FoundedAnew {
 /// Why a cluster can't be founded anew from this directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FoundAnewError {
-    /// The member is the only voter already.
+    /// Returned no more: the only voter can found its cluster anew too.
     OnlyVoter,
     /// The newest configuration of its log does not name the member, so it may lack any number of entries.
     NoMember,
@@ -81,12 +81,12 @@ impl core::error::Error for FoundAnewError {}
 /// new epoch. Other members are added then as ever ([`change_membership`](crate::Raft::change_membership)). **Acknowledged writes may be
 /// lost.** Of the members that are left, take the one whose log has the highest last entry ([`Restored::last`]).
 ///
-/// No member of the cluster may run. `journal` and `restored` are from [`Recovery::finish`](super::Recovery::finish). Perform the
-/// operations that are returned, then start the member as ever. `random` is a random number: two members that are founded anew by mistake
+/// No member of the cluster may run. `journal` and `restored` are from [`Recovery::salvage`](super::Recovery::salvage), or from an ordinary
+/// recovery. Perform the operations that are returned, then start the member as ever. `random` is a random number: two members that are founded anew by mistake
 /// get different epochs.
 ///
-/// All sessions expire. The indexes of lost entries are used again: if clients see them, take
-/// [`found_anew_ahead`](crate::replica::found_anew_ahead). This is also the way back to a backup: restore one directory, and found the cluster anew from it.
+/// All sessions expire. This needs no state machine, and so **the indexes of lost entries are used again**, and a store that is ahead of
+/// its log stays so. [`Bootstrap`](crate::replica::Bootstrap) has neither limit.
 ///
 /// Members that come back from the dead stop as soon as they reach a member of the new epoch, **also if they were well and only cut off**.
 /// If that was a mistake, shut the new cluster down, and found it anew once more from the best of them. Those that reach no member of the new epoch may go on as a
@@ -95,54 +95,83 @@ impl core::error::Error for FoundAnewError {}
 /// # Errors
 /// Nothing is to be written: see [`FoundAnewError`].
 pub fn found_anew(journal: Journal, restored: &Restored, random: u64) -> Result<FoundedAnew, FoundAnewError> {
-    found_anew_by(journal, restored, random, |_, _| ())
+    let founding = Founding::anew(restored, random)?;
+    let payload = Payload::Configuration(Box::new(founding.configuration.clone()));
+    let entry = Entry { term: founding.term, index: restored.last().index.next(), payload };
+    let ops = founding.ops(journal, restored, Write { append: vec![entry].into(), ..Write::default() });
+    Ok(founding.report(restored, ops))
 }
 
-/// The same. `edit` may change the write that makes the member the only one.
-pub(crate) fn found_anew_by(
-    mut journal: Journal,
-    restored: &Restored,
-    random: u64,
-    edit: impl FnOnce(&mut Journal, &mut Write),
-) -> Result<FoundedAnew, FoundAnewError> {
-    let before = restored.configuration().clone();
-    let (identity, old) = (restored.identity(), restored.hard_state());
-    let me = identity.member;
-    if !before.names(me) {
-        return Err(FoundAnewError::NoMember);
+/// The term and the members with which a cluster begins, or begins again.
+#[derive(Clone, Debug)]
+pub(crate) struct Founding {
+    pub(crate) term: Term,
+    pub(crate) configuration: Configuration,
+}
+
+impl Founding {
+    /// This member alone, in a new epoch.
+    pub(crate) fn anew(restored: &Restored, random: u64) -> Result<Founding, FoundAnewError> {
+        let before = restored.configuration();
+        let (me, old) = (restored.identity().member, restored.hard_state());
+        // Damage may have taken the configuration that has added it.
+        let has_remains = old.abstaining && restored.last().index > Index(0);
+        if !before.names(me) && !has_remains {
+            return Err(FoundAnewError::NoMember);
+        }
+        let epoch = restored.epoch.max(before.epoch).after(random, old.abstaining);
+        let addresses = before.addresses.iter().filter(|(member, _)| **member == me);
+        let configuration = Configuration {
+            addresses: inserted(addresses.map(|(member, address)| (*member, address.clone()))),
+            epoch,
+            feature_level: before.feature_level,
+            ..Configuration::of_voters([me])
+        };
+        Ok(Founding { term: old.term.max(restored.last().term).next(), configuration })
     }
-    if before.is_quorum(|voter| voter == me) && !old.abstaining {
-        return Err(FoundAnewError::OnlyVoter);
+
+    /// The founding members of a new cluster, in about this term. New members accept only terms that are near their own.
+    pub(crate) fn first(restored: &Restored, term: Term) -> Founding {
+        let term = term.clamp(Term(1), Term(Term::AHEAD_MAX / 2)).max(restored.hard_state().term);
+        Founding { term, configuration: restored.configuration().clone() }
     }
-    let epoch = restored.epoch.max(before.epoch).after(random, old.abstaining);
-    let (last, term) = (restored.last(), old.term.max(restored.last().term).next());
-    let addresses = before.addresses.iter().filter(|(member, _)| **member == me);
-    let configuration = Configuration {
-        addresses: inserted(addresses.map(|(member, address)| (*member, address.clone()))),
-        epoch,
-        feature_level: before.feature_level,
-        ..Configuration::of_voters([me])
-    };
-    let entry =
-        Entry { term, index: last.index.next(), payload: Payload::Configuration(Box::new(configuration)) };
-    // A damaged member abstains until it is alone: in the old epoch its vote would be worth nothing.
-    let mut alone = Write {
-        hard_state: Some(HardState { term, vote: None, abstaining: old.abstaining }),
-        append: vec![entry].into(),
-        ..Write::default()
-    };
-    edit(&mut journal, &mut alone);
-    let at_peace = Write { hard_state: Some(HardState { term, ..HardState::default() }), ..Write::default() };
-    // A damaged log may end before the commit index, which must not come to mean the new entries there.
+
+    /// The operations that make it durable. `first` has the configuration, in an entry or in a snapshot.
+    pub(crate) fn ops(&self, mut journal: Journal, restored: &Restored, first: Write) -> Vec<DiskOp> {
+        let at_peace = HardState { term: self.term, ..HardState::default() };
+        // A damaged member abstains until it is alone: in the old epoch its vote would be worth nothing.
+        let abstaining = restored.hard_state().abstaining;
+        let alone = Write { hard_state: Some(HardState { abstaining, ..at_peace }), ..first };
+        let at_peace = Write { hard_state: Some(at_peace), ..Write::default() };
+        let mut ops = Vec::new();
+        for (number, write) in (1..).zip([alone, at_peace]) {
+            let news =
+                News { commit: known_commit(restored), has_other_voters: false, heard: Some([].into()) };
+            journal.submit(Persist { boot: restored.boot(), number: WriteNumber(number), write, news });
+            ops.extend(journal.poll_batch().expect("a write is queued, and no batch is under way").ops);
+            let _ = journal.handle_batch_done(); // No node waits for the proof.
+        }
+        if self.configuration.epoch > restored.epoch {
+            super::epoch::write(self.configuration.epoch, &mut ops);
+        }
+        ops.extend(journal.unfinished.into_iter().flat_map(Unfinished::end));
+        ops
+    }
+
+    pub(crate) fn report(&self, restored: &Restored, ops: Vec<DiskOp>) -> FoundedAnew {
+        FoundedAnew {
+            epoch: self.configuration.epoch,
+            before: restored.configuration().clone(),
+            last: restored.last(),
+            known_commit: known_commit(restored),
+            abstained: restored.hard_state().abstaining,
+            ops,
+        }
+    }
+}
+
+/// A damaged log may end before the commit index, which must not come to mean the new entries there.
+fn known_commit(restored: &Restored) -> Index {
     let covered = restored.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);
-    let known_commit = restored.knowledge().commit.min(last.index).max(covered);
-    let mut ops = Vec::new();
-    for (number, write) in (1..).zip([alone, at_peace]) {
-        let news = News { commit: known_commit, has_other_voters: false, heard: Some([].into()) };
-        journal.submit(Persist { boot: restored.boot(), number: WriteNumber(number), write, news });
-        ops.extend(journal.poll_batch().expect("a write is queued, and no batch is under way").ops);
-        let _ = journal.handle_batch_done(); // No node waits for the proof.
-    }
-    super::epoch::write(epoch, &mut ops);
-    Ok(FoundedAnew { epoch, before, last, known_commit, abstained: old.abstaining, ops })
+    restored.knowledge().commit.min(restored.last().index).max(covered)
 }

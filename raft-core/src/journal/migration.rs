@@ -138,7 +138,7 @@ fn copy_snapshot(found: &mut Found, directory: &dyn Directory) -> Result<Base, R
 }
 
 /// Step 2: the log becomes one segment, which recovery copies as it would the last one.
-fn copy_log(found: &mut Found, entries: &[Entry], base: Base, config: &JournalConfig) {
+pub(super) fn copy_log(found: &mut Found, entries: &[Entry], base: Base, config: &JournalConfig) {
     let Found { identity, hard_state, reading, .. } = found;
     let before = reading.last_batch.max(reading.synced_to).max(hard_state.mark.synced_to);
     // No file has the number 0.

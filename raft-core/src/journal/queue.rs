@@ -13,7 +13,7 @@ use super::sector::identity_digest;
 use super::segment::{self, Base, HEADER_BYTES, Place, SegmentHeader};
 use super::snapshot::{self, Home, RestorePlan, SnapshotPlan, WrittenSnapshot};
 use super::snapshot_files::SnapshotFiles;
-use super::{Batch, DiskOp, JournalConfig, ReceiveJob, record};
+use super::{Batch, DiskOp, JournalConfig, ReceiveJob, Unfinished, record};
 use crate::entry::entries_size;
 use crate::heard::Knowledge;
 use crate::load::{LoadRequest, Wanted};
@@ -64,6 +64,9 @@ pub struct Journal {
     index: LogIndex,
     base: Base,
     snapshots: SnapshotFiles,
+    /// The mark of the directory. No replica runs with such a journal, so it is in no image.
+    #[serde(skip)]
+    pub(super) unfinished: Option<Unfinished>,
 }
 
 /// A segment on disk.
@@ -153,7 +156,13 @@ impl Journal {
             index: files.index,
             base: files.base,
             snapshots: files.snapshots,
+            unfinished: None,
         }
+    }
+
+    /// Whether it is from [`Recovery::for_restore`](super::Recovery::for_restore).
+    pub(crate) fn is_for_restore(&self) -> bool {
+        self.unfinished == Some(Unfinished::Restore)
     }
 
     /// Queues a write. A poisoned journal drops it, and never returns its `Durable`.

@@ -5,7 +5,6 @@ use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::mem;
 
 use super::found::Found;
 use super::hard_state::{self, HardStateRecord, LogMark};
@@ -15,7 +14,10 @@ use super::replay::{self, Damage, Segment, Tail};
 use super::sector::{SECTOR, identity_digest};
 use super::segment::{self, Base, HEADER_BYTES, HeaderState, Place, SegmentHeader};
 use super::snapshot_files::SnapshotFiles;
-use super::{Directory, DiskOp, JournalConfig, OnDamage, RecoveryReport, epoch, migration, snapshot};
+use super::{
+    Directory, DiskOp, JournalConfig, OnDamage, RecoveryReport, Unfinished, epoch, migration, salvage,
+    snapshot,
+};
 use crate::compat::Translate;
 use crate::error::RestoreError;
 use crate::types::{Boot, Epoch, LogId};
@@ -57,7 +59,7 @@ impl Recovery {
     ///
     /// # Errors
     /// A [`RestoreError`]; each one has its own cure. With [`OnDamage::Abstain`], a damaged log is an error only for a sole
-    /// voter.
+    /// voter. A directory with [unfinished work](Unfinished) is refused.
     pub fn start(
         config: JournalConfig,
         directory: &dyn Directory,
@@ -74,12 +76,74 @@ impl Recovery {
     ) -> Result<Recovery, RestoreError> {
         config.validate().map_err(RestoreError::Config)?;
         let found = Found::read(directory, config.recovered_bytes_max)?;
-        let mut found = migration::begin(found, directory, &config, translate)?;
-        let repairs = mem::take(&mut found.repairs);
-        let mut plan = Plan::new(&found, repairs)?;
+        if let Some(work) = Unfinished::among(&found.names) {
+            return Err(work.refusal());
+        }
+        let found = migration::begin(found, directory, &config, translate)?;
         if let Some(damage) = &found.damage {
             check_may_abstain(&found, damage, directory, on_damage)?;
-            plan.abstain(damage);
+        }
+        Recovery::of(config, found, None)
+    }
+
+    /// The recovery before a forced bootstrap by [`found_anew`](super::found_anew). No damage of the log, its snapshots or the hard
+    /// state is an error, also at an only voter. It keeps the newest snapshot that is whole, and all whole entries that follow it
+    /// without a hole.
+    ///
+    /// The operations mark the directory as [`Unfinished::Bootstrap`], and those of the forced bootstrap remove the mark.
+    ///
+    /// # Errors
+    /// The other errors of [`start`](Recovery::start).
+    pub fn salvage(config: JournalConfig, directory: &dyn Directory) -> Result<Recovery, RestoreError> {
+        Recovery::salvage_with(config, directory, None, None)
+    }
+
+    /// `store` is the last entry of a state on disk that does not fit the log. The log begins there.
+    pub(crate) fn salvage_with(
+        config: JournalConfig,
+        directory: &dyn Directory,
+        store: Option<LogId>,
+        translate: Option<Translate>,
+    ) -> Result<Recovery, RestoreError> {
+        config.validate().map_err(RestoreError::Config)?;
+        let mut found = salvage::read(directory, &config)?;
+        if Unfinished::among(&found.names) == Some(Unfinished::Restore) {
+            return Err(Unfinished::Restore.refusal());
+        }
+        if found.reading.layout == Layout::Current && (found.damage.is_some() || store.is_some()) {
+            salvage::keep_what_is_whole(&mut found, directory, &config, store)?;
+        }
+        let found = migration::begin(found, directory, &config, translate)?;
+        Recovery::of(config, found, Some(Unfinished::Bootstrap))
+    }
+
+    /// The recovery of a new directory before [`restore`](crate::replica::restore) or [`begin_with`](crate::replica::begin_with),
+    /// which replace all that it holds, and remove its mark.
+    ///
+    /// # Errors
+    /// The directory is not marked as [`Unfinished::Restore`]; or as for [`start`](Recovery::start).
+    pub fn for_restore(config: JournalConfig, directory: &dyn Directory) -> Result<Recovery, RestoreError> {
+        config.validate().map_err(RestoreError::Config)?;
+        let found = Found::read(directory, config.recovered_bytes_max)?;
+        if Unfinished::among(&found.names) != Some(Unfinished::Restore) {
+            let what =
+                "it is missing, so the directory may hold a member's data; restore into a new one".to_owned();
+            return Err(RestoreError::Unsupported { file: Unfinished::Restore.file().to_owned(), what });
+        }
+        Recovery::of(config, found, Some(Unfinished::Restore))
+    }
+
+    fn of(
+        config: JournalConfig,
+        mut found: Found,
+        work: Option<Unfinished>,
+    ) -> Result<Recovery, RestoreError> {
+        let mut repairs = work.map_or(Vec::new(), Unfinished::begin);
+        repairs.append(&mut found.repairs);
+        let mut plan = Plan::new(&found, repairs)?;
+        if let Some(damage) = &found.damage {
+            // A salvage that is repeated must know which segments were in use.
+            plan.abstain(damage, work.map_or(LogMark::default(), |_| found.hard_state.mark));
         }
         plan.make_room();
         plan.repair_headers();
@@ -92,8 +156,9 @@ impl Recovery {
         let (log, files) = (&found.log, log_files(&found, &position));
         let ops = migration::finish(&found, ops);
         let knowledge = found.reading.log.knowledge().clone();
-        let journal =
+        let mut journal =
             Journal::new(config, found.identity, hard_state, position, log.last.index, files, &knowledge);
+        journal.unfinished = work;
         let restored = Restored {
             identity: found.identity,
             epoch,
@@ -121,6 +186,11 @@ impl Recovery {
     #[must_use]
     pub fn identity(&self) -> Identity {
         self.restored.identity
+    }
+
+    /// What [`finish`](Recovery::finish) will return. It is not durable yet.
+    pub(crate) fn restored(&self) -> &Restored {
+        &self.restored
     }
 
     /// What recovery found.
@@ -186,11 +256,11 @@ impl Plan<'_> {
 
     /// Writes an abstaining hard state. It is durable before anything is cut: otherwise a crash in between would leave a shorter
     /// log that looks whole.
-    fn abstain(&mut self, damage: &Damage) {
+    fn abstain(&mut self, damage: &Damage, mark: LogMark) {
         self.report.damaged_at = Some((damage.file.clone(), damage.offset));
         self.hard_state.hard_state.abstaining = true;
         self.hard_state.sequence += 1;
-        self.hard_state.mark = LogMark::default();
+        self.hard_state.mark = mark;
         self.hard_state.ops(&mut self.ops);
     }
 

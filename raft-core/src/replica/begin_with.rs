@@ -1,52 +1,59 @@
-//! A log that begins with a state: how a backup becomes a new cluster.
+//! A log that begins with a state that the caller has.
 
-use alloc::boxed::Box;
+use alloc::string::{String, ToString};
 
 use super::StateMachine;
-use super::sessions::Sessions;
-use super::snapshots::write_content;
-use crate::heard::News;
-use crate::journal::{DiskOp, Journal, SnapshotWriteError};
-use crate::snapshot::Sink;
-use crate::types::LogId;
-use crate::write::{HardState, Persist, Restored, Write, WriteNumber};
+use super::bootstrap::{begin_log, check_index};
+use crate::journal::{DiskOp, Founding, Journal, SnapshotWriteError};
+use crate::types::{Index, LogId};
+use crate::write::Restored;
 
 /// Makes `state` the beginning of a new member's log, as if all entries through `last` had been applied to it. There are no sessions.
+/// If the state is that of a lost cluster, take the index from [`index_after_loss`](super::index_after_loss). A store must be
+/// [open](super::store::DiskMachine::open); it is only read, and the member starts with a new one.
 ///
 /// The member must be the only one of a new cluster, and must not have run yet: `journal` and `restored` are from
 /// [`Recovery::finish`](crate::journal::Recovery::finish) of the directory that [`initialise`](crate::journal::initialise) wrote, and the
-/// operations of the recovery are performed. `perform` does one operation on this directory. After an error or a crash, wipe the directory.
+/// operations of the recovery are performed. `perform` does one operation on this directory. After an error or a crash, wipe the directory;
+/// one that is marked as for [`restore`](super::restore) can be used again.
 ///
 /// # Errors
-/// `perform` failed; or the state machine wrote other bytes the second time than the first.
+/// `perform` failed; or the state machine wrote other bytes the second time than the first; or the index is near 2^62 or above.
 ///
 /// # Panics
-/// If the log is not empty.
+/// If the log is not empty, and the directory is not marked.
 pub fn begin_with<S: StateMachine, E>(
-    (mut journal, restored): (Journal, &Restored),
+    (journal, restored): (Journal, &Restored),
     state: &S,
     last: LogId,
     perform: &mut dyn FnMut(DiskOp) -> Result<(), E>,
 ) -> Result<(), SnapshotWriteError<E>> {
-    assert_eq!(restored.last(), LogId::default(), "the log of a new member is empty");
-    let (sessions, image) = (Sessions::new(0, 0), state.freeze());
-    let content = |out: &mut dyn Sink| write_content(&sessions, &|out| S::write(&image, out), out);
-    let written = journal.plan_snapshot().write(last, restored.configuration(), &content, perform)?;
-    journal.handle_snapshot_written(&written);
-    let write = Write {
-        hard_state: Some(HardState { term: last.term, ..HardState::default() }),
-        install: Some(Box::new(written.meta().clone())),
-        ..Write::default()
+    assert!(
+        restored.last() == LogId::default() || journal.is_for_restore(),
+        "the log of a new member is empty"
+    );
+    // No other member would get a snapshot that ends before the first entry.
+    let (ahead, founding) = (last.index.max(Index(1)), Founding::first(restored, last.term));
+    let (image, mut failure) = (state.freeze(), None);
+    let mut perform = |op| {
+        perform(op).map_err(|error| {
+            failure = Some(error);
+            String::new()
+        })
     };
-    let news = News { commit: last.index, has_other_voters: false, heard: None };
-    journal.submit(Persist { boot: restored.boot(), number: WriteNumber(1), write, news });
-    while let Some(batch) = journal.poll_batch() {
-        for op in batch.ops {
-            perform(op).map_err(SnapshotWriteError::Disk)?;
-        }
-        let _ = journal.handle_batch_done(); // No node waits for the proof.
-    }
-    Ok(())
+    check_index(ahead, Index(1))
+        .and_then(|()| {
+            begin_log(
+                (journal, restored),
+                &founding,
+                ahead,
+                Some(&|out| S::try_write(&image, out)),
+                &mut perform,
+            )
+        })
+        .map_err(|error| {
+            failure.map_or(SnapshotWriteError::Content(error.to_string()), SnapshotWriteError::Disk)
+        })
 }
 
 #[cfg(test)]
@@ -56,8 +63,8 @@ mod tests {
     use super::*;
     use crate::journal::{self, Files, JournalConfig, OnDamage, Recovery};
     use crate::replica::snapshots::read_content;
-    use crate::snapshot::{Source, SourceError, read_value, write_value};
-    use crate::types::{ClusterId, Epoch, Incarnation, Index, Member, NodeId, Term};
+    use crate::snapshot::{Sink, Source, SourceError, read_value, write_value};
+    use crate::types::{ClusterId, Epoch, Incarnation, Member, NodeId, Term};
     use crate::{Configuration, Identity};
 
     /// A number to which commands add.

@@ -25,7 +25,7 @@ use super::sessions::Sessions;
 use super::store::{Misfit, Owner, StoreError};
 use super::work::{Done, Look, Seen, Task};
 use super::{
-    Applier, DetachError, Outcome, Replica, ReplicaConfig, RestoredState, StateMachine, Work, Worked,
+    Applier, Backup, DetachError, Outcome, Replica, ReplicaConfig, RestoredState, StateMachine, Work, Worked,
 };
 use crate::error::Refused;
 use crate::journal::{Journal, ReadBytes};
@@ -133,6 +133,10 @@ impl AnyApplier {
         self.0.query(query)
     }
 
+    pub fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError> {
+        self.0.backup()
+    }
+
     pub fn sync(&mut self) -> Result<(), StoreError> {
         self.0.sync()
     }
@@ -156,6 +160,7 @@ trait Applies: Send {
         is_time_up: &mut dyn FnMut() -> bool,
     ) -> Worked<Erased>;
     fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError>;
+    fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError>;
     fn sync(&mut self) -> Result<(), StoreError>;
     fn applied(&self) -> Index;
     fn see(&self, look: Look) -> Seen<AnyImage>;
@@ -182,6 +187,11 @@ where
 
     fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError> {
         Applier::query(self, query.0.open()).map(AnyAnswer::new)
+    }
+
+    fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError> {
+        let Backup { last, image, .. } = Applier::backup(self)?;
+        Ok(Backup { last, image: AnyImage::new::<S>(image), write: Erased::try_write })
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {

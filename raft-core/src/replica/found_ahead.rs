@@ -1,30 +1,27 @@
-//! Founds a cluster anew, far ahead in the log, so that no index of a lost entry is used again.
+//! A [`Bootstrap`](super::Bootstrap) after an ordinary recovery, whose operations are returned.
 
-use alloc::boxed::Box;
-use alloc::format;
 use alloc::string::ToString;
 use alloc::vec::Vec;
-use core::convert::Infallible;
-use core::fmt::Display;
+use core::time::Duration;
 
-use super::replay::replay;
-use super::sessions::Sessions;
-use super::snapshots::write_content;
-use super::{ReplicaConfig, StateMachine};
-use crate::entry::{Entry, Payload};
-use crate::journal::{FoundedAnew, Journal, ReadBytes, found_anew_by};
-use crate::snapshot::{Sink, SourceError};
-use crate::types::{Index, LogId};
-use crate::write::{Restored, Write};
+use super::bootstrap::{catch_up, check_ahead, check_fit, leap, open, stored};
+use super::{BootstrapError, ReplicaConfig, StateMachine};
+use crate::journal::{FoundedAnew, Founding, Journal, ReadBytes};
+use crate::snapshot::SourceError;
+use crate::types::Index;
+use crate::write::Restored;
 
 /// As [`found_anew`](crate::journal::found_anew), for state machines that show indexes to their clients, as versions or fencing
 /// tokens. The whole log is applied to `state`, which is the empty state, and replaced by a snapshot that ends at `ahead`. Choose an
 /// index that the lost members can't have reached.
 ///
-/// The operations of the recovery are performed, and `read` reads the directory. The returned operations hold the whole snapshot.
+/// The operations of the recovery are performed, and `read` reads the directory. The returned operations hold the whole snapshot. A
+/// store is changed at once, before them.
+///
+/// Prefer [`Bootstrap`](super::Bootstrap). It streams the snapshot, and takes a store that does not fit its log.
 ///
 /// # Errors
-/// As for `found_anew`; or the snapshot or the log can't be read; or `ahead` is not after the log.
+/// As for `found_anew`; or the snapshot or the log can't be read; or `ahead` is not after the log, or is near 2^62 or above.
 pub fn found_anew_ahead<S: StateMachine>(
     (journal, restored): (Journal, &Restored),
     random: u64,
@@ -32,34 +29,18 @@ pub fn found_anew_ahead<S: StateMachine>(
     ahead: Index,
     read: &mut ReadBytes<'_>,
 ) -> Result<FoundedAnew, SourceError> {
-    if ahead <= restored.last().index {
-        return Err(failed(format!("entry {ahead} is not after the log")));
-    }
-    let image = replay(&journal, restored, state, config, read).map_err(failed)?.state.freeze();
-    let content = |out: &mut dyn Sink| write_content(&Sessions::new(0, 0), &|out| S::write(&image, out), out);
-    let (mut ops, mut result) = (Vec::new(), Ok(()));
-    let install = |journal: &mut Journal, write: &mut Write| {
-        let Some(Entry { term, payload: Payload::Configuration(alone), .. }) = write.append.first() else {
-            unreachable!("a cluster is founded anew by a configuration")
-        };
-        let mut collect = |op| {
+    let found = || -> Result<FoundedAnew, BootstrapError> {
+        check_ahead(ahead, restored)?;
+        let founding = Founding::anew(restored, random).map_err(BootstrapError::Member)?;
+        let mut applier = open(state, restored, config)?;
+        check_fit(stored(&mut applier), restored)?;
+        catch_up(&mut applier, (&journal, restored), config, read)?;
+        let mut ops = Vec::new();
+        leap(applier, (journal, restored), &founding, (ahead, Duration::ZERO), &mut |op| {
             ops.push(op);
-            Ok::<(), Infallible>(())
-        };
-        let written =
-            journal.plan_snapshot().write(LogId { term: *term, index: ahead }, alone, &content, &mut collect);
-        result = written.map(|written| {
-            journal.handle_snapshot_written(&written);
-            let install = Some(Box::new(written.meta().clone()));
-            *write = Write { hard_state: write.hard_state, install, ..Write::default() };
-        });
+            Ok(())
+        })?;
+        Ok(founding.report(restored, ops))
     };
-    let mut founded = found_anew_by(journal, restored, random, install).map_err(failed)?;
-    result.map_err(failed)?;
-    founded.ops.splice(..0, ops);
-    Ok(founded)
-}
-
-fn failed(what: impl Display) -> SourceError {
-    SourceError { what: what.to_string() }
+    found().map_err(|error| SourceError { what: error.to_string() })
 }

@@ -2,6 +2,7 @@
 
 use alloc::format;
 use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 use core::fmt;
 
 use super::command::{ReplicaCommand, split_stamp};
@@ -10,7 +11,7 @@ use super::{Now, ReplicaConfig, RestoreJob, RestoredState, StateMachine};
 use crate::entry::{Entry, Payload};
 use crate::journal::{Directory, Files, Journal, JournalConfig, OnDamage, ReadBytes, Recovery, perform};
 use crate::load::{LoadRequest, Loaded, Wanted};
-use crate::types::LogId;
+use crate::types::{Index, LogId};
 use crate::write::Restored;
 
 /// So many bytes of the log are read at once.
@@ -76,7 +77,7 @@ pub fn replay_directory<S: StateMachine>(
 }
 
 /// The operations of the recovery are performed, and `read` reads the directory.
-pub(super) fn replay<S: StateMachine>(
+fn replay<S: StateMachine>(
     journal: &Journal,
     restored: &Restored,
     state: S,
@@ -98,22 +99,31 @@ pub(super) fn replay<S: StateMachine>(
         S::RESPONSES.decode(response).map_err(|error| unreadable(what(), error, "`RESPONSES`"))?;
         responses += 1;
     }
-    let (mut from, through) = (last.index.next(), restored.last().index);
-    while from <= through {
-        let term_starts = [restored.base()].iter().chain(restored.term_starts()).copied().collect();
-        let wanted = Wanted::Entries { from, through, term_starts, bytes_max: LOAD_BYTES };
-        let entries = match journal.plan_load(&LoadRequest { number: 0, wanted }).run(read) {
-            Loaded::Entries(entries) if !entries.is_empty() => entries,
-            Loaded::Entries(_) | Loaded::Chunk(_) | Loaded::Gone | Loaded::Damaged => {
-                return Err(ReplayError(format!("entry {from} can't be read")));
-            }
-        };
-        for entry in entries {
+    let mut from = last.index.next();
+    while from <= restored.last().index {
+        for entry in load_entries(journal, restored, from, read)? {
             commands += u64::from(apply(&mut content, &entry)?);
             from = entry.index.next();
         }
     }
     Ok(Replayed { state: content.state, snapshot, responses, commands })
+}
+
+/// Some entries of the log from this one on, and at least one.
+pub(super) fn load_entries(
+    journal: &Journal,
+    restored: &Restored,
+    from: Index,
+    read: &mut ReadBytes<'_>,
+) -> Result<Vec<Entry>, ReplayError> {
+    let term_starts = [restored.base()].iter().chain(restored.term_starts()).copied().collect();
+    let wanted = Wanted::Entries { from, through: restored.last().index, term_starts, bytes_max: LOAD_BYTES };
+    match journal.plan_load(&LoadRequest { number: 0, wanted }).run(read) {
+        Loaded::Entries(entries) if !entries.is_empty() => Ok(entries),
+        Loaded::Entries(_) | Loaded::Chunk(_) | Loaded::Gone | Loaded::Damaged => {
+            Err(ReplayError(format!("entry {from} can't be read")))
+        }
+    }
 }
 
 /// Applies an entry as a replica does, for whom no client waits. Returns whether the state machine got a command.

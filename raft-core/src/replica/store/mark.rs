@@ -94,7 +94,7 @@ impl Stored {
     }
 
     /// The owner and the last entry; none in a new store.
-    pub(super) fn head(&self) -> Result<Option<(Owner, LogId)>, String> {
+    pub(in crate::replica) fn head(&self) -> Result<Option<(Owner, LogId)>, String> {
         let index = self.index;
         let (owner, last): (Owner, LogId) = match self.notes.get(HEAD).map(Vec::as_slice) {
             None if *self == Stored::default() => return Ok(None),
@@ -109,7 +109,7 @@ impl Stored {
     }
 
     /// All notes but the head, in the order of their keys.
-    pub(super) fn others(&self) -> impl DoubleEndedIterator<Item = (&[u8], &[u8])> {
+    pub(in crate::replica) fn others(&self) -> impl DoubleEndedIterator<Item = (&[u8], &[u8])> {
         self.notes
             .iter()
             .map(|(key, value)| (key.as_slice(), value.as_slice()))

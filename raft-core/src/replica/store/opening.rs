@@ -59,12 +59,13 @@ impl fmt::Display for Misfit {
             Misfit::Ahead { state, log } => write!(
                 f,
                 "the state is ahead of the log: it has the entry {state}, which the log (to {log}) lacks; if no other member can \
-                 repair it, restore store and data directory from one backup"
+                 repair it, force a bootstrap with this store (directory::recover), which keeps its state"
             ),
             Misfit::Behind { state, checkpoint } => write!(
                 f,
                 "the state is behind the log: it ends at index {state}, and was synced through {checkpoint}; if no other member can \
-                 repair it, restore store and data directory from one backup"
+                 repair it, put back the store that belongs to this data directory, or restore a backup into a new directory and a new \
+                 store (directory::restore)"
             ),
         }
     }

@@ -1,0 +1,334 @@
+//! Finds all that is whole in the directory of a last survivor.
+//!
+//! An ordinary recovery cuts the log at the first damage, since other members have the rest. Here there are none. So every snapshot
+//! file and every batch is read, and the log begins anew at the newest state that is whole:
+//!
+//! ```text
+//!  batches    ───────── x ──────────────────────── x ────────      x is damage
+//!  state                       snapshot or store
+//!  kept                        ├───────────────────┤
+//! ```
+//!
+//! Entries after a hole are not kept: they were applied to a state that can't be made again.
+//!
+//! As in a [migration](super::migration), the log goes into the fresh segment of the recovery. Until that has its header, no file
+//! with a part of the log is changed.
+
+use alloc::borrow::ToOwned;
+use alloc::string::{String, ToString};
+use alloc::vec;
+use alloc::vec::Vec;
+use core::convert::Infallible;
+
+use super::found::Found;
+use super::hard_state::{self, HardStateRecord, LogMark};
+use super::index::Sample;
+use super::layout::Layout;
+use super::record::{self, Record};
+use super::replay::Damage;
+use super::sector::{self, SECTOR, identity_digest};
+use super::segment::{self, Base, HEADER_BYTES, HeaderState, Parsed, Place};
+use super::snapshot::{self, Home, SnapshotPlan, Unread};
+use super::{Directory, DiskOp, Files, JournalConfig, ReadFailed, directory, identity, migration, perform};
+use crate::entry::{Entry, Payload};
+use crate::error::RestoreError;
+use crate::heard::Knowledge;
+use crate::membership::Configuration;
+use crate::snapshot::SnapshotMeta;
+use crate::types::{Boot, Index, LogId};
+use crate::write::HardState;
+
+/// Lost hard-state records may have had later boots than the newest one that is left.
+const SKIPPED_BOOTS: u64 = 1 << 10;
+
+/// As [`Found::read`]. A lost term or vote is no error, since those of the old epoch count no more.
+pub(super) fn read(directory: &dyn Directory, config: &JournalConfig) -> Result<Found, RestoreError> {
+    match Found::read(directory, config.recovered_bytes_max) {
+        Err(RestoreError::HardStateLost { .. }) => {}
+        result => return result,
+    }
+    let ops = replace_hard_state(directory)?;
+    let mut files = Files::new();
+    perform(&mut files, &ops);
+    let mut found = Found::read(&Overlay { files, directory }, config.recovered_bytes_max)?;
+    found.repairs.splice(..0, ops);
+    Ok(found)
+}
+
+/// The operations that write both hard-state files anew, with one abstaining record.
+fn replace_hard_state(directory: &dyn Directory) -> Result<Vec<DiskOp>, RestoreError> {
+    let mut files = Files::new();
+    for name in hard_state::FILES.into_iter().chain([identity::IDENTITY]) {
+        match directory.read(name, 0, hard_state::FILE_BYTES) {
+            Ok(bytes) => _ = files.insert(name.to_owned(), bytes),
+            Err(ReadFailed::Missing) => {}
+            Err(failed) => return Err(directory::unreadable(name, &failed)),
+        }
+    }
+    let files = directory::view(&files);
+    let identity = identity::read_identity(&files, &mut Vec::new())?.identity;
+    let [a, b] = hard_state::FILES.map(|name| files.get(name).copied());
+    let (boot, old, mark) = hard_state::newest(a, b)
+        .map_or((Boot(0), HardState::default(), LogMark::default()), |left| {
+            (left.boot, left.hard_state, left.mark)
+        });
+    let record = HardStateRecord {
+        identity_digest: identity_digest(identity),
+        sequence: 1,
+        boot: Boot(boot.0.saturating_add(SKIPPED_BOOTS)),
+        hard_state: HardState { abstaining: true, ..old },
+        mark,
+    };
+    let create = |name: &str| DiskOp::Create { file: name.to_owned(), bytes: hard_state::FILE_BYTES };
+    let mut ops = Vec::from(hard_state::FILES.map(create));
+    record.ops(&mut ops);
+    ops.push(DiskOp::SyncDirectory);
+    Ok(ops)
+}
+
+/// A directory in which these files are replaced.
+struct Overlay<'a> {
+    files: Files,
+    directory: &'a dyn Directory,
+}
+
+impl Directory for Overlay<'_> {
+    fn names(&self) -> Result<Vec<String>, ReadFailed> {
+        let mut names = self.directory.names()?;
+        names.retain(|name| !self.files.contains_key(name));
+        names.extend(self.files.keys().cloned());
+        Ok(names)
+    }
+
+    fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+        let source = if self.files.contains_key(file) { &self.files } else { self.directory };
+        source.read(file, offset, bytes)
+    }
+}
+
+/// Replaces the snapshot and the log of `found` by all that is whole. `store` is the last entry of a state on disk that does not fit
+/// the log. The entries are in memory meanwhile.
+pub(super) fn keep_what_is_whole(
+    found: &mut Found,
+    directory: &dyn Directory,
+    config: &JournalConfig,
+    store: Option<LogId>,
+) -> Result<(), RestoreError> {
+    let remains = read_remains(found, directory)?;
+    let mut newest: Option<(u64, SnapshotMeta)> = None;
+    for (serial, snapshot) in whole_snapshots(found, directory)? {
+        // A store goes on from its own state, or installs a later one.
+        let is_of_use = store.is_none_or(|store| snapshot.length > 0 && snapshot.last.index > store.index);
+        if is_of_use && newest.as_ref().is_none_or(|(_, newest)| newest.last.index <= snapshot.last.index) {
+            newest = Some((serial, snapshot));
+        }
+    }
+    // A checkpoint has no content, so it can be made again.
+    let named = remains.snapshots.iter().filter(|snapshot| snapshot.length == 0);
+    let checkpoint = store.or(named.map(|snapshot| snapshot.last).max_by_key(|last| last.index));
+    let covered = newest.as_ref().map_or(Index(0), |(_, snapshot)| snapshot.last.index);
+    if let Some(last) = checkpoint.filter(|last| last.index > covered) {
+        let configuration = remains.configuration_at(last.index).unwrap_or(&found.founding).clone();
+        newest = Some(write_checkpoint(found, last, &configuration)?);
+    }
+    let base = newest.as_ref().map_or(Base::default(), |(file, snapshot)| Base {
+        file: *file,
+        last: snapshot.last,
+        through: snapshot.last,
+    });
+    let (entries, commit) = remains.after(base.last);
+    found.snapshot = newest;
+    migration::copy_log(found, entries, base, config);
+    let knowledge = Knowledge { commit, ..Knowledge::default() };
+    let nowhere = Sample { first: Index(0), segment: 0, offset: 0, batch: 0 };
+    found.reading.log.apply(vec![Record::Knowledge { knowledge }], nowhere);
+    found
+        .damage
+        .get_or_insert_with(|| Damage::at(found.hard_state.mark.segment, 0, "it does not fit the store"));
+    Ok(())
+}
+
+/// Every snapshot holds a committed state, whether or not a record that names it is left.
+fn whole_snapshots(
+    found: &Found,
+    directory: &dyn Directory,
+) -> Result<Vec<(u64, SnapshotMeta)>, RestoreError> {
+    let mut whole = Vec::new();
+    for serial in found.names.iter().filter_map(|name| snapshot::parse_name(name)) {
+        let file = snapshot::file_name(serial);
+        match snapshot::verify(Home::new(found.identity, serial), directory, Layout::Current) {
+            Ok(snapshot) => whole.push((serial, snapshot)),
+            Err(Unread::Missing | Unread::Damaged(..)) => {}
+            Err(Unread::Unknown(what)) => return Err(super::unknown_format(&file, &what)),
+            Err(Unread::Refused(what)) => {
+                return Err(directory::unreadable(&file, &ReadFailed::Failed(what)));
+            }
+        }
+    }
+    Ok(whole)
+}
+
+/// Adds the operations to the repairs.
+fn write_checkpoint(
+    found: &mut Found,
+    last: LogId,
+    configuration: &Configuration,
+) -> Result<(u64, SnapshotMeta), RestoreError> {
+    let serials = found.names.iter().filter_map(|name| snapshot::parse_name(name));
+    let serial = serials.fold(found.reading.log.base().file, u64::max) + 1;
+    let mut plan = |op| -> Result<(), Infallible> {
+        found.repairs.push(op);
+        Ok(())
+    };
+    match SnapshotPlan::new(found.identity, serial).write(last, configuration, &|_| (), &mut plan) {
+        Ok(written) => Ok((serial, written.snapshot)),
+        Err(error) => {
+            Err(RestoreError::Unsupported { file: snapshot::file_name(serial), what: error.to_string() })
+        }
+    }
+}
+
+/// Reads all intact batches that count. Segments that an earlier attempt has left unfinished are removed: they may be what fills the disk.
+fn read_remains(found: &mut Found, directory: &dyn Directory) -> Result<Remains, RestoreError> {
+    let (mut batches, mut unfinished) = (Vec::new(), Vec::new());
+    // From the end: later segments supersede the segments above `through`, and the batches from `below` on.
+    let (mut through, mut below) = (u64::MAX, u64::MAX);
+    for (number, segment) in found.segments.iter().rev() {
+        let is_unnamed = through == u64::MAX && *number > found.hard_state.mark.segment;
+        if segment.state == HeaderState::Void && is_unnamed {
+            unfinished.push(*number);
+        } else if *number <= through {
+            let place = Place { identity_digest: identity_digest(found.identity), segment: *number };
+            let mut intact = intact_batches(directory, place)?;
+            intact.retain(|(batch, _)| *batch < below);
+            below = intact.first().map_or(below, |(batch, _)| *batch);
+            batches.extend(intact.into_iter().rev());
+            if let Some(header) = segment.header() {
+                (through, below) = (header.previous, header.first_batch);
+            }
+        }
+    }
+    for number in &unfinished {
+        found.segments.remove(number);
+        found.repairs.extend([DiskOp::Remove { file: segment::file_name(*number) }, DiskOp::SyncDirectory]);
+    }
+    let mut remains = Remains::default();
+    batches.into_iter().rev().for_each(|(number, records)| remains.take_batch(number, records));
+    Ok(remains)
+}
+
+/// The intact batches of a segment, with their numbers. Their checksums need no header of the segment.
+fn intact_batches(directory: &dyn Directory, place: Place) -> Result<Vec<(u64, Vec<Record>)>, RestoreError> {
+    let name = segment::file_name(place.segment);
+    let file = directory::read(directory, &name, 0, u64::MAX)?;
+    let (mut batches, mut scratch) = (Vec::new(), Vec::new());
+    for offset in (HEADER_BYTES..file.len()).step_by(SECTOR) {
+        let header =
+            sector::sector(&file, offset).and_then(|first| segment::batch_header(first, place, offset));
+        let parsed =
+            header.map(|header| segment::parse(&file, file.len() as u64, place, offset, header.number));
+        if let Some(Parsed::Batch(header, bytes)) = parsed {
+            let records = record::decode(segment::payload(header, bytes, &mut scratch));
+            batches.push((header.number, records.ok_or_else(|| super::unknown_format(&name, "a record"))?));
+        }
+    }
+    Ok(batches)
+}
+
+/// What the intact batches say.
+#[derive(Default)]
+struct Remains {
+    /// In the order of their indexes.
+    runs: Vec<Run>,
+    /// The snapshots that records name, whether or not their files are whole.
+    snapshots: Vec<SnapshotMeta>,
+    last_batch: u64,
+}
+
+/// Consecutive entries that were in the log at one time.
+struct Run {
+    /// Invariant: not empty.
+    entries: Vec<Entry>,
+    /// A later batch is lost, which may have replaced some of the entries.
+    is_doubtful: bool,
+    commit: Index,
+}
+
+impl Remains {
+    fn take_batch(&mut self, number: u64, records: Vec<Record>) {
+        if number != self.last_batch.saturating_add(1) {
+            self.doubt();
+        }
+        self.last_batch = number;
+        for record in records {
+            match record {
+                Record::Truncate { from } => self.truncate(from),
+                Record::Append { entries } => entries.into_iter().for_each(|entry| self.append(entry)),
+                Record::Install { snapshot, .. } => {
+                    self.truncate(Index(snapshot.last.index.0.saturating_add(1)));
+                    self.doubt();
+                    self.snapshots.push(*snapshot);
+                }
+                Record::Discard { discard, .. } => self.snapshots.push(discard.snapshot),
+                Record::Knowledge { knowledge } => {
+                    if let Some(run) = self.runs.last_mut().filter(|run| !run.is_doubtful) {
+                        run.commit = knowledge.commit;
+                    }
+                }
+                Record::Seal => {}
+            }
+        }
+    }
+
+    fn doubt(&mut self) {
+        self.runs.iter_mut().for_each(|run| run.is_doubtful = true);
+    }
+
+    fn truncate(&mut self, from: Index) {
+        while self.runs.pop_if(|run| run.entries[0].index >= from).is_some() {}
+        if let Some(run) = self.runs.last_mut() {
+            while run.entries.pop_if(|entry| entry.index >= from).is_some() {}
+        }
+    }
+
+    fn append(&mut self, entry: Entry) {
+        self.truncate(entry.index);
+        // Two neighbours of one term are from one leader, so the logs before them are the same (Raft §5.3).
+        let follows = |run: &&mut Run| {
+            run.entries.last().is_some_and(|last| {
+                last.index == entry.index.previous() && (!run.is_doubtful || last.term == entry.term)
+            })
+        };
+        match self.runs.last_mut().filter(follows) {
+            Some(run) => {
+                run.entries.push(entry);
+                run.is_doubtful = false;
+            }
+            None => self.runs.push(Run { entries: vec![entry], is_doubtful: false, commit: Index(0) }),
+        }
+    }
+
+    /// The entries that follow a committed one, and through which index they are known to be committed.
+    fn after(&self, last: LogId) -> (&[Entry], Index) {
+        for run in &self.runs {
+            let (before, after) =
+                run.entries.split_at(run.entries.partition_point(|entry| entry.index <= last.index));
+            let follows = |next: &Entry| next.index.previous() == last.index && next.term >= last.term;
+            if after.first().is_some_and(follows) && before.last().is_none_or(|entry| entry.id() == last) {
+                return (after, run.commit);
+            }
+        }
+        (&[], Index(0))
+    }
+
+    /// The last configuration that is left from before or at this index.
+    fn configuration_at(&self, index: Index) -> Option<&Configuration> {
+        let logged = self.runs.iter().flat_map(|run| &run.entries).filter_map(|entry| match &entry.payload {
+            Payload::Configuration(configuration) => Some((entry.index, &**configuration)),
+            Payload::Noop | Payload::Command(_) => None,
+        });
+        let all = logged
+            .chain(self.snapshots.iter().map(|snapshot| (snapshot.last.index, &snapshot.configuration)));
+        all.filter(|(at, _)| *at <= index).max_by_key(|(at, _)| *at).map(|(_, configuration)| configuration)
+    }
+}

@@ -1,0 +1,61 @@
+//! Marks a directory while a forced bootstrap or a restore changes it. Both take several steps, and a node that started between two
+//! of them would use indexes again, or serve an empty state. The mark is an empty file.
+
+use alloc::borrow::ToOwned;
+use alloc::string::String;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use super::DiskOp;
+use crate::error::RestoreError;
+
+/// Work on a directory that has begun, and not ended. No node starts from such a directory: repeat the work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Unfinished {
+    /// A forced bootstrap, from the directory's own data.
+    Bootstrap,
+    /// The restore of a backup into a new directory.
+    Restore,
+}
+
+impl Unfinished {
+    /// The mark among these names of files, if there is one.
+    #[must_use]
+    pub fn among(names: &[String]) -> Option<Unfinished> {
+        [Unfinished::Bootstrap, Unfinished::Restore]
+            .into_iter()
+            .find(|work| names.iter().any(|name| name == work.file()))
+    }
+
+    /// The operations that mark a directory.
+    #[must_use]
+    pub fn begin(self) -> Vec<DiskOp> {
+        let file = self.file().to_owned();
+        vec![DiskOp::Create { file: file.clone(), bytes: 0 }, DiskOp::Sync { file }, DiskOp::SyncDirectory]
+    }
+
+    pub(crate) fn end(self) -> [DiskOp; 2] {
+        [DiskOp::Remove { file: self.file().to_owned() }, DiskOp::SyncDirectory]
+    }
+
+    /// The error for all but a repetition of this work.
+    pub(super) fn refusal(self) -> RestoreError {
+        let what = match self {
+            Unfinished::Bootstrap => {
+                "a forced bootstrap has not ended; repeat it (raft-kv recover, or directory::recover)"
+            }
+            Unfinished::Restore => {
+                "the restore of a backup has not ended; repeat it (raft-kv restore, or directory::restore)"
+            }
+        };
+        RestoreError::Unsupported { file: self.file().to_owned(), what: what.to_owned() }
+    }
+
+    pub(super) fn file(self) -> &'static str {
+        match self {
+            Unfinished::Bootstrap => "unfinished-bootstrap",
+            Unfinished::Restore => "unfinished-restore",
+        }
+    }
+}

@@ -1,0 +1,315 @@
+//! A backup of a running member: its state after one entry, as a stream that proves that it is whole.
+//!
+//! ```text
+//! backup = head, { block }, last block
+//! head   = "RAFTback", version 1 (4 bytes), term, index, microseconds since 1970, checksum (8 bytes each)
+//! block  = length (4 bytes; the top bit marks the last block), bytes of the state, checksum (8 bytes)
+//! ```
+//!
+//! Each checksum is seeded with the one before it. A backup has no sessions, members or keys.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+use core::time::Duration;
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::bootstrap::{check_index, leap, open, owner, plausible_micros};
+use super::sessions::Sessions;
+use super::store::{Mark, StoreError};
+use super::{Applier, BootstrapError, Replica, ReplicaConfig, StateMachine, index_after_loss};
+use crate::journal::{DiskOp, Founding, Journal};
+use crate::snapshot::{Sink, Source, SourceError};
+use crate::types::{Index, LogId, Term};
+use crate::write::Restored;
+
+const MAGIC: &[u8; 8] = b"RAFTback";
+const VERSION: u32 = 1;
+/// Magic, version and three numbers.
+const HEAD_BYTES: usize = 8 + 4 + 3 * 8;
+const LENGTH_BYTES: usize = 4;
+/// The most bytes of the state in a block, and so in memory.
+const BLOCK_BYTES: usize = 64 << 10;
+const LAST_BLOCK: u32 = 1 << 31;
+
+/// A frozen state, to be written as a backup on any thread.
+#[derive(Clone)]
+pub struct Backup<I> {
+    pub(super) last: LogId,
+    pub(super) image: I,
+    pub(super) write: fn(&I, &mut dyn Sink) -> Result<(), StoreError>,
+}
+
+impl<I> fmt::Debug for Backup<I> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "backup of {}", self.last)
+    }
+}
+
+impl<I> Backup<I> {
+    /// The state has all entries through this one, and no others.
+    #[must_use]
+    pub fn last(&self) -> LogId {
+        self.last
+    }
+
+    /// Writes the backup, in pieces of about 64 KiB. `taken_at` is the time since 1970: [`restore`] advances the replicated time by
+    /// what has passed since then.
+    ///
+    /// # Errors
+    /// The store can't be read. What was written is then refused as cut off.
+    pub fn write(&self, taken_at: Duration, out: &mut dyn Sink) -> Result<(), StoreError> {
+        let mut blocks = Writer::begin(self.last, taken_at, out);
+        (self.write)(&self.image, &mut blocks)?;
+        blocks.end_block(LAST_BLOCK);
+        Ok(())
+    }
+}
+
+impl<S: StateMachine> Applier<S> {
+    /// Freezes the state as it is, for a backup. Like a stale read, it may be old. Do not call this while the replica
+    /// [is damaged](Replica::is_damaged).
+    ///
+    /// # Errors
+    /// The store fails, or has failed before. Call [`Replica::handle_applier_failed`].
+    pub fn backup(&mut self) -> Result<Backup<S::Image>, StoreError> {
+        self.check_whole()?;
+        let image = self.freeze().inspect_err(|_| self.note_failure())?;
+        Ok(Backup { last: self.last, image, write: S::try_write })
+    }
+}
+
+impl<S: StateMachine> Replica<S> {
+    /// As [`Applier::backup`]. None while the state is damaged, or if the replica is [detached](Replica::detached).
+    #[must_use]
+    pub fn backup(&mut self) -> Option<Backup<S::Image>> {
+        self.applier.as_mut().filter(|_| !self.is_damaged)?.backup().ok()
+    }
+}
+
+/// Makes a backup the beginning of a new cluster's log. Returns the last entry of the backup.
+///
+/// No index of the old cluster is used again: see [`index_after_loss`], which gets `now` and `random`. The replicated time advances by
+/// the time since the backup, unless one of the two clocks is plainly wrong.
+///
+/// 1. Mark an empty directory with [`Unfinished::Restore`](crate::journal::Unfinished), and
+///    [`initialise`](crate::journal::initialise) it with this member as the only voter.
+/// 2. Perform the operations of [`Recovery::for_restore`](crate::journal::Recovery::for_restore), which gives `journal` and `restored`.
+/// 3. Call this. `state` is the empty state, or has a new store. `perform` does one operation on the directory.
+///
+/// # Errors
+/// [`BootstrapError`]. After an error or a crash, begin again at step 2, with the same store.
+pub fn restore<S: StateMachine>(
+    (journal, restored): (Journal, &Restored),
+    state: S,
+    backup: &mut dyn Source,
+    (now, random): (Duration, u64),
+    perform: &mut dyn FnMut(DiskOp) -> Result<(), String>,
+) -> Result<LogId, BootstrapError> {
+    if !journal.is_for_restore() {
+        let what = "the directory is not marked for a restore; take a new one, and `Recovery::for_restore`";
+        return Err(BootstrapError::State(what.into()));
+    }
+    let (mut blocks, last, taken_at) = Reader::begin(backup).map_err(refused)?;
+    let ahead = index_after_loss(last.index, now, random);
+    check_index(ahead, last.index)?;
+    let founding = Founding::first(restored, last.term);
+    let mut applier = open(state, restored, &ReplicaConfig::default())?;
+    let read = match applier.state.store() {
+        Some(store) => {
+            let mark = Mark::new(owner(restored), last, Vec::new());
+            store.install(&mut blocks, &mark).map_err(BootstrapError::from)
+        }
+        None => S::restore(&mut blocks).map(|state| applier.state = state).map_err(|error| {
+            let what = "restore it with the state machine that wrote it, or a later version";
+            BootstrapError::State(format!("the state in the backup can't be read ({}); {what}", error.what))
+        }),
+    };
+    // Damage is the cause of whatever the state machine has made of it.
+    blocks.error.clone().map_or(read, |error| Err(refused(error)))?;
+    blocks.finish().map_err(refused)?;
+    applier.sessions = Sessions::new(0, 0);
+    let clocks = plausible_micros(now).zip(plausible_micros(taken_at));
+    let lost_time = Duration::from_micros(clocks.map_or(0, |(now, then)| now.saturating_sub(then)));
+    leap(applier, (journal, restored), &founding, (ahead, lost_time), perform)?;
+    Ok(last)
+}
+
+fn refused(error: SourceError) -> BootstrapError {
+    BootstrapError::State(format!("the backup can't be used: {}", error.what))
+}
+
+/// Cuts a state into blocks.
+struct Writer<'a> {
+    out: &'a mut dyn Sink,
+    /// Room for the length, and the bytes of the block so far.
+    block: Vec<u8>,
+    checksum: u64,
+}
+
+impl<'a> Writer<'a> {
+    fn begin(last: LogId, taken_at: Duration, out: &'a mut dyn Sink) -> Writer<'a> {
+        let mut block = Vec::with_capacity(LENGTH_BYTES + BLOCK_BYTES + 8);
+        block.extend(MAGIC);
+        block.extend(VERSION.to_le_bytes());
+        for number in [last.term.0, last.index.0, u64::try_from(taken_at.as_micros()).unwrap_or(u64::MAX)] {
+            block.extend(number.to_le_bytes());
+        }
+        let mut writer = Writer { out, block, checksum: 0 };
+        writer.send();
+        writer
+    }
+
+    fn end_block(&mut self, flag: u32) {
+        let length = (self.block.len() - LENGTH_BYTES) as u32 | flag;
+        self.block[..LENGTH_BYTES].copy_from_slice(&length.to_le_bytes());
+        self.send();
+    }
+
+    fn send(&mut self) {
+        self.checksum = xxh3_64_with_seed(&self.block, self.checksum);
+        self.block.extend(self.checksum.to_le_bytes());
+        self.out.write(&self.block);
+        self.block.truncate(LENGTH_BYTES);
+    }
+}
+
+impl Sink for Writer<'_> {
+    fn write(&mut self, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            // A full block waits for more bytes. So the end of the state is in the last block, and is read only after all checks.
+            if self.block.len() == LENGTH_BYTES + BLOCK_BYTES {
+                self.end_block(0);
+            }
+            let (now, later) = bytes.split_at(bytes.len().min(LENGTH_BYTES + BLOCK_BYTES - self.block.len()));
+            self.block.extend_from_slice(now);
+            bytes = later;
+        }
+    }
+}
+
+/// The state in a backup. A block is checked before its first byte is given out.
+struct Reader<'a> {
+    input: &'a mut dyn Source,
+    block: Vec<u8>,
+    taken: usize,
+    checksum: u64,
+    /// How many bytes of the backup were read.
+    offset: u64,
+    is_at_last_block: bool,
+    error: Option<SourceError>,
+}
+
+impl<'a> Reader<'a> {
+    /// Reads the head. Returns the last entry of the state, and the time of the backup.
+    fn begin(input: &'a mut dyn Source) -> Result<(Reader<'a>, LogId, Duration), SourceError> {
+        let mut reader = Reader {
+            input,
+            block: Vec::new(),
+            taken: 0,
+            checksum: 0,
+            offset: 0,
+            is_at_last_block: false,
+            error: None,
+        };
+        let mut opening = [0; MAGIC.len() + 4];
+        let count = reader.input.read(&mut opening)?;
+        let Some(version) = opening.strip_prefix(MAGIC).filter(|_| count == opening.len()) else {
+            return Err(SourceError {
+                what: "it does not begin as a backup does; if it is compressed, unpack it".into(),
+            });
+        };
+        if version != VERSION.to_le_bytes() {
+            let what =
+                "its format is not known to this version; use the version that wrote it, or a later one";
+            return Err(SourceError { what: what.into() });
+        }
+        (reader.block, reader.offset) = (opening.to_vec(), count as u64);
+        reader.extend(HEAD_BYTES - opening.len())?;
+        reader.check()?;
+        let numbers = reader.block[opening.len()..].as_chunks::<8>().0;
+        let [term, index, micros] = [0, 1, 2].map(|place| u64::from_le_bytes(numbers[place]));
+        reader.taken = reader.block.len();
+        Ok((reader, LogId { term: Term(term), index: Index(index) }, Duration::from_micros(micros)))
+    }
+
+    fn next_block(&mut self) -> Result<(), SourceError> {
+        self.block.clear();
+        self.extend(LENGTH_BYTES)?;
+        let length = u32::from_le_bytes(self.block.as_chunks().0[0]);
+        let bytes = (length & !LAST_BLOCK) as usize;
+        if bytes > BLOCK_BYTES {
+            return Err(self.damaged());
+        }
+        self.extend(bytes)?;
+        self.check()?;
+        (self.taken, self.is_at_last_block) = (LENGTH_BYTES, length & LAST_BLOCK != 0);
+        if self.is_at_last_block && self.input.read(&mut [0])? > 0 {
+            let what = format!(
+                "it goes on after its end at byte {}; give each backup a file of its own",
+                self.offset
+            );
+            return Err(SourceError { what });
+        }
+        Ok(())
+    }
+
+    /// Reads so many more bytes of the block.
+    fn extend(&mut self, bytes: usize) -> Result<(), SourceError> {
+        let start = self.block.len();
+        self.block.resize(start + bytes, 0);
+        let count = self.input.read(&mut self.block[start..])?;
+        self.offset += count as u64;
+        if count < bytes {
+            return Err(SourceError {
+                what: format!("it is cut off at byte {}; take another one", self.offset),
+            });
+        }
+        Ok(())
+    }
+
+    /// Reads the checksum that follows the block.
+    fn check(&mut self) -> Result<(), SourceError> {
+        let end = self.block.len();
+        self.checksum = xxh3_64_with_seed(&self.block, self.checksum);
+        self.extend(8)?;
+        let is_intact = self.block[end..] == self.checksum.to_le_bytes();
+        self.block.truncate(end);
+        if is_intact { Ok(()) } else { Err(self.damaged()) }
+    }
+
+    fn damaged(&self) -> SourceError {
+        SourceError {
+            what: format!("it is damaged in the block before byte {}; take another one", self.offset),
+        }
+    }
+
+    /// Checks that the state machine has read all of it.
+    fn finish(&mut self) -> Result<(), SourceError> {
+        if self.read(&mut [0])? == 0 {
+            return Ok(());
+        }
+        Err(SourceError {
+            what: "the state machine has read only a part of it; restore it with the one that wrote it"
+                .into(),
+        })
+    }
+}
+
+impl Source for Reader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
+        self.error.clone().map_or(Ok(()), Err)?;
+        let mut filled = 0;
+        while filled < buffer.len() && (self.taken < self.block.len() || !self.is_at_last_block) {
+            if self.taken == self.block.len() {
+                self.next_block().inspect_err(|error| self.error = Some(error.clone()))?;
+            }
+            let count = (buffer.len() - filled).min(self.block.len() - self.taken);
+            buffer[filled..filled + count].copy_from_slice(&self.block[self.taken..self.taken + count]);
+            (self.taken, filled) = (self.taken + count, filled + count);
+        }
+        Ok(filled)
+    }
+}

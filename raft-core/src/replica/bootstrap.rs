@@ -1,0 +1,397 @@
+//! The one way back, after the loss of a cluster: a member begins a new log with a state, as the only voter, far ahead of all indexes
+//! that were given out.
+//!
+//! ```text
+//!  snapshot, store and log of a directory ── Bootstrap ──┐
+//!  a backup ───────────────────────────────── restore ───┼──> a state ──> the snapshot of a new log, without sessions
+//!  a state ───────────────────────────────── begin_with ─┘                (of a store: a mark, and a checkpoint)
+//! ```
+//!
+//! The directory is [marked](crate::journal::Unfinished) from the first change to the last one. `docs/backups.md` has the procedure.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::cell::Cell;
+use core::fmt;
+use core::ops::Range;
+use core::time::Duration;
+
+use super::applier::Rules;
+use super::replay::load_entries;
+use super::sessions::Sessions;
+use super::snapshots::write_content;
+use super::store::{Mark, Misfit, Owner, StoreError};
+use super::work::{Done, Task};
+use super::{Applier, Now, ReplicaConfig, RestoreJob, RestoredState, StateMachine, Work};
+use crate::compat::Translate;
+use crate::error::RestoreError;
+use crate::journal::{
+    Directory, DiskOp, FoundAnewError, FoundedAnew, Founding, Journal, JournalConfig, ReadBytes, Recovery,
+    SnapshotWriteError, Unfinished,
+};
+use crate::snapshot::Sink;
+use crate::types::{Index, LogId};
+use crate::write::{Restored, Write};
+
+/// A log may begin at most here. Members refuse snapshots above 2^62, and the rest is for the entries to come.
+const AHEAD_MAX: Index = Index((1 << 62) - (1 << 53));
+
+/// A clock that shows another time, in microseconds since 1970, is wrong: this is from 2025 to 2112. Indexes and session ids then stay
+/// below 2^53, which programs with only floating-point numbers can count to.
+const PLAUSIBLE_MICROS: Range<u64> = 1_750_000_000_000_000..1 << 52;
+
+/// The index after which a cluster goes on that has lost the entries after `last`. `now` is the time since 1970.
+///
+/// Clients may know the lost indexes, also those of an earlier restore of the same data. No cluster has a million entries a second, so
+/// the microseconds since 1970 are above all of them. If the clock is plainly wrong, a random multiple of 2^32 indexes is left out.
+#[must_use]
+pub fn index_after_loss(last: Index, now: Duration, random: u64) -> Index {
+    let by_clock = plausible_micros(now).filter(|now| *now > last.0);
+    Index(by_clock.unwrap_or(last.0.saturating_add((1 + random % 1_024) << 32)))
+}
+
+pub(super) fn plausible_micros(since_1970: Duration) -> Option<u64> {
+    u64::try_from(since_1970.as_micros()).ok().filter(|micros| PLAUSIBLE_MICROS.contains(micros))
+}
+
+/// Why a forced bootstrap or a restore has failed. Remove the cause, and repeat it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum BootstrapError {
+    /// The directory can't be read.
+    Directory(RestoreError),
+    /// The directory is of no member.
+    Member(FoundAnewError),
+    /// The store can't be used with this directory.
+    Misfit(Misfit),
+    /// The index to go on after is not in this range.
+    #[non_exhaustive]
+    Index {
+        /// The index.
+        ahead: Index,
+        /// The lowest one that is possible.
+        least: Index,
+        /// The highest one.
+        most: Index,
+    },
+    /// The state can't be read, made or stored.
+    State(String),
+    /// An operation on the directory has failed, with this message.
+    Disk(String),
+}
+
+impl fmt::Display for BootstrapError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            BootstrapError::Directory(error) => error.fmt(f),
+            BootstrapError::Member(error) => error.fmt(f),
+            BootstrapError::Misfit(misfit) => misfit.fmt(f),
+            BootstrapError::Index { ahead, least, most } => write!(
+                f,
+                "the new log can't begin after entry {ahead}; choose an index from {least} to {most}, as `index_after_loss` does"
+            ),
+            BootstrapError::State(what) => f.write_str(what),
+            BootstrapError::Disk(what) => {
+                write!(f, "{what}; make room on the disk or mend it, then repeat this")
+            }
+        }
+    }
+}
+
+impl core::error::Error for BootstrapError {}
+
+impl From<StoreError> for BootstrapError {
+    fn from(error: StoreError) -> BootstrapError {
+        BootstrapError::State(format!(
+            "the store has failed ({error}); check its disk and its room, then repeat this"
+        ))
+    }
+}
+
+/// Does one operation on the data directory. The error says what has failed.
+pub(super) type Perform<'a> = dyn FnMut(DiskOp) -> Result<(), String> + 'a;
+
+/// A forced bootstrap: makes the member of a directory the only voter of a new epoch, with all that is whole in its snapshots, its log
+/// and its store. The directory may be that of a last survivor, damaged or not, or a copy. **Acknowledged writes may be lost.**
+///
+/// All sessions expire, and no index is used again. See [`found_anew`](crate::journal::found_anew) for what the old members do.
+pub struct Bootstrap<S> {
+    recovery: Recovery,
+    founding: Founding,
+    report: FoundedAnew,
+    applier: Applier<S>,
+    config: ReplicaConfig,
+    /// An earlier attempt has marked the directory.
+    is_repeated: bool,
+}
+
+impl<S> fmt::Debug for Bootstrap<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Bootstrap").field("report", &self.report).finish_non_exhaustive()
+    }
+}
+
+impl<S: StateMachine> Bootstrap<S> {
+    /// Reads a directory, and opens the store. Nothing is changed yet. No member of the cluster may run.
+    ///
+    /// `state` and `config` are those of a start: the empty state, or the member's store. `random` is a random number.
+    ///
+    /// # Errors
+    /// [`BootstrapError`].
+    pub fn plan(
+        (journal, directory): (&JournalConfig, &dyn Directory),
+        (state, config): (S, &ReplicaConfig),
+        random: u64,
+    ) -> Result<Bootstrap<S>, BootstrapError> {
+        Bootstrap::plan_with((journal, directory), (state, config), random, None)
+    }
+
+    pub(crate) fn plan_with(
+        (journal, directory): (&JournalConfig, &dyn Directory),
+        (state, config): (S, &ReplicaConfig),
+        random: u64,
+        translate: Option<Translate>,
+    ) -> Result<Bootstrap<S>, BootstrapError> {
+        let salvage = |store| {
+            Recovery::salvage_with(journal.clone(), directory, store, translate)
+                .map_err(BootstrapError::Directory)
+        };
+        let recovery = salvage(None)?;
+        let mut applier = open(state, recovery.restored(), config)?;
+        let recovery = fit(recovery, stored(&mut applier), &salvage)?;
+        let founding = Founding::anew(recovery.restored(), random).map_err(BootstrapError::Member)?;
+        let report = founding.report(recovery.restored(), Vec::new());
+        let is_repeated = directory.names().is_ok_and(|names| Unfinished::among(&names).is_some());
+        Ok(Bootstrap { recovery, founding, report, applier, config: config.clone(), is_repeated })
+    }
+
+    /// What is kept, and what may be lost. Show it to somebody who can decide. It has no operations.
+    pub fn report(&self) -> &FoundedAnew {
+        &self.report
+    }
+
+    /// The directory's identity.
+    #[must_use]
+    pub fn identity(&self) -> crate::Identity {
+        self.recovery.identity()
+    }
+
+    /// Applies the log to the state, and begins a new log after `ahead`: see [`index_after_loss`]. Then start the member as ever.
+    ///
+    /// The [replicated time](StateMachine::time) advances by `lost_time`. If that is at least the time since the last entry that is
+    /// kept, no client sees a time again. `perform` does one operation on the directory.
+    ///
+    /// # Errors
+    /// [`BootstrapError`]. After an error or a crash, begin again with [`plan`](Bootstrap::plan).
+    pub fn perform<D: Directory>(
+        self,
+        (ahead, lost_time): (Index, Duration),
+        directory: &mut D,
+        perform: &mut dyn FnMut(&mut D, DiskOp) -> Result<(), String>,
+    ) -> Result<(), BootstrapError> {
+        let Bootstrap { recovery, founding, report, mut applier, config, is_repeated } = self;
+        check_ahead(ahead, recovery.restored())?;
+        recovery
+            .ops()
+            .iter()
+            .try_for_each(|op| perform(directory, op.clone()))
+            .map_err(BootstrapError::Disk)?;
+        let (journal, restored) = recovery.finish();
+        let mut read = |file: &str, offset, bytes| directory.read(file, offset, bytes);
+        if let Err(error) = catch_up(&mut applier, (&journal, &restored), &config, &mut read) {
+            // The member is still what it was, so it may start again.
+            if stored(&mut applier).is_none() && !report.abstained && !is_repeated {
+                let _ = Unfinished::Bootstrap.end().into_iter().try_for_each(|op| perform(directory, op));
+            }
+            return Err(error);
+        }
+        leap(applier, (journal, &restored), &founding, (ahead, lost_time), &mut |op| perform(directory, op))
+    }
+}
+
+/// An applier with the empty state, or with that of the store.
+pub(super) fn open<S: StateMachine>(
+    mut state: S,
+    restored: &Restored,
+    config: &ReplicaConfig,
+) -> Result<Applier<S>, BootstrapError> {
+    let (ours, (sessions_max, bytes_max)) =
+        (owner(restored), (config.sessions_max, config.session_bytes_max));
+    let (mut last, mut sessions) = (LogId::default(), Sessions::new(sessions_max, bytes_max));
+    if let Some(store) = state.store() {
+        let misfit = BootstrapError::Misfit;
+        let stored = store.open().map_err(Misfit::Failed).map_err(misfit)?;
+        if let Some((owner, at)) = stored.head().map_err(Misfit::Unreadable).map_err(misfit)? {
+            if owner != ours {
+                return Err(misfit(Misfit::Foreign { cluster: owner.cluster, member: owner.member }));
+            }
+            last = at;
+        }
+        let unreadable =
+            || misfit(Misfit::Unreadable("its session table is damaged, or above the limits".into()));
+        sessions = Sessions::from_notes(stored.others(), sessions_max, bytes_max).ok_or_else(unreadable)?;
+    }
+    Ok(Applier::new(RestoredState { state, sessions }, last, ours))
+}
+
+pub(super) fn owner(restored: &Restored) -> Owner {
+    Owner { cluster: restored.identity().cluster, member: restored.identity().member }
+}
+
+/// The last entry of the state, if that is in a store.
+pub(super) fn stored<S: StateMachine>(applier: &mut Applier<S>) -> Option<LogId> {
+    applier.state.store().is_some().then_some(applier.last)
+}
+
+/// The recovery whose log the state can go on with. If a store does not fit the log, the log begins anew at the store's last entry.
+fn fit(
+    recovery: Recovery,
+    store: Option<LogId>,
+    salvage: &dyn Fn(Option<LogId>) -> Result<Recovery, BootstrapError>,
+) -> Result<Recovery, BootstrapError> {
+    let Err(error) = check_fit(store, recovery.restored()) else { return Ok(recovery) };
+    let least = match error {
+        BootstrapError::Misfit(Misfit::Ahead { state, .. }) => state.index,
+        // Without the entries up to the checkpoint, it is more likely the wrong store than all that is left.
+        BootstrapError::Misfit(Misfit::Behind { checkpoint, .. }) => checkpoint,
+        _ => return Err(error),
+    };
+    let recovery = salvage(store)?;
+    if recovery.restored().last().index >= least { Ok(recovery) } else { Err(error) }
+}
+
+pub(super) fn check_fit(store: Option<LogId>, restored: &Restored) -> Result<(), BootstrapError> {
+    let checkpoint =
+        restored.snapshot().filter(|snapshot| snapshot.length == 0).map(|snapshot| snapshot.last.index);
+    let Some(state) = store else {
+        let what =
+            "the state of this directory is in a store on disk; give the state machine with that store";
+        return checkpoint.map_or(Ok(()), |_| Err(BootstrapError::State(what.into())));
+    };
+    let mut ids = [restored.base()].into_iter().chain(restored.term_starts().iter().copied());
+    let term = ids.rfind(|start| start.index <= state.index).map(|start| start.term);
+    let misfit = if restored.snapshot().is_some_and(|snapshot| state.index < snapshot.last.index) {
+        checkpoint.map(|checkpoint| Misfit::Behind { state: state.index, checkpoint })
+    } else {
+        let is_logged = state.index <= restored.last().index && term == Some(state.term);
+        (!is_logged).then_some(Misfit::Ahead { state, log: restored.last() })
+    };
+    misfit.map_or(Ok(()), |misfit| Err(BootstrapError::Misfit(misfit)))
+}
+
+/// An earlier attempt with the same index may have begun the new log already.
+pub(super) fn check_ahead(ahead: Index, restored: &Restored) -> Result<(), BootstrapError> {
+    let last = restored.last().index;
+    let is_begun = last > Index(0) && restored.base().index == last;
+    check_index(ahead, if is_begun { last } else { Index(last.0.saturating_add(1)) })
+}
+
+pub(super) fn check_index(ahead: Index, least: Index) -> Result<(), BootstrapError> {
+    if (least..=AHEAD_MAX).contains(&ahead) {
+        Ok(())
+    } else {
+        Err(BootstrapError::Index { ahead, least, most: AHEAD_MAX })
+    }
+}
+
+/// Brings the state to the end of the log, as a replica would if all of it were committed.
+pub(super) fn catch_up<S: StateMachine>(
+    applier: &mut Applier<S>,
+    (journal, restored): (&Journal, &Restored),
+    config: &ReplicaConfig,
+    read: &mut ReadBytes<'_>,
+) -> Result<(), BootstrapError> {
+    let (sessions_max, session_bytes_max) = (config.sessions_max, config.session_bytes_max);
+    while applier.last.index < restored.last().index {
+        let task = match journal.plan_restore().filter(|plan| plan.snapshot().last.index > applier.last.index)
+        {
+            Some(plan) => {
+                let last = plan.snapshot().last;
+                Task::Restore(Box::new(RestoreJob { plan, last, sessions_max, session_bytes_max }))
+            }
+            None => {
+                let entries = load_entries(journal, restored, applier.last.index.next(), read);
+                Task::Apply { entries: entries.map_err(unusable)?, queries: Vec::new() }
+            }
+        };
+        let worked = applier.run(Work { task, rules: Rules::of(config), look: None }, read, &mut || false);
+        if let Some(reason) = worked.failure {
+            return Err(unusable(reason));
+        }
+        if let Done::Restored(_, Err(error)) = worked.done {
+            return Err(unusable(error));
+        }
+    }
+    Ok(())
+}
+
+fn unusable(what: impl fmt::Display) -> BootstrapError {
+    BootstrapError::State(format!(
+        "the log can't be applied ({what}); repeat this with the state machine and the session limits of a start"
+    ))
+}
+
+/// Moves the state ahead, and begins the new log with it.
+pub(super) fn leap<S: StateMachine>(
+    applier: Applier<S>,
+    (journal, restored): (Journal, &Restored),
+    founding: &Founding,
+    (ahead, lost_time): (Index, Duration),
+    perform: &mut Perform<'_>,
+) -> Result<(), BootstrapError> {
+    let Applier { mut state, mut sessions, .. } = applier;
+    let now = state.time().filter(|_| !lost_time.is_zero()).map(|time| Now::new(ahead, time + lost_time));
+    let Some(store) = state.store() else {
+        now.into_iter().for_each(|now| state.advance(now));
+        let image = state.freeze();
+        return begin_log(
+            (journal, restored),
+            founding,
+            ahead,
+            Some(&|out| S::try_write(&image, out)),
+            perform,
+        );
+    };
+    // The store comes first. After a crash it is ahead of the log then, and the next attempt goes on from it.
+    now.map_or(Ok(()), |now| store.advance(now))?;
+    sessions.follow_changes(true);
+    let mut expired = sessions.take_changes();
+    expired.iter_mut().for_each(|(_, note)| *note = None);
+    store.commit(&Mark::new(owner(restored), LogId { term: founding.term, index: ahead }, expired))?;
+    store.sync()?;
+    begin_log((journal, restored), founding, ahead, None, perform)
+}
+
+/// Writes the bytes of a state.
+pub(super) type WriteState<'a> = &'a dyn Fn(&mut dyn Sink) -> Result<(), StoreError>;
+
+/// Replaces the log by a snapshot of a state that ends at `ahead`, or by a checkpoint.
+pub(super) fn begin_log(
+    (mut journal, restored): (Journal, &Restored),
+    founding: &Founding,
+    ahead: Index,
+    state: Option<WriteState<'_>>,
+    perform: &mut Perform<'_>,
+) -> Result<(), BootstrapError> {
+    let failed = Cell::new(None);
+    let content = |out: &mut dyn Sink| {
+        let Some(state) = state else { return };
+        write_content(
+            &Sessions::new(0, 0),
+            &|out| failed.set(failed.take().or_else(|| state(out).err())),
+            out,
+        );
+    };
+    let last = LogId { term: founding.term, index: ahead };
+    let written = journal.plan_snapshot().write(last, &founding.configuration, &content, perform);
+    failed.take().map_or(Ok(()), Err)?;
+    let written = written.map_err(|error| match error {
+        SnapshotWriteError::Disk(what) => BootstrapError::Disk(what),
+        SnapshotWriteError::Content(what) => BootstrapError::State(what.to_string()),
+    })?;
+    journal.handle_snapshot_written(&written);
+    let install = Write { install: Some(Box::new(written.meta().clone())), ..Write::default() };
+    founding.ops(journal, restored, install).into_iter().try_for_each(perform).map_err(BootstrapError::Disk)
+}
