@@ -4,15 +4,18 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::fs::File;
 use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use raft_net::directory::{FoundingRecord, MemberRecord};
 use raft_net::raft_redb::redb::{ReadTransaction, ReadableTable, TableDefinition, WriteTransaction};
 use raft_net::raft_redb::{Now, OnDisk, Redb, RedbMachine, StateTable, StoreError, Time};
 use raft_net::secure::{ClusterSecret, ClusterSecrets};
-use raft_net::{ChangeOutcome, Contact, Node, NodeConfig, NodeId, SessionRequest, Target, directory};
+use raft_net::{
+    ChangeOutcome, Consistency, Contact, Node, NodeConfig, NodeId, SessionRequest, Target, directory,
+};
 use serde::{Deserialize, Serialize};
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
@@ -113,7 +116,7 @@ async fn main() -> Fallible<()> {
         Ok(Node::start(config(id, listen), OnDisk(store)).await?)
     };
 
-    let mut nodes = Vec::new();
+    let (began, mut nodes) = (Instant::now(), Vec::new());
     for pieces in [10, -4, -7] {
         shut_down(&mut nodes).await;
         for (&id, &listen) in &founders {
@@ -136,11 +139,22 @@ async fn main() -> Fallible<()> {
     nodes.push(start(id, address).await?);
     let leader = nodes[0].leaders().next().await.and_then(|now| now.leader).ok_or("there is no leader")?;
     println!("a learner: {}", add_learner(&nodes[leader.id.0 as usize - 1], &newcomer).await?);
+
+    let file = folder(NodeId(1)).with_extension("backup");
+    let last = nodes[1].back_up(&file, Consistency::Linearizable).await?;
+    println!("the backup has all entries through {last}");
     shut_down(&mut nodes).await;
 
-    // The directory and the store of a stopped member are a backup.
+    // All members but one are lost.
     let (id, address) = (NodeId(1), addresses[0]);
-    restore(&folder(id), &config(id, address))?;
+    recover(&config(id, address), &folder(id).with_extension("redb"), began.elapsed())?;
+    let alone = start(id, address).await?;
+    println!("recovered: {} in stock", alone.client().query("tea".into()).await?);
+    alone.shutdown().await;
+
+    // All are lost.
+    let id = NodeId(5);
+    restore(&config(id, address), &folder(id).with_extension("redb"), &file)?;
     let alone = start(id, address).await?;
     println!("restored: {} in stock", alone.client().query("tea".into()).await?);
     alone.shutdown().await;
@@ -177,9 +191,15 @@ async fn add_learner(leader: &Shop, newcomer: &MemberRecord) -> Fallible<ChangeO
 }
 
 /// Makes the member of a directory the only one of a new epoch.
-fn restore(folder: &Path, config: &NodeConfig) -> Fallible<()> {
-    let bootstrap = directory::found_anew(folder, &config.journal)?;
-    println!("{}", bootstrap.report);
-    bootstrap.perform()?;
+fn recover(config: &NodeConfig, store: &Path, lost_time: Duration) -> Fallible<()> {
+    let bootstrap = directory::recover(config, OnDisk(Redb::open(store, Warehouse)?))?;
+    println!("{}", bootstrap.report());
+    bootstrap.perform(lost_time)?;
+    Ok(())
+}
+
+/// Makes a new directory and a new store of a backup.
+fn restore(config: &NodeConfig, store: &Path, backup: &Path) -> Fallible<()> {
+    directory::restore(config, OnDisk(Redb::open(store, Warehouse)?), File::open(backup)?)?;
     Ok(())
 }

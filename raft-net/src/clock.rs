@@ -38,3 +38,8 @@ pub(crate) fn is_due(at: &mut Instant, now: Instant, every: Span) -> bool {
     }
     is_due
 }
+
+/// The time of day. Only backups and forced bootstraps use it. Zero if the clock is before 1970.
+pub(crate) fn since_1970() -> Duration {
+    std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
+}

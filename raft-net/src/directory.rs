@@ -49,8 +49,8 @@ use crate::secure::{ClusterSecret, KeyError, PrivateKey};
 #[doc(hidden)]
 pub use crate::compat::directory::*;
 pub(crate) use anew::found_anew_with;
-pub use anew::{FoundAnew, found_anew};
-pub use beginning::found_with;
+pub use anew::{FoundAnew, Recover, found_anew, recover};
+pub use beginning::{found_with, restore};
 pub use record::{FoundingRecord, MemberRecord};
 
 const PRIVATE_KEY: &str = "private-key";
@@ -82,11 +82,14 @@ const COPY: &str = ".copy";
 /// [`DirectoryError`]. A directory that is not empty is not changed.
 pub fn generate(directory: &Path, id: NodeId) -> Result<MemberRecord, DirectoryError> {
     make_empty(directory)?;
-    let lock = lock::take(directory)?;
+    let _lock = lock::take(directory)?;
+    write_new_key(directory, id)
+}
+
+fn write_new_key(directory: &Path, id: NodeId) -> Result<MemberRecord, DirectoryError> {
     let key = PrivateKey::generate().map_err(|error| DirectoryError::Random(error.to_string()))?;
     let member = Member { id, incarnation: Incarnation(random()?) };
     write_twice(directory, PRIVATE_KEY, record::private_key_text(member, &key).as_bytes())?;
-    drop(lock);
     Ok(MemberRecord { member, public: key.public(), address: None })
 }
 
@@ -353,6 +356,18 @@ fn inspect(
     translate: Option<Translate>,
     check: impl FnOnce(Member, &FoundingRecord) -> Result<(), DirectoryError>,
 ) -> Result<Inspected, DirectoryError> {
+    let (reader, (member, key), founding) = identify(directory, check)?;
+    let restore = |error| DirectoryError::Restore { directory: directory.to_path_buf(), error };
+    let recovery = recover_translating(config.clone(), &reader, on_damage, translate).map_err(restore)?;
+    check_journal(directory, member, &founding, recovery.identity())?;
+    Ok(Inspected { reader, key, founding, recovery })
+}
+
+/// Reads the files of this module, and checks that they name the same member.
+fn identify(
+    directory: &Path,
+    check: impl FnOnce(Member, &FoundingRecord) -> Result<(), DirectoryError>,
+) -> Result<(DataReader, (Member, PrivateKey), FoundingRecord), DirectoryError> {
     let (reader, names) = read::journal(directory)?;
     if names.is_empty() {
         return Err(DirectoryError::NotInitialised(directory.to_path_buf()));
@@ -365,10 +380,7 @@ fn inspect(
         let what = format!("it does not list this directory's own member, which is: {own}");
         return Err(DirectoryError::Mixed { path: directory.join(MEMBERS), what });
     }
-    let restore = |error| DirectoryError::Restore { directory: directory.to_path_buf(), error };
-    let recovery = recover_translating(config.clone(), &reader, on_damage, translate).map_err(restore)?;
-    check_journal(directory, member, &founding, recovery.identity())?;
-    Ok(Inspected { reader, key, founding, recovery })
+    Ok((reader, (member, key), founding))
 }
 
 fn check(config: &NodeConfig, member: Member, founding: &FoundingRecord) -> Result<(), DirectoryError> {
@@ -424,7 +436,7 @@ fn make_empty(directory: &Path) -> Result<(), DirectoryError> {
 }
 
 /// Makes the name of a file or directory durable.
-fn sync_parent(path: &Path) -> io::Result<()> {
+pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
     File::open(path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))?
         .sync_all()
 }

@@ -10,8 +10,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use raft_core::compat::Translate;
-use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyMachine, AnyQuery, AnyResponse};
-use raft_core::replica::{SessionId, SessionRequest};
+use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyImage, AnyMachine, AnyQuery, AnyResponse};
+use raft_core::replica::{Backup, SessionId, SessionRequest};
 use raft_core::{Limit, Member, Refused};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -157,11 +157,16 @@ impl Handle {
     }
 
     pub(crate) fn query_stale(&self, query: AnyQuery) -> Boxed<'_, Result<AnyAnswer, Stopped>> {
-        Boxed::new(self.ask_state(query, StaleAsker::Query))
+        Boxed::new(self.ask_state(|reply| StaleAsker::Query(query, reply)))
     }
 
     pub(crate) fn inspect(&self, query: AnyQuery) -> Boxed<'_, Result<(AnyAnswer, NodeStatus), Stopped>> {
-        Boxed::new(self.ask_state(query, StaleAsker::Inspect))
+        Boxed::new(self.ask_state(|reply| StaleAsker::Inspect(query, reply)))
+    }
+
+    /// Freezes the state as it is.
+    pub(crate) async fn backup(&self) -> Result<Backup<AnyImage>, Stopped> {
+        self.ask_state(StaleAsker::Backup).await
     }
 
     pub(crate) fn stopped(&self) -> Boxed<'static, StopReason> {
@@ -200,12 +205,8 @@ impl Handle {
         answer.await.unwrap_or(Err(ProposeError::UnknownOutcome))
     }
 
-    async fn ask_state<T>(
-        &self,
-        query: AnyQuery,
-        asker: fn(oneshot::Sender<T>) -> StaleAsker,
-    ) -> Result<T, Stopped> {
+    async fn ask_state<T>(&self, asker: impl FnOnce(oneshot::Sender<T>) -> StaleAsker) -> Result<T, Stopped> {
         let permit = Arc::clone(&self.stale).acquire_owned().await.map_err(|_| Stopped)?;
-        self.ask(|reply| Request::Stale(Stale { query, asker: asker(reply), _permit: permit })).await
+        self.ask(|reply| Request::Stale(Stale { asker: asker(reply), _permit: permit })).await
     }
 }

@@ -65,6 +65,7 @@
 #![forbid(unsafe_code)]
 
 mod alarm;
+mod backup;
 mod client;
 mod clock;
 #[doc(hidden)]
@@ -87,6 +88,7 @@ pub mod status;
 pub mod transport;
 pub mod udp;
 
+pub use backup::BackupError;
 pub use client::{Client, ClientError};
 pub use config::{DiskConfig, NodeConfig, RecordConfig};
 pub use contact::Contact;

@@ -67,7 +67,7 @@ pub(crate) enum Action {
     Init(InitAction),
     /// Show the state of every node.
     Status(ClientArguments),
-    /// Rebuild the cluster from one survivor after a majority is lost. Shows first what may be lost.
+    /// Rebuild the cluster from one survivor after a majority is lost, or from a copy of one directory. Shows first what may be lost.
     Recover {
         /// The data directory of a node that does not run. Of those that are left, take the one with the longest log.
         #[arg(value_parser = path())]
@@ -283,7 +283,7 @@ pub(crate) struct ReplayArguments {
 /// `backup`.
 #[derive(Debug, Args)]
 pub(crate) struct BackupArguments {
-    /// The new file.
+    /// The new file, a pipe, or - for standard output.
     #[arg(value_parser = path())]
     pub(crate) file: PathBuf,
     /// Take what one node has, without asking the others: for a cluster without a majority. The latest writes may be missing.
@@ -296,7 +296,7 @@ pub(crate) struct BackupArguments {
 /// `restore`.
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArguments {
-    /// The file that `backup` wrote.
+    /// The file that `backup` wrote, or - for standard input.
     #[arg(value_parser = path())]
     pub(crate) file: PathBuf,
     /// The data directory to create.

@@ -7,15 +7,18 @@
 //! {"keys":1,"digest":"90f1…"}                                     the digest that GET /state showed
 //! ```
 
-use std::io::{BufWriter, Write as _};
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
-use raft_core::replica::StateMachine;
+use raft_core::replica::{self, StateMachine};
 use raft_core::{Index, LogId, NodeId, Term};
 use raft_net::directory;
 use raft_net::secure::ClusterSecret;
 use serde::{Deserialize, Serialize};
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::{BackupArguments, RestoreArguments};
 use crate::client::{Question, download, read_token};
@@ -23,7 +26,7 @@ use crate::commands::good;
 use crate::config::addresses::resolve;
 use crate::exit::{Exit, Fatal};
 use crate::files::NewFile;
-use crate::print::say;
+use crate::print::{complain, say};
 use crate::store::{Held, Store};
 
 /// The format that this version writes and reads.
@@ -31,10 +34,6 @@ const FORMAT: u64 = 1;
 /// About so many bytes are sent at once.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// A clock that shows less, in microseconds, is not set: this is in 2025.
-const CLOCK_MIN: u64 = 1_750_000_000_000_000;
-/// So many versions are left out after a loss, if the clock is wrong.
-const VERSIONS_SKIPPED: u64 = 1 << 32;
 /// No cluster reaches such a term or version. With one from a damaged file, the new cluster could soon not count on.
 const NUMBER_MAX: u64 = 1 << 62;
 
@@ -108,16 +107,19 @@ fn digest_of(store: &Store) -> String {
     format!("{:016x}", store.digest().unwrap_or_default())
 }
 
-/// The index at which a cluster goes on that has lost the entries after this one. Clients may still know their versions and
-/// sessions, also those of an earlier restore of the same data. No cluster has a million entries a second, so the microseconds since
-/// 1970 are above all of them; and below 2^53, which programs with only floating-point numbers can count to.
+/// The index at which a cluster goes on that has lost the entries after this one: see [`replica::index_after_loss`].
 pub(crate) fn index_after_loss(last: u64) -> Index {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
-    let now = u64::try_from(now).ok().filter(|now| *now > last.max(CLOCK_MIN));
-    Index(now.unwrap_or(last.saturating_add(VERSIONS_SKIPPED)))
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    replica::index_after_loss(Index(last), now, getrandom::u64().unwrap_or(std::process::id().into()))
+}
+
+/// Whether a path means standard input or output.
+fn is_standard(file: &Path) -> bool {
+    file == Path::new("-")
 }
 
 fn read_file(file: &Path) -> Result<(Head, Store), String> {
+    let file = if is_standard(file) { Path::new("/dev/stdin") } else { file };
     read(&raft_check::text::read_up_to(file, u64::MAX).map_err(|error| error.to_string())?)
 }
 
@@ -158,28 +160,57 @@ fn read(text: &str) -> Result<(Head, Store), String> {
     Err(String::from("it is cut off: its last line is missing"))
 }
 
-/// `backup`: writes a backup to a new file, and checks it.
+/// `backup`: gets a backup and checks it. Only then it is written, to a new file, a pipe or standard output.
 pub(crate) async fn take(arguments: BackupArguments) -> Result<(), Fatal> {
     let BackupArguments { file, stale, client } = arguments;
     let refused = |what: String| Fatal::new(Exit::Other, format!("{}: {what}", file.display()));
-    if file.exists() {
-        return Err(refused(String::from("it exists already; choose another name")));
-    }
-    let io = |error: std::io::Error| refused(error.to_string());
-    // It has all keys and values.
-    let new = NewFile::begin(&file, 0o600).map_err(io)?;
+    let io = |error: io::Error| refused(error.to_string());
+    let place = Place::of(&file).map_err(io)?;
     let token = read_token(client.token_file.as_deref())?;
     let question =
         Question::get(if stale { "/backup?consistency=stale" } else { "/backup" }).within(client.timeout);
-    let mut out = BufWriter::new(&new.file);
-    download(&client.nodes, token.as_deref(), &question, &mut out).await?.map(good).transpose()?;
-    out.flush().map_err(io)?;
-    drop(out);
-    let (head, store) = read_file(&new.part).map_err(refused)?;
-    new.finish().map_err(io)?;
+    let mut bytes = Vec::new();
+    download(&client.nodes, token.as_deref(), &question, &mut bytes).await?.map(good).transpose()?;
+    let (head, store) =
+        str::from_utf8(&bytes).map_err(|error| error.to_string()).and_then(read).map_err(refused)?;
     let (keys, digest) = (store.len(), digest_of(&store));
-    say(format!("{}: {keys} keys, through entry {}, digest {digest}\n", file.display(), head.index));
+    let summary = format!("{}: {keys} keys, through entry {}, digest {digest}", file.display(), head.index);
+    let mut out: Box<dyn Write> = match place {
+        Place::NewFile => {
+            // From here on, a signal lets the file be finished or removed.
+            let _signals = [SignalKind::interrupt(), SignalKind::terminate()].map(signal);
+            // It has all keys and values.
+            NewFile::write(&file, 0o600, &bytes).map_err(io)?;
+            say(summary + "\n");
+            return Ok(());
+        }
+        Place::StandardOutput => Box::new(io::stdout()),
+        Place::Pipe => Box::new(File::options().write(true).open(&file).map_err(io)?),
+    };
+    out.write_all(&bytes).and_then(|()| out.flush()).map_err(io)?;
+    complain(summary);
     Ok(())
+}
+
+/// Where a backup goes.
+enum Place {
+    NewFile,
+    StandardOutput,
+    /// Or a terminal, or `/dev/null`.
+    Pipe,
+}
+
+impl Place {
+    fn of(file: &Path) -> io::Result<Place> {
+        if is_standard(file) || file == Path::new("/dev/stdout") {
+            return Ok(Place::StandardOutput);
+        }
+        match file.metadata().map(|metadata| metadata.file_type()) {
+            Ok(kind) if kind.is_fifo() || kind.is_char_device() => Ok(Place::Pipe),
+            Ok(_) => Err(io::Error::other("it exists already; choose another name")),
+            Err(_) => Ok(Place::NewFile),
+        }
+    }
 }
 
 /// `restore`: creates the data directory of a new cluster's only node from a backup.

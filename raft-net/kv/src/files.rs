@@ -44,15 +44,15 @@ pub(crate) fn is_same(one: &Path, other: &Path) -> bool {
 /// A new file. It gets its name when it is whole and durable, and is removed if it is dropped before.
 pub(crate) struct NewFile {
     /// The file, open for writing.
-    pub(crate) file: File,
+    file: File,
     /// Its name until then.
-    pub(crate) part: PathBuf,
+    part: PathBuf,
     path: PathBuf,
 }
 
 impl NewFile {
     /// Begins a file with these permissions.
-    pub(crate) fn begin(path: &Path, mode: u32) -> io::Result<NewFile> {
+    fn begin(path: &Path, mode: u32) -> io::Result<NewFile> {
         let part = folder_of(path)
             .join(format!("raft-kv.{:08x}.part", getrandom::u32().unwrap_or(std::process::id())));
         let file = File::options().write(true).create_new(true).mode(mode).open(&part)?;
@@ -60,7 +60,7 @@ impl NewFile {
     }
 
     /// Gives it its name, unless another file has that.
-    pub(crate) fn finish(self) -> io::Result<()> {
+    fn finish(self) -> io::Result<()> {
         self.file.sync_all()?;
         if self.path.symlink_metadata().is_ok() {
             return Err(io::Error::new(

@@ -1,4 +1,4 @@
-//! `recover`: founds a cluster anew from one data directory, after most nodes were lost for ever.
+//! `recover`: founds a cluster anew from one data directory, after most nodes were lost for ever, or from a copy.
 
 use std::path::Path;
 

@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, clippy::disallowed_types, reason = "tests of real processes, in real time")]
 
 mod advice;
+mod backups;
 mod bad_member;
 mod command_line;
 mod conditions;

@@ -1,20 +1,72 @@
-//! Founds a cluster anew from one directory, after most voters were lost.
+//! Forces a bootstrap from one directory: that of a last survivor, or a copy.
+
+use std::time::Duration;
 
 use raft_core::Index;
-use raft_core::replica::{ReplicaConfig, found_anew_ahead};
+use raft_core::compat::{plan_translating, salvage_translating};
+use raft_core::replica::{Bootstrap, BootstrapError, ReplicaConfig, index_after_loss};
 
 use super::*;
+use crate::clock::since_1970;
+
+/// A forced bootstrap that is planned. Nothing has changed before [`perform`](Recover::perform).
+#[derive(Debug)]
+pub struct Recover<S> {
+    survivor: Survivor,
+    bootstrap: Bootstrap<S>,
+}
+
+/// For a cluster that has lost most of its voters for ever, or goes back to a copy of one directory: makes the member of this directory
+/// the only voter of a new epoch. It keeps all that is whole in the directory and in the store, and no index or session comes again.
+/// **Acknowledged writes may be lost.** `docs/backups.md` has the procedure.
+///
+/// `config` and `state` are those of [`Node::start`](crate::Node::start). No member of the cluster may run.
+///
+/// # Errors
+/// [`DirectoryError`]: among others, the directory is served, or the store is that of another member.
+pub fn recover<S: StateMachine>(config: &NodeConfig, state: S) -> Result<Recover<S>, DirectoryError> {
+    let faults = config.disk.faults.clone();
+    let survivor =
+        Survivor::open(&config.directory, faults, &|member, founding| check(config, member, founding))?;
+    survivor.plan(&config.journal, (state, &config.replica), None)
+}
+
+impl<S: StateMachine> Recover<S> {
+    /// What is kept, and what may be lost. Show it to somebody who can decide.
+    pub fn report(&self) -> &FoundedAnew {
+        self.bootstrap.report()
+    }
+
+    /// Forces the bootstrap, and blocks meanwhile. Then start the node as ever, with the same store.
+    ///
+    /// The [replicated time](StateMachine::time) advances by `lost_time`. Give the time since the last write that is kept, or more: then
+    /// no client sees a time again. It means nothing to a state machine without the time.
+    ///
+    /// # Errors
+    /// The disk failed or is full, or the log can't be applied. After an error or a crash, begin again with [`recover`].
+    pub fn perform(self, lost_time: Duration) -> Result<(), DirectoryError> {
+        let ahead = index_after_loss(self.report().last.index, since_1970(), random()?);
+        self.perform_ahead(ahead, lost_time)
+    }
+
+    fn perform_ahead(self, ahead: Index, lost_time: Duration) -> Result<(), DirectoryError> {
+        let Recover { mut survivor, bootstrap } = self;
+        survivor.keep_keys(&bootstrap.report().before)?;
+        let Survivor { directory, reader, files, .. } = &mut survivor;
+        bootstrap
+            .perform((ahead, lost_time), reader, &mut |_, op| disk::perform(files, &[op]).map(|_| ()))
+            .map_err(|error| refused(directory, error))
+    }
+}
 
 /// What founding a cluster anew from a directory would mean. Nothing has changed before [`perform`](FoundAnew::perform).
 pub struct FoundAnew {
-    /// What is kept, and what may be lost. Show it to somebody who can decide.
+    /// What is kept, and what may be lost. Show it to somebody who can decide. It does not count what only a store has.
     pub report: FoundedAnew,
-    directory: PathBuf,
-    founding: FoundingRecord,
-    files: DataFiles,
+    survivor: Survivor,
     repairs: Vec<DiskOp>,
-    /// What the report was made from.
-    source: (Journal, Restored, u64),
+    config: JournalConfig,
+    translate: Option<Translate>,
 }
 
 impl std::fmt::Debug for FoundAnew {
@@ -23,11 +75,10 @@ impl std::fmt::Debug for FoundAnew {
     }
 }
 
-/// For a cluster that lost most of its voters for ever: makes the member of this directory the only one, in a new epoch. See
-/// [`journal::found_anew`].
+/// As [`recover`], for a caller that has no state machine, or chooses the index itself. See [`journal::found_anew`].
 ///
 /// # Errors
-/// [`DirectoryError`]: among others, the directory is served, or the member is the only voter already.
+/// [`DirectoryError`]: among others, the directory is served.
 pub fn found_anew(directory: &Path, config: &JournalConfig) -> Result<FoundAnew, DirectoryError> {
     found_anew_with(directory, config, None)
 }
@@ -37,73 +88,121 @@ pub(crate) fn found_anew_with(
     config: &JournalConfig,
     translate: Option<Translate>,
 ) -> Result<FoundAnew, DirectoryError> {
-    if !exists(directory, PRIVATE_KEY) {
-        return Err(DirectoryError::NotInitialised(directory.to_path_buf()));
-    }
-    let lock = lock::take(directory)?;
-    let Inspected { recovery, mut founding, .. } =
-        inspect(directory, config, OnDamage::Abstain, translate, |_, _| Ok(()))?;
-    let files = DataFiles::new(directory.to_path_buf(), lock, Faults::default())
-        .map_err(|error| failed(directory, "open", error))?;
+    let survivor = Survivor::open(directory, Faults::default(), &|_, _| Ok(()))?;
+    let recovery = salvage_translating(config.clone(), &survivor.reader, translate)
+        .map_err(|error| refused(directory, BootstrapError::Directory(error)))?;
+    survivor.check_identity(recovery.identity())?;
     let repairs = recovery.ops().to_vec();
     let (journal, restored) = recovery.finish();
-    let random = random()?;
-    let report = journal::found_anew(journal.clone(), &restored, random)
-        .map_err(|error| DirectoryError::FoundAnew { directory: directory.to_path_buf(), error })?;
-    // The lost members may come back. This one must know their keys, to tell them that their epoch is over.
-    for (member, contact) in &report.before.addresses {
-        if let Ok(Contact { public, address, .. }) = contact.parse() {
-            founding.members.retain(|known| known.member.id != member.id && known.public != public);
-            founding.members.push(MemberRecord { member: *member, public, address: Some(address) });
-        }
-    }
-    Ok(FoundAnew {
-        report,
-        directory: directory.to_path_buf(),
-        founding,
-        files,
-        repairs,
-        source: (journal, restored, random),
-    })
+    let report = journal::found_anew(journal, &restored, survivor.random)
+        .map_err(|error| refused(directory, BootstrapError::Member(error)))?;
+    Ok(FoundAnew { report, survivor, repairs, config: config.clone(), translate })
 }
 
 impl FoundAnew {
-    /// Founds the cluster anew. After a crash in between, begin again.
+    /// Founds the cluster anew. **The indexes of lost entries are used again.** After an error or a crash, begin again.
     ///
     /// # Errors
     /// The disk failed.
     pub fn perform(mut self) -> Result<(), DirectoryError> {
-        self.repair()?;
-        perform(&mut self.files, &self.report.ops)
+        self.survivor.keep_keys(&self.report.before)?;
+        [&self.repairs, &self.report.ops]
+            .into_iter()
+            .try_for_each(|ops| disk::perform(&mut self.survivor.files, ops).map(|_| ()))
+            .map_err(|what| refused(&self.survivor.directory, BootstrapError::Disk(what)))
     }
 
-    /// As [`perform`](FoundAnew::perform), and the log goes on after `ahead`, so that no index of a lost entry is used again. See
-    /// [`found_anew_ahead`]: `state` is the empty state, and `config` has the limits of the sessions.
+    /// As [`Recover::perform`] without lost time, and the log goes on after `ahead`. `state` is the empty state or has the member's
+    /// store, and `config` has the limits of the sessions.
     ///
     /// # Errors
-    /// The disk failed, or the log can't be applied.
+    /// The disk failed, or the log can't be applied; or `ahead` is not after the log, or is near 2^62 or above.
     pub fn perform_ahead<S: StateMachine>(
-        mut self,
+        self,
         state: S,
         config: &ReplicaConfig,
         ahead: Index,
     ) -> Result<(), DirectoryError> {
-        self.repair()?;
-        let ((journal, restored, random), (reader, _)) = (self.source, read::journal(&self.directory)?);
-        let mut read = |file: &str, offset, bytes| reader.bytes(file, offset, bytes);
-        let founded = found_anew_ahead((journal, &restored), random, (state, config), ahead, &mut read)
-            .map_err(|error| failed(&self.directory, "apply its log", io::Error::other(error.what)))?;
-        perform(&mut self.files, &founded.ops)
-    }
-
-    fn repair(&mut self) -> Result<(), DirectoryError> {
-        write_twice(&self.directory, MEMBERS, self.founding.to_string().as_bytes())?;
-        perform(&mut self.files, &self.repairs)
+        self.survivor
+            .plan(&self.config, (state, config), self.translate)?
+            .perform_ahead(ahead, Duration::ZERO)
     }
 }
 
-fn perform(files: &mut DataFiles, ops: &[DiskOp]) -> Result<(), DirectoryError> {
-    disk::perform(files, ops)
-        .map(|_| ())
-        .map_err(|what| DirectoryError::Founding(format!("it was not written: {what}")))
+/// The locked directory of a forced bootstrap.
+#[derive(Debug)]
+struct Survivor {
+    directory: PathBuf,
+    member: Member,
+    founding: FoundingRecord,
+    reader: DataReader,
+    files: DataFiles,
+    /// Draws the epoch.
+    random: u64,
+}
+
+type Check<'a> = &'a dyn Fn(Member, &FoundingRecord) -> Result<(), DirectoryError>;
+
+impl Survivor {
+    fn open(directory: &Path, faults: Faults, check: Check<'_>) -> Result<Survivor, DirectoryError> {
+        if !exists(directory, PRIVATE_KEY) {
+            return Err(DirectoryError::NotInitialised(directory.to_path_buf()));
+        }
+        let lock = lock::take(directory)?;
+        let (reader, (member, _), founding) = identify(directory, check)?;
+        let files = DataFiles::new(directory.to_path_buf(), lock, faults)
+            .map_err(|error| failed(directory, "open", error))?;
+        Ok(Survivor {
+            directory: directory.to_path_buf(),
+            member,
+            founding,
+            reader,
+            files,
+            random: random()?,
+        })
+    }
+
+    fn plan<S: StateMachine>(
+        self,
+        journal: &JournalConfig,
+        state: (S, &ReplicaConfig),
+        translate: Option<Translate>,
+    ) -> Result<Recover<S>, DirectoryError> {
+        let bootstrap = plan_translating((journal, &self.reader), state, self.random, translate)
+            .map_err(|error| refused(&self.directory, error))?;
+        self.check_identity(bootstrap.identity())?;
+        Ok(Recover { survivor: self, bootstrap })
+    }
+
+    fn check_identity(&self, journal: Identity) -> Result<(), DirectoryError> {
+        check_journal(&self.directory, self.member, &self.founding, journal)
+    }
+
+    /// The lost members may come back. This one must know their keys, to tell them that their epoch is over.
+    fn keep_keys(&mut self, before: &Configuration) -> Result<(), DirectoryError> {
+        for (member, contact) in &before.addresses {
+            // An old configuration may name an earlier directory of this node.
+            let is_former_self = member.id == self.member.id && *member != self.member;
+            if let Ok(Contact { public, address, .. }) = contact.parse()
+                && !is_former_self
+            {
+                self.founding.members.retain(|known| known.member.id != member.id && known.public != public);
+                self.founding.members.push(MemberRecord { member: *member, public, address: Some(address) });
+            }
+        }
+        write_twice(&self.directory, MEMBERS, self.founding.to_string().as_bytes())
+    }
+}
+
+fn refused(directory: &Path, error: BootstrapError) -> DirectoryError {
+    let directory = directory.to_path_buf();
+    if let BootstrapError::Directory(error) = error {
+        DirectoryError::Restore { directory, error }
+    } else if let BootstrapError::Member(error) = error {
+        DirectoryError::FoundAnew { directory, error }
+    } else if let BootstrapError::Disk(_) = error {
+        DirectoryError::Founding(format!("it was not written: {error}"))
+    } else {
+        failed(&directory, "force a bootstrap", io::Error::other(error))
+    }
 }

@@ -1,65 +1,141 @@
-//! Creates the directory of a new cluster that begins with a state.
+//! Creates the directory of a new cluster that begins with a backup, or with a state.
+
+use std::io::Read;
+
+use raft_core::journal::Unfinished;
+use raft_core::replica;
+use raft_core::snapshot::{Source, SourceError};
 
 use super::*;
+use crate::clock::since_1970;
 
-/// Creates the directory of the only member of a new cluster whose log begins with `state`, as if all entries through `last` had been
-/// applied to it: a backup is restored. The directory keeps the secret.
+/// Creates the directory of the only member of a new cluster, from a backup of [`Node::back_up`](crate::Node::back_up). It blocks
+/// meanwhile. No index or session of the old cluster comes again, and the replicated time advances by the age of the backup.
+/// `docs/backups.md` has the procedure.
 ///
-/// The directory must be absent or empty. After a crash, a directory whose name ends in `.part` is left beside it, or in it: remove
-/// that, and empty the directory.
+/// `config` and `state` are those of [`Node::start`](crate::Node::start), which comes next. The directory must be absent or empty, and a
+/// store must be new. The cluster gets a new number, so `config.cluster` must be none. The backup is read once, as a stream.
 ///
 /// # Errors
-/// [`DirectoryError`].
+/// [`DirectoryError`]. After an error or a crash no node starts from the directory: call this again, with the same store.
+pub fn restore<S: StateMachine>(
+    config: &NodeConfig,
+    state: S,
+    mut backup: impl Read,
+) -> Result<FoundingRecord, DirectoryError> {
+    if config.cluster.is_some() {
+        let what =
+            "a restored cluster gets a new number; leave `NodeConfig::cluster` out until the result tells it";
+        return Err(DirectoryError::Founding(String::from(what)));
+    }
+    let (directory, address) = (&config.directory, config.addresses.get(&config.id).copied());
+    let address = address.or(Some(config.listen)).filter(|address| !address.ip().is_unspecified());
+    let founding = begin(directory, (config.id, address), None)?;
+    let (mut files, journal, restored) = open_marked(directory, &config.journal, config.disk.faults.clone())?;
+    let mut perform = |op| disk::perform(&mut files, &[op]).map(|_| ());
+    replica::restore(
+        (journal, &restored),
+        state,
+        &mut Stream(&mut backup),
+        (since_1970(), random()?),
+        &mut perform,
+    )
+    .map_err(|error| failed(directory, "restore the backup", io::Error::other(error)))?;
+    Ok(founding)
+}
+
+/// As [`restore`], from a state that the caller has: the log begins as if all entries through `last` had been applied to it. See
+/// [`begin_with`] for the index, and for a store. The directory keeps the secret.
+///
+/// # Errors
+/// [`DirectoryError`]. After an error or a crash no node starts from the directory: call this again.
 pub fn found_with<S: StateMachine>(
     directory: &Path,
     (id, address): (NodeId, Option<SocketAddr>),
     secret: &ClusterSecret,
     (state, last): (&S, LogId),
 ) -> Result<FoundingRecord, DirectoryError> {
-    // Without a slash at the end, which would put the part inside.
-    let directory: &Path = &directory.components().collect::<PathBuf>();
-    // One that exists may be the root of a volume, which nothing can replace.
-    let exists = directory.exists();
-    let part = if exists {
-        make_empty(directory)?;
-        directory.join(".part")
-    } else {
-        let mut name = directory.as_os_str().to_owned();
-        name.push(".part");
-        PathBuf::from(name)
-    };
-    let member = MemberRecord { address, ..generate(&part, id)? };
-    let founding = FoundingRecord::new(vec![member]).map_err(DirectoryError::Founding)?;
-    found_alone(&part, &founding, secret)?;
-    let lock = lock::take(&part)?;
-    let Inspected { recovery, .. } =
-        inspect(&part, &JournalConfig::default(), OnDamage::Refuse, None, |_, _| Ok(()))?;
-    let mut files = DataFiles::new(part.clone(), lock, Faults::default())
-        .map_err(|error| failed(&part, "open", error))?;
-    let refused = |what: String| failed(&part, "write the state", io::Error::other(what));
-    disk::perform(&mut files, recovery.ops()).map_err(refused)?;
-    let (journal, restored) = recovery.finish();
+    let founding = begin(directory, (id, address), Some(secret))?;
+    let (mut files, journal, restored) =
+        open_marked(directory, &JournalConfig::default(), Faults::default())?;
     let mut perform = |op| disk::perform(&mut files, &[op]).map(|_| ());
     begin_with((journal, &restored), state, last, &mut perform)
-        .map_err(|error| refused(error.to_string()))?;
-    drop(files);
-    let finished = if exists {
-        move_up(&part, directory)
-    } else {
-        fs::rename(&part, directory).and_then(|()| sync_parent(directory))
-    };
-    finished.map_err(|error| failed(directory, "create", error))?;
+        .map_err(|error| failed(directory, "write the state", io::Error::other(error.to_string())))?;
     Ok(founding)
 }
 
-/// Moves all files into the directory above. No node starts from it before the key is there, which comes last.
-fn move_up(part: &Path, directory: &Path) -> io::Result<()> {
-    let names = fs::read_dir(part)?.map(|file| Ok(file?.file_name())).collect::<io::Result<Vec<_>>>()?;
-    let (keys, others): (Vec<_>, Vec<_>) =
-        names.iter().partition(|name| name.to_string_lossy().starts_with(PRIVATE_KEY));
-    for names in [others, keys] {
-        names.into_iter().try_for_each(|name| fs::rename(part.join(name), directory.join(name)))?;
-        File::open(directory)?.sync_all()?;
+/// Marks and initialises the directory. An earlier attempt that has come so far keeps its member, whose name the store may have.
+fn begin(
+    directory: &Path,
+    (id, address): (NodeId, Option<SocketAddr>),
+    secret: Option<&ClusterSecret>,
+) -> Result<FoundingRecord, DirectoryError> {
+    let is_marked = || {
+        read::journal(directory)
+            .is_ok_and(|(_, names)| Unfinished::among(&names) == Some(Unfinished::Restore))
+    };
+    if !is_marked() {
+        make_empty(directory)?;
     }
-    fs::remove_dir(part)
+    let lock = lock::take(directory)?;
+    // Another process may have ended its restore before this one got the lock.
+    if !is_marked() && exists(directory, PRIVATE_KEY) {
+        return Err(DirectoryError::NotEmpty(directory.to_path_buf()));
+    }
+    let mut files = DataFiles::new(directory.to_path_buf(), lock, Faults::default())
+        .map_err(|error| failed(directory, "open", error))?;
+    disk::perform(&mut files, &Unfinished::Restore.begin())
+        .map_err(|what| failed(directory, "initialise", io::Error::other(what)))?;
+    if !read::is_initialised(directory)? {
+        let member = MemberRecord { address, ..write_new_key(directory, id)? };
+        let founding = FoundingRecord::new(vec![member]).map_err(DirectoryError::Founding)?;
+        drop(files);
+        return found_from(directory, &founding, secret).map(|()| founding);
+    }
+    let (own, mut founding) = (member(directory)?, read::members(directory)?);
+    if own.member.id != id {
+        return Err(DirectoryError::WrongNode {
+            directory: directory.to_path_buf(),
+            expected: id,
+            found: own.member.id,
+        });
+    }
+    founding.members = vec![MemberRecord { address, ..own }];
+    if let Some(secret) = secret {
+        write_twice(directory, SECRET, Zeroizing::new(format!("{}\n", *secret.to_text())).as_bytes())?;
+    }
+    write_twice(directory, MEMBERS, founding.to_string().as_bytes())?;
+    Ok(founding)
+}
+
+fn open_marked(
+    directory: &Path,
+    config: &JournalConfig,
+    faults: Faults,
+) -> Result<(DataFiles, Journal, Restored), DirectoryError> {
+    let mut files = DataFiles::new(directory.to_path_buf(), lock::take(directory)?, faults)
+        .map_err(|error| failed(directory, "open", error))?;
+    let recovery = Recovery::for_restore(config.clone(), &read::journal(directory)?.0)
+        .map_err(|error| DirectoryError::Restore { directory: directory.to_path_buf(), error })?;
+    disk::perform(&mut files, recovery.ops())
+        .map_err(|what| failed(directory, "write the state", io::Error::other(what)))?;
+    let (journal, restored) = recovery.finish();
+    Ok((files, journal, restored))
+}
+
+struct Stream<'a>(&'a mut dyn Read);
+
+impl Source for Stream<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
+        let mut filled = 0;
+        while filled < buffer.len() {
+            match self.0.read(&mut buffer[filled..]) {
+                Ok(0) => break,
+                Ok(count) => filled += count,
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => return Err(SourceError { what: format!("it can't be read: {error}") }),
+            }
+        }
+        Ok(filled)
+    }
 }

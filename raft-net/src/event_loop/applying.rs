@@ -10,9 +10,9 @@ use std::{io, thread};
 
 use raft_core::Index;
 use raft_core::journal::{ReadBytes, ReadFailed};
-use raft_core::replica::erased::{AnyAnswer, AnyApplier, AnyQuery, Erased};
+use raft_core::replica::erased::{AnyAnswer, AnyApplier, AnyImage, AnyQuery, Erased};
 use raft_core::replica::store::StoreError;
-use raft_core::replica::{Work, Worked};
+use raft_core::replica::{Backup, Work, Worked};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Sleep;
@@ -31,17 +31,17 @@ const REST: Duration = Duration::from_millis(5);
 /// As much as the main thread of a program has.
 const STACK_BYTES: usize = 8 << 20;
 
-/// A query to the state as it is.
+/// A request to the state as it is.
 pub(crate) struct Stale {
-    pub(crate) query: AnyQuery,
     pub(crate) asker: StaleAsker,
     /// Limits how many wait for the thread, also after their callers have gone.
     pub(crate) _permit: OwnedSemaphorePermit,
 }
 
 pub(crate) enum StaleAsker {
-    Query(oneshot::Sender<AnyAnswer>),
-    Inspect(oneshot::Sender<(AnyAnswer, NodeStatus)>),
+    Query(AnyQuery, oneshot::Sender<AnyAnswer>),
+    Inspect(AnyQuery, oneshot::Sender<(AnyAnswer, NodeStatus)>),
+    Backup(oneshot::Sender<Backup<AnyImage>>),
 }
 
 /// What a round of the event loop has for the thread.
@@ -219,15 +219,17 @@ fn perform(applier: &mut AnyApplier, order: Order, read: &mut ReadBytes<'_>) -> 
             let began = Instant::now();
             Some(Report::Worked(applier.run(work, read, &mut || began.elapsed() >= SLICE)))
         }
-        Order::Stale(Stale { query, asker, _permit }) => match (applier.query(query), asker) {
-            (Ok(answer), StaleAsker::Query(reply)) => {
-                drop(reply.send(answer));
-                None
+        Order::Stale(Stale { asker, _permit }) => match asker {
+            StaleAsker::Query(query, reply) => {
+                applier.query(query).map(|answer| _ = reply.send(answer)).err().map(Report::Failed)
             }
-            (Ok(answer), StaleAsker::Inspect(reply)) => {
-                Some(Report::Inspected(answer, applier.applied(), reply))
+            StaleAsker::Inspect(query, reply) => Some(match applier.query(query) {
+                Ok(answer) => Report::Inspected(answer, applier.applied(), reply),
+                Err(error) => Report::Failed(error),
+            }),
+            StaleAsker::Backup(reply) => {
+                applier.backup().map(|backup| _ = reply.send(backup)).err().map(Report::Failed)
             }
-            (Err(error), _) => Some(Report::Failed(error)),
         },
         Order::Sync => applier.sync().err().map(Report::Failed),
     }

@@ -4,6 +4,7 @@
 //! locks of the other tests' nodes, and a node that restarts just then would be refused.
 #![allow(clippy::unwrap_used, reason = "a test that can't go on fails there")]
 
+mod backups;
 mod client;
 mod cluster;
 mod disk_damage;

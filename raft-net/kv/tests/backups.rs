@@ -1,0 +1,105 @@
+//! The ways back of a lone node, and backups in pipes.
+
+use std::fs;
+use std::io::Write;
+use std::net::TcpListener;
+use std::process::{Command, Stdio};
+
+use crate::support::cluster::{Cluster, PROGRAM, refused, run, said};
+
+fn stop(cluster: &mut Cluster) {
+    cluster.terminate(1);
+    assert_eq!(cluster.wait_end(1), Some(0));
+}
+
+fn start(cluster: &mut Cluster) {
+    cluster.launch(1);
+    cluster.wait_ready(1);
+}
+
+fn number(cluster: &Cluster, command: &str, field: &str) -> u64 {
+    let answer =
+        if command.is_empty() { cluster.ask(1, "POST", "/session", "") } else { cluster.command(1, command) };
+    answer.json()[field].as_u64().unwrap()
+}
+
+#[test]
+fn a_lone_node_that_goes_back_to_a_copy_gives_out_no_number_again() {
+    let mut cluster = Cluster::start(1);
+    let (data, copy) = (cluster.data(1), cluster.directory.path().join("copy"));
+    number(&cluster, "SET k kept", "version");
+    stop(&mut cluster);
+    assert!(Command::new("cp").arg("-a").args([&data, &copy]).status().unwrap().success());
+    start(&mut cluster);
+    let (session, version) = (number(&cluster, "", "session"), number(&cluster, "SET k lost", "version"));
+    stop(&mut cluster);
+
+    fs::remove_dir_all(&data).unwrap();
+    fs::rename(&copy, &data).unwrap();
+    said(&["recover", data.to_str().unwrap(), "--yes"]);
+    start(&mut cluster);
+    assert_eq!(cluster.command(1, "GET k").json()["value"], "kept");
+    assert!(number(&cluster, "", "session") > session && number(&cluster, "SET k new", "version") > version);
+    assert_eq!(cluster.command(1, &format!("{session}.1 SET k old")).status, 409);
+}
+
+#[test]
+fn a_damaged_lone_node_follows_the_advice_of_serve_and_keeps_what_is_whole() {
+    let mut cluster = Cluster::start(1);
+    (0..5).for_each(|n| _ = number(&cluster, &format!("SET key-{n} value-{n}"), "version"));
+    stop(&mut cluster);
+    let (data, config) = (cluster.data(1), cluster.config(1));
+    let mut files = fs::read_dir(&data).unwrap().map(|file| file.unwrap().path());
+    let segment =
+        files.find(|path| path.file_name().unwrap().to_string_lossy().starts_with("segment-")).unwrap();
+    let mut bytes = fs::read(&segment).unwrap();
+    let at = bytes.windows(7).position(|window| window == b"value-3").unwrap();
+    bytes[at] ^= 1;
+    fs::write(&segment, bytes).unwrap();
+
+    let (code, why) = refused(&["serve", "--config", config.to_str().unwrap()]);
+    assert!(code == 4 && why.contains("raft-kv recover"), "{why}");
+    assert!(said(&["recover", data.to_str().unwrap(), "--yes"]).contains("this disk was damaged"));
+    start(&mut cluster);
+    assert_eq!([2, 3].map(|n| cluster.command(1, &format!("GET key-{n}")).status), [200, 404]);
+}
+
+#[test]
+fn a_backup_goes_through_pipes() {
+    let cluster = Cluster::start(1);
+    number(&cluster, "SET k v", "version");
+    let node = cluster.address(1).to_string();
+    for (place, data) in [("-", "first"), ("/dev/stdout", "second"), ("/dev/fd/1", "third")] {
+        let mut backup = Command::new(PROGRAM);
+        let backup = backup
+            .args(["backup", place, "--node", &node])
+            .current_dir(cluster.directory.path())
+            .output()
+            .unwrap();
+        assert!(
+            backup.status.success() && String::from_utf8_lossy(&backup.stderr).contains("1 keys"),
+            "{backup:?}"
+        );
+        let mut restore = Command::new(PROGRAM);
+        restore.args(["restore", "-", "--data", data]).current_dir(cluster.directory.path());
+        let mut restore = restore.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        restore.stdin.take().unwrap().write_all(&backup.stdout).unwrap();
+        assert!(String::from_utf8_lossy(&restore.wait_with_output().unwrap().stdout).contains("1 keys"));
+    }
+    assert!(!cluster.directory.path().join("-").exists());
+    assert!(run(&["backup", "/dev/null", "--node", &node]).status.success());
+}
+
+#[test]
+fn a_backup_that_is_ended_leaves_no_file() {
+    let (folder, silent) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let mut backup = Command::new(PROGRAM);
+    backup
+        .args(["backup", "saved", "--node", &silent.local_addr().unwrap().to_string()])
+        .current_dir(folder.path());
+    let mut backup = backup.spawn().unwrap();
+    let _asked = silent.accept().unwrap();
+    backup.kill().unwrap();
+    backup.wait().unwrap();
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
+}
