@@ -55,6 +55,7 @@ const ORACLES: [&str; 79] = [
     "early-tick",
     // A member of an epoch that is over goes on.
     "epoch",
+    "restore",
     // A member gets what its version does not know.
     "feature-level",
     "gave-way",

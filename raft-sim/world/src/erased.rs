@@ -5,6 +5,7 @@
 
 mod remembered;
 mod replica;
+mod way_back;
 
 use std::cell::{Cell, RefCell};
 use std::fmt::{self, Debug};
@@ -18,6 +19,7 @@ use crate::workload::{self, Answer, Ask, At, OperationHandle, Witnessed, Workloa
 
 pub(crate) use remembered::Remembered;
 pub(crate) use replica::{Action, AnyReplica, Frozen, Home, Program};
+pub(crate) use way_back::WayBack;
 
 /// A command, a query, a response or an answer of some state machine.
 #[derive(Clone)]

@@ -3,23 +3,27 @@
 use std::convert::Infallible;
 use std::fmt::{self, Debug};
 use std::rc::Rc;
+use std::time::Duration;
 
-use raft_core::journal::{Batch, Directory, DiskOp, Journal, ReceiveJob, WrittenSnapshot};
+use raft_core::journal::{Batch, Directory, DiskOp, Journal, JournalConfig, ReceiveJob, WrittenSnapshot};
 use raft_core::message::{Envelope, StateDigest};
 use raft_core::replica::sessions::Sessions;
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{
-    Applier, DetachError, LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction, ReplicaConfig, RestoreJob,
-    SessionId, SessionRequest, SnapshotJob, StopReason, Ticket, Work, Worked,
+    Applier, BootstrapError, DetachError, LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction,
+    ReplicaConfig, RestoreJob, SessionId, SessionRequest, SnapshotJob, StopReason, Ticket, Time, Work,
+    Worked,
 };
 use raft_core::{
     Advice, ChangeId, ChangeOutcome, Config, ConfigError, FeatureLevel, Index, Instant, LogId, Member,
     NodeId, Raft, Refused, Restored, RoleChange, Span, Status, Target, Violation,
 };
 
+use super::way_back::{self, Operate, WayBack};
 use super::{Typed, Value};
+use crate::disk::VirtualDisk;
 use crate::machine::model::Model;
-use crate::machine::{Machine, Observations, Observed, Padded};
+use crate::machine::{Machine, Observations, Observed, Padded, Written};
 use crate::store::Disk;
 
 /// Starts replicas with the empty state machine.
@@ -36,6 +40,15 @@ pub(crate) trait Program {
         Self: 's;
     /// Whether the state machine has a store of its own.
     fn has_store(&self) -> bool;
+    /// Makes a disk that of a new cluster. The state is in memory, or in the simulator's store.
+    fn go_back(
+        &self,
+        way: WayBack<'_>,
+        disk: (&JournalConfig, &mut VirtualDisk),
+        store: (Option<Model>, &ReplicaConfig),
+        operate: &mut Operate<'_>,
+        kept: &mut Option<LogId>,
+    ) -> Result<(), BootstrapError>;
 }
 
 /// Where the state of a process is. All but the first are detached.
@@ -183,6 +196,9 @@ pub(crate) trait AnyReplica: Untyped + Debug {
     fn true_digest(&self) -> Option<u64>;
     /// The state is the empty one from now on, unless it is in a store of the user's.
     fn lose_data(&mut self);
+    /// The bytes of a backup at this time since 1970, unless the state is damaged.
+    fn backup(&mut self, now: Duration) -> Option<Vec<u8>>;
+    fn state_time(&self) -> Option<Time>;
     /// Exchanges the state with the one that the desk has for this node.
     fn swap_with_desk(&mut self, node: usize);
 }
@@ -223,6 +239,20 @@ impl<S: Machine> Program for Typed<S, ()> {
 
     fn has_store(&self) -> bool {
         self.desk.has_store
+    }
+
+    fn go_back(
+        &self,
+        way: WayBack<'_>,
+        disk: (&JournalConfig, &mut VirtualDisk),
+        (model, config): (Option<Model>, &ReplicaConfig),
+        operate: &mut Operate<'_>,
+        kept: &mut Option<LogId>,
+    ) -> Result<(), BootstrapError> {
+        let mut state =
+            Observed { inner: self.desk.prototype.clone(), observations: Observations::default() };
+        state.observations.model = model.map(Box::new);
+        way_back::go(way, disk, (state, config), operate, kept)
     }
 }
 
@@ -343,6 +373,20 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
         if !self.inner.has_store {
             self.inner.state_mut().inner = self.desk.prototype.clone();
         }
+    }
+
+    fn backup(&mut self, now: Duration) -> Option<Vec<u8>> {
+        let Hosted { replica, applier, .. } = &mut self.inner;
+        let backup = match applier {
+            Some(applier) if !replica.is_damaged() => applier.backup().ok(),
+            _ => replica.backup(),
+        };
+        let mut bytes = Written(Vec::new());
+        backup?.write(now, &mut bytes).ok().map(|()| bytes.0)
+    }
+
+    fn state_time(&self) -> Option<Time> {
+        self.inner.state().inner.time()
     }
 
     fn swap_with_desk(&mut self, node: usize) {

@@ -8,6 +8,7 @@ mod configurations;
 mod damage;
 mod datagrams;
 mod disks;
+mod drills;
 mod epochs;
 mod excuses;
 mod hooks;

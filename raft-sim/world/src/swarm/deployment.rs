@@ -109,6 +109,8 @@ pub(crate) enum Further {
     SkipRecall,
     /// The state of the leader becomes wrong, and half of the members ask for it in place of their own.
     SpreadWrongState,
+    /// The operator tries the way back from a backup or a copy of this node, on other machines.
+    Drill(u8),
 }
 
 impl Deployment {
@@ -237,6 +239,7 @@ impl Further {
             Further::FoundAnew(_) => "founding anew",
             Further::SkipRecall => "starts without the rollback check",
             Further::SpreadWrongState => "a wrong state that spreads",
+            Further::Drill(_) => "a restore drill",
         }
     }
 }

@@ -115,6 +115,10 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     }
     let stream = d.stream("environment", 3, 0);
     draw_machines(setup, &mut deployment, &mut d.of(stream), origin, wishes);
+    if !wishes.is_users {
+        let stream = d.stream("drills", 0, 0);
+        draw_drills(setup, &mut deployment, &mut d.of(stream));
+    }
     setup.faults.retain(|fault| fault.at < setup.horizon);
     schedule::sort(&mut setup.faults);
     deployment.faults.sort_by_key(|fault| fault.at);
@@ -323,6 +327,16 @@ fn draw_disasters(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'
             let at = setup.settings.election_timeout * (8 * number + d.between(3, 6));
             deployment.faults.push(FurtherFault { at, what: Further::SpreadWrongState });
         }
+    }
+}
+
+/// States on disk have more cases, and so more drills.
+fn draw_drills(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+    for _ in 0..if deployment.is_on_disk || one_in(d, 4) { d.between(2, 6) } else { 0 } {
+        let at = setup.settings.election_timeout * d.log_uniform(4, 100);
+        deployment
+            .faults
+            .push(FurtherFault { at, what: Further::Drill(d.below(setup.nodes().into()) as u8) });
     }
 }
 

@@ -1,0 +1,70 @@
+//! Any member has a way back, from a backup or from its disk. It keeps all that is whole, gives out no index again, and can grow.
+
+use raft_core::Index;
+use raft_core::replica::Time;
+use raft_sim_oracles::failure::{Breach, FailureKind};
+
+/// A state, as far as two can be compared.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Likeness {
+    pub(crate) digest: Option<u64>,
+    pub(crate) time: Option<Time>,
+}
+
+/// What a drill has seen of a cluster that was restored.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Seen {
+    /// The state that it began with.
+    pub(crate) state: Option<Likeness>,
+    pub(crate) sessions: usize,
+    /// The first entry that it appended.
+    pub(crate) first: Option<Index>,
+    /// A new member has got the state.
+    pub(crate) has_grown: bool,
+}
+
+/// The attempt that no fault has struck ends in an error.
+pub(crate) fn refused(node: usize, error: &dyn std::fmt::Display) -> Breach {
+    broken(node, format!("there is none: {error}"))
+}
+
+/// A process would start from the disk of an attempt that has changed it, and has not ended.
+pub(crate) fn starts_half_done(node: usize) -> Breach {
+    broken(node, "a process can start from it while it is half done".to_owned())
+}
+
+/// The disk and the store had everything through `whole`.
+pub(crate) fn check_kept(node: usize, kept: Index, whole: Index) -> Result<(), Breach> {
+    if kept < whole {
+        return Err(broken(
+            node,
+            format!("it keeps the entries through {kept}, and those through {whole} are whole"),
+        ));
+    }
+    Ok(())
+}
+
+/// The new cluster was to begin with the state `due`, and to go on after `ahead`.
+pub(crate) fn check_restored(node: usize, seen: Seen, due: Likeness, ahead: Index) -> Result<(), Breach> {
+    let what = match (seen.state, seen.first) {
+        (None, _) | (_, None) => "the new cluster does not serve".to_owned(),
+        (Some(state), _) if due.digest.is_some_and(|_| state.digest != due.digest) => {
+            format!("it leads to the state {:016x?}, not {:016x?}", state.digest, due.digest)
+        }
+        (Some(state), _) if state.time < due.time => {
+            format!("the time goes back from {:?} to {:?}", due.time, state.time)
+        }
+        (_, Some(first)) if first <= ahead => {
+            format!("the new cluster uses index {first}, which is not after {ahead}")
+        }
+        _ if seen.sessions > 0 => format!("{} sessions of the old cluster are open", seen.sessions),
+        _ if !seen.has_grown => format!("no new member gets the state after {ahead}"),
+        _ => return Ok(()),
+    };
+    Err(broken(node, what))
+}
+
+fn broken(node: usize, what: String) -> Breach {
+    Breach::new(FailureKind::Invariant, "restore", format!("the way back from n{}: {what}", node + 1))
+        .at(node)
+}
