@@ -1,5 +1,5 @@
 //! A stock of goods in redb, with deliveries that arrive after a time, on three nodes in one process. All nodes are restarted, and go on
-//! from their stores. Then a client retries at another node, a learner joins, and the cluster is restored from one member.
+//! from their stores. Then a client retries at another node, a learner joins, and the cluster comes back from one member and from a backup.
 //! Run it with `cargo run -p raft-net --features redb --example redb_store`.
 
 use std::collections::BTreeMap;

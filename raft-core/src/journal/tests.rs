@@ -6,4 +6,5 @@ mod disk;
 mod format;
 mod incoming;
 mod queue;
+mod salvage;
 mod snapshots;

@@ -313,3 +313,83 @@ impl Source for Reader<'_> {
         Ok(filled)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use super::*;
+    use crate::snapshot::read_to_end;
+
+    const LAST: LogId = LogId { term: Term(3), index: Index(40) };
+    const TAKEN_AT: Duration = Duration::from_secs(1_800_000_000);
+    /// Version 1, made from its description in `docs/formats.md`.
+    const FIXTURE: &[u8] =
+        b"RAFTback\x01\x00\x00\x00\x03\x00\x00\x00\x00\x00\x00\x00\x28\x00\x00\x00\x00\x00\x00\x00\
+        \x00\x80\x98\x28\x17\x65\x06\x00\x78\x35\x68\xcf\xf6\xd7\x60\x65\
+        \x05\x00\x00\x80state\xab\xd8\x6f\x9d\x32\x36\x44\x74";
+
+    /// What is written is read from the front.
+    struct Pipe(Vec<u8>);
+
+    impl Sink for Pipe {
+        fn write(&mut self, bytes: &[u8]) {
+            self.0.extend(bytes);
+        }
+    }
+
+    impl Source for Pipe {
+        fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
+            let count = buffer.len().min(self.0.len());
+            buffer[..count].copy_from_slice(self.0.drain(..count).as_slice());
+            Ok(count)
+        }
+    }
+
+    fn written(state: &[u8]) -> Vec<u8> {
+        let write = |state: &&[u8], out: &mut dyn Sink| {
+            state.chunks(1_000).for_each(|piece| out.write(piece));
+            Ok(())
+        };
+        let mut pipe = Pipe(Vec::new());
+        Backup { last: LAST, image: state, write }
+            .write(TAKEN_AT, &mut pipe)
+            .expect("the state is in memory");
+        pipe.0
+    }
+
+    fn read(backup: &[u8]) -> Result<(Vec<u8>, LogId, Duration), SourceError> {
+        let mut pipe = Pipe(backup.to_vec());
+        let (mut reader, last, taken_at) = Reader::begin(&mut pipe)?;
+        Ok((read_to_end(&mut reader)?, last, taken_at))
+    }
+
+    #[test]
+    fn version_1_is_written_and_read() {
+        assert_eq!(written(b"state"), FIXTURE);
+        assert_eq!(read(FIXTURE), Ok((b"state".to_vec(), LAST, TAKEN_AT)));
+    }
+
+    #[test]
+    fn a_state_reads_back_wherever_its_last_block_ends() {
+        for bytes in [0, 1, BLOCK_BYTES - 1, BLOCK_BYTES, BLOCK_BYTES + 1, 2 * BLOCK_BYTES] {
+            let state: Vec<u8> = (0..bytes).map(|place| (place % 251) as u8).collect();
+            assert!(read(&written(&state)) == Ok((state, LAST, TAKEN_AT)), "{bytes} bytes");
+        }
+    }
+
+    #[test]
+    fn each_wrong_bit_each_cut_and_a_missing_block_are_noticed() {
+        for place in 0..FIXTURE.len() {
+            assert!(read(&FIXTURE[..place]).is_err(), "cut at {place}");
+            for bit in 0..8 {
+                let mut flipped = FIXTURE.to_vec();
+                flipped[place] ^= 1 << bit;
+                assert!(read(&flipped).is_err(), "bit {bit} of byte {place}");
+            }
+        }
+        let mut backup = written(&vec![0; 3 * BLOCK_BYTES]);
+        backup.drain(HEAD_BYTES + 8..HEAD_BYTES + 8 + LENGTH_BYTES + BLOCK_BYTES + 8);
+        assert!(read(&backup).is_err());
+    }
+}

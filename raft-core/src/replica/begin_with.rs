@@ -61,8 +61,9 @@ mod tests {
     use core::convert::Infallible;
 
     use super::*;
-    use crate::journal::{self, Files, JournalConfig, OnDamage, Recovery};
+    use crate::journal::{self, Directory, Files, JournalConfig, OnDamage, Recovery};
     use crate::replica::snapshots::read_content;
+    use crate::replica::{ReplicaConfig, found_anew_ahead, replay_directory};
     use crate::snapshot::{Sink, Source, SourceError, read_value, write_value};
     use crate::types::{ClusterId, Epoch, Incarnation, Member, NodeId, Term};
     use crate::{Configuration, Identity};
@@ -133,6 +134,17 @@ mod tests {
         assert_eq!(source.read(&mut head), Ok(9));
         assert_eq!(head, [1, 0, 0, 0, 0, 0, 0, 0, 0], "the table of sessions has one byte, and no session");
         assert_eq!(Sum::restore(&mut source).map(|sum| sum.0), Ok(42));
+
+        let config = ReplicaConfig::default();
+        let found_ahead = |index| {
+            let mut read = |file: &str, offset, bytes| files.read(file, offset, bytes);
+            found_anew_ahead((journal.clone(), &restored), 7, (Sum(0), &config), Index(index), &mut read)
+        };
+        assert!([39, 1 << 62, u64::MAX].into_iter().all(|index| found_ahead(index).is_err()));
+        let founded = found_ahead(1 << 40).expect("the only voter can do that too");
+        journal::perform(&mut files, &founded.ops);
+        let replayed = replay_directory(&files, Sum(0), &config).expect("it is whole");
+        assert_eq!((replayed.state.0, replayed.snapshot.map(|last| last.index)), (42, Some(Index(1 << 40))));
     }
 
     /// The content of a snapshot may come from a peer.

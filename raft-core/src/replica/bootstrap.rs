@@ -90,7 +90,8 @@ impl fmt::Display for BootstrapError {
             BootstrapError::Misfit(misfit) => misfit.fmt(f),
             BootstrapError::Index { ahead, least, most } => write!(
                 f,
-                "the new log can't begin after entry {ahead}; choose an index from {least} to {most}, as `index_after_loss` does"
+                "the new log can't begin after index {}; choose an index from {} to {}, as `index_after_loss` does",
+                ahead.0, least.0, most.0
             ),
             BootstrapError::State(what) => f.write_str(what),
             BootstrapError::Disk(what) => {
@@ -394,4 +395,27 @@ pub(super) fn begin_log(
     journal.handle_snapshot_written(&written);
     let install = Write { install: Some(Box::new(written.meta().clone())), ..Write::default() };
     founding.ops(journal, restored, install).into_iter().try_for_each(perform).map_err(BootstrapError::Disk)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const YEAR: Duration = Duration::from_secs(365 * 24 * 3_600);
+
+    #[test]
+    fn indexes_go_on_by_the_clock_unless_it_is_plainly_wrong() {
+        let (last, now) = (Index(40), 57 * YEAR);
+        let by_clock = index_after_loss(last, now, 7);
+        assert_eq!(u128::from(by_clock.0), now.as_micros());
+        for (last, now) in
+            [(last, Duration::ZERO), (last, 357 * YEAR), (last, Duration::MAX), (by_clock, now - YEAR)]
+        {
+            let [one, other] = [7, u64::MAX].map(|random| index_after_loss(last, now, random));
+            assert!(
+                last.0 + (1 << 32) <= one.0 && one.0 + (1 << 32) <= other.0 && other.0 < 1 << 52,
+                "{now:?}"
+            );
+        }
+    }
 }

@@ -121,7 +121,7 @@ pub(super) fn load_entries(
     match journal.plan_load(&LoadRequest { number: 0, wanted }).run(read) {
         Loaded::Entries(entries) if !entries.is_empty() => Ok(entries),
         Loaded::Entries(_) | Loaded::Chunk(_) | Loaded::Gone | Loaded::Damaged => {
-            Err(ReplayError(format!("entry {from} can't be read")))
+            Err(ReplayError(format!("{from} can't be read")))
         }
     }
 }

@@ -161,21 +161,30 @@ impl Cluster<'_> {
     }
 
     /// Returns the first stamp of the load.
-    fn begin_load(&mut self, id: u64) -> u64 {
+    pub(crate) fn begin_load(&mut self, id: u64) -> u64 {
         self.stamp += STAMPS_PER_ORDER;
         self.ask(id, &format!("load {} {}", self.stamp, self.rows));
         self.stamp
     }
 
-    fn start(&mut self, id: u64) {
-        self.members.insert(id, Process::start(self.root, id, &self.addresses));
+    pub(crate) fn start(&mut self, id: u64) {
+        self.start_by("member", id);
     }
 
-    fn ask(&mut self, id: u64, order: &str) -> u64 {
+    /// See [`run`](crate::member::run) for the ways.
+    pub(crate) fn start_by(&mut self, way: &str, id: u64) {
+        self.members.insert(id, Process::start(way, self.root, id, &self.addresses));
+    }
+
+    pub(crate) fn process(&self, id: u64) -> &Process {
+        &self.members[&id]
+    }
+
+    pub(crate) fn ask(&mut self, id: u64, order: &str) -> u64 {
         self.members.get_mut(&id).expect("the member was started").ask(order)
     }
 
-    fn take(&mut self, id: u64) -> Process {
+    pub(crate) fn take(&mut self, id: u64) -> Process {
         let process = self.members.remove(&id).expect("the member was started");
         self.peak_memory_bytes = self.peak_memory_bytes.max(process.peak_memory_bytes());
         process

@@ -2,7 +2,10 @@
 //!
 //! `cargo bench -p raft-net --bench on_disk -- [SMALL_MIB LARGE_MIB]`; the default is 40 and 4096. The files go to `TMPDIR`, which must
 //! be on a disk. `docs/measurements.md` has the method.
+//!
+//! With `-- backup [MIB]`, it measures a backup under load and its restore instead; the default is 1024.
 
+mod backup;
 mod cluster;
 mod member;
 mod process;
@@ -22,7 +25,15 @@ fn main() -> ExitCode {
     let arguments: Vec<_> = env::args().skip(1).filter(|argument| argument != "--bench").collect();
     let size = |text: &str| text.parse::<u32>().ok().filter(|mebibytes| *mebibytes > 0).map(u64::from);
     let result = match arguments.as_slice() {
-        [first, rest @ ..] if first == "member" => member::run(rest),
+        [first, rest @ ..] if ["member", "restore", "recover"].contains(&first.as_str()) => {
+            member::run(first, rest)
+        }
+        [first, rest @ ..] if first == "backup" => {
+            match rest.first().map_or(Some(1_024), |text| size(text)) {
+                Some(mebibytes) => check_room(mebibytes).and_then(|()| backup::measure(mebibytes)),
+                None => Err(format!("{rest:?} is no size in MiB; try: backup 1024").into()),
+            }
+        }
         [] => compare(40, 4_096),
         sizes => match sizes.iter().map(|text| size(text)).collect::<Vec<_>>()[..] {
             [Some(small), Some(large)] if small <= large => compare(small, large),
@@ -32,7 +43,7 @@ fn main() -> ExitCode {
     result.inspect_err(|error| eprintln!("error: {error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
-fn compare(small: u64, large: u64) -> Result<(), Box<dyn Error>> {
+fn check_room(large: u64) -> Result<(), Box<dyn Error>> {
     let disk = rustix::fs::statvfs(env::temp_dir())?;
     let (free, needed) = ((disk.f_bavail * disk.f_frsize) >> 20, ROOM_FACTOR * large + 1_024);
     if free < needed {
@@ -41,6 +52,11 @@ fn compare(small: u64, large: u64) -> Result<(), Box<dyn Error>> {
             format!("{} has {free} MiB free, and {needed} are needed; set TMPDIR", place.display()).into()
         );
     }
+    Ok(())
+}
+
+fn compare(small: u64, large: u64) -> Result<(), Box<dyn Error>> {
+    check_room(large)?;
     let columns = (measure(small << 20, small << 20)?, measure(large << 20, small << 20)?);
     println!("| | {small} MiB | {large} MiB | ratio |\n|---|---:|---:|---:|");
     for ((name, small), (_, large)) in columns.0.into_iter().zip(columns.1) {

@@ -37,6 +37,10 @@ pub(crate) fn store(root: &Path, id: u64) -> PathBuf {
     root.join(format!("{id}.redb"))
 }
 
+pub(crate) fn backup(root: &Path) -> PathBuf {
+    root.join("backup")
+}
+
 /// The row that a write with this stamp goes to: a random one of the first rows.
 pub(crate) fn key_of(stamp: u64, rows: u64) -> u64 {
     xxh3_64(&stamp.to_le_bytes()) % rows
@@ -51,8 +55,9 @@ struct Member {
     is_loading: Arc<AtomicBool>,
 }
 
-/// The arguments are the root directory, the member's number, and the addresses of the members from 1 on.
-pub(crate) fn run(arguments: &[String]) -> Result<(), Box<dyn Error>> {
+/// The arguments are the root directory, the member's number, and the addresses of the members from 1 on. By the way `restore` or
+/// `recover`, the member does that before its start.
+pub(crate) fn run(way: &str, arguments: &[String]) -> Result<(), Box<dyn Error>> {
     setrlimit(Resource::Data, Rlimit { current: Some(MEMORY_BYTES_MAX), maximum: Some(MEMORY_BYTES_MAX) })?;
     let [root, id, addresses @ ..] = arguments else {
         return Err("a member needs a root and a number".into());
@@ -61,7 +66,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<(), Box<dyn Error>> {
         addresses.iter().map(|address| address.parse()).collect::<Result<_, _>>()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let addresses = (1..).map(NodeId).zip(addresses).collect();
-    let mut member = runtime.block_on(Member::start(root.into(), NodeId(id.parse()?), addresses))?;
+    let mut member = runtime.block_on(Member::start(way, root.into(), NodeId(id.parse()?), addresses))?;
     for line in io::stdin().lines() {
         let line = line?;
         let mut words = line.split(' ');
@@ -79,15 +84,23 @@ pub(crate) fn run(arguments: &[String]) -> Result<(), Box<dyn Error>> {
 
 impl Member {
     async fn start(
+        way: &str,
         root: PathBuf,
         id: NodeId,
         addresses: BTreeMap<NodeId, SocketAddr>,
     ) -> Result<Member, Box<dyn Error>> {
         let directory = data_directory(&root, id.0);
-        let secret = directory::kept_secret(&directory)?.ok_or("the directory has no secret")?;
+        let secret =
+            directory::kept_secret(&data_directory(&root, 1))?.ok_or("the directory has no secret")?;
         let mut config = NodeConfig::new(directory, id, addresses[&id], secret.into());
         config.addresses = addresses.clone();
-        let node = Node::start(config, OnDisk(Redb::open(store(&root, id.0), Rows)?)).await?;
+        let state = || Redb::open(store(&root, id.0), Rows).map(OnDisk);
+        match way {
+            "restore" => _ = directory::restore(&config, state()?, std::fs::File::open(backup(&root))?)?,
+            "recover" => directory::recover(&config, state()?)?.perform(Duration::ZERO)?,
+            _ => {}
+        }
+        let node = Node::start(config, state()?).await?;
         let client = node.client().with_timeout(PATIENCE);
         Ok(Member { root, addresses, node, client, load: JoinSet::new(), is_loading: Arc::default() })
     }
@@ -95,6 +108,7 @@ impl Member {
     async fn obey(&mut self, order: &str, numbers: &[u64]) -> Result<u64, Box<dyn Error>> {
         match (order, numbers) {
             ("ping", []) => {}
+            ("backup", []) => _ = self.node.back_up(backup(&self.root), Consistency::Linearizable).await?,
             ("fill", &[rows]) => self.write(rows, |key| Put::new(key, 0)).await?,
             ("write", &[first, count, rows]) => {
                 self.write(count, move |place| Put::new(key_of(first + place, rows), first + place)).await?;

@@ -18,9 +18,9 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    pub(crate) fn start(root: &Path, id: u64, addresses: &[SocketAddr]) -> Process {
+    pub(crate) fn start(way: &str, root: &Path, id: u64, addresses: &[SocketAddr]) -> Process {
         let mut command = Command::new(env::current_exe().expect("the program has a path"));
-        command.arg("member").arg(root).arg(id.to_string()).args(addresses.iter().map(SocketAddr::to_string));
+        command.arg(way).arg(root).arg(id.to_string()).args(addresses.iter().map(SocketAddr::to_string));
         let mut child =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("a member starts");
         let output = BufReader::new(child.stdout.take().expect("the output is piped"));

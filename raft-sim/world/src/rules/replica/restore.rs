@@ -38,7 +38,7 @@ pub(crate) fn check_kept(node: usize, kept: Index, whole: Index) -> Result<(), B
     if kept < whole {
         return Err(broken(
             node,
-            format!("it keeps the entries through {kept}, and those through {whole} are whole"),
+            format!("it keeps the entries through index {}, and those through {} are whole", kept.0, whole.0),
         ));
     }
     Ok(())
@@ -55,7 +55,7 @@ pub(crate) fn check_restored(node: usize, seen: Seen, due: Likeness, ahead: Inde
             format!("the time goes back from {:?} to {:?}", due.time, state.time)
         }
         (_, Some(first)) if first <= ahead => {
-            format!("the new cluster uses index {first}, which is not after {ahead}")
+            format!("the new cluster uses {first}, which is not after {ahead}")
         }
         _ if seen.sessions > 0 => format!("{} sessions of the old cluster are open", seen.sessions),
         _ if !seen.has_grown => format!("no new member gets the state after {ahead}"),

@@ -1,0 +1,139 @@
+//! What a last survivor keeps.
+
+extern crate std;
+
+use std::boxed::Box;
+use std::string::String;
+use std::vec::Vec;
+
+use super::disk::{Disk, Node, SECTOR, config, entry, founding, voted};
+use crate::entry::Entry;
+use crate::error::RestoreError;
+use crate::journal::{DiskOp, OnDamage, Recovery, found_anew};
+use crate::snapshot::Discard;
+use crate::types::Index;
+use crate::write::{Restored, Write};
+
+const COVERED: usize = 4;
+
+/// Eight entries in several segments, and a snapshot of the first four. Returns the sectors of each entry's batch too.
+fn survivor() -> (Node, Vec<Vec<(String, usize)>>) {
+    let (mut node, mut places) = (Node::start(Disk::initialised()), Vec::new());
+    node.submit(Write { hard_state: Some(voted(1)), ..Write::default() });
+    node.settle();
+    for count in 1..=8 {
+        node.append(1, 600);
+        let ops = node.journal.poll_batch().expect("a write is queued").ops;
+        node.disk.perform_all(&ops);
+        let _ = node.journal.handle_batch_done();
+        let Some(DiskOp::Write { file, offset, bytes }) = ops.iter().nth_back(1) else { panic!("{ops:?}") };
+        places.push(
+            (*offset as usize..)
+                .step_by(SECTOR)
+                .take(bytes.len() / SECTOR)
+                .map(|at| (file.clone(), at))
+                .collect(),
+        );
+        if count == COVERED + 1 {
+            let (last, plan) = (node.log[COVERED - 1].id(), node.journal.plan_snapshot());
+            let mut perform = |op| {
+                node.disk.perform(&op);
+                Ok::<(), ()>(())
+            };
+            let written = plan
+                .write(last, &founding(), &|out| out.write(b"state"), &mut perform)
+                .expect("the disk is well");
+            node.journal.handle_snapshot_written(&written);
+            let discard = Discard { snapshot: written.meta().clone(), through: last };
+            node.submit(Write { discard_through: Some(Box::new(discard)), ..Write::default() });
+            node.settle();
+        }
+    }
+    node.journal.seal();
+    node.settle();
+    (node, places)
+}
+
+/// All operations of a forced bootstrap.
+fn ops(disk: &Disk) -> Vec<DiskOp> {
+    let recovery = Recovery::salvage(config(), &disk.cache).expect("it has its identity");
+    let repairs = recovery.ops().to_vec();
+    let (journal, restored) = recovery.finish();
+    [repairs, found_anew(journal, &restored, 7).expect("it is a member").ops].concat()
+}
+
+fn bootstrapped(mut disk: Disk) -> Restored {
+    disk.perform_all(&ops(&disk));
+    disk.restart().1
+}
+
+/// The entries after the snapshot, without those of forced bootstraps.
+fn commands(restored: &Restored) -> Vec<Entry> {
+    let covered = restored.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);
+    let is_command = |entry: &&Entry| matches!(entry.payload, crate::entry::Payload::Command(_));
+    restored.entries().iter().filter(is_command).filter(|entry| entry.index > covered).cloned().collect()
+}
+
+#[test]
+fn a_damaged_sector_costs_only_its_own_entry_and_the_later_ones_and_nothing_if_the_snapshot_covers_it() {
+    let (node, places) = survivor();
+    let segments = node.disk.cache.iter().filter(|(name, _)| name.starts_with("segment-"));
+    for (name, at) in
+        segments.flat_map(|(name, bytes)| (0..bytes.len()).step_by(SECTOR).map(move |at| (name, at)))
+    {
+        for damage in [|sector: &mut [u8]| sector[60] ^= 1, |sector: &mut [u8]| sector.fill(0)] {
+            let mut files = node.disk.cache.clone();
+            damage(&mut files.get_mut(name).expect("it is listed")[at..at + SECTOR]);
+            let hit = (COVERED..places.len()).find(|place| places[*place].contains(&(name.clone(), at)));
+            let restored = bootstrapped(Disk::of(&files));
+            assert_eq!(restored.base().index, Index(COVERED as u64), "{name} at {at}");
+            assert_eq!(commands(&restored), node.log[COVERED..hit.unwrap_or(places.len())], "{name} at {at}");
+        }
+    }
+}
+
+#[test]
+fn a_salvage_that_loses_its_power_anywhere_keeps_the_same_when_it_is_repeated() {
+    let (node, places) = survivor();
+    let mut files = node.disk.cache.clone();
+    // The header of the last segment, and a covered entry before the record that names the snapshot.
+    files.get_mut(&places[7][0].0).expect("it is in use")[..2 * SECTOR].fill(0);
+    let (file, at) = &places[COVERED - 1][0];
+    files.get_mut(file).expect("it has a later entry too")[at + 60] ^= 1;
+    let mut disk = Disk::of(&files);
+    for op in ops(&disk) {
+        disk.perform(&op);
+        for pattern in [0u64, u64::MAX, 0x5555_5555_5555_5555, 0x3333_3333_3333_3333] {
+            let mut luck = pattern;
+            let left = disk.power_loss(&mut || {
+                luck = luck.rotate_left(1);
+                luck & 1 == 1
+            });
+            match left.recover(OnDamage::Abstain).map(Recovery::finish) {
+                Ok((_, restored)) => {
+                    assert!(left.cache == files || restored.configuration().voters.len() == 1, "{op:?}")
+                }
+                Err(error) => assert!(matches!(error, RestoreError::Unsupported { .. }), "{error}"),
+            }
+            assert_eq!(commands(&bootstrapped(left)), node.log[COVERED..], "after {op:?}");
+        }
+    }
+}
+
+/// The lost batch has replaced entry 2. The old entry 2 and the new entry 3 were never in one log.
+#[test]
+fn entries_of_two_leaders_are_not_joined_across_a_lost_batch() {
+    let mut node = Node::start(Disk::initialised());
+    let old = [entry(1, 1, 10), entry(1, 2, 10)];
+    for write in [
+        Write { hard_state: Some(voted(2)), append: old.clone().into(), ..Write::default() },
+        Write { truncate_from: Some(Index(2)), append: [entry(2, 2, 10)].into(), ..Write::default() },
+        Write { append: [entry(2, 3, 10)].into(), ..Write::default() },
+    ] {
+        node.submit(write);
+        node.settle();
+    }
+    let mut files = node.disk.cache;
+    files.values_mut().next_back().expect("the segment has the last name")[3 * SECTOR + 60] ^= 1;
+    assert_eq!(commands(&bootstrapped(Disk::of(&files))), old);
+}
