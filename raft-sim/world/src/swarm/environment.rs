@@ -330,13 +330,14 @@ fn draw_disasters(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'
     }
 }
 
-/// States on disk have more cases, and so more drills.
+/// States on disk and only voters have more cases, and so more drills.
 fn draw_drills(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
-    for _ in 0..if deployment.is_on_disk || one_in(d, 4) { d.between(2, 6) } else { 0 } {
+    for _ in 0..if deployment.is_on_disk || setup.voters == 1 || one_in(d, 4) { d.between(2, 6) } else { 0 } {
         let at = setup.settings.election_timeout * d.log_uniform(4, 100);
-        deployment
-            .faults
-            .push(FurtherFault { at, what: Further::Drill(d.below(setup.nodes().into()) as u8) });
+        // A spare often has nothing yet.
+        let node = if one_in(d, 4) { setup.nodes() } else { setup.voters };
+        let node = d.below(node.into()) as u8;
+        deployment.faults.push(FurtherFault { at, what: Further::Drill(node) });
     }
 }
 
