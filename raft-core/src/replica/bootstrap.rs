@@ -253,14 +253,17 @@ fn fit(
     salvage: &dyn Fn(Option<LogId>) -> Result<Recovery, BootstrapError>,
 ) -> Result<Recovery, BootstrapError> {
     let Err(error) = check_fit(store, recovery.restored()) else { return Ok(recovery) };
-    let least = match error {
-        BootstrapError::Misfit(Misfit::Ahead { state, .. }) => state.index,
-        // Without the entries up to the checkpoint, it is more likely the wrong store than all that is left.
-        BootstrapError::Misfit(Misfit::Behind { checkpoint, .. }) => checkpoint,
-        _ => return Err(error),
-    };
+    if store.is_none() {
+        return Err(error);
+    }
     let recovery = salvage(store)?;
-    if recovery.restored().last().index >= least { Ok(recovery) } else { Err(error) }
+    // Without the entries up to the checkpoint, it is more likely the wrong store than all that is left.
+    if let BootstrapError::Misfit(Misfit::Behind { checkpoint, .. }) = error
+        && recovery.restored().last().index < checkpoint
+    {
+        return Err(error);
+    }
+    check_fit(store, recovery.restored()).map(|()| recovery)
 }
 
 pub(super) fn check_fit(store: Option<LogId>, restored: &Restored) -> Result<(), BootstrapError> {
