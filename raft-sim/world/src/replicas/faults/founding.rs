@@ -2,7 +2,7 @@
 //! or be damaged. All other servers get empty disks, the operator makes the voters among them members again, and the chaos goes on. Clients
 //! keep their sessions. `closing/lost_quorum.rs` has the members that come back from the dead.
 
-use raft_core::journal::{FoundedAnew, Recovery, found_anew};
+use raft_core::journal::{FoundedAnew, OnDamage, Recovery, found_anew};
 use raft_sim_oracles::failure::Breach;
 
 use super::{Host, operator};
@@ -24,7 +24,11 @@ pub(in crate::replicas) fn found_on(
     let lost =
         host.env.machines[node].disk.names().filter(|name| lacks_snapshots && name.starts_with(SNAPSHOTS));
     lost.for_each(|name| _ = disk.lose(name));
-    let recovery = Recovery::salvage(host.env.setup.settings.journal(), &disk).ok()?;
+    // The operator tries a start first. Drills salvage at once.
+    let config = host.env.setup.settings.journal();
+    let recovery = Recovery::start(config.clone(), &disk, OnDamage::Abstain)
+        .or_else(|_| Recovery::salvage(config, &disk))
+        .ok()?;
     let mut perform_all = |ops: &[_]| {
         ops.iter().try_for_each(|op| perform(&mut disk, op)).expect("a healthy disk takes it");
     };
