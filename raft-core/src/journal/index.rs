@@ -123,6 +123,8 @@ impl LoadPlan {
         let mut found = Search::new(&self.wanted);
         let mut ahead = ReadAhead::new(read);
         let (mut offset, mut batch) = (start.offset, start.batch);
+        // Damage after the last batch of a segment is harmless. That shows if the next segment begins with the batch that is due.
+        let mut unread = None;
         for segment in numbers {
             let place = Place { identity_digest, segment: *segment };
             loop {
@@ -134,6 +136,10 @@ impl LoadPlan {
                     }
                     Ok(None) => break,
                     Err(Unread::Missing) => return Loaded::Gone,
+                    Err(Unread::Damaged(..)) if unread != Some(batch) => {
+                        unread = Some(batch);
+                        break;
+                    }
                     Err(Unread::Damaged(..) | Unread::Refused(_) | Unread::Unknown(_)) => {
                         return Loaded::Damaged;
                     }
@@ -143,6 +149,9 @@ impl LoadPlan {
                 }
             }
             offset = HEADER_BYTES as u64;
+        }
+        if unread == Some(batch) {
+            return Loaded::Damaged;
         }
         if found.entries.is_empty() { Loaded::Gone } else { Loaded::Entries(found.entries) }
     }

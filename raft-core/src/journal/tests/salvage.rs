@@ -9,7 +9,8 @@ use std::vec::Vec;
 use super::disk::{Disk, Node, SECTOR, config, entry, founding, voted};
 use crate::entry::Entry;
 use crate::error::RestoreError;
-use crate::journal::{DiskOp, OnDamage, Recovery, found_anew};
+use crate::journal::{Directory, DiskOp, OnDamage, Recovery, found_anew};
+use crate::load::{LoadRequest, Loaded, Wanted};
 use crate::snapshot::Discard;
 use crate::types::Index;
 use crate::write::{Restored, Write};
@@ -136,4 +137,22 @@ fn entries_of_two_leaders_are_not_joined_across_a_lost_batch() {
     let mut files = node.disk.cache;
     files.values_mut().next_back().expect("the segment has the last name")[3 * SECTOR + 60] ^= 1;
     assert_eq!(commands(&bootstrapped(Disk::of(&files))), old);
+}
+
+/// No recovery reads there, so none would repair it.
+#[test]
+fn damage_after_the_last_batch_of_a_segment_does_not_keep_entries_from_being_read() {
+    let mut node = Node::start(Disk::initialised());
+    for _ in 0..2 {
+        node.append(1, 1_600);
+        node.settle();
+    }
+    let (term_starts, through) = ([node.log[0].id()].into(), Index(2));
+    let wanted = Wanted::Entries { from: Index(1), through, term_starts, bytes_max: u64::MAX };
+    let plan = node.journal.plan_load(&LoadRequest { number: 0, wanted });
+    for (sector, due) in [(6, Loaded::Entries(node.log.clone())), (2, Loaded::Damaged)] {
+        let mut files = node.disk.cache.clone();
+        files.values_mut().nth_back(1).expect("there are two segments")[sector * SECTOR] ^= 1;
+        assert_eq!(plan.run(&mut |file, offset, bytes| files.read(file, offset, bytes)), due);
+    }
 }
