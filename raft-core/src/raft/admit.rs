@@ -56,7 +56,7 @@ impl Raft {
         self.node.note_promise(envelope);
         // The answer to a question will do, unless it comes so late that the node has reached that term again.
         let is_answered =
-            |heard: &Heard| matches!(envelope.message, Message::Recall(m) if heard.term <= m.term);
+            |heard: &Heard| matches!(&envelope.message, Message::Recall(m) if heard.term <= m.term);
         let is_news =
             |heard: &Heard| heard.boot < envelope.from_boot && heard.term > Term(0) && !is_answered(heard);
         let Some(before) = before.filter(|heard| is_news(heard) && self.node.recall_timeout() > Span(0))

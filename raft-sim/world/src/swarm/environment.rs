@@ -122,6 +122,8 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     if !wishes.is_users {
         let stream = d.stream("rollbacks", 0, 0);
         rollbacks::draw(setup, &mut d.of(stream));
+        let stream = d.stream("drills", 0, 0);
+        draw_drills(setup, &mut deployment, &mut d.of(stream));
     }
     setup.faults.retain(|fault| fault.at < setup.horizon);
     schedule::sort(&mut setup.faults);
@@ -337,6 +339,17 @@ fn draw_disasters(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'
             let at = setup.settings.election_timeout * (8 * number + d.between(3, 6));
             deployment.faults.push(FurtherFault { at, what: Further::SpreadWrongState });
         }
+    }
+}
+
+/// States on disk and only voters have more cases, and so more drills.
+fn draw_drills(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+    for _ in 0..if deployment.is_on_disk || setup.voters == 1 || one_in(d, 4) { d.between(2, 6) } else { 0 } {
+        let at = setup.settings.election_timeout * d.log_uniform(4, 100);
+        // A spare often has nothing yet.
+        let node = if one_in(d, 4) { setup.nodes() } else { setup.voters };
+        let node = d.below(node.into()) as u8;
+        deployment.faults.push(FurtherFault { at, what: Further::Drill(node) });
     }
 }
 

@@ -63,6 +63,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.env.plan(self.env.now + 1, Event::Start { node: node as u8, generation });
     }
 
+    /// The timer of an empty state, if the state keeps the time.
+    pub(super) fn timer(&self) -> Option<Timer> {
+        self.env.deployment.wakes_after.map(Timer::new)
+    }
+
     /// Tells a new state what no snapshot has.
     pub(super) fn prepare_state(&mut self, node: usize) {
         if let Some(running) = self.cluster.nodes[node].running_mut() {
@@ -187,8 +192,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let seed = self.env.setup.seed ^ u64::from(self.env.machines[node].generation) << 32;
         let (is_whole, home) =
             (restored.snapshot().is_some_and(|snapshot| snapshot.length > 0), self.home(node));
-        let timer = self.env.deployment.wakes_after.map(Timer::new);
-        let replica = match self.program.start(config, (journal, restored), now, seed, home, timer) {
+        let replica = match self.program.start(config, (journal, restored), now, seed, home, self.timer()) {
             Err(error @ DetachError::Misfit(_)) => {
                 self.note_refused_store(node, &error)?;
                 self.start_again(node);
