@@ -7,7 +7,7 @@ use raft_net_support::archives::{expected, unpack};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::support::cluster::{Cluster, eventually, refused, run, said};
+use crate::support::cluster::{Cluster, eventually, refused, run};
 
 /// A file that only raft-kv reads.
 fn path(name: &str) -> PathBuf {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 79] = [
+const ORACLES: [&str; 82] = [
     "advice",
     "membership-change",
     "outcome",
@@ -56,6 +56,8 @@ const ORACLES: [&str; 79] = [
     // A member of an epoch that is over goes on.
     "epoch",
     "restore",
+    "one-history",
+    "replicated-time",
     // A member gets what its version does not know.
     "feature-level",
     "gave-way",
