@@ -93,12 +93,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let snapshot = before.as_ref().and_then(Restored::snapshot).filter(|snapshot| snapshot.length > 0);
         let covered = snapshot.filter(|_| !damaged.iter().any(|file| file.starts_with(SNAPSHOTS)));
         // A log that a store contradicts is of no use.
-        let logged = after.as_ref().filter(|_| spare.store.is_none() || !may_misfit).map(Restored::last);
-        let whole = covered
-            .map(|snapshot| snapshot.last)
-            .into_iter()
-            .chain(logged)
-            .fold(stored, |whole, last| whole.max(last.index));
+        let logged = after.as_ref().filter(|_| spare.store.is_none() || !may_misfit);
+        let logged = logged.map_or(Index(0), |after| not_replaced(after, before.as_ref()));
+        let whole = covered.map_or(Index(0), |snapshot| snapshot.last.index).max(logged).max(stored);
         let is_member =
             after.as_ref().is_some_and(|after| after.configuration().names(after.identity().member));
 
@@ -183,6 +180,16 @@ fn journal_config() -> JournalConfig {
 /// What an ordinary start would find.
 fn read(disk: &VirtualDisk) -> Result<Restored, RestoreError> {
     Recovery::start(journal_config(), disk, OnDamage::Abstain).map(|recovery| recovery.finish().1)
+}
+
+/// How far a log that may be cut is worth keeping. A cut brings entries back that later batches had replaced.
+fn not_replaced(cut: &Restored, uncut: Option<&Restored>) -> Index {
+    let last = cut.last();
+    let holds = |uncut: &Restored| {
+        let start = uncut.term_starts().iter().rfind(|start| start.index <= last.index);
+        !uncut.hard_state().abstaining && start.is_some_and(|start| start.term == last.term)
+    };
+    if uncut.is_some_and(holds) { last.index } else { cut.knowledge().commit.min(last.index) }
 }
 
 fn lose_power(disk: &mut VirtualDisk, d: &mut Draw<'_>) {
