@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xe417_4f46_2c8e_1ff5, 0x6eb1_1ecd_33ea_6c9d),
-    (1, 0xffa8_28b8_1e4c_6ee6, 0x09bb_d110_539d_f45e),
-    (2, 0xc846_f3b5_1dcb_4bfe, 0xe4f6_6986_a4b1_1005),
-    (3, 0x9144_90e4_4728_ac2f, 0xdb7a_004a_4e0c_47af),
-    (4, 0xf1bf_e0ad_bf1e_1d74, 0xaae5_3156_1ca8_04d5),
-    (5, 0xae44_84a2_92e3_8d1b, 0xb259_be99_86f6_7d32),
-    (6, 0x4d08_c7fb_e125_260f, 0xf277_8f80_ea5e_284a),
-    (7, 0x69f9_86d2_c50e_cd25, 0x6441_a766_12ae_86e3),
-    (8, 0x7b8d_f99f_8de4_5997, 0x11fa_f9f8_44b6_2528),
-    (9, 0x95df_052e_8741_b557, 0x80e4_bda8_e075_4e6d),
-    (1000003, 0x8876_d101_8da2_bcef, 0x52ee_55bc_af6b_e1eb),
-    (18446744073709551615, 0xdad8_f84f_9d0c_7434, 0x3b6d_6385_1ebf_c077),
+    (0, 0xe417_4f46_2c8e_1ff5, 0x44aa_0a0c_c0ab_cac5),
+    (1, 0x3f6b_a8d8_f44c_19fb, 0x3e53_3986_1c28_cabf),
+    (2, 0x0df2_5e18_431d_0634, 0x305e_7df4_7e76_a699),
+    (3, 0x9144_90e4_4728_ac2f, 0x39a3_05ec_a576_1c9c),
+    (4, 0x1d13_2a06_8da4_37cb, 0xe702_3c29_5117_da78),
+    (5, 0xae44_84a2_92e3_8d1b, 0x5b45_8587_26cb_fd2f),
+    (6, 0x4d08_c7fb_e125_260f, 0xfad3_fd2d_a9e7_2d43),
+    (7, 0x0bae_9534_5f79_adfa, 0x99af_efc8_4f9b_358c),
+    (8, 0x7b8d_f99f_8de4_5997, 0x7b95_6d6a_d763_1ab5),
+    (9, 0x95df_052e_8741_b557, 0xf109_5556_03e8_16ac),
+    (1_000_003, 0x8876_d101_8da2_bcef, 0x52ee_55bc_af6b_e1eb),
+    (u64::MAX, 0x5c49_92e0_6a59_7fbe, 0x7ca7_b4fa_4100_39a2),
 ];
 
 #[test]

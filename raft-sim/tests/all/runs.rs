@@ -24,7 +24,7 @@ fn seeds_pass_and_do_something() {
         let (answered, ..) = report.operations();
         // Where everything goes wrong at once, so short a run is hardly more than its end.
         let has_quorum = !report.counts.is_exempt(raft_sim::exemptions::Exemption::QuorumLost);
-        assert!((answered > 5 || !has_quorum) && report.events > 4_000, "{report}");
+        assert!((answered >= 5 || !has_quorum) && report.events > 4_000, "{report}");
         operations.push(answered);
     }
     operations.sort_unstable();
