@@ -110,7 +110,9 @@ impl Recovery {
         if Unfinished::among(&found.names) == Some(Unfinished::Restore) {
             return Err(Unfinished::Restore.refusal());
         }
-        if found.reading.layout == Layout::Current && (found.damage.is_some() || store.is_some()) {
+        // Without the hard state, nothing shows that the last segments are missing.
+        let may_lack = found.damage.is_some() || found.hard_state.hard_state.abstaining;
+        if found.reading.layout == Layout::Current && (may_lack || store.is_some()) {
             salvage::keep_what_is_whole(&mut found, directory, &config, store)?;
         }
         let found = migration::begin(found, directory, &config, translate)?;

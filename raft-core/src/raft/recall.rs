@@ -222,7 +222,8 @@ impl Node {
     /// could vote before the answer comes, and so it waits.
     fn ask_latecomer(&mut self, sender: Sender, may_vote: bool) {
         let Some(mut recall) = self.recall.take() else { return };
-        let is_late = recall.until.is_some_and(|until| until <= recall.ask_again.max(self.now));
+        let is_late =
+            recall.waits_again || recall.until.is_some_and(|until| until <= recall.ask_again.max(self.now));
         if is_late && recall.pending.contains(&sender.member) && !recall.met.contains(&sender) {
             if may_vote && recall.met.iter().all(|met| met.member != sender.member) {
                 recall.waits_again |= recall.is_over(self.now);

@@ -156,3 +156,17 @@ fn damage_after_the_last_batch_of_a_segment_does_not_keep_entries_from_being_rea
         assert_eq!(plan.run(&mut |file, offset, bytes| files.read(file, offset, bytes)), due);
     }
 }
+
+#[test]
+fn a_snapshot_is_kept_although_no_file_is_left_that_names_it() {
+    let mut disk = survivor().0.disk;
+    let names = disk.cache.names().expect("the disk is well");
+    let lost =
+        names.into_iter().filter(|name| name.starts_with("segment-") || name.starts_with("hard-state-"));
+    let ops: Vec<DiskOp> = lost.map(|file| DiskOp::Remove { file }).chain([DiskOp::SyncDirectory]).collect();
+    disk.perform_all(&ops);
+    assert_eq!(
+        bootstrapped(disk).snapshot().map(|snapshot| snapshot.last.index),
+        Some(Index(COVERED as u64))
+    );
+}

@@ -303,7 +303,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         set_back.goes_on = true;
         let is_told = others & !set_back.told == 0;
         self.env.counts.add(if is_told { Effect::SetBacksWithoutLoss } else { Effect::SetBacksUnnoticed });
-        self.cluster.nodes[node].damaged = false; // It votes like any other.
+        self.cluster.nodes[node].damaged = self.cluster.nodes[node].rot_unread; // It votes like any other.
         self.watch.ended(Situation::SetBack, node);
     }
 
