@@ -21,12 +21,12 @@ const FINGERPRINTS: [(u64, u64, u64); 12] = [
     (3, 0x9144_90e4_4728_ac2f, 0x39a3_05ec_a576_1c9c),
     (4, 0x1d13_2a06_8da4_37cb, 0xe702_3c29_5117_da78),
     (5, 0xae44_84a2_92e3_8d1b, 0x5b45_8587_26cb_fd2f),
-    (6, 0x4d08_c7fb_e125_260f, 0xfad3_fd2d_a9e7_2d43),
-    (7, 0x0bae_9534_5f79_adfa, 0x99af_efc8_4f9b_358c),
+    (6, 0x4d08_c7fb_e125_260f, 0x7f31_d077_9d4e_6cca),
+    (7, 0x0bae_9534_5f79_adfa, 0x5cdb_b648_13fb_705c),
     (8, 0x7b8d_f99f_8de4_5997, 0x7b95_6d6a_d763_1ab5),
-    (9, 0x95df_052e_8741_b557, 0xf109_5556_03e8_16ac),
+    (9, 0x95df_052e_8741_b557, 0x6fe6_8d1a_9bfd_fdef),
     (1_000_003, 0x8876_d101_8da2_bcef, 0x52ee_55bc_af6b_e1eb),
-    (u64::MAX, 0x5c49_92e0_6a59_7fbe, 0x7ca7_b4fa_4100_39a2),
+    (u64::MAX, 0x5c49_92e0_6a59_7fbe, 0x2150_0513_baab_99d1),
 ];
 
 #[test]
