@@ -13,12 +13,20 @@
   def is_required:
     .inner | .function.has_body == false or (.assoc_type and .assoc_type.type == null)
       or (.assoc_const and .assoc_const.value == null);
+  # A trait that no public module has or re-exports is sealed: no program can implement it.
+  def is_sealed:
+    .id as $id
+    | [$crate.index[].inner
+       | (.module | select(. and (.is_stripped | not)) | .items[]),
+         (.use | select(.) | .id, (select(.is_glob) | .id | item | .inner.module.items[]?))]
+    | all(. != $id);
 
   .index[]
 | select(.crate_id == 0 and (.inner | has("struct") or has("enum") or has("trait")))
 | .name as $name
 | if .inner.trait then
-    "trait \($name) requires: \(.inner.trait.items | map(select(item | is_required)) | sort_by(item.name) | names)",
+    (select(is_sealed | not)
+     | "trait \($name) requires: \(.inner.trait.items | map(select(item | is_required)) | sort_by(item.name) | names)"),
     (select(.inner.trait.is_dyn_compatible) | "trait \($name) can be dyn")
   elif .inner.struct then
     select(is_open | not) | "struct \($name): \(.inner.struct.kind | fields)"
