@@ -58,7 +58,7 @@ impl fmt::Display for FoundedAnew {
 /// Why a cluster can't be founded anew from this directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FoundAnewError {
-    /// Returned no more: the only voter can found its cluster anew too.
+    /// Never returned: the only voter can found its cluster anew too.
     OnlyVoter,
     /// The newest configuration of its log does not name the member, so it may lack any number of entries.
     NoMember,
