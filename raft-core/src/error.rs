@@ -366,14 +366,14 @@ pub enum RestoreError {
         /// What is wrong there.
         what: String,
     },
-    /// Both copies of a hard-state record are damaged. The record may have been the newest, so a vote may be lost. Wipe the
-    /// directory and let the server rejoin as a new member.
+    /// Both copies of a hard-state record are damaged. The record may have been the newest, so a vote may be lost. Move the
+    /// directory aside, and let the server rejoin as a new member.
     HardStateLost {
         /// The slot in both files.
         slot: u64,
     },
     /// Data is damaged at the only voter, so no other copy exists. Force a bootstrap. The node judges by the newest configuration
-    /// that is left on its disk. If the damage took a newer one with other voters, wipe the directory and replace the member.
+    /// that is left on its disk. If the damage took a newer one with other voters, move the directory aside and replace the member.
     SoleVoterDamaged {
         /// The file.
         file: String,
@@ -420,14 +420,14 @@ impl fmt::Display for RestoreError {
             ),
             RestoreError::HardStateLost { slot } => write!(
                 f,
-                "both hard-state files are damaged in slot {slot}, which may have held the newest vote; wipe the \
-                 directory and let the server join again as a new member; but if no majority of other voters is left, keep it, and \
+                "both hard-state files are damaged in slot {slot}, which may have held the newest vote; move the \
+                 directory aside and let the server join again as a new member; but if no majority of other voters is left, keep it, and \
                  force a bootstrap (raft-kv recover, or directory::recover)"
             ),
             RestoreError::SoleVoterDamaged { file, offset } => write!(
                 f,
                 "{file}: damaged at byte {offset}, and as far as this disk shows, this is the only voter, so no peer can \
-                 repair it; if the cluster has other voters, wipe the directory and let the server replace itself, and \
+                 repair it; if the cluster has other voters, move the directory aside and let the server replace itself, and \
                  otherwise force a bootstrap, which keeps all that is whole (raft-kv recover, or directory::recover)"
             ),
             RestoreError::Unreadable { file, what } => {

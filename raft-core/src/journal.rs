@@ -34,6 +34,7 @@ mod record;
 mod recovery;
 mod replay;
 mod salvage;
+mod scrub;
 mod sector;
 mod segment;
 mod snapshot;
@@ -58,6 +59,8 @@ pub use identity::initialise;
 pub use index::LoadPlan;
 pub use queue::Journal;
 pub use recovery::Recovery;
+pub(crate) use scrub::{Cursor, LogFile};
+pub use scrub::{DamagedFile, ScrubJob, Scrubbed};
 pub(crate) use snapshot::can_hold;
 pub use snapshot::{RestorePlan, SnapshotPlan, SnapshotSource, SnapshotWriteError, WrittenSnapshot};
 pub use unfinished::Unfinished;
@@ -145,7 +148,7 @@ pub type View<'a> = BTreeMap<&'a str, &'a [u8]>;
 pub enum OnDamage {
     /// Return [`RestoreError::Damaged`].
     Refuse,
-    /// Write a durable abstaining hard state, then cut the log at the damage; peers repair it.
+    /// Write a durable abstaining hard state, then keep what is whole and has no hole before it; peers repair the rest.
     Abstain,
 }
 

@@ -7,6 +7,7 @@ mod applying;
 mod budget;
 mod candidate;
 mod checkpoints;
+mod decay;
 mod diagnose;
 mod doubling;
 mod durability;
@@ -195,6 +196,7 @@ impl Raft {
             has_newer_log: false,
             is_disk_low: false,
             uses_checkpoints: false,
+            decay: decay::Decay::default(),
             is_quiet: false,
             is_wanted: false,
             notices: Queue::default(),

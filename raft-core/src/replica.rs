@@ -13,6 +13,7 @@ mod detached;
 mod digests;
 #[doc(hidden)]
 pub mod erased;
+mod expiry;
 mod format;
 mod forward;
 mod found_ahead;
@@ -22,6 +23,7 @@ pub mod recording;
 mod replay;
 mod request;
 mod room;
+mod scrub;
 pub mod sessions;
 #[cfg(doc)]
 mod snapshots;
@@ -50,6 +52,7 @@ pub use self::plain::{Plain, PlainMachine};
 pub use self::replay::{ReplayError, Replayed, replay_directory};
 pub use self::request::{Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
 pub use self::room::DiskUse;
+pub use self::scrub::Scrubber;
 pub use self::snapshots::{LoadJob, LoadOutcome, RestoreJob, RestoredState, SnapshotJob};
 pub use self::state_machine::StateMachine;
 pub use self::stop::StopReason;
@@ -60,6 +63,7 @@ use self::applier::Glance;
 use self::clients::CommandChecks;
 use self::detached::Backlog;
 use self::digests::Digests;
+use self::expiry::Expiry;
 use self::forward::dedup::ForwardDedup;
 use self::sessions::Sessions;
 use self::snapshots::Form;
@@ -99,6 +103,7 @@ pub struct Replica<S: StateMachine> {
     checks: CommandChecks,
     glance: Glance,
     stamps: Stamps,
+    expiry: Expiry,
     raft: Raft,
     journal: Journal,
     tickets: Tickets<S::Query>,
@@ -194,6 +199,7 @@ impl<S: StateMachine> Replica<S> {
             checks,
             glance: Glance::default(),
             stamps: Stamps::new(now),
+            expiry: Expiry::default(),
             raft,
             journal,
             tickets: Tickets::new(config.tickets_max),
@@ -366,7 +372,7 @@ impl<S: StateMachine> Replica<S> {
                 self.perform(action);
                 continue;
             }
-            if self.judge_by_new_members() {
+            if self.judge_by_new_members() || (self.expiry.is_due() && self.close_excess()) {
                 continue;
             }
             // The core is emptied first, so that all pending writes share the next batch.

@@ -123,7 +123,7 @@ impl Round {
 
 impl FeatureLevel {
     /// The newest level that this version knows.
-    pub const LATEST: FeatureLevel = FeatureLevel(2);
+    pub const LATEST: FeatureLevel = FeatureLevel(3);
     /// From this level on, idle clusters fall quiet: see [`Config::quiescence`](crate::Config::quiescence).
     pub const QUIESCENCE: FeatureLevel = FeatureLevel(1);
     /// From this level on, clients can close their sessions.
@@ -131,6 +131,9 @@ impl FeatureLevel {
     /// From this level on, a leader commits only what its own disk has too. So its commit index is a promise, and its followers
     /// can tell it that its disk was set back.
     pub const DURABLE_COMMITS: FeatureLevel = FeatureLevel(2);
+    /// From this level on, the length of a response decides nothing when it is applied: the leader closes the sessions that are above
+    /// [`session_bytes_max`](crate::replica::ReplicaConfig::session_bytes_max). So a release may change the type of the responses.
+    pub const LOGGED_EXPIRY: FeatureLevel = FeatureLevel(3);
 }
 
 impl Boot {

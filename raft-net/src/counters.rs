@@ -12,7 +12,7 @@ use metrics::{
 use raft_core::{NodeId, RoleName};
 
 use crate::disk::BatchReport;
-use crate::status::NodeStatus;
+use crate::status::{NodeStatus, ScrubFigures};
 
 /// The kind of a metric.
 enum Kind {
@@ -39,6 +39,16 @@ const DESCRIPTIONS: &[(Kind, &str, &str)] = &[
     (Kind::Counter, "raft_disk_syncs_total", "Syncs of the journal."),
     (Kind::Counter, "raft_disk_bytes_total", "Bytes that the journal wrote, with padding."),
     (Kind::Counter, "raft_disk_entries_total", "Entries made durable."),
+    (
+        Kind::Counter,
+        "raft_disk_scrubbed_bytes_total",
+        "Bytes of the log and the snapshot that were read again and checked.",
+    ),
+    (
+        Kind::Counter,
+        "raft_disk_damaged_files_total",
+        "Files that this check has found damaged. The node replaces them; check the disk.",
+    ),
     (Kind::Histogram, "raft_disk_batch_seconds", "The time of each batch."),
     (Kind::Histogram, "raft_disk_sync_seconds", "The time of the slowest sync of each batch."),
     (Kind::Counter, "raft_datagrams_in_total", "Datagrams that arrived, valid or not."),
@@ -81,6 +91,8 @@ pub(crate) struct Counters {
     syncs: Counter,
     bytes: Counter,
     entries: Counter,
+    scrubbed_bytes: Counter,
+    damaged_files: Counter,
     batch_seconds: Histogram,
     sync_seconds: Histogram,
     datagrams_in: Counter,
@@ -109,6 +121,8 @@ impl Counters {
             syncs: counter!("raft_disk_syncs_total", &[label()]),
             bytes: counter!("raft_disk_bytes_total", &[label()]),
             entries: counter!("raft_disk_entries_total", &[label()]),
+            scrubbed_bytes: counter!("raft_disk_scrubbed_bytes_total", &[label()]),
+            damaged_files: counter!("raft_disk_damaged_files_total", &[label()]),
             batch_seconds: histogram!("raft_disk_batch_seconds", &[label()]),
             sync_seconds: histogram!("raft_disk_sync_seconds", &[label()]),
             datagrams_in: counter!("raft_datagrams_in_total", &[label()]),
@@ -134,6 +148,12 @@ impl Counters {
     pub(crate) fn batch(&self, report: &BatchReport) {
         self.batch_seconds.record(report.elapsed);
         self.sync_seconds.record(report.sync_max);
+    }
+
+    /// A piece of a file was checked.
+    pub(crate) fn scrubbed(&self, figures: ScrubFigures) {
+        self.scrubbed_bytes.absolute(figures.bytes);
+        self.damaged_files.absolute(figures.damaged_files);
     }
 
     /// Sets how many datagrams and messages were dropped for a reason.

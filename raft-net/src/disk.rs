@@ -8,6 +8,7 @@ mod jobs;
 pub(crate) mod lock;
 pub(crate) mod names;
 pub(crate) mod room;
+mod uncached;
 
 use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError};

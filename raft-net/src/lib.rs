@@ -99,7 +99,7 @@ pub use members::MemberError;
 pub use node::{Consistency, FeatureLevels, Node};
 #[doc(hidden)]
 pub use sequence::Sequence;
-pub use status::{DiskFigures, LogLine, NetworkFigures, NodeStatus, SafetyProof};
+pub use status::{DiskFigures, LogLine, NetworkFigures, NodeStatus, SafetyProof, ScrubFigures};
 
 // With these, a program needs no dependency on raft-core of its own.
 pub use raft_core;

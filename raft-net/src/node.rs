@@ -290,6 +290,26 @@ where
         answer.await.unwrap_or(Ok(()))
     }
 
+    /// Scrubs from now on at this rate, with this pause between two rounds, until the node stops. A rate of 0 turns it off.
+    ///
+    /// A node reads its snapshot and its log again and again, and replaces a damaged file by a new snapshot. By default it reads 1 MiB a
+    /// second, and pauses for ten minutes: see [`Scrubber`](raft_core::replica::Scrubber).
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn scrub(&self, bytes_per_second: u64, pause: std::time::Duration) -> Result<(), Stopped> {
+        let pause = raft_core::Span(crate::clock::micros(pause));
+        self.handle.send(Request::Scrub { bytes_per_second, pause }).await
+    }
+
+    /// What [scrubbing](Node::scrub) has read and found since the start.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn scrubbed(&self) -> Result<crate::ScrubFigures, Stopped> {
+        self.handle.ask(|reply| Request::Scrubbed { reply }).await
+    }
+
     /// Does not listen to a member any more, nor send to it, until this node stops: for a member that disturbs the others, because it is
     /// broken or in wrong hands. To the others this is a network failure, so it is always safe. Then remove the member.
     ///

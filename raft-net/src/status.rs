@@ -154,3 +154,15 @@ impl LogLine {
         LogLine { index: entry.index, term: entry.term, kind, command }
     }
 }
+
+/// What [scrubbing](crate::Node::scrub) has done.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ScrubFigures {
+    /// Rounds over all files that have ended.
+    pub rounds: u64,
+    /// Bytes that were checked.
+    pub bytes: u64,
+    /// Files that were found damaged. One that is not replaced yet counts in each round.
+    pub damaged_files: u64,
+}

@@ -59,6 +59,16 @@ impl Model {
         (&self.snapshot, self.base, &self.log) == (&other.snapshot, other.base, &other.log)
     }
 
+    /// Whether the other log begins right after its snapshot, and this one has that place and the same entries after it. A snapshot that
+    /// was received and not yet installed has no entries.
+    #[must_use]
+    pub fn has_rest(&self, other: &Model) -> bool {
+        let covered = other.snapshot.as_ref().map_or(LogId::default(), |snapshot| snapshot.last);
+        let has_place = self.id_at(covered.index) == Some(covered);
+        covered == other.base
+            && other.log.iter().all(|entry| has_place && self.entry(entry.index) == Some(entry))
+    }
+
     /// Whether there is neither a log nor a snapshot.
     #[must_use]
     pub fn is_bare(&self) -> bool {

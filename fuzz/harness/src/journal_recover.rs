@@ -135,7 +135,7 @@ fn check(found: &Model, is_cut: bool, expected: &Expected) {
         let of_one = |model: &Model| found.hard_state == HardState { abstaining: true, ..model.hard_state };
         // A snapshot that is needed and is damaged takes with it all that was built on it: that is the empty disk, the
         // first.
-        let is_past = past.iter().chain(legal).any(|model| model.same_log(found));
+        let is_past = past.iter().chain(legal).any(|model| model.same_log(found) || model.has_rest(found));
         legal.iter().any(of_one) && is_past
     };
     let holds = if is_cut { cut() } else { legal.contains(found) };

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io;
 #[cfg(unix)]
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -90,10 +90,59 @@ fn create(builder: &Builder, path: &Path) -> Result<Database, StoreError> {
     Ok(database)
 }
 
-fn lock(file: io::Result<File>) -> Result<FileBackend, StoreError> {
-    file.map_err(Into::into).and_then(FileBackend::new).map_err(|error| {
+fn lock(file: io::Result<File>) -> Result<Locked, StoreError> {
+    let locked = file.map_err(Into::into).and_then(|file| {
+        let handle = Some(file.try_clone()?).filter(has_name);
+        Ok::<_, redb::DatabaseError>(Locked { backend: FileBackend::new(file)?, handle })
+    });
+    locked.map_err(|error| {
         StoreError::new(format_args!(
             "{error}; it must be a file of redb that no other node uses, or a new name in an existing directory"
         ))
     })
+}
+
+#[cfg(unix)]
+fn has_name(file: &File) -> bool {
+    !file.metadata().is_ok_and(|file| file.nlink() == 0)
+}
+
+/// Elsewhere, an open file can't be removed.
+#[cfg(not(unix))]
+fn has_name(_: &File) -> bool {
+    true
+}
+
+/// A file whose syncs fail once it was removed. Otherwise the log would be cut behind a state that no start finds.
+#[derive(Debug)]
+struct Locked {
+    backend: FileBackend,
+    /// None if the file system counts no names.
+    handle: Option<File>,
+}
+
+impl StorageBackend for Locked {
+    fn len(&self) -> io::Result<u64> {
+        self.backend.len()
+    }
+
+    fn read(&self, offset: u64, count: usize) -> io::Result<Vec<u8>> {
+        self.backend.read(offset, count)
+    }
+
+    fn set_len(&self, length: u64) -> io::Result<()> {
+        self.backend.set_len(length)
+    }
+
+    fn sync_data(&self, is_eventual: bool) -> io::Result<()> {
+        self.backend.sync_data(is_eventual)?;
+        if self.handle.as_ref().is_none_or(has_name) {
+            return Ok(());
+        }
+        Err(io::Error::other("the file of the store was removed or replaced while the node ran"))
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.backend.write(offset, bytes)
+    }
 }

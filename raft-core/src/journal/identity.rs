@@ -147,7 +147,9 @@ fn not_initialised(files: &View<'_>, what: &str) -> RestoreError {
 }
 
 fn lost(file: &str, what: &str) -> RestoreError {
-    let what = format!("{what}; abstaining can't repair this: wipe the directory and rejoin as a new member");
+    let what = format!(
+        "{what}; abstaining can't repair this: move the directory aside, and join as a new member; without other voters, restore a backup"
+    );
     RestoreError::Damaged { file: file.to_owned(), offset: 0, what }
 }
 

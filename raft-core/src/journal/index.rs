@@ -159,7 +159,7 @@ impl LoadPlan {
 
 /// A piece of a segment that was read at once. A piece holds many batches. Only the bytes of a batch that a piece's end cuts are
 /// read twice.
-struct ReadAhead<'a, 'b> {
+pub(super) struct ReadAhead<'a, 'b> {
     read: &'a mut ReadBytes<'b>,
     segment: u64,
     offset: u64,
@@ -167,12 +167,12 @@ struct ReadAhead<'a, 'b> {
 }
 
 impl<'a, 'b> ReadAhead<'a, 'b> {
-    fn new(read: &'a mut ReadBytes<'b>) -> ReadAhead<'a, 'b> {
+    pub(super) fn new(read: &'a mut ReadBytes<'b>) -> ReadAhead<'a, 'b> {
         ReadAhead { read, segment: 0, offset: 0, piece: Vec::new() }
     }
 
     /// The bytes in memory from `offset` of a segment on: at least `bytes`, or all that the file has.
-    fn at_least(&mut self, segment: u64, offset: u64, bytes: u64) -> Result<&[u8], Unread> {
+    pub(super) fn at_least(&mut self, segment: u64, offset: u64, bytes: u64) -> Result<&[u8], Unread> {
         let end = self.offset + self.piece.len() as u64;
         if self.segment != segment || offset < self.offset || end < offset.saturating_add(bytes) {
             let piece = (self.read)(&segment::file_name(segment), offset, bytes.max(PIECE));
@@ -187,7 +187,7 @@ impl<'a, 'b> ReadAhead<'a, 'b> {
 }
 
 /// A batch's records and its length; none if the segment ends here.
-fn read_batch(
+pub(super) fn read_batch(
     place: Place,
     offset: u64,
     number: u64,

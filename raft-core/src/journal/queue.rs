@@ -1,5 +1,7 @@
 //! The write queue: group commit, order, and no writes after the first failure.
 
+mod scrubbing;
+
 use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -55,6 +57,8 @@ pub struct Journal {
     #[serde(with = "image::writes")]
     queue: VecDeque<Persist>,
     seal_wanted: bool,
+    /// The last segment is damaged.
+    must_roll: bool,
     under_way: Option<UnderWay>,
     is_poisoned: bool,
     /// A buffer for the records of each batch.
@@ -75,6 +79,17 @@ pub(super) struct LiveSegment {
     pub(super) number: u64,
     /// The index of the next entry when the segment was begun.
     pub(super) first_index: Index,
+    pub(super) first_batch: u64,
+}
+
+impl LiveSegment {
+    pub(super) fn of(header: &SegmentHeader) -> LiveSegment {
+        LiveSegment {
+            number: header.number,
+            first_index: header.first_index,
+            first_batch: header.first_batch,
+        }
+    }
 }
 
 /// Where the next batch goes.
@@ -149,6 +164,7 @@ impl Journal {
             written_through: last_index,
             queue: VecDeque::new(),
             seal_wanted: false,
+            must_roll: false,
             under_way: None,
             is_poisoned: false,
             payload: Vec::new(),
@@ -433,11 +449,12 @@ impl Journal {
         }
     }
 
-    /// Begins a new segment if the batch does not fit the old one.
+    /// Begins a new segment if the batch does not fit the old one, or that is damaged.
     fn roll(&mut self, batch_bytes: usize, ops: &mut Vec<DiskOp>) -> bool {
-        if (self.position.offset + batch_bytes) as u64 <= self.position.bytes {
+        if (self.position.offset + batch_bytes) as u64 <= self.position.bytes && !self.must_roll {
             return false;
         }
+        self.must_roll = false;
         let number = self.position.segment + 1;
         let bytes = self.config.segment_bytes.max((HEADER_BYTES + batch_bytes) as u64);
         let header = SegmentHeader {
@@ -450,7 +467,7 @@ impl Journal {
             first_index: self.written_through.next(),
             base: self.base,
         };
-        self.segments.push_back(LiveSegment { number, first_index: header.first_index });
+        self.segments.push_back(LiveSegment::of(&header));
         let file = segment::file_name(number);
         ops.push(DiskOp::Create { file: file.clone(), bytes });
         ops.push(DiskOp::Sync { file: file.clone() });

@@ -41,7 +41,8 @@ use crate::write::{HardState, Identity, Restored};
 ///
 /// Files that a crash or a full disk left unfinished are removed before all of that.
 ///
-/// With damage and [`OnDamage::Abstain`], an abstaining hard state is written first.
+/// With damage and [`OnDamage::Abstain`], an abstaining hard state is written first. If a whole snapshot, or the entries after one,
+/// reach beyond the damage, the log begins anew with them; up to 256 MiB of it are in memory meanwhile.
 ///
 /// The operations also migrate a directory of an earlier layout, and survive a crash there too: see
 /// `docs/upgrades.md`.
@@ -79,9 +80,12 @@ impl Recovery {
         if let Some(work) = Unfinished::among(&found.names) {
             return Err(work.refusal());
         }
-        let found = migration::begin(found, directory, &config, translate)?;
+        let mut found = migration::begin(found, directory, &config, translate)?;
         if let Some(damage) = &found.damage {
             check_may_abstain(&found, damage, directory, on_damage)?;
+            if found.reading.layout == Layout::Current {
+                salvage::keep_more(&mut found, directory, &config)?;
+            }
         }
         Recovery::of(config, found, None)
     }
@@ -425,20 +429,17 @@ fn base(found: &Found) -> Base {
 /// The files with which the journal continues.
 fn log_files(found: &Found, position: &Position) -> LogFiles {
     let Found { names, segments, reading, log, snapshot, .. } = found;
-    let live = |number: &u64| {
-        let header = segments.get(number).and_then(Segment::header)?;
-        Some(LiveSegment { number: *number, first_index: header.first_index })
-    };
+    let live = |number: &u64| segments.get(number).and_then(Segment::header).as_ref().map(LiveSegment::of);
     let mut live: VecDeque<LiveSegment> = staying(found).iter().filter_map(live).collect();
     let mut index = log.index.clone();
-    let first_index = match &reading.tail {
+    let (first_index, first_batch) = match &reading.tail {
         Some(Tail { header, .. }) => {
             index.rename_segment(header.number, position.segment);
-            header.first_index
+            (header.first_index, header.first_batch)
         }
-        None => log.last.index.next(),
+        None => (log.last.index.next(), position.last_batch + 1),
     };
-    live.push_back(LiveSegment { number: position.segment, first_index });
+    live.push_back(LiveSegment { number: position.segment, first_index, first_batch });
     let last_serial = serials(names).max().unwrap_or(0).max(reading.log.base().file);
     let mut snapshots = SnapshotFiles::new(last_serial);
     if let Some((file, snapshot)) = snapshot {

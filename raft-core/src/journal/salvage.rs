@@ -1,6 +1,6 @@
-//! Finds all that is whole in the directory of a last survivor.
+//! Finds all that is whole in a damaged directory, which may be that of the last survivor.
 //!
-//! An ordinary recovery cuts the log at the first damage, since other members have the rest. Here there are none. So every snapshot
+//! A cut at the first damage would lose the snapshot too, if the record that names it comes later. So every snapshot
 //! file and every batch is read, and the log begins anew at the newest state that is whole:
 //!
 //! ```text
@@ -25,7 +25,7 @@ use super::hard_state::{self, HardStateRecord, LogMark};
 use super::index::Sample;
 use super::layout::Layout;
 use super::record::{self, Record};
-use super::replay::Damage;
+use super::replay::{Damage, Segment};
 use super::sector::{self, SECTOR, identity_digest};
 use super::segment::{self, Base, HEADER_BYTES, HeaderState, Parsed, Place};
 use super::snapshot::{self, Home, SnapshotPlan, Unread};
@@ -40,6 +40,9 @@ use crate::write::HardState;
 
 /// Lost hard-state records may have had later boots than the newest one that is left.
 const SKIPPED_BOOTS: u64 = 1 << 10;
+
+/// An ordinary start holds no longer log in memory. Of such a one it keeps only a snapshot, or the part before the damage.
+const START_BYTES_MAX: u64 = 256 << 20;
 
 /// As [`Found::read`]. A lost term or vote is no error, since those of the old epoch count no more.
 pub(super) fn read(directory: &dyn Directory, config: &JournalConfig) -> Result<Found, RestoreError> {
@@ -115,36 +118,119 @@ pub(super) fn keep_what_is_whole(
     store: Option<LogId>,
 ) -> Result<(), RestoreError> {
     let remains = read_remains(found, directory)?;
-    let mut newest: Option<(u64, SnapshotMeta)> = None;
-    for (serial, snapshot) in whole_snapshots(found, directory)? {
-        // A store goes on from its own state, or installs a later one.
-        let is_of_use = store.is_none_or(|store| snapshot.length > 0 && snapshot.last.index > store.index);
-        if is_of_use && newest.as_ref().is_none_or(|(_, newest)| newest.last.index <= snapshot.last.index) {
-            newest = Some((serial, snapshot));
-        }
-    }
-    // A checkpoint has no content, so it can be made again.
-    let named = remains.snapshots.iter().filter(|snapshot| snapshot.length == 0);
-    let checkpoint = store.or(named.map(|snapshot| snapshot.last).max_by_key(|last| last.index));
-    let covered = newest.as_ref().map_or(Index(0), |(_, snapshot)| snapshot.last.index);
-    if let Some(last) = checkpoint.filter(|last| last.index > covered) {
-        let configuration = remains.configuration_at(last.index).unwrap_or(&found.founding).clone();
-        newest = Some(write_checkpoint(found, last, &configuration)?);
-    }
-    let base = newest.as_ref().map_or(Base::default(), |(file, snapshot)| Base {
-        file: *file,
-        last: snapshot.last,
-        through: snapshot.last,
-    });
-    let (entries, commit) = remains.after(base.last);
-    found.snapshot = newest;
-    migration::copy_log(found, entries, base, config);
-    let knowledge = Knowledge { commit, ..Knowledge::default() };
-    let nowhere = Sample { first: Index(0), segment: 0, offset: 0, batch: 0 };
-    found.reading.log.apply(vec![Record::Knowledge { knowledge }], nowhere);
+    let start = Start::find(found, directory, &remains, store)?;
+    let commit = begin_anew(found, directory, start, &remains, config)?;
+    set_knowledge(found, Knowledge { commit, ..Knowledge::default() });
     found
         .damage
         .get_or_insert_with(|| Damage::at(found.hard_state.mark.segment, 0, "it does not fit the store"));
+    Ok(())
+}
+
+/// The same for an ordinary start, if that keeps more than a cut at the damage.
+pub(super) fn keep_more(
+    found: &mut Found,
+    directory: &dyn Directory,
+    config: &JournalConfig,
+) -> Result<(), RestoreError> {
+    let headers = found.segments.values().filter_map(Segment::header);
+    let fits = headers.fold(0, |bytes: u64, header| bytes.saturating_add(header.bytes)) <= START_BYTES_MAX;
+    let remains = if fits { read_remains(found, directory)? } else { Remains::default() };
+    let start = Start::find(found, directory, &remains, None)?;
+    if remains.after(start.last()).0.last().map_or(start.last(), Entry::id).index > found.last().index {
+        let knowledge = found.reading.log.knowledge().clone();
+        begin_anew(found, directory, start, &remains, config)?;
+        set_knowledge(found, knowledge);
+    }
+    Ok(())
+}
+
+fn set_knowledge(found: &mut Found, knowledge: Knowledge) {
+    let nowhere = Sample { first: Index(0), segment: 0, offset: 0, batch: 0 };
+    found.reading.log.apply(vec![Record::Knowledge { knowledge }], nowhere);
+}
+
+/// The state at which a log begins anew.
+enum Start {
+    Empty,
+    Snapshot(u64, SnapshotMeta),
+    /// It has no content, so it can be made again.
+    Checkpoint(LogId),
+}
+
+impl Start {
+    /// The newest one that is whole.
+    fn find(
+        found: &Found,
+        directory: &dyn Directory,
+        remains: &Remains,
+        store: Option<LogId>,
+    ) -> Result<Start, RestoreError> {
+        let mut newest = Start::Empty;
+        for (serial, snapshot) in whole_snapshots(found, directory)? {
+            // A store goes on from its own state, or installs a later one.
+            let is_of_use =
+                store.is_none_or(|store| snapshot.length > 0 && snapshot.last.index > store.index);
+            if is_of_use && newest.last().index <= snapshot.last.index {
+                newest = Start::Snapshot(serial, snapshot);
+            }
+        }
+        let named = remains.snapshots.iter().filter(|snapshot| snapshot.length == 0);
+        let checkpoint = store.or(named.map(|snapshot| snapshot.last).max_by_key(|last| last.index));
+        Ok(checkpoint.filter(|last| last.index > newest.last().index).map_or(newest, Start::Checkpoint))
+    }
+
+    fn last(&self) -> LogId {
+        match self {
+            Start::Empty => LogId::default(),
+            Start::Snapshot(_, snapshot) => snapshot.last,
+            Start::Checkpoint(last) => *last,
+        }
+    }
+}
+
+/// Replaces the snapshot and the log. Returns through which index the entries are known to be committed.
+fn begin_anew(
+    found: &mut Found,
+    directory: &dyn Directory,
+    start: Start,
+    remains: &Remains,
+    config: &JournalConfig,
+) -> Result<Index, RestoreError> {
+    let last = start.last();
+    found.snapshot = match start {
+        Start::Empty => None,
+        Start::Snapshot(serial, snapshot) => {
+            let mut headers = found.segments.values().filter_map(Segment::header);
+            if !remains.files.contains(&serial) && !headers.any(|header| header.base.file == serial) {
+                write_again(found, directory, serial, &snapshot)?;
+            }
+            Some((serial, snapshot))
+        }
+        Start::Checkpoint(last) => {
+            let configuration = remains.configuration_at(last.index).unwrap_or(&found.founding).clone();
+            Some(write_checkpoint(found, last, &configuration)?)
+        }
+    };
+    let file = found.snapshot.as_ref().map_or(0, |(file, _)| *file);
+    let (entries, commit) = remains.after(last);
+    migration::copy_log(found, entries, Base { file, last, through: last }, config);
+    Ok(commit)
+}
+
+/// Makes a snapshot durable that nothing names. Its sync may have failed, and then it is only in a cache that no later sync writes.
+fn write_again(
+    found: &mut Found,
+    directory: &dyn Directory,
+    serial: u64,
+    snapshot: &SnapshotMeta,
+) -> Result<(), RestoreError> {
+    let (file, length) = (snapshot::file_name(serial), snapshot::file_bytes(snapshot.length));
+    if length <= START_BYTES_MAX {
+        let bytes = directory::read(directory, &file, 0, length)?.into_owned();
+        found.repairs.push(DiskOp::Write { file: file.clone(), offset: 0, bytes });
+    }
+    found.repairs.extend([DiskOp::Sync { file }, DiskOp::SyncDirectory]);
     Ok(())
 }
 
@@ -242,6 +328,8 @@ struct Remains {
     runs: Vec<Run>,
     /// The snapshots that records name, whether or not their files are whole.
     snapshots: Vec<SnapshotMeta>,
+    /// The numbers of their files.
+    files: Vec<u64>,
     last_batch: u64,
 }
 
@@ -264,12 +352,16 @@ impl Remains {
             match record {
                 Record::Truncate { from } => self.truncate(from),
                 Record::Append { entries } => entries.into_iter().for_each(|entry| self.append(entry)),
-                Record::Install { snapshot, .. } => {
+                Record::Install { file, snapshot } => {
+                    self.files.push(file);
                     self.truncate(Index(snapshot.last.index.0.saturating_add(1)));
                     self.doubt();
                     self.snapshots.push(*snapshot);
                 }
-                Record::Discard { discard, .. } => self.snapshots.push(discard.snapshot),
+                Record::Discard { file, discard } => {
+                    self.files.push(file);
+                    self.snapshots.push(discard.snapshot);
+                }
                 Record::Knowledge { knowledge } => {
                     if let Some(run) = self.runs.last_mut().filter(|run| !run.is_doubtful) {
                         run.commit = knowledge.commit;

@@ -18,7 +18,7 @@ use crate::snapshot::SnapshotMeta;
 use crate::write::Identity;
 
 pub use reading::{RestorePlan, SnapshotSource};
-pub(super) use reading::{Unread, read_content, verify};
+pub(super) use reading::{Unread, check_blocks, read_content, verify};
 pub(super) use writing::Incoming;
 pub use writing::{SnapshotPlan, SnapshotWriteError, WrittenSnapshot};
 
@@ -124,7 +124,7 @@ pub(crate) fn can_hold(snapshot: &SnapshotMeta) -> bool {
 }
 
 /// Bytes of the file of a snapshot.
-fn file_bytes(length: u64) -> u64 {
+pub(super) fn file_bytes(length: u64) -> u64 {
     (1 + length.div_ceil(BODY as u64)) * BLOCK as u64
 }
 

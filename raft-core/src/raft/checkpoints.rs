@@ -45,6 +45,7 @@ impl Raft {
             Mode::Pipeline(_) => false,
         };
         !node.has_checkpoint()
+            && !self.is_repair_due()
             && node.applying.applied_bytes() <= node.pinned_bytes_max()
             && (leader.receivers().any(receives)
                 || leader.peers.iter().any(|(_, peer)| node.lacks_entries_for(peer)))
@@ -89,7 +90,7 @@ impl Leader {
         self.peers.iter().any(|(_, peer)| waits(peer)).then_some(checkpoint.last.index)
     }
 
-    /// A checkpoint replaces the snapshot that followers may be receiving.
+    /// A checkpoint or a repair replaces the snapshot that followers may be receiving.
     pub(super) fn end_transfers(&mut self) {
         let requesters = self.requesters.iter_mut().map(|requester| &mut requester.progress);
         for peer in self.peers.iter_mut().map(|(_, peer)| peer).chain(requesters) {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::Sender;
 use super::abstention::Abstaining;
 use super::applying::Applying;
+use super::decay::Decay;
 use super::durability::Durability;
 use super::jitter::Jitter;
 use super::load::Loads;
@@ -62,6 +63,7 @@ pub(super) struct Node {
     pub(super) snapshot: Option<Box<SnapshotMeta>>,
     /// The state is on disk: see `checkpoints.rs`.
     pub(super) uses_checkpoints: bool,
+    pub(super) decay: Decay,
     /// An incoming snapshot. There is no image while one comes in.
     #[serde(skip)]
     pub(super) receiving: Option<Box<Receiving>>,

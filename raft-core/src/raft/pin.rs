@@ -26,6 +26,7 @@ impl Raft {
     pub fn is_snapshot_pinned(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         self.node.applying.applied_bytes() <= self.node.pinned_bytes_max()
+            && !self.is_repair_due()
             && leader.receivers().any(|peer| peer.pins(&self.node, self.snapshot_last()))
     }
 

@@ -31,8 +31,9 @@ impl Raft {
         let kept = self.is_snapshot_pinned().then_some(self.node.log.base().index);
         self.node.applying.bytes_since_snapshot = self.unsnapshotted_bytes_after(snapshot.last.index);
         let needed = kept.or_else(|| self.note_replacement());
+        let is_same = snapshot.last == self.snapshot_last() && !self.node.has_checkpoint();
         if let Role::Leader(leader) = &mut self.role
-            && self.node.is_checkpoint(&snapshot)
+            && (self.node.is_checkpoint(&snapshot) || is_same)
         {
             leader.end_transfers();
         }
@@ -42,13 +43,14 @@ impl Raft {
     }
 
     fn check_offer(&self, snapshot: &SnapshotMeta) -> Result<(), &'static str> {
-        let last = snapshot.last;
+        let (last, current) = (snapshot.last, self.snapshot_last());
+        let is_repair = last == current && self.is_repair_due();
         let rules = [
             (snapshot.length <= self.node.config.snapshot_bytes_max, "it is longer than snapshot_bytes_max"),
             (!self.node.applying.has_snapshot(), "a newer one is being installed"),
             (!self.node.applying.is_damaged(), "the state is damaged"),
             (
-                last.index > self.snapshot_last().index || self.node.is_other_form(snapshot),
+                last.index > current.index || self.node.is_other_form(snapshot) || is_repair,
                 "the current one is as new",
             ),
             (last.index <= self.node.applying.applied, "it covers entries that are not applied"),
@@ -133,14 +135,17 @@ impl Raft {
 impl Node {
     /// Makes a snapshot current whose last entry the log holds. The entries that it covers are discarded, except for
     /// `trailing_entries`, and for those that the disk does not have yet: they must still be written. Those after `needed` stay too.
+    /// None stays in a damaged file.
     pub(super) fn compact(&mut self, snapshot: SnapshotMeta, needed: Option<Index>) {
         let kept = Index(snapshot.last.index.0.saturating_sub(self.config.trailing_entries));
         let too_old = self.log.before_last_bytes(TRAILING_BYTES_MAX);
         let kept = too_old.map_or(kept, |too_old| kept.max(too_old.min(snapshot.last.index)));
-        let kept = kept.min(self.durability.log_durable()).min(needed.unwrap_or(kept));
+        let kept = kept.min(needed.unwrap_or(kept)).max(self.decay.discards(snapshot.last.index));
+        let kept = kept.min(self.durability.log_durable());
         let through = self.log.id_at(kept.max(self.log.base().index)).unwrap_or(self.log.base());
         self.durability.discard(Discard { snapshot: snapshot.clone(), through });
         self.log.discard_through(through);
+        self.decay.note_compacted(through.index);
         let covered = self.configurations.partition_point(|(index, _)| *index <= through.index);
         self.configurations.drain(..covered.saturating_sub(1));
         self.snapshot = Some(Box::new(snapshot));

@@ -6,7 +6,7 @@ use core::fmt::Display;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::command::{Origin, ReplicaCommand};
+use super::command::{Origin, ReplicaCommand, has_logged_expiry};
 use super::sessions::{Claim, Sessions};
 use super::snapshots::RestoredState;
 use super::store::{Mark, Owner, StoreError};
@@ -176,8 +176,9 @@ impl<S: StateMachine> Applier<S> {
             return self.advance(at.index, stamp).map(|()| None);
         }
         let command = ReplicaCommand::decode(bytes).map_err(|error| undecodable(&error))?;
-        if command.feature_level() > rules.feature_level {
-            return Err(undecodable(&format_args!("it needs feature level {}", command.feature_level().0)));
+        let level = command.feature_level_in(bytes);
+        if level > rules.feature_level {
+            return Err(undecodable(&format_args!("it needs feature level {}", level.0)));
         }
         let outcome = match command {
             ReplicaCommand::Open { .. } => {
@@ -194,7 +195,7 @@ impl<S: StateMachine> Applier<S> {
                 self.advance(at.index, stamp)?;
                 match session {
                     None => Outcome::Done(self.execute(at.index, command)?),
-                    Some(request) => self.execute_once(at, request, command)?,
+                    Some(request) => self.execute_once(at, request, command, has_logged_expiry(bytes))?,
                 }
             }
         };
@@ -223,13 +224,15 @@ impl<S: StateMachine> Applier<S> {
         at: LogId,
         request: SessionRequest,
         command: S::Command,
+        has_logged_expiry: bool,
     ) -> Result<OutcomeOf<S>, StopReason> {
         let broken = |error: &dyn Display| StopReason::Response { at, what: format!("{error}") };
         match self.sessions.claim(at.index, request) {
             Claim::Fresh => {
                 let response = self.execute(at.index, command)?;
                 let bytes = S::RESPONSES.encode(&response).map_err(|error| broken(&error))?;
-                self.sessions.record(request, Bytes::from(bytes));
+                let store = if has_logged_expiry { Sessions::keep } else { Sessions::record };
+                store(&mut self.sessions, request, Bytes::from(bytes));
                 Ok(Outcome::Done(response))
             }
             Claim::Duplicate(bytes) => {

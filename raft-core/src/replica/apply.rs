@@ -24,6 +24,7 @@ impl<S: StateMachine> Replica<S> {
             }
         }
         self.glance = self.applier().glance();
+        self.note_excess(self.sessions().excess());
         self.raft.handle_applied(self.applied);
         self.answer_queries();
     }

@@ -107,7 +107,8 @@ impl<S: StateMachine> Replica<S> {
     }
 
     pub(super) fn encode(&self, command: &ReplicaCommand<'_>) -> Result<Bytes, Refused> {
-        let bytes = Bytes::from(command.encode().map_err(|_| Refused::Unencodable)?);
+        let bytes = command.encode_for(|| self.raft.feature_level()).map_err(|_| Refused::Unencodable)?;
+        let bytes = Bytes::from(bytes);
         let (length, bytes_max) =
             (bytes.len() as u64 + self.stamp_bytes(), self.config.raft.command_bytes_max);
         if length > bytes_max {

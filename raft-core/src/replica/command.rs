@@ -25,6 +25,7 @@ pub struct Origin {
 /// A command of the replica. Append-only: the position of a variant is its number on disk and on the wire. A new meaning
 /// needs a new variant, and a node stops at a variant that it does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Logged<'a>", bound(deserialize = "'de: 'a"))]
 pub enum ReplicaCommand<'a> {
     /// Opens a session, whose number is the index of this entry.
     Open {
@@ -50,6 +51,36 @@ pub enum ReplicaCommand<'a> {
     },
 }
 
+/// The variants as a log has them.
+#[derive(Deserialize)]
+#[serde(rename = "ReplicaCommand")]
+enum Logged<'a> {
+    Open { origin: Option<Origin> },
+    Command { session: Option<SessionRequest>, origin: Option<Origin>, body: &'a [u8] },
+    Close { session: SessionId, origin: Option<Origin> },
+    WithLoggedExpiry { session: Option<SessionRequest>, origin: Option<Origin>, body: &'a [u8] },
+}
+
+/// The first byte of a command at which no session expires, however long its response is: see `expiry.rs`.
+const WITH_LOGGED_EXPIRY: u8 = 3;
+
+impl<'a> From<Logged<'a>> for ReplicaCommand<'a> {
+    fn from(logged: Logged<'a>) -> ReplicaCommand<'a> {
+        match logged {
+            Logged::Open { origin } => ReplicaCommand::Open { origin },
+            Logged::Command { session, origin, body }
+            | Logged::WithLoggedExpiry { session, origin, body } => {
+                ReplicaCommand::Command { session, origin, body }
+            }
+            Logged::Close { session, origin } => ReplicaCommand::Close { session, origin },
+        }
+    }
+}
+
+pub(super) fn has_logged_expiry(command: &[u8]) -> bool {
+    command.first() == Some(&WITH_LOGGED_EXPIRY)
+}
+
 impl<'a> ReplicaCommand<'a> {
     /// The origin, if the command was forwarded.
     #[must_use]
@@ -70,7 +101,26 @@ impl<'a> ReplicaCommand<'a> {
         }
     }
 
-    /// Encodes the command.
+    /// The level that it needs, if it was decoded from these bytes.
+    pub(super) fn feature_level_in(&self, bytes: &[u8]) -> FeatureLevel {
+        if has_logged_expiry(bytes) { FeatureLevel::LOGGED_EXPIRY } else { self.feature_level() }
+    }
+
+    /// Encodes the command for a cluster with this level.
+    pub(super) fn encode_for(
+        &self,
+        level: impl FnOnce() -> FeatureLevel,
+    ) -> Result<Vec<u8>, postcard::Error> {
+        let mut bytes = self.encode()?;
+        if matches!(self, ReplicaCommand::Command { session: Some(_), .. })
+            && level() >= FeatureLevel::LOGGED_EXPIRY
+        {
+            bytes[0] = WITH_LOGGED_EXPIRY;
+        }
+        Ok(bytes)
+    }
+
+    /// Encodes the command, as all feature levels read it.
     ///
     /// # Errors
     /// None in practice: these types always have an encoding. The `Result` keeps this function free of panics.
@@ -117,6 +167,9 @@ mod tests {
         let golden = [1, 1, 5, 9, 8, 1, 2, 7, 3, 0xAC, 2, 2, 0xAA, 0xBB];
         assert_eq!(command.encode().expect("it can be written"), golden);
         assert_eq!(ReplicaCommand::decode(&golden), Ok(command));
+        assert_eq!(command.encode_for(|| FeatureLevel(2)).expect("it can be written"), golden);
+        let later = command.encode_for(|| FeatureLevel(3)).expect("it can be written");
+        assert_eq!((later[0], &later[1..], ReplicaCommand::decode(&later)), (3, &golden[1..], Ok(command)));
         let open = ReplicaCommand::Open { origin: None };
         assert_eq!(open.encode().expect("it can be written"), [0, 0]);
         assert_eq!(ReplicaCommand::decode(&[0, 0]), Ok(open));
@@ -127,7 +180,7 @@ mod tests {
 
     #[test]
     fn what_is_unknown_short_or_long_is_an_error() {
-        assert!(ReplicaCommand::decode(&[3, 0]).is_err(), "a variant of the future");
+        assert!(ReplicaCommand::decode(&[4, 0]).is_err(), "a variant of the future");
         assert!(ReplicaCommand::decode(&[1, 0]).is_err(), "cut short");
         assert!(ReplicaCommand::decode(&[0, 0, 0]).is_err(), "a byte left over");
         assert!(ReplicaCommand::decode(&[]).is_err());

@@ -14,7 +14,8 @@ pub struct ReplicaConfig {
     /// are applied, so it must be the same on all members and at every restart; otherwise members diverge.
     pub sessions_max: usize,
     /// Bytes of stored responses at most, over all sessions. Each response counts [`RESPONSE_OVERHEAD_BYTES`] more than its
-    /// length. Must be the same on all members, like `sessions_max`.
+    /// length. Above it, the leader closes the least recently used sessions, so the responses of commands that are in the log already
+    /// come on top. Below feature level 3 they expire at once, and the limit must be the same on all members, like `sessions_max`.
     ///
     /// [`RESPONSE_OVERHEAD_BYTES`]: super::sessions::RESPONSE_OVERHEAD_BYTES
     pub session_bytes_max: u64,

@@ -228,7 +228,9 @@ impl<S: StateMachine> Replica<S> {
         self.advance(now);
         self.glance = worked.glance;
         let taken = match worked.done {
-            Done::Applied { entries, answers } => self.take_applied(entries, answers),
+            Done::Applied { entries, answers, excess } => {
+                self.take_applied(entries, answers).map(|()| self.note_excess(excess))
+            }
             Done::Frozen(due, content) => {
                 self.take_frozen(*due, content.map(|content| *content));
                 Ok(())

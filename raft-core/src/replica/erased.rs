@@ -225,7 +225,8 @@ where
     S: StateMachine<Response: Send, Answer: Send> + 'static,
 {
     match done {
-        Done::Applied { entries, answers } => Done::Applied {
+        Done::Applied { entries, answers, excess } => Done::Applied {
+            excess,
             entries: map_all(entries, |Applied { id, is_command, outcome, digest }| {
                 let outcome = outcome.map(|(origin, outcome)| (origin, erase_outcome::<S>(outcome)));
                 Applied { id, is_command, outcome, digest }

@@ -211,8 +211,8 @@ impl<S: StateMachine> Replica<S> {
 
     /// Checks that the bytes are a command of this request that every member can apply. Other bytes must never enter a log: they
     /// would stop the whole cluster.
-    fn check_forwarded(&self, request: Request, command: &[u8]) -> Result<(), ForwardRefusal> {
-        let command = ReplicaCommand::decode(command).map_err(|_| ForwardRefusal::Malformed)?;
+    fn check_forwarded(&self, request: Request, bytes: &[u8]) -> Result<(), ForwardRefusal> {
+        let command = ReplicaCommand::decode(bytes).map_err(|_| ForwardRefusal::Malformed)?;
         let origin = Origin { member: request.from, boot: request.boot, request: request.number };
         let is_readable = match command {
             ReplicaCommand::Open { .. } | ReplicaCommand::Close { .. } => true,
@@ -222,7 +222,11 @@ impl<S: StateMachine> Replica<S> {
             return Err(ForwardRefusal::Malformed);
         }
         // The follower may not know yet that the feature level was lowered.
-        if command.feature_level() > self.raft.feature_level() { Err(ForwardRefusal::Busy) } else { Ok(()) }
+        if command.feature_level_in(bytes) > self.raft.feature_level() {
+            Err(ForwardRefusal::Busy)
+        } else {
+            Ok(())
+        }
     }
 
     pub(super) fn envelope(&self, to: Member, to_boot: Boot, message: Message) -> Envelope {

@@ -5,7 +5,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::command::{ReplicaCommand, split_stamp};
+use super::command::{ReplicaCommand, has_logged_expiry, split_stamp};
 use super::sessions::{Claim, Sessions};
 use super::{Now, ReplicaConfig, RestoreJob, RestoredState, StateMachine};
 use crate::entry::{Entry, Payload};
@@ -149,7 +149,8 @@ fn apply<S: StateMachine>(content: &mut RestoredState<S>, entry: &Entry) -> Resu
             if session.is_none_or(|request| sessions.claim(entry.index, request) == Claim::Fresh) {
                 let response = state.apply(entry.index, command);
                 if let Some(request) = session {
-                    sessions.record(request, S::RESPONSES.encode(&response).map_err(failed)?.into());
+                    let store = if has_logged_expiry(bytes) { Sessions::keep } else { Sessions::record };
+                    store(sessions, request, S::RESPONSES.encode(&response).map_err(failed)?.into());
                 }
                 return Ok(true);
             }

@@ -33,7 +33,7 @@ pub enum Claim {
 /// The open sessions.
 ///
 /// Invariant: `by_use` contains each open session exactly once, under its `last_use`. `bytes` is the size of all stored
-/// responses. After every call, `open.len() <= sessions_max` and `bytes <= bytes_max`.
+/// responses. After every call, `open.len() <= sessions_max`, and after [`record`](Sessions::record), `bytes <= bytes_max`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sessions {
     open: BTreeMap<SessionId, Session>,
@@ -128,15 +128,34 @@ impl Sessions {
     /// # Panics
     /// If the request was not claimed just before.
     pub fn record(&mut self, request: SessionRequest, response: Bytes) {
+        self.keep(request, response);
+        while self.bytes > self.bytes_max {
+            self.expire_oldest();
+        }
+    }
+
+    /// As [`record`](Sessions::record), but no session expires.
+    pub(super) fn keep(&mut self, request: SessionRequest, response: Bytes) {
         self.note_change((request.session, Some(request.sequence)));
         let session = self.open.get_mut(&request.session).expect("its claim found the session");
         self.bytes += response_size(&response);
         self.digest = self.digest.wrapping_add(response_digest(request.session, request.sequence, &response));
         let before = session.responses.insert(request.sequence, response);
         assert!(before.is_none(), "a request is recorded once");
-        while self.bytes > self.bytes_max {
-            self.expire_oldest();
+    }
+
+    /// The sessions that must expire so that the responses fit. The least recently used one is the last.
+    pub(super) fn excess(&self) -> Vec<SessionId> {
+        let (mut excess, mut bytes) = (Vec::new(), self.bytes);
+        let mut oldest = self.by_use.values();
+        while bytes > self.bytes_max
+            && let Some(id) = oldest.next()
+        {
+            bytes -= self.open[id].responses.values().map(response_size).sum::<u64>();
+            excess.push(*id);
         }
+        excess.reverse();
+        excess
     }
 
     /// The number of open sessions.
@@ -180,9 +199,6 @@ impl Sessions {
                 self.changed.iter_mut().for_each(|changed| _ = changed.insert((*id, Some(*sequence))));
             }
         }
-        while self.bytes > self.bytes_max {
-            self.expire_oldest();
-        }
     }
 
     /// Encodes the table in postcard, for a snapshot.
@@ -193,7 +209,7 @@ impl Sessions {
     }
 
     /// Decodes the bytes of [`encode`](Sessions::encode). None if they are not a table, or break its invariant: two sessions
-    /// with the same last use, or more than the limits allow.
+    /// with the same last use, or too many sessions.
     pub(super) fn decode(bytes: &[u8], sessions_max: usize, bytes_max: u64) -> Option<Sessions> {
         let table: Vec<(SessionId, Session)> = super::command::decode_all(bytes).ok()?;
         Sessions::from_table(table, sessions_max, bytes_max)
@@ -216,7 +232,7 @@ impl Sessions {
                 return None;
             }
         }
-        (sessions.open.len() <= sessions_max && sessions.bytes <= bytes_max).then_some(sessions)
+        (sessions.open.len() <= sessions_max).then_some(sessions)
     }
 
     fn enqueue(&mut self, session: SessionId, index: Index) {

@@ -148,9 +148,10 @@ impl<S: StateMachine> Replica<S> {
         let is_futile = self.too_long().is_some_and(|refused| self.applied_bytes() < refused.again_at);
         let current = self.raft.snapshot_last().index;
         let is_new = self.applied > current;
+        let is_repair = self.raft.is_repair_due() && self.applied >= current.max(Index(1));
         if !self.raft.uses_checkpoints() {
             let is_wanted = self.snapshot_wanted || ((grown || is_requested) && !is_futile);
-            return (is_wanted && is_new).then_some(Form::Any);
+            return ((is_wanted && is_new) || (is_repair && !is_futile)).then_some(Form::Any);
         }
         if self.applied < current {
             return None;
@@ -159,7 +160,7 @@ impl<S: StateMachine> Replica<S> {
             return Some(Form::Copy);
         }
         let has_copy = current > Index(0) && !self.raft.has_checkpoint();
-        let is_wanted = has_copy || (is_new && (self.snapshot_wanted || grown));
+        let is_wanted = has_copy || is_repair || (is_new && (self.snapshot_wanted || grown));
         (is_wanted && !self.raft.is_snapshot_awaited()).then_some(Form::Any)
     }
 

@@ -7,7 +7,7 @@ use core::fmt;
 use super::applier::{Applied, Applier, Glance, Rules};
 use super::sessions::Sessions;
 use super::snapshots::{DueSnapshot, read_sessions};
-use super::{RestoreJob, StateMachine, StopReason, Ticket};
+use super::{RestoreJob, SessionId, StateMachine, StopReason, Ticket};
 use crate::entry::Entry;
 use crate::journal::ReadBytes;
 use crate::message::StateDigest;
@@ -74,6 +74,8 @@ pub(super) enum Done<R, A, I> {
     Applied {
         entries: Vec<Applied<R, A>>,
         answers: Vec<(Ticket, A)>,
+        /// The sessions above the limit of bytes.
+        excess: Vec<SessionId>,
     },
     Frozen(Box<DueSnapshot>, Content<I>),
     /// The digest of the new state, if one is due; or the snapshot could not be read, and the state is as it was.
@@ -150,7 +152,7 @@ impl<S: StateMachine> Applier<S> {
                 let result = self
                     .apply_all(&entries, work.rules, &mut slice, &mut applied)
                     .and_then(|()| self.answer_all(queries, &mut slice, &mut answers));
-                done = Done::Applied { entries: applied, answers };
+                done = Done::Applied { entries: applied, answers, excess: self.sessions.excess() };
                 result
             }
             Task::Freeze(due) => self.content(due.is_whole).map(|content| done = Done::Frozen(due, content)),

@@ -163,7 +163,7 @@ fn check_cluster_of(release: &str, level: u32) {
     assert_eq!(cluster.ask(1, "GET", "/feature-level", "").json()["level"], level);
     // A follower would name the leader by the address that it had when the directories were made.
     let raised = cluster.ask(cluster.settled(), "PUT", "/feature-level", r#"{"level":"latest"}"#);
-    assert_eq!(raised.json()["level"], 2, "{raised:?}");
+    assert_eq!(raised.json()["level"], 3, "{raised:?}");
     assert_eq!(cluster.command(2, "SET raised yes").status, 200);
 }
 

@@ -264,6 +264,13 @@ impl DataReader {
         };
         self.activity.during(read).map_err(read_failed)
     }
+
+    /// The same bytes, from the medium.
+    pub(super) fn uncached(&self, file: &str, offset: u64, count: u64) -> Result<Vec<u8>, ReadFailed> {
+        self.activity
+            .during(|| super::uncached::read(&self.path.join(file), offset, count))
+            .map_err(read_failed)
+    }
 }
 
 impl Directory for DataReader {

@@ -1,11 +1,11 @@
 //! Disk threads beside the journal: one writes the node's own snapshots, one writes received snapshots, and one reads evicted
-//! entries and pieces of snapshots.
+//! entries and pieces of snapshots, and scrubs.
 
 use std::io;
 use std::sync::mpsc;
 use std::thread;
 
-use raft_core::journal::{DiskOp, ReceiveJob, SnapshotWriteError, WrittenSnapshot};
+use raft_core::journal::{DiskOp, ReceiveJob, ScrubJob, Scrubbed, SnapshotWriteError, WrittenSnapshot};
 use raft_core::replica::erased::AnyImage;
 use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob};
 use tokio::sync::mpsc as answers;
@@ -30,8 +30,16 @@ pub(crate) enum JobDone {
     NoRoom(String, usize),
     /// Evicted entries or a piece of a snapshot were read.
     Loaded(LoadOutcome),
+    /// A piece of a file was checked.
+    Scrubbed(Scrubbed),
     /// A thread panicked, most likely in the state machine.
     Died,
+}
+
+/// A job of the thread that reads.
+enum Read {
+    Load(LoadJob),
+    Scrub(ScrubJob),
 }
 
 /// Reports a thread that panics. Without this the event loop would not notice, since the other threads keep the channel open.
@@ -50,7 +58,7 @@ impl Drop for Alarm {
 pub(crate) struct Jobs {
     snapshots: mpsc::Sender<SnapshotJob<AnyImage>>,
     incoming: mpsc::Sender<ReceiveJob>,
-    reads: mpsc::Sender<LoadJob>,
+    reads: mpsc::Sender<Read>,
     done: answers::UnboundedReceiver<JobDone>,
     activities: [Activity; 3],
 }
@@ -95,7 +103,7 @@ impl Jobs {
         thread::Builder::new().name(String::from("raft-reads")).spawn(move || {
             let _alarm = Alarm(outbox.clone());
             while let Ok(job) = to_read.recv() {
-                if outbox.send(load(&reader, &job)).is_err() {
+                if outbox.send(read(&reader, &job)).is_err() {
                     return;
                 }
             }
@@ -108,7 +116,7 @@ impl Jobs {
         self.activities.clone()
     }
 
-    /// Writes a snapshot. This method and the next two do nothing if the thread has ended, since the node is stopping then.
+    /// Writes a snapshot. This method and the next three do nothing if the thread has ended, since the node is stopping then.
     pub(crate) fn write(&self, job: SnapshotJob<AnyImage>) {
         let _ = self.snapshots.send(job);
     }
@@ -120,7 +128,12 @@ impl Jobs {
 
     /// Reads evicted entries or a piece of a snapshot.
     pub(crate) fn load(&self, job: LoadJob) {
-        let _ = self.reads.send(job);
+        let _ = self.reads.send(Read::Load(job));
+    }
+
+    /// Checks a piece of a file.
+    pub(crate) fn scrub(&self, job: ScrubJob) {
+        let _ = self.reads.send(Read::Scrub(job));
     }
 
     /// Waits for the next result. None after all threads have ended. Cancel safe.
@@ -186,6 +199,13 @@ fn receive(files: &mut DataFiles, job: &ReceiveJob) -> JobDone {
     JobDone::Received
 }
 
-fn load(reader: &DataReader, job: &LoadJob) -> JobDone {
-    JobDone::Loaded(job.run(&mut |file: &str, offset, count| reader.bytes(file, offset, count)))
+fn read(reader: &DataReader, job: &Read) -> JobDone {
+    match job {
+        Read::Load(job) => {
+            JobDone::Loaded(job.run(&mut |file, offset, count| reader.bytes(file, offset, count)))
+        }
+        Read::Scrub(job) => {
+            JobDone::Scrubbed(job.run(&mut |file, offset, count| reader.uncached(file, offset, count)))
+        }
+    }
 }

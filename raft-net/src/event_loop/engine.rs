@@ -7,6 +7,7 @@ mod messages;
 mod proposing;
 mod publishing;
 mod room;
+mod scrubbing;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use std::time::Duration;
 
 use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
-use raft_core::replica::{OutcomeOf, ReplicaAction, Ticket};
+use raft_core::replica::{OutcomeOf, ReplicaAction, Scrubber, Ticket};
 use raft_core::wire::{Decoder, Encoder};
 use raft_core::{ChangeId, FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span};
 use tokio::sync::watch;
@@ -38,7 +39,7 @@ use crate::counters::Counters;
 use crate::disk::{Answer, BatchReport, Disk, JobDone, Jobs};
 use crate::error::{ChangeError, StopReason};
 use crate::recording::Recording;
-use crate::status::{DiskFigures, LogLine, NetworkFigures, NodeStatus};
+use crate::status::{DiskFigures, LogLine, NetworkFigures, NodeStatus, ScrubFigures};
 
 /// The shortest time between two publications of the status. A change of role, term, leader or members is published at once.
 const PUBLISH_EVERY: Span = Span(10_000);
@@ -106,6 +107,8 @@ pub(super) struct Engine {
     dropped: BTreeMap<&'static str, u64>,
     violations: Violations,
     advising: Advising,
+    scrubber: Scrubber,
+    scrubbed: ScrubFigures,
     status: watch::Sender<NodeStatus>,
     published: Instant,
     is_published: bool,
@@ -182,6 +185,8 @@ impl Engine {
             dropped: BTreeMap::new(),
             violations: Violations::default(),
             advising: Advising::default(),
+            scrubber: Scrubber::new(clock.now()),
+            scrubbed: ScrubFigures::default(),
             status,
             published: Instant(0),
             is_published: false,
@@ -230,6 +235,10 @@ impl Engine {
             Request::Ignore { id } => self.peers.ignore(id),
             Request::SetAddress { id, address } => self.peers.set_address(id, address),
             Request::ExpectLoss { percent, reply } => _ = reply.send(self.encoder.expect_loss(percent)),
+            Request::Scrub { bytes_per_second, pause } => {
+                self.scrubber.set_pace(now, bytes_per_second, pause)
+            }
+            Request::Scrubbed { reply } => _ = reply.send(self.scrub_figures()),
             Request::Publish { reply } => {
                 self.publish(now);
                 let _ = reply.send(());
@@ -287,6 +296,7 @@ impl Engine {
             }
             JobDone::Unwritable(what) => self.replica.handle_snapshot_failed(now, &what),
             JobDone::Loaded(outcome) => self.replica.handle_loaded(now, outcome),
+            JobDone::Scrubbed(scrubbed) => self.end_scrub(now, scrubbed),
             JobDone::Died => {
                 self.stopped.get_or_insert(StopReason::Broken);
             }
@@ -363,6 +373,7 @@ impl Engine {
             self.stopped = self.replica.stopped().cloned().map(StopReason::Replica);
         }
         let now = self.clock.now();
+        self.begin_scrub(now, jobs);
         if !self.is_published && (self.published.plus(PUBLISH_EVERY) <= now || self.has_other_members()) {
             self.publish(now);
         }
@@ -408,7 +419,8 @@ impl Engine {
         let publish = (!self.is_published).then(|| self.published.plus(PUBLISH_EVERY));
         let seal = self.seal_from.map(|from| from.plus(SEAL_AFTER));
         let look = Some(self.watchdog.next_look());
-        let all = [self.replica.next_tick(), self.peers.next_tick(self.replica.raft()), look, publish, seal];
+        let (peers, scrub) = (self.peers.next_tick(self.replica.raft()), self.scrubber.next_tick());
+        let all = [self.replica.next_tick(), peers, look, publish, seal, scrub];
         let attempts = self.attempts.iter().map(|attempt| attempt.until);
         self.clock.when(all.into_iter().flatten().chain(attempts).min().unwrap_or(Instant(u64::MAX)))
     }

@@ -33,25 +33,82 @@ pub(crate) struct Proposal {
 pub(crate) enum Request {
     Propose(Proposal),
     ProposeNext(Sequence, Proposal),
-    Open { reply: Reply<Result<SessionId, ProposeError>> },
-    Close { session: SessionId, reply: Reply<Result<(), ProposeError>> },
-    Query { query: AnyQuery, reply: Reply<Result<AnyAnswer, QueryError>> },
+    Open {
+        reply: Reply<Result<SessionId, ProposeError>>,
+    },
+    Close {
+        session: SessionId,
+        reply: Reply<Result<(), ProposeError>>,
+    },
+    Query {
+        query: AnyQuery,
+        reply: Reply<Result<AnyAnswer, QueryError>>,
+    },
     Stale(Stale),
-    ChangeMembership { edit: Edit, reply: Reply<Result<ChangeOutcome, ChangeError>> },
-    Amend { call: u64, amendment: Amendment, tell: mpsc::Sender<Progress> },
-    ChangeFeatureLevel { level: FeatureLevel, reply: Reply<Result<ChangeOutcome, ChangeError>> },
-    FeatureLevels { reply: Reply<FeatureLevels> },
-    Advice { reply: Reply<Option<Advice>> },
-    CancelChange { newcomer: NodeId, reply: Reply<Result<(), ChangeError>> },
-    Transfer { to: Option<NodeId>, reply: Reply<Result<(), ChangeError>> },
-    Record { reply: Reply<FoundingRecord> },
-    Ignore { id: NodeId },
-    SetAddress { id: NodeId, address: SocketAddr },
-    ExpectLoss { percent: u8, reply: Reply<Result<(), raft_core::ConfigError>> },
-    Publish { reply: Reply<()> },
-    Connections { reply: Reply<Vec<Connection>> },
-    Dropped { reply: Reply<Vec<(&'static str, u64)>> },
-    Log { from: Index, limit: usize, reply: Reply<Vec<LogLine>> },
+    ChangeMembership {
+        edit: Edit,
+        reply: Reply<Result<ChangeOutcome, ChangeError>>,
+    },
+    Amend {
+        call: u64,
+        amendment: Amendment,
+        tell: mpsc::Sender<Progress>,
+    },
+    ChangeFeatureLevel {
+        level: FeatureLevel,
+        reply: Reply<Result<ChangeOutcome, ChangeError>>,
+    },
+    FeatureLevels {
+        reply: Reply<FeatureLevels>,
+    },
+    Advice {
+        reply: Reply<Option<Advice>>,
+    },
+    CancelChange {
+        newcomer: NodeId,
+        reply: Reply<Result<(), ChangeError>>,
+    },
+    Transfer {
+        to: Option<NodeId>,
+        reply: Reply<Result<(), ChangeError>>,
+    },
+    Record {
+        reply: Reply<FoundingRecord>,
+    },
+    Ignore {
+        id: NodeId,
+    },
+    SetAddress {
+        id: NodeId,
+        address: SocketAddr,
+    },
+    ExpectLoss {
+        percent: u8,
+        reply: Reply<Result<(), raft_core::ConfigError>>,
+    },
+    /// Sets the pace of the scrubber.
+    Scrub {
+        bytes_per_second: u64,
+        pause: raft_core::Span,
+    },
+    /// Asks what it has done.
+    Scrubbed {
+        reply: Reply<crate::status::ScrubFigures>,
+    },
+    Publish {
+        reply: Reply<()>,
+    },
+    Connections {
+        reply: Reply<Vec<Connection>>,
+    },
+    Dropped {
+        reply: Reply<Vec<(&'static str, u64)>>,
+    },
+    Log {
+        from: Index,
+        limit: usize,
+        reply: Reply<Vec<LogLine>>,
+    },
     Shutdown,
 }
 
@@ -85,6 +142,8 @@ impl Request {
             | Request::Ignore { .. }
             | Request::SetAddress { .. }
             | Request::ExpectLoss { .. }
+            | Request::Scrub { .. }
+            | Request::Scrubbed { .. }
             | Request::Stale(_)
             | Request::Publish { .. }
             | Request::Connections { .. }

@@ -19,6 +19,7 @@ mod quick;
 mod recording;
 mod references;
 mod released;
+mod scrub;
 mod secure_hostile;
 mod secure_recovery;
 mod secure_sessions;

@@ -348,11 +348,29 @@ async fn a_founder_that_has_lost_the_keys_of_all_its_peers_is_refused() {
     stores.wait_until_copies_are_removed().await;
     stores.stop(ONE).await;
     for file in fs::read_dir(stores.cluster.directory(ONE)).unwrap().map(Result::unwrap) {
-        if file.file_name().to_string_lossy().starts_with("snapshot-") {
+        let name = file.file_name().into_string().unwrap();
+        if name.starts_with("snapshot-") {
             fs::remove_file(file.path()).unwrap();
+        } else if name.starts_with("segment-") {
+            lose_beginnings(&file.path());
         }
     }
     assert!(matches!(stores.misfit(ONE).await, Misfit::Ahead { .. }));
+}
+
+/// Damages the first batch of a segment, and each one that names a checkpoint. The log could begin again at any of them.
+fn lose_beginnings(segment: &Path) {
+    use raft_core::journal::read::{Record, SegmentReader};
+    let mut bytes = fs::read(segment).unwrap();
+    let (whole, mut reader) = (bytes.clone(), SegmentReader::open(&bytes).unwrap());
+    // Only the first sector of a batch has this bit.
+    for (place, sector) in bytes.chunks_mut(512).filter(|sector| sector[3] >= 0x80).enumerate() {
+        let records = reader.next(&whole).unwrap();
+        if place == 0 || records.iter().any(|record| matches!(record, Record::Discard { .. })) {
+            sector.fill(0xFF);
+        }
+    }
+    fs::write(segment, bytes).unwrap();
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 82] = [
+const ORACLES: [&str; 83] = [
     "advice",
     "membership-change",
     "outcome",
@@ -58,6 +58,7 @@ const ORACLES: [&str; 82] = [
     "restore",
     "one-history",
     "replicated-time",
+    "scrub",
     // A member gets what its version does not know.
     "feature-level",
     "gave-way",

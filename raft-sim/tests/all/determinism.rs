@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xe417_4f46_2c8e_1ff5, 0x44aa_0a0c_c0ab_cac5),
-    (1, 0x3f6b_a8d8_f44c_19fb, 0x3e53_3986_1c28_cabf),
-    (2, 0x0df2_5e18_431d_0634, 0x305e_7df4_7e76_a699),
-    (3, 0x9144_90e4_4728_ac2f, 0x39a3_05ec_a576_1c9c),
-    (4, 0x1d13_2a06_8da4_37cb, 0xe702_3c29_5117_da78),
-    (5, 0xae44_84a2_92e3_8d1b, 0x5b45_8587_26cb_fd2f),
-    (6, 0x4d08_c7fb_e125_260f, 0x7f31_d077_9d4e_6cca),
-    (7, 0x0bae_9534_5f79_adfa, 0x5cdb_b648_13fb_705c),
-    (8, 0x7b8d_f99f_8de4_5997, 0x7b95_6d6a_d763_1ab5),
-    (9, 0x95df_052e_8741_b557, 0x6fe6_8d1a_9bfd_fdef),
-    (1_000_003, 0x8876_d101_8da2_bcef, 0x52ee_55bc_af6b_e1eb),
-    (u64::MAX, 0x5c49_92e0_6a59_7fbe, 0x2150_0513_baab_99d1),
+    (0, 0x221a_228e_eed4_12b9, 0xcf4f_91da_7115_c0fc),
+    (1, 0x3f6b_a8d8_f44c_19fb, 0xc239_fe3a_078f_a339),
+    (2, 0xd174_e643_6536_902a, 0x4aa2_3eb4_e5e2_3d48),
+    (3, 0x9144_90e4_4728_ac2f, 0x0827_5001_f5f6_aaf1),
+    (4, 0x1d13_2a06_8da4_37cb, 0xe2fc_c68b_92c8_77e2),
+    (5, 0xae44_84a2_92e3_8d1b, 0x352f_eb42_e1f5_2d2f),
+    (6, 0x4d08_c7fb_e125_260f, 0xf446_736d_c34f_9bb7),
+    (7, 0x0bae_9534_5f79_adfa, 0x42ed_5135_d283_4807),
+    (8, 0x7b8d_f99f_8de4_5997, 0xe06f_0222_378c_54fb),
+    (9, 0x95df_052e_8741_b557, 0x8fc0_9307_0136_2fd7),
+    (1_000_003, 0x8876_d101_8da2_bcef, 0xb108_aca3_c48e_14fc),
+    (u64::MAX, 0x9ec9_bfda_ecf6_4292, 0x08bf_e78c_f2e3_4c31),
 ];
 
 #[test]

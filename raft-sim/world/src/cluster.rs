@@ -46,6 +46,8 @@ pub(crate) struct Cluster<'s> {
     pub(crate) has_two_histories: bool,
     /// The operator has raised the deployment's limit for snapshots.
     pub(crate) has_raised_limit: bool,
+    /// Of the state machine.
+    pub(crate) release: crate::kv::release::Release,
 }
 
 /// The cluster in its environment. Nothing can be changed through it.

@@ -3,10 +3,12 @@
 //! Answers carry versions, a failed compare-and-set returns the value that it found, and "absent" differs from 0. A checker of
 //! the clients' history can therefore distinguish two writes of the same value, and derive the state behind each answer.
 
+pub(crate) mod release;
+
 use std::collections::BTreeMap;
 
 use raft_core::Index;
-use raft_core::replica::StateMachine;
+use raft_core::replica::{Format, StateMachine};
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -108,6 +110,7 @@ impl StateMachine for Kv {
     type Query = Query;
     type Answer = Versioned;
     type Image = Kv;
+    const RESPONSES: Format<Response> = Format::VERSIONED;
 
     fn apply(&mut self, index: Index, command: Command) -> Response {
         match command {

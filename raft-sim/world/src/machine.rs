@@ -11,7 +11,7 @@ use bytes::Bytes;
 use postcard::ser_flavors::Size;
 use raft_core::Index;
 use raft_core::replica::store::{Store, StoreError};
-use raft_core::replica::{Now, StateMachine, Time};
+use raft_core::replica::{Format, Now, StateMachine, Time};
 use raft_core::snapshot::{Sink, Source, SourceError};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -171,10 +171,12 @@ impl Observations {
         }
     }
 
-    fn end(&mut self, applied: Applied, response: &impl Serialize) {
-        let response_bytes =
-            postcard::serialize_with_flavor(response, Size::default()).map_or(0, |bytes| bytes as u64);
-        self.applied.push(Applied { response_bytes, ..applied });
+    fn end<S: StateMachine>(&mut self, applied: Applied, response: &S::Response) {
+        let mut stored = Counted(0);
+        if postcard::serialize_with_flavor(response, Size::default()).is_ok() {
+            S::RESPONSES.write(response, &mut stored);
+        }
+        self.applied.push(Applied { response_bytes: stored.0, ..applied });
     }
 }
 
@@ -192,6 +194,7 @@ impl<S: StateMachine> StateMachine for Observed<S> {
     type Query = S::Query;
     type Answer = S::Answer;
     type Image = ImageOf<S>;
+    const RESPONSES: Format<S::Response> = S::RESPONSES;
 
     fn apply(&mut self, index: Index, padded: Padded<S::Command>) -> S::Response {
         let applied = self.observations.begin(index, &padded);
@@ -200,7 +203,7 @@ impl<S: StateMachine> StateMachine for Observed<S> {
         let is_due =
             index.0.is_multiple_of(self.observations.digest_every.max(1)) && self.inner.time().is_none();
         let state = if is_due { self.inner.digest() } else { None };
-        self.observations.end(Applied { state, ..applied }, &response);
+        self.observations.end::<S>(Applied { state, ..applied }, &response);
         response
     }
 
@@ -264,6 +267,15 @@ pub struct Written(pub Vec<u8>);
 impl Sink for Written {
     fn write(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);
+    }
+}
+
+/// How many bytes were written.
+struct Counted(u64);
+
+impl Sink for Counted {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 += bytes.len() as u64;
     }
 }
 

@@ -450,7 +450,10 @@ impl Host {
         let same_hard_state =
             |model: &Model| found.hard_state == HardState { abstaining: true, ..model.hard_state };
         // A snapshot that is needed and is damaged, or gone by now, is a hole from the beginning.
-        let is_past = || self.past.iter().chain(legal).any(|model| model.same_log(found)) || found.is_bare();
+        let is_past = || {
+            self.past.iter().chain(legal).any(|model| model.same_log(found) || model.has_rest(found))
+                || found.is_bare()
+        };
         let cut = || legal.iter().any(same_hard_state) && is_past();
         let holds = legal.iter().any(whole) || (is_cut && cut());
         assert!(holds, "recovered {found:?}, with damage {is_cut}; legal is {legal:?}");

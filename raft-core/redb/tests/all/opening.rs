@@ -108,3 +108,21 @@ fn only_its_owner_can_read_a_new_file_and_an_old_one_keeps_its_mode() {
     fs::write(root.path().join("interrupted.new"), []).and_then(|()| share("interrupted.new")).unwrap();
     assert_eq!(mode_after_opening("interrupted"), 0o600);
 }
+
+#[cfg(unix)]
+#[test]
+fn a_store_whose_file_was_removed_or_replaced_is_not_synced() {
+    for is_replaced in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, other) = (directory.path().join("state.redb"), directory.path().join("other"));
+        let mut store = Redb::open(&path, Shelf).unwrap();
+        store.open().unwrap();
+        put(&mut store, 1, 1, "a");
+        store.sync().unwrap();
+        fs::copy(&path, &other).unwrap();
+        if is_replaced { fs::rename(&other, &path) } else { fs::remove_file(&path) }.unwrap();
+        put(&mut store, 2, 2, "b");
+        let error = store.sync().unwrap_err().to_string();
+        assert!(error.contains("removed or replaced"), "{error}");
+    }
+}

@@ -62,6 +62,20 @@ fn visit_content<'a>(
     Ok(())
 }
 
+/// Checks the whole blocks in a part of the file.
+pub(in crate::journal) fn check_blocks(
+    home: Home,
+    offset: u64,
+    length: u64,
+    read: &mut ReadBytes<'_>,
+) -> Result<(), Unread> {
+    let bytes = read(&file_name(home.serial), offset, length).map_err(unread)?;
+    let mut blocks = bytes.chunks(BLOCK);
+    let is_damaged = |at: &u64| blocks.next().and_then(|block| home.open(at / BLOCK as u64, block)).is_none();
+    let damaged = (offset..offset + length).step_by(BLOCK).find(is_damaged);
+    damaged.map_or(Ok(()), |at| Err(Unread::Damaged(at, NOT_WRITTEN.to_string())))
+}
+
 fn unread(failed: ReadFailed) -> Unread {
     match failed {
         ReadFailed::Missing => Unread::Missing,

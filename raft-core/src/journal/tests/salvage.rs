@@ -86,9 +86,18 @@ fn a_damaged_sector_costs_only_its_own_entry_and_the_later_ones_and_nothing_if_t
             let mut files = node.disk.cache.clone();
             damage(&mut files.get_mut(name).expect("it is listed")[at..at + SECTOR]);
             let hit = (COVERED..places.len()).find(|place| places[*place].contains(&(name.clone(), at)));
-            let restored = bootstrapped(Disk::of(&files));
-            assert_eq!(restored.base().index, Index(COVERED as u64), "{name} at {at}");
-            assert_eq!(commands(&restored), node.log[COVERED..hit.unwrap_or(places.len())], "{name} at {at}");
+            // A supervisor may have started the member before anybody knew that it is the last one.
+            let mut started = Disk::of(&files);
+            let start = started.recover(OnDamage::Abstain).expect("it has other voters");
+            started.perform_all(start.ops());
+            for restored in [Disk::of(&files), started].map(bootstrapped) {
+                assert_eq!(restored.base().index, Index(COVERED as u64), "{name} at {at}");
+                assert_eq!(
+                    commands(&restored),
+                    node.log[COVERED..hit.unwrap_or(places.len())],
+                    "{name} at {at}"
+                );
+            }
         }
     }
 }

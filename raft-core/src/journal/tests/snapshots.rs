@@ -354,7 +354,9 @@ fn judge(files: &Files, state: &State, score: &mut Score) {
             let (journal, restored) = recovery.finish();
             let left = shown(&disk.cache, &journal, &restored);
             assert!(left.hard_state.abstaining);
-            let is_beginning = left.snapshot == state.snapshot && state.log.starts_with(&left.log);
+            let after_base = state.log.partition_point(|entry| entry.index <= left.base.index);
+            let is_beginning =
+                left.snapshot == state.snapshot && state.log[after_base..].starts_with(&left.log);
             let is_nothing = left.snapshot.is_none() && left.log.is_empty() && left.base == LogId::default();
             let is_older = left.base < state.base && left.snapshot.is_none();
             assert!(is_beginning || is_nothing || is_older, "{error}: {left:?}");

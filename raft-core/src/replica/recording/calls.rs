@@ -4,12 +4,12 @@ use alloc::borrow::Cow;
 
 use bytes::Bytes;
 
-use super::event::Event;
+use super::event::{Event, Further};
 use super::part::Content;
 use super::recorder::{Recorder, freeze};
 use crate::config::{Config, ConfigError};
 use crate::error::{Refused, Violation};
-use crate::journal::WrittenSnapshot;
+use crate::journal::{DamagedFile, LogFile, WrittenSnapshot};
 use crate::membership::Target;
 use crate::message::Envelope;
 use crate::replica::clients::encode_command;
@@ -174,6 +174,15 @@ impl<S: StateMachine> Recorder<S> {
     pub fn take_snapshot(&mut self) {
         self.note(self.replica.reading, || Event::TakeSnapshot);
         self.replica.take_snapshot();
+    }
+
+    /// See [`Replica::repair`](crate::replica::Replica::repair).
+    pub fn repair(&mut self, damaged: &DamagedFile) -> bool {
+        self.note(self.replica.reading, || match damaged.file {
+            LogFile::Segment(number) => Further::RepairSegment(number).into(),
+            LogFile::Snapshot(serial) => Further::RepairSnapshot(serial).into(),
+        });
+        self.replica.repair(damaged)
     }
 
     /// See [`Replica::request_snapshot`](crate::replica::Replica::request_snapshot).

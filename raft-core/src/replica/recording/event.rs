@@ -86,7 +86,7 @@ pub enum Event<'a> {
     Checkpoint(Checkpoint),
 }
 
-/// The calls of a [detached](crate::replica::Replica::detached) replica.
+/// The calls that have no [`Event`] of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Further {
@@ -96,10 +96,16 @@ pub enum Further {
     Worked(u32),
     /// `handle_applier_failed`
     ApplierFailed,
+    /// `repair`, of the segment with this number.
+    RepairSegment(u64),
+    /// `repair`, of the snapshot with this number.
+    RepairSnapshot(u64),
 }
 
 /// Further calls are [`Event::NoRoom`] with this number and above.
 const FURTHER: u64 = 1 << 63;
+/// The repairs of each kind of file have so many numbers.
+const FILES: u64 = 1 << 61;
 
 impl Event<'_> {
     /// The call that this event stands for, if it has no variant of its own.
@@ -109,6 +115,8 @@ impl Event<'_> {
         match number.checked_sub(FURTHER)? {
             0 => Some(Further::Work),
             1 => Some(Further::ApplierFailed),
+            file if file / FILES == 1 => Some(Further::RepairSegment(file % FILES)),
+            file if file / FILES == 2 => Some(Further::RepairSnapshot(file % FILES)),
             steps => u32::try_from(steps - 2).ok().map(Further::Worked),
         }
     }
@@ -120,6 +128,8 @@ impl From<Further> for Event<'_> {
             Further::Work => FURTHER,
             Further::ApplierFailed => FURTHER + 1,
             Further::Worked(steps) => FURTHER + 2 + u64::from(steps),
+            Further::RepairSegment(number) => FURTHER + FILES + number % FILES,
+            Further::RepairSnapshot(serial) => FURTHER + 2 * FILES + serial % FILES,
         })
     }
 }
@@ -163,5 +173,23 @@ impl fmt::Display for Checkpoint {
             None => write!(f, "without a digest")?,
         }
         write!(f, ", sessions {sessions:016x}, actions {actions:016x}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_two_calls_share_a_number() {
+        let ends = [0, FILES - 1]
+            .into_iter()
+            .flat_map(|file| [Further::RepairSegment(file), Further::RepairSnapshot(file)]);
+        for further in
+            ends.chain([Further::Work, Further::ApplierFailed, Further::Worked(0), Further::Worked(u32::MAX)])
+        {
+            assert_eq!(Event::from(further).further(), Some(further));
+        }
+        assert_eq!([0, u64::MAX].map(|number| Event::NoRoom(number).further()), [None; 2]);
     }
 }

@@ -11,6 +11,7 @@ use crate::replica::applier::{Applier, Glance};
 use crate::replica::clients::CommandChecks;
 use crate::replica::detached::Backlog;
 use crate::replica::digests::Digests;
+use crate::replica::expiry::Expiry;
 use crate::replica::forward::dedup::ForwardDedup;
 use crate::replica::snapshots::{Form, RestoredState, TooLong};
 use crate::replica::store::Owner;
@@ -26,6 +27,7 @@ pub(super) struct Image {
     backlog: Option<Backlog>,
     glance: Glance,
     stamps: Stamps,
+    expiry: Expiry,
     raft: Raft,
     journal: Journal,
     tickets: Tickets<()>,
@@ -63,6 +65,7 @@ impl Image {
             backlog: replica.backlog.clone(),
             glance: replica.glance,
             stamps: replica.stamps.clone(),
+            expiry: replica.expiry.clone(),
             raft: replica.raft.clone(),
             journal: replica.journal.clone(),
             tickets: replica.tickets.without_queries(),
@@ -105,6 +108,7 @@ impl Image {
             checks: CommandChecks::of::<S>(),
             glance: self.glance,
             stamps: self.stamps,
+            expiry: self.expiry,
             raft: self.raft,
             journal: self.journal,
             tickets: self.tickets,

@@ -10,7 +10,7 @@ use super::outputs::Outputs;
 use crate::action::Status;
 use crate::error::{Refused, Violation};
 use crate::journal::read::HardStateImage;
-use crate::journal::{ReadFailed, WrittenSnapshot};
+use crate::journal::{LogFile, ReadFailed, WrittenSnapshot};
 use crate::replica::store::StoreError;
 use crate::replica::work::{Done, Look};
 use crate::replica::{ActionOf, LoadOutcome, Replica, RestoredState, StateMachine, Work, Worked};
@@ -130,6 +130,8 @@ impl<S: StateMachine<Query = ()>> Player<S> {
                 drop(run(u32::MAX));
                 self.replica.handle_applier_failed(now, StoreError::new("so the recording says"));
             }
+            Further::RepairSegment(number) => _ = self.replica.repair_file(LogFile::Segment(number)),
+            Further::RepairSnapshot(serial) => _ = self.replica.repair_file(LogFile::Snapshot(serial)),
         }
     }
 

@@ -49,7 +49,7 @@ impl Sessions {
         }
     }
 
-    /// The table of these notes, which are in the order of their keys. None if they are no table, or it is above the limits.
+    /// The table of these notes, which are in the order of their keys. None if they are no table, or it has too many sessions.
     pub(in crate::replica) fn from_notes<'a>(
         notes: impl DoubleEndedIterator<Item = (&'a [u8], &'a [u8])>,
         sessions_max: usize,

@@ -306,13 +306,17 @@ impl Deployment {
         epoch
     }
 
-    /// A server takes a snapshot, the file rots, and the server restarts.
+    /// A server takes a snapshot, that and the beginning of its log rot, and the server restarts.
     pub(super) fn damage_disk(&mut self, id: u64) {
         self.at(id).take_snapshot();
         self.run(100);
         let files = self.disks.get_mut(&id).unwrap();
-        for (_, bytes) in files.iter_mut().filter(|(name, _)| name.starts_with("snapshot-")) {
-            bytes.iter_mut().step_by(100).for_each(|byte| *byte ^= 0x10);
+        for (name, bytes) in
+            files.iter_mut().filter(|(name, _)| name.starts_with("snapshot-") || name.starts_with("segment-"))
+        {
+            // The first batch of each segment too, or the log would stand in for the snapshot.
+            let (skipped, count) = if name.starts_with("segment-") { (1_024, 512) } else { (0, usize::MAX) };
+            bytes.iter_mut().skip(skipped).take(count).step_by(100).for_each(|byte| *byte ^= 0x10);
         }
         self.start(id);
         assert!(self.at(id).status().abstaining);

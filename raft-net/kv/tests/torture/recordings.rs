@@ -24,7 +24,11 @@ impl Replayed {
         let error = String::from_utf8_lossy(&output.stderr);
         // It was killed at once.
         let is_nothing = output.status.code() == Some(2) && error.contains("it has no event: its beginning");
-        assert!(output.status.success() || is_nothing, "node {id}: {text}{error}");
+        if !output.status.success() && !is_nothing {
+            let kept = tempfile::tempdir().unwrap().keep();
+            files.iter().for_each(|file| _ = std::fs::copy(file, kept.join(file.file_name().unwrap())));
+            panic!("node {id}: {text}{error}the recordings are kept in {}", kept.display());
+        }
         self.starts += u64::from(!is_nothing);
         let equal = text.lines().filter_map(|line| line.split_once(" checkpoints equal;"));
         self.checkpoints += equal.map(|(count, _)| count.parse::<u64>().unwrap()).sum::<u64>();

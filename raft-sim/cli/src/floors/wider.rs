@@ -52,6 +52,8 @@ const SHARES: &[(Tally, Needs, u64)] = &[
     (Tally::StatesCopied, |_| true, 98),
     (Tally::StoresAhead, |_| true, 20),
     (Tally::TimesChecked, |_| true, 200),
+    (Tally::Releases, |_| true, 100),
+    (Tally::ScrubRepairs, |_| true, 100),
     (Tally::ReadsAfterLoss, |_| true, 5),
     (Tally::DisksTooSmall, |_| true, 49),
     (Tally::DirectoryErrors, |_| true, 121),

@@ -155,6 +155,8 @@ pub const RULES: &[Rule] = &[
         OWN, "rules/replica/one_history.rs"),
     rule("replicated-time", "Replicated time differs, goes back or runs ahead",
         "All members see one time at an entry. It never goes back, and gains nothing on the fastest clock.", OWN, "rules/replica/time.rs"),
+    rule("scrub", "Damage not repaired, or reported falsely",
+        "A node that scrubs replaces each file in which its next start would find damage, and reports no other one.", OWN, "rules/progress/scrub.rs"),
     rule("disk-reserve", "Disk reserve used up",
         "Client commands can't fill the reserved space of a disk; only wake-ups and the closing of a session pass.", OWN, "rules/replica/reserve.rs"),
     rule("divergence", "State divergence not detected",

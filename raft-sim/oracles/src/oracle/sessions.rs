@@ -14,13 +14,17 @@ use crate::sorted::{Map, Set};
 
 const NAME: &str = "session-table";
 
+/// The first byte of a command below feature level 3. From that level on, only entries that close sessions keep the limit of bytes.
+const EXPIRING: u8 = 1;
+
 /// What an entry does to the table.
 #[derive(Clone, Copy, Debug)]
 enum Use {
     Nothing,
     Open,
     Close(u64),
-    Command(SessionRequest),
+    /// Whether its response can make sessions expire.
+    Command(SessionRequest, bool),
 }
 
 #[derive(Clone, Debug)]
@@ -49,15 +53,14 @@ pub(super) struct Sessions {
 impl Sessions {
     /// An entry is on a disk.
     pub(super) fn seen(&mut self, entry: &Entry) {
-        let command = if let Payload::Command(bytes) = &entry.payload {
-            split_stamp(bytes).and_then(|(_, command)| ReplicaCommand::decode(command)).ok()
-        } else {
-            None
-        };
-        let used = match command {
+        let bytes = if let Payload::Command(bytes) = &entry.payload { &bytes[..] } else { &[] };
+        let bytes = split_stamp(bytes).map_or(bytes, |(_, command)| command);
+        let used = match ReplicaCommand::decode(bytes).ok() {
             Some(ReplicaCommand::Open { .. }) => Use::Open,
             Some(ReplicaCommand::Close { session, .. }) => Use::Close(session.0),
-            Some(ReplicaCommand::Command { session: Some(request), .. }) => Use::Command(request),
+            Some(ReplicaCommand::Command { session: Some(request), .. }) => {
+                Use::Command(request, bytes[0] == EXPIRING)
+            }
             Some(ReplicaCommand::Command { session: None, .. }) | None => Use::Nothing,
         };
         self.uses.insert(entry.id(), used);
@@ -80,11 +83,12 @@ impl Sessions {
                 self.table.push(Session { id: self.through.0, unanswered: 0, responses: Map::new() })
             }
             Use::Close(id) => self.table.retain(|session| session.id != id),
-            Use::Command(request) => is_applied = Some(self.command(request)),
+            Use::Command(request, _) => is_applied = Some(self.command(request)),
         }
         let bytes =
             |table: &[Session]| table.iter().flat_map(|session| session.responses.values()).sum::<u64>();
-        while self.table.len() as u64 > sessions_max || bytes(&self.table) > bytes_max {
+        let expires = matches!((used, is_applied), (Use::Command(_, true), Some(true)));
+        while self.table.len() as u64 > sessions_max || (expires && bytes(&self.table) > bytes_max) {
             self.table.remove(0);
         }
         is_applied
@@ -116,6 +120,12 @@ impl Oracles {
     #[doc(hidden)]
     pub fn limit_sessions(&mut self, sessions_max: u64, bytes_max: u64) {
         self.sessions.limits = Some((sessions_max, bytes_max));
+    }
+
+    /// All members run another release from now on, which stores its responses in other bytes.
+    #[doc(hidden)]
+    pub fn responses_changed(&mut self) {
+        self.ghost.frozen = Default::default();
     }
 
     /// The command at this index was applied, with a response of so many bytes.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use raft_core::journal::{DiskOp, Recovery, WrittenSnapshot};
-use raft_core::replica::{LoadJob, RestoreJob, Ticket};
+use raft_core::journal::{DiskOp, Recovery, ScrubJob, WrittenSnapshot};
+use raft_core::replica::{LoadJob, RestoreJob, Scrubber, Ticket};
 use raft_core::wire::{Decoder, Encoder};
 use raft_core::{ClusterId, Configuration, Epoch, Identity, Index, Member, RoleChange, Term, journal};
 use raft_sim_oracles::sorted::Map;
@@ -26,6 +26,8 @@ pub(crate) struct Node<'s> {
     pub(crate) damaged: bool,
     /// No recovery has read the disk since the last rot.
     pub(crate) rot_unread: bool,
+    /// The files that have decayed under its present process.
+    pub(crate) rotten: Vec<String>,
     /// The node has started as an abstaining node since the rot.
     pub(crate) abstained: bool,
     /// Its last process ended because its disk was full.
@@ -103,6 +105,19 @@ pub(crate) struct Running<'s> {
     pub(crate) is_work_slow: bool,
     /// The index of its state when the workload last looked at it.
     pub(crate) shown: Index,
+    pub(crate) scrubbing: Option<Box<Scrubbing>>,
+    /// Its scrubber has reported a file.
+    pub(crate) has_found_damage: bool,
+}
+
+/// The rate at which hosts scrub. A run is too short for the default.
+pub(crate) const SCRUB_BYTES_PER_SECOND: u64 = 64 << 20;
+
+/// A scrubber, and its job under way.
+#[derive(Clone, Debug)]
+pub(crate) struct Scrubbing {
+    pub(crate) scrubber: Scrubber,
+    pub(crate) job: Option<ScrubJob>,
 }
 
 impl Running<'_> {
@@ -145,6 +160,7 @@ impl<'s> Node<'s> {
 
             damaged: false,
             rot_unread: false,
+            rotten: Vec::new(),
             abstained: false,
             was_full: false,
             was_set_back: false,

@@ -59,6 +59,8 @@ tallies! {
     StatesCopied "copies of a state on disk that were written for a follower",
     StoresAhead "starts with a state on disk that was ahead of the log",
     TimesChecked "replicated times checked against the clocks",
+    Releases "releases whose responses have dropped a field",
+    ScrubRepairs "disks that were whole again after a scrub",
     ReadsAfterLoss "queries at followers that were judged after a loss of committed entries",
     DisksTooSmall "operations for which a disk was too small",
     DirectoryErrors "operations on a directory that failed",

@@ -102,6 +102,8 @@ pub(crate) enum Event {
     JobDone { node: u8, generation: u32, job: u32 },
     /// The applier of a process ends its work.
     WorkDone { node: u8, generation: u32 },
+    /// The scrubber of a process has a job, or its job ends.
+    Scrub { node: u8, generation: u32 },
 }
 
 impl Event {
@@ -127,6 +129,7 @@ impl Event {
             | Event::Load { .. }
             | Event::Reads
             | Event::WorkDone { .. }
+            | Event::Scrub { .. }
             | Event::Compact { .. } => None,
         }
     }
@@ -154,6 +157,7 @@ impl Event {
             Event::Reads => (18, 0),
             Event::JobDone { node, .. } => (19, node.into()),
             Event::WorkDone { node, .. } => (20, node.into()),
+            Event::Scrub { node, .. } => (21, node.into()),
         }
     }
 }

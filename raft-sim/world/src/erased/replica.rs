@@ -5,14 +5,16 @@ use std::fmt::{self, Debug};
 use std::rc::Rc;
 use std::time::Duration;
 
-use raft_core::journal::{Batch, Directory, DiskOp, Journal, JournalConfig, ReceiveJob, WrittenSnapshot};
+use raft_core::journal::{
+    Batch, DamagedFile, Directory, DiskOp, Journal, JournalConfig, ReceiveJob, ScrubJob, WrittenSnapshot,
+};
 use raft_core::message::{Envelope, StateDigest};
 use raft_core::replica::sessions::Sessions;
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{
     Applier, BootstrapError, DetachError, LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction,
-    ReplicaConfig, RestoreJob, SessionId, SessionRequest, SnapshotJob, StateMachine, StopReason, Ticket,
-    Time, Work, Worked,
+    ReplicaConfig, RestoreJob, Scrubber, SessionId, SessionRequest, SnapshotJob, StateMachine, StopReason,
+    Ticket, Time, Work, Worked,
 };
 use raft_core::{
     Advice, ChangeId, ChangeOutcome, Config, ConfigError, FeatureLevel, Index, Instant, LogId, Member,
@@ -158,6 +160,7 @@ any_replica! {
         fn reconfigure(&mut self, now: Instant, config: Config) -> Result<(), ConfigError>;
         fn request_snapshot(&mut self, now: Instant) -> Result<(), Refused>;
         fn take_snapshot(&mut self);
+        fn repair(&mut self, damaged: &DamagedFile) -> bool;
         fn seal(&mut self);
         fn wake(&mut self, now: Instant);
     }
@@ -186,6 +189,7 @@ pub(crate) trait AnyReplica: Untyped + Debug {
     fn run_work(&mut self, disk: &dyn Directory, steps: u64);
     /// The replica gets the result.
     fn end_work(&mut self, now: Instant);
+    fn poll_scrub(&self, scrubber: &mut Scrubber, now: Instant) -> Option<ScrubJob>;
     fn sessions(&self) -> &Sessions;
     /// The index of the state itself. Its replica learns of it when the work is over.
     fn state_index(&self) -> Index;
@@ -340,6 +344,10 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
         if let Some(worked) = self.inner.worked.take() {
             self.inner.replica.handle_worked(now, worked);
         }
+    }
+
+    fn poll_scrub(&self, scrubber: &mut Scrubber, now: Instant) -> Option<ScrubJob> {
+        scrubber.poll(now, &self.inner.replica)
     }
 
     fn sessions(&self) -> &Sessions {

@@ -17,9 +17,11 @@ mod operations;
 mod quiescence;
 mod receiving;
 mod records;
+mod releases;
 mod requests;
 mod rollbacks;
 mod room;
+mod scrubbing;
 mod settings;
 mod snapshots;
 mod stops;
@@ -47,13 +49,14 @@ use crate::counts::Effect;
 use crate::env::{Env, Event};
 use crate::erased::Program;
 use crate::exemptions::Exemption;
+use crate::kv::release::{self, Release};
 use crate::marks::Watch;
 use crate::rules::Rules;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Figures;
 use crate::schedule::{Target, nodes_of};
 use crate::swarm;
-use crate::swarm::Deployment;
+use crate::swarm::{Deployment, Further};
 use crate::workload::OperationHandle;
 use crate::world::Findings;
 
@@ -91,6 +94,7 @@ pub(super) struct Host<'a, 's, F> {
     rollbacks: &'a mut Rollbacks,
     overrides: &'a mut Overrides,
     program: &'a (dyn Program + 's),
+    release: release::Running,
 }
 
 /// The member that a server is until its disk is lost.
@@ -125,6 +129,7 @@ impl<'s> State<'s> {
         }
         let mut oracles = Oracles::new(&founding, &members);
         oracles.limit_sessions(setup.settings.sessions_max, setup.settings.session_bytes_max);
+        let has_releases = deployment.faults.iter().any(|fault| fault.what == Further::NextRelease);
         let cluster = Cluster {
             nodes: vec![Node::new(setup); count],
             roll: Roll::new(&founding, &members),
@@ -138,6 +143,7 @@ impl<'s> State<'s> {
             has_diverged: false,
             has_two_histories: false,
             has_raised_limit: false,
+            release: if has_releases { Release::Earlier } else { Release::Only },
         };
         State {
             cluster,
@@ -171,6 +177,7 @@ impl<'s> State<'s> {
         faults: &'a mut F,
     ) -> Host<'a, 's, F> {
         let State { cluster, rules, excuses, rollbacks, overrides, watch, program } = self;
+        let release = release::Running::new(cluster.release);
         Host {
             env,
             clients,
@@ -182,6 +189,7 @@ impl<'s> State<'s> {
             rollbacks,
             overrides,
             program: &**program,
+            release,
         }
     }
 
@@ -285,6 +293,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 self.read_done(node.into(), generation, read, event)
             }
             Event::WorkDone { node, generation } => self.work_done(node.into(), generation, event),
+            Event::Scrub { node, generation } => self.scrub(node.into(), generation, event),
             Event::Tick { node, generation } => self.tick(node.into(), generation, event),
             Event::FaultGoesOn { .. } | Event::Further { .. } | Event::Compact { .. } => {
                 self.env.count_event(event, 0);

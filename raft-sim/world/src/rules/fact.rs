@@ -108,6 +108,8 @@ pub(crate) enum Fact<'a> {
     FileCreated { node: usize },
     /// Entries or a piece of a snapshot were read back.
     Loaded { node: usize, reads: &'a Reads, is_empty: bool },
+    /// A scrubber has reported a file that is in use.
+    FoundDamage { node: usize, damaged: &'a raft_core::journal::DamagedFile, has_failed: bool },
     /// A host has asked for a snapshot.
     SnapshotAsked { node: usize },
     /// A process begins to write its own snapshot.
@@ -223,6 +225,7 @@ impl Fact<'_> {
             | Fact::DiskFull { node, .. }
             | Fact::FileCreated { node }
             | Fact::Loaded { node, .. }
+            | Fact::FoundDamage { node, .. }
             | Fact::SnapshotAsked { node }
             | Fact::SnapshotBegun { node, .. }
             | Fact::SnapshotTooLong { node, .. }

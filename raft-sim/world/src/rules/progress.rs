@@ -16,6 +16,7 @@ pub(crate) mod quiescence;
 pub(crate) mod rejoining;
 pub(crate) mod room;
 pub(crate) mod rounds;
+pub(crate) mod scrub;
 pub(crate) mod succession;
 pub(crate) mod throughput;
 pub(crate) mod timers;

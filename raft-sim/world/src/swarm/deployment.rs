@@ -56,6 +56,9 @@ pub struct Deployment {
     /// The state keeps the time, and some commands ask for a wake-up after so long; with 0, none does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) wakes_after: Option<u64>,
+    /// Hosts scrub their files, with this pause between two rounds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) scrub_pause: Option<u64>,
     /// States are on disk, in the simulator's own store.
     pub(crate) is_on_disk: bool,
     /// During the chaos, operations of stores fail, and processes end in them.
@@ -114,6 +117,8 @@ pub(crate) enum Further {
     SpreadWrongState,
     /// The operator tries the way back from a backup or a copy of this node, on other machines.
     Drill(u8),
+    /// All processes end, and start with a release whose responses have dropped a field.
+    NextRelease,
 }
 
 impl Deployment {
@@ -128,6 +133,8 @@ impl Deployment {
             (self.apply_time <= SPAN_MAX, "deployment.apply_time", span),
             (self.work_time <= SPAN_MAX, "deployment.work_time", span),
             (self.wakes_after <= Some(SPAN_MAX), "deployment.wakes_after", span),
+            (self.scrub_pause <= Some(SPAN_MAX), "deployment.scrub_pause", span),
+            (self.scrub_pause != Some(0), "deployment.scrub_pause", "must be above zero"),
             (self.disk_bytes != Some(0), "deployment.disk_bytes", "must be above zero"),
             (last <= SPAN_MAX, "deployment.faults", span),
             (self.faults.len() <= 1_000, "deployment.faults", "must be at most 1,000"),
@@ -206,6 +213,7 @@ impl Deployment {
         add("detached state machines", &|it| it.is_detached = false);
         add("slow work", &|it| it.work_time = 0);
         add("replicated time", &|it| it.wakes_after = None);
+        add("scrubbing", &|it| it.scrub_pause = None);
         add("states on disk", &|it| it.is_on_disk = false);
         add("failing stores", &|it| it.has_failing_stores = false);
         add("lost stores", &|it| it.loses_stores = 0);
@@ -245,6 +253,7 @@ impl Further {
             Further::SkipRecall => "starts without the rollback check",
             Further::SpreadWrongState => "a wrong state that spreads",
             Further::Drill(_) => "a restore drill",
+            Further::NextRelease => "a release with other responses",
         }
     }
 }

@@ -121,10 +121,14 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     draw_machines(setup, &mut deployment, &mut d.of(stream), origin, wishes);
     if !wishes.is_users {
         let stream = d.stream("rollbacks", 0, 0);
-        rollbacks::draw(setup, &mut d.of(stream));
+        rollbacks::draw(setup, deployment.is_on_disk, &mut d.of(stream));
         let stream = d.stream("drills", 0, 0);
         draw_drills(setup, &mut deployment, &mut d.of(stream));
+        let stream = d.stream("releases", 0, 0);
+        draw_release(setup, &mut deployment, &mut d.of(stream));
     }
+    let stream = d.stream("scrubbing", 0, 0);
+    deployment.scrub_pause = draw_scrubbing(setup, &mut d.of(stream));
     setup.faults.retain(|fault| fault.at < setup.horizon);
     schedule::sort(&mut setup.faults);
     deployment.faults.sort_by_key(|fault| fault.at);
@@ -340,6 +344,22 @@ fn draw_disasters(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'
             deployment.faults.push(FurtherFault { at, what: Further::SpreadWrongState });
         }
     }
+}
+
+/// The responses change in one run of six. The manual asks for the latest feature level first, so these runs change no other version.
+fn draw_release(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+    let is_version = |fault: &Fault| matches!(fault.what, FaultKind::Upgrade | FaultKind::Downgrade);
+    if one_in(d, 6) && !setup.old_version && !setup.faults.iter().any(is_version) {
+        let at = setup.settings.election_timeout * d.log_uniform(6, 60);
+        deployment.faults.push(FurtherFault { at, what: Further::NextRelease });
+    }
+}
+
+/// Half of the runs with unnoticed damage scrub, and some of the others.
+fn draw_scrubbing(setup: &Setup, d: &mut Draw<'_>) -> Option<u64> {
+    let decays = setup.faults.iter().any(|fault| matches!(fault.what, FaultKind::RotUnnoticed(..)));
+    let timeout = setup.settings.election_timeout;
+    one_in(d, if decays { 2 } else { 8 }).then(|| d.log_uniform(1 + timeout / 4, 8 * timeout))
 }
 
 /// States on disk and only voters have more cases, and so more drills.

@@ -6,8 +6,9 @@ use super::{Setup, one_in};
 use crate::choices::Draw;
 use crate::schedule::{Fault, FaultKind, Shape, Target};
 
-pub(super) fn draw(setup: &mut Setup, d: &mut Draw<'_>) {
-    if setup.voters < 3 || !one_in(d, 24) {
+/// A state on disk survives the rollback of its directory, which gives more cases.
+pub(super) fn draw(setup: &mut Setup, is_on_disk: bool, d: &mut Draw<'_>) {
+    if setup.voters < 3 || !one_in(d, if is_on_disk { 4 } else { 12 }) {
         return;
     }
     let (voters, timeout) = (u64::from(setup.voters), setup.settings.election_timeout);

@@ -63,6 +63,7 @@ fn further_fault(host: &mut Host<'_, '_>, number: u32) -> Result<(), Breach> {
             founding::found_in_chaos(host, usize::from(node) % host.cluster().nodes.len())?
         }
         Further::Drill(node) => host.drill(usize::from(node) % host.cluster().nodes.len())?,
+        Further::NextRelease => host.begin_release()?,
         Further::SkipRecall => host.skip_recall(),
         Further::SpreadWrongState => divergence::spread_wrong_state(host)?,
     }

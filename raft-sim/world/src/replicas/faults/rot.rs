@@ -67,8 +67,9 @@ pub(in crate::replicas) fn rot(
 fn rot_unnoticed(host: &mut Host<'_, '_>, target: Target, pick: u64) {
     for node in host.targets(target) {
         let runs = host.cluster().nodes[node].running().is_some();
-        if runs && may_rot(host, node) && rot_sector(host, node, rotting_read_file(host, node, pick), pick) {
-            host.note_unread_damage(node, Effect::RotUnnoticed, "unnoticed");
+        let Some(file) = rotting_read_file(host, node, pick) else { continue };
+        if runs && may_rot(host, node) && rot_sector(host, node, Some(file.clone()), pick) {
+            host.note_decayed_file(node, file);
         }
     }
 }

@@ -29,6 +29,12 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.note_damage(node, effect, how);
     }
 
+    /// The same, for a file of a running node. A repair may remove it before.
+    pub(in crate::replicas) fn note_decayed_file(&mut self, node: usize, file: String) {
+        self.cluster.nodes[node].rotten.push(file);
+        self.note_unread_damage(node, Effect::RotUnnoticed, "unnoticed");
+    }
+
     /// Tries to start a node from a disk on which each sector of these files is damaged.
     pub(in crate::replicas) fn start_from_ruin(
         &mut self,

@@ -73,6 +73,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let ended = self.end_op(node, &job.ops[job.next])?;
         if ended.is_none() && job.ops[job.next] == DiskOp::SyncDirectory {
             self.check_files(node)?;
+            self.note_removed_files(node);
         }
         job.next += 1;
         self.cluster.nodes[node].job = Some(job);

@@ -47,6 +47,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         self.env.end_process(node, power, down);
         self.cluster.nodes[node].process = Process::Down;
+        self.cluster.nodes[node].rotten.clear();
         self.cluster.oracles.crashed(node);
         if is_leader {
             self.watch.marks.see(Mark::LeaderCrashedInChange, self.cluster.changes.waits_for(1 << node));
@@ -239,7 +240,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             work: None,
             is_work_slow: false,
             shown: Index(0),
+            scrubbing: None,
+            has_found_damage: false,
         }));
+        self.begin_scrubbing(node);
         self.note(Fact::Started { node, config: &of_core });
         self.cue(Cue::Started { node })?;
         self.prepare_state(node);

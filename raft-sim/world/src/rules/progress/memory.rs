@@ -9,7 +9,7 @@
 //! | an incoming snapshot | how far the disk may be behind, one piece, the reorder buffer |
 //! | data that was read back | one append or piece for each follower, and the entries that are applied at a time |
 //! | the log, once all of it is applied | the limit of the cache, exactly |
-//! | responses for sessions | their limit, exactly |
+//! | responses for sessions | their limit, exactly: at the end, and always if the feature level was never raised |
 //! | open requests | as many as there are tickets |
 //!
 //! Each other part may exceed its bound by one entry: below the bound, one more entry is accepted, however long it is. A new leader's
@@ -21,9 +21,11 @@ use raft_core::{Memory, Raft};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::Scene;
+use crate::cluster::versions::EARLIER;
 use crate::measures::Measure;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
+use crate::schedule::nodes_of;
 use crate::swarm::Setup;
 
 /// The most bytes that a probe carries, unless a single entry is longer.
@@ -92,11 +94,32 @@ impl MemoryUse {
         scene: Scene<'_>,
         notes: &mut Notes<'_>,
     ) -> Result<(), Breach> {
-        if let Fact::Drained { node } = fact {
-            check_memory(scene, notes, node)?;
+        match fact {
+            Fact::Drained { node } => check_memory(scene, notes, node),
+            Fact::Finished => check_responses(scene),
+            _ => Ok(()),
         }
-        Ok(())
     }
+}
+
+/// The leader has closed the sessions that were too many, if it could.
+fn check_responses(scene: Scene<'_>) -> Result<(), Breach> {
+    let most = scene.env.setup.settings.session_bytes_max;
+    for node in nodes_of(scene.reachable()) {
+        let Some(running) = scene.cluster.nodes[node].running().filter(|running| running.leads) else {
+            continue;
+        };
+        let (raft, bytes) = (running.replica.raft(), running.replica.sessions().bytes());
+        let is_at_rest = raft.id_at(running.replica.applied().next()).is_none();
+        if bytes > most && is_at_rest && raft.feature_level() > EARLIER {
+            let what = format!(
+                "n{} keeps {bytes} bytes of responses for sessions at the end; {most} will do",
+                node + 1
+            );
+            return Err(Breach::new(FailureKind::Liveness, "memory", what).at(node));
+        }
+    }
+    Ok(())
 }
 
 /// A node has no action left: checks its memory.
@@ -112,7 +135,11 @@ fn check_memory(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<
     let is_cached = raft.id_at(applied.next()).is_none() && applied > raft.snapshot_last().index;
     let exact = [
         ("applied entries", if is_cached { has.log } else { 0 }, settings.cache_bytes_max),
-        ("responses for sessions", sessions.bytes(), settings.session_bytes_max),
+        (
+            "responses for sessions",
+            if scene.cluster.versions.is_raised { 0 } else { sessions.bytes() },
+            settings.session_bytes_max,
+        ),
     ];
     let what = match excess(&has, &allowed).or(exact.into_iter().find(|(_, bytes, most)| bytes > most)) {
         Some((part, bytes, most)) => {

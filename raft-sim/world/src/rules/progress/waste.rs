@@ -264,9 +264,9 @@ impl Waste {
 
     /// A node's new snapshot replaces its previous one.
     fn check_replaced(&self, scene: Scene<'_>, node: usize, before: LogId) -> Result<(), Breach> {
-        let Some(running) =
-            scene.cluster.nodes[node].running().filter(|running| running.replica.raft().is_leader())
-        else {
+        // What is kept for a follower may be what is damaged.
+        let running = scene.cluster.nodes[node].running().filter(|running| !running.has_found_damage);
+        let Some(running) = running.filter(|running| running.replica.raft().is_leader()) else {
             return Ok(());
         };
         let raft = running.replica.raft();

@@ -33,6 +33,11 @@ impl Damage {
                 node,
                 format!("starts, and each sector of {} is damaged", files.join(" and ")),
             ),
+            Fact::FoundDamage { node, damaged, has_failed: false }
+                if !nodes[node].rotten.contains(&damaged.name()) =>
+            {
+                ("scrub", node, format!("reports damage in a file that is whole: {damaged}"))
+            }
             // It may stop again: other members may have heard of higher boots.
             Fact::Stopped { node, reason: StopReason::SetBack { .. } } if nodes[node].was_set_back => {
                 return Ok(());

@@ -1,0 +1,50 @@
+//! What a journal knows for a scrub: which files count, and what must happen so that a damaged one goes.
+
+use super::Journal;
+use crate::journal::scrub::{Cursor, LogFile, ScrubJob};
+use crate::journal::sector::identity_digest;
+use crate::journal::snapshot;
+use crate::types::Index;
+
+impl Journal {
+    /// The next piece of a round, or the first one of a new round. None at its end. A file that was removed meanwhile is left out.
+    pub(crate) fn plan_scrub(&self, at: Option<Cursor>) -> Option<ScrubJob> {
+        let first = LogFile::Snapshot(self.base.file);
+        let at =
+            at.unwrap_or(Cursor { file: first, offset: 0, batch: 0, last_segment: self.position.segment });
+        let identity_digest = identity_digest(self.identity);
+        if let Some(snapshot) = self.snapshot().filter(|_| at.file == first) {
+            return Some(ScrubJob { identity_digest, at, end: snapshot::file_bytes(snapshot.length) });
+        }
+        let place = self.segments.partition_point(|segment| LogFile::Segment(segment.number) < at.file);
+        let segment = self.segments.get(place).filter(|segment| segment.number <= at.last_segment)?;
+        // The batch under way may still have to create it.
+        if self.under_way.is_some() && segment.first_batch > self.synced_to {
+            return None;
+        }
+        let (file, end) = (LogFile::Segment(segment.number), self.synced_to + 1);
+        let at = if at.file == file && at.offset > 0 {
+            at
+        } else {
+            Cursor { file, offset: 0, batch: segment.first_batch, ..at }
+        };
+        let end = self.segments.get(place + 1).map_or(end, |next| next.first_batch.min(end));
+        Some(ScrubJob { identity_digest, at, end })
+    }
+
+    /// Whether this is the file of the current snapshot.
+    pub(crate) fn is_current(&self, serial: u64) -> bool {
+        self.snapshot().is_some() && serial == self.base.file
+    }
+
+    /// Adds nothing more to a segment. Returns the index through which the log must be discarded, so that the segment is removed; none
+    /// if it is removed already.
+    pub(crate) fn retire_segment(&mut self, number: u64) -> Option<Index> {
+        let place = self.segments.iter().position(|segment| segment.number == number)?;
+        let is_last = number == self.position.segment;
+        self.must_roll |= is_last;
+        // Segments are removed in order.
+        let ends = self.segments.iter().skip(1).take(place + 1).map(|next| next.first_index.previous());
+        ends.chain(is_last.then_some(self.written_through)).max()
+    }
+}

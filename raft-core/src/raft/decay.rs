@@ -1,0 +1,48 @@
+//! Files of this node are damaged, and its state is whole. So it needs no peer: its next snapshot replaces them.
+//!
+//! That snapshot waits for no follower, since what is kept for one may be what can't be read.
+
+use serde::{Deserialize, Serialize};
+
+use super::Raft;
+use crate::types::Index;
+
+/// What a snapshot has to replace.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Decay {
+    snapshot: bool,
+    /// The log must be discarded through this index.
+    log: Option<Index>,
+}
+
+impl Decay {
+    /// Whether a snapshot through this index repairs something.
+    pub(super) fn is_repaired_by(self, last: Index) -> bool {
+        self.snapshot || self.log.is_some_and(|through| through <= last)
+    }
+
+    /// How much of the log must go with such a snapshot.
+    pub(super) fn discards(self, last: Index) -> Index {
+        self.log.filter(|through| *through <= last).unwrap_or_default()
+    }
+
+    /// Another file is the current snapshot, and the log begins after `base`.
+    pub(super) fn note_compacted(&mut self, base: Index) {
+        *self = Decay { snapshot: false, log: self.log.filter(|through| *through > base) };
+    }
+}
+
+impl Raft {
+    pub(crate) fn note_damaged_snapshot(&mut self) {
+        self.node.decay.snapshot = true;
+    }
+
+    pub(crate) fn note_damaged_log(&mut self, through: Index) {
+        self.node.decay.log = self.node.decay.log.max(Some(through));
+    }
+
+    /// Whether a snapshot of the present state would repair something.
+    pub(crate) fn is_repair_due(&self) -> bool {
+        self.node.decay.is_repaired_by(self.node.applying.applied) && !self.node.applying.is_replaced()
+    }
+}

@@ -1,0 +1,115 @@
+//! Scrubbing: finds the damage of a disk while the state in memory can still repair it.
+
+use super::{Replica, StateMachine};
+use crate::journal::{Cursor, DamagedFile, LogFile, ScrubJob, Scrubbed};
+use crate::types::{Instant, Span};
+
+/// Reads the snapshot and the log of a replica again and again, at a bounded rate.
+///
+/// Without it, damage shows only at the next start. After a power cut that is the same moment for all members, and two damaged ones of
+/// three can't elect a leader.
+///
+/// # Example
+/// ```
+/// use raft_core::Instant;
+/// use raft_core::journal::Directory;
+/// use raft_core::replica::{Replica, Scrubber, StateMachine};
+///
+/// /// Call it at `next_tick`, and then poll the replica. A real host runs the job on another thread.
+/// fn scrub<S: StateMachine>(scrubber: &mut Scrubber, replica: &mut Replica<S>, files: &dyn Directory, now: Instant) {
+///     let Some(job) = scrubber.poll(now, replica) else { return };
+///     let scrubbed = job.run(&mut |file, offset, bytes| files.read(file, offset, bytes));
+///     if let Some(damaged) = scrubber.finish(now, scrubbed)
+///         && replica.repair(&damaged)
+///     {
+///         println!("the disk is failing: {damaged}");
+///     }
+/// }
+/// ```
+#[derive(Clone, Debug)]
+pub struct Scrubber {
+    bytes_per_second: u64,
+    pause: Span,
+    /// None between two rounds.
+    round: Option<Cursor>,
+    /// The next job is due so long after this moment. None while one is under way.
+    wait: Option<(Instant, Span)>,
+    rounds: u64,
+}
+
+impl Scrubber {
+    /// The default rate: 1 MiB a second.
+    pub const BYTES_PER_SECOND: u64 = 1 << 20;
+    /// The default time between two rounds: ten minutes.
+    pub const PAUSE: Span = Span(600_000_000);
+
+    /// A scrubber with the default pace. It begins with a pause, since a start has just read everything.
+    #[must_use]
+    pub fn new(now: Instant) -> Scrubber {
+        let (bytes_per_second, pause) = (Scrubber::BYTES_PER_SECOND, Scrubber::PAUSE);
+        Scrubber { bytes_per_second, pause, round: None, wait: Some((now, pause)), rounds: 0 }
+    }
+
+    /// Sets the rate, and the time between two rounds. With a rate of 0 nothing is read. The next job is due at once.
+    pub fn set_pace(&mut self, now: Instant, bytes_per_second: u64, pause: Span) {
+        (self.bytes_per_second, self.pause) = (bytes_per_second, pause);
+        self.wait = self.wait.map(|_| (now, Span(0)));
+    }
+
+    /// When to [poll](Scrubber::poll) next. None while a job is under way.
+    #[must_use]
+    pub fn next_tick(&self) -> Option<Instant> {
+        self.wait.filter(|_| self.bytes_per_second > 0).map(|(from, wait)| from.plus(wait))
+    }
+
+    /// The next job, if it is due.
+    #[must_use]
+    pub fn poll<S: StateMachine>(&mut self, now: Instant, replica: &Replica<S>) -> Option<ScrubJob> {
+        // A clock that was set back delays nothing for long.
+        self.wait = self.wait.map(|(from, wait)| (from.min(now), wait));
+        self.next_tick().filter(|due| *due <= now)?;
+        let job = replica.journal.plan_scrub(self.round);
+        self.wait = None;
+        if job.is_none() {
+            (self.round, self.wait, self.rounds) = (None, Some((now, self.pause)), self.rounds + 1);
+        }
+        job
+    }
+
+    /// Takes the result of the last job. Returns the damage that it has found.
+    #[must_use]
+    pub fn finish(&mut self, now: Instant, scrubbed: Scrubbed) -> Option<DamagedFile> {
+        let micros = scrubbed.bytes().saturating_mul(1_000_000).div_ceil(self.bytes_per_second.max(1));
+        (self.round, self.wait) = (Some(scrubbed.next), Some((now, Span(micros))));
+        scrubbed.damage
+    }
+
+    /// How many rounds have ended.
+    #[must_use]
+    pub fn rounds(&self) -> u64 {
+        self.rounds
+    }
+}
+
+impl<S: StateMachine> Replica<S> {
+    /// Replaces a damaged file by a snapshot of this node's state, as soon as that has all entries which the file may hold. The node goes
+    /// on meanwhile, and needs no other member. A follower that lacks those entries then gets the snapshot.
+    ///
+    /// Returns false if the file is not in use any more. Then it is no sign of damage that it could not be read.
+    pub fn repair(&mut self, damaged: &DamagedFile) -> bool {
+        self.repair_file(damaged.file)
+    }
+
+    pub(super) fn repair_file(&mut self, file: LogFile) -> bool {
+        let noted = match file {
+            _ if self.stopped.is_some() => None,
+            LogFile::Snapshot(serial) => {
+                self.journal.is_current(serial).then(|| self.raft.note_damaged_snapshot())
+            }
+            LogFile::Segment(number) => {
+                self.journal.retire_segment(number).map(|through| self.raft.note_damaged_log(through))
+            }
+        };
+        noted.is_some()
+    }
+}

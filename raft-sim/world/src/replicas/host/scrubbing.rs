@@ -1,0 +1,63 @@
+//! Hosts read their files again, and have the damaged ones replaced.
+
+use raft_core::journal::Directory;
+use raft_core::replica::Scrubber;
+use raft_core::{Instant, Span};
+use raft_sim_oracles::failure::Breach;
+
+use super::{Hooks, Host};
+use crate::cluster::node::{SCRUB_BYTES_PER_SECOND, Scrubbing};
+use crate::counts::Tally;
+use crate::disk_ops::Unreadable;
+use crate::env::Event;
+use crate::rules::fact::Fact;
+
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
+    /// A process has started. Its scrubber goes by the time of the world.
+    pub(super) fn begin_scrubbing(&mut self, node: usize) {
+        let (now, generation) = (self.env.now, self.env.machines[node].generation);
+        let running = self.cluster.nodes[node].running_mut();
+        let Some((pause, running)) = self.env.deployment.scrub_pause.zip(running) else { return };
+        let mut scrubber = Scrubber::new(Instant(now));
+        scrubber.set_pace(Instant(now), SCRUB_BYTES_PER_SECOND, Span(pause));
+        running.scrubbing = Some(Box::new(Scrubbing { scrubber, job: None }));
+        self.env.plan(now + pause, Event::Scrub { node: node as u8, generation });
+    }
+
+    /// A job is due, or ends. It reads the disk as it is at its end, so its file may be gone.
+    pub(super) fn scrub(&mut self, node: usize, generation: u32, event: Event) -> Result<(), Breach> {
+        if !self.env.is_op_over(node, generation, event) {
+            return Ok(());
+        }
+        self.env.count_event(event, 0);
+        let (now, reads) = (Instant(self.env.now), self.env.reads_left(node));
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
+        let Some(Scrubbing { scrubber, job }) = running.scrubbing.as_deref_mut() else { return Ok(()) };
+        let disk = Unreadable::after(&self.env.machines[node].disk, reads);
+        let scrubbed =
+            job.take().map(|job| job.run(&mut |file, offset, bytes| disk.read(file, offset, bytes)));
+        let damaged = scrubbed.and_then(|scrubbed| scrubber.finish(now, scrubbed));
+        let damaged = damaged.filter(|damaged| running.replica.repair(damaged));
+        *job = running.replica.poll_scrub(scrubber, now);
+        let has_failed = disk.has_failed();
+        let next = scrubber.next_tick().map_or_else(|| self.env.disk_time(node, true, 0), |due| due.0);
+        self.env.plan(next, event);
+        if let Some(damaged) = damaged {
+            running.has_found_damage = true;
+            self.env.trace(Some(node), "scrubbed", || damaged.to_string());
+            self.check(Fact::FoundDamage { node, damaged: &damaged, has_failed })?;
+        }
+        self.drain(node)
+    }
+
+    /// A node has removed files. Without those that decayed under it, its disk is whole, and each start must find it so.
+    pub(super) fn note_removed_files(&mut self, node: usize) {
+        let (one, disk) = (&mut self.cluster.nodes[node], &self.env.machines[node].disk);
+        let has_found = one.running().is_some_and(|running| running.has_found_damage);
+        if has_found && !one.rotten.is_empty() && one.rotten.iter().all(|file| disk.durable(file).is_none()) {
+            one.rotten.clear();
+            one.rot_unread = false;
+            self.env.counts.tally(Tally::ScrubRepairs);
+        }
+    }
+}
