@@ -413,6 +413,12 @@ impl fmt::Display for RestoreError {
             RestoreError::WrongIdentity { file, what } => {
                 write!(f, "{file}: {what}; check the data directory and the configuration")
             }
+            // Peers repair no other file, and `what` has the cure.
+            RestoreError::Damaged { file, offset, what }
+                if ["identity", "founding"].contains(&file.as_str()) =>
+            {
+                write!(f, "{file}: damaged at byte {offset}: {what}")
+            }
             RestoreError::Damaged { file, offset, what } => write!(
                 f,
                 "{file}: damaged at byte {offset}: {what}; this was synced, so recover as a damaged node, \
@@ -428,7 +434,7 @@ impl fmt::Display for RestoreError {
                 f,
                 "{file}: damaged at byte {offset}, and as far as this disk shows, this is the only voter, so no peer can \
                  repair it; if the cluster has other voters, move the directory aside and let the server replace itself, and \
-                 otherwise force a bootstrap, which keeps all that is whole (raft-kv recover, or directory::recover)"
+                 otherwise copy the directory, and force a bootstrap, whose plan says what is whole (raft-kv recover, or directory::recover)"
             ),
             RestoreError::Unreadable { file, what } => {
                 write!(f, "{file} can't be read: {what}; check the disk, then start again")

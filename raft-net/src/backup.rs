@@ -102,6 +102,8 @@ fn back_up(node: &Handle, place: Place, consistency: Consistency) -> Boxed<'_, R
             Consistency::Stale => apply_known_entries(node).await,
         }
         let backup = node.backup().await.map_err(|Stopped| BackupError::Stopped)?;
+        let backup =
+            backup.ok_or_else(|| BackupError::State(String::from("this node waits for a copy of it")))?;
         let caller = Arc::new(());
         let waits = Arc::downgrade(&caller);
         let writing = tokio::task::spawn_blocking(move || {

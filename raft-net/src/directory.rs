@@ -116,9 +116,13 @@ pub fn kept_secret(directory: &Path) -> Result<Option<ClusterSecret>, DirectoryE
 /// Whether a directory belongs to a member of a cluster. A generated one without a founding record does not yet.
 ///
 /// # Errors
-/// [`DirectoryError`].
+/// [`DirectoryError`], also if a restore into it has not ended.
 pub fn is_of_cluster(directory: &Path) -> Result<bool, DirectoryError> {
     match read::journal(directory) {
+        Ok((_, names)) if journal::Unfinished::among(&names) == Some(journal::Unfinished::Restore) => {
+            let error = journal::Unfinished::Restore.refusal();
+            Err(DirectoryError::Restore { directory: directory.to_path_buf(), error })
+        }
         Err(DirectoryError::NotInitialised(_)) => Ok(false),
         Err(error) => Err(error),
         Ok((_, files)) if !files.iter().any(|name| names::is_of_journal(name)) => Ok(false),

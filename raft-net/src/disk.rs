@@ -8,6 +8,7 @@ mod jobs;
 pub(crate) mod lock;
 pub(crate) mod names;
 pub(crate) mod room;
+pub(crate) mod scrubbing;
 mod uncached;
 
 use std::io;

@@ -378,7 +378,10 @@ impl EventLoop {
 
     fn ask(&mut self, stale: Stale) {
         if self.engine.is_damaged() {
-            self.held.push(stale);
+            match stale.asker {
+                StaleAsker::Backup(reply) => _ = reply.send(None),
+                StaleAsker::Query(..) | StaleAsker::Inspect(..) => self.held.push(stale),
+            }
         } else if let Some(report) = self.applying.ask(stale) {
             self.engine.handle_report(report);
         }

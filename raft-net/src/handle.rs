@@ -165,7 +165,7 @@ impl Handle {
     }
 
     /// Freezes the state as it is.
-    pub(crate) async fn backup(&self) -> Result<Backup<AnyImage>, Stopped> {
+    pub(crate) async fn backup(&self) -> Result<Option<Backup<AnyImage>>, Stopped> {
         self.ask_state(StaleAsker::Backup).await
     }
 

@@ -33,6 +33,8 @@ pub(super) struct Found {
     pub(super) snapshot: Option<(u64, SnapshotMeta)>,
     /// The first loss of something that was durable.
     pub(super) damage: Option<Damage>,
+    /// The log has parts from behind that damage.
+    pub(super) is_salvaged: bool,
     /// The operations that come before all others: they repair damaged copies of identity, founding set and
     /// hard state, or belong to a migration.
     pub(super) repairs: Vec<DiskOp>,
@@ -95,6 +97,7 @@ impl Found {
             hard_state: both.newest,
             segments,
             damage: reading.damage.take().or(hole),
+            is_salvaged: false,
             reading,
             log,
             snapshot,

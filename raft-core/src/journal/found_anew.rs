@@ -34,14 +34,26 @@ pub struct FoundedAnew {
     pub ops: Vec<DiskOp>,
 }
 
+impl FoundedAnew {
+    /// Whether damage has left no entry and no state. The forced bootstrap would remove the files, and begin an empty cluster.
+    #[must_use]
+    pub fn has_lost_all(&self) -> bool {
+        self.abstained && self.last.index == Index(0)
+    }
+}
+
 impl fmt::Display for FoundedAnew {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let FoundedAnew { epoch, before, last, known_commit, abstained, ops: _ } = self;
         writeln!(f, "a forced bootstrap begins epoch {}, from what this member has", epoch.0)?;
-        writeln!(
-            f,
-            "kept: everything through entry {last}; later writes are lost, though clients may have got answers"
-        )?;
+        if self.has_lost_all() {
+            writeln!(f, "kept: NOTHING, since no state and no beginning of the log is whole")?;
+        } else {
+            writeln!(
+                f,
+                "kept: everything through entry {last}; later writes are lost, though clients may have got answers"
+            )?;
+        }
         writeln!(
             f,
             "known to be committed: through entry {known_commit}; what comes after it counts as committed from now on"

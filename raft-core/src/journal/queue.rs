@@ -255,7 +255,8 @@ impl Journal {
     /// About how many bytes are left in the last segment after all queued writes.
     pub(crate) fn segment_room(&self) -> u64 {
         let queued: u64 = self.queue.iter().map(|persist| entries_size(&persist.write.append)).sum();
-        self.position.bytes.saturating_sub(self.position.offset as u64 + queued)
+        let room = self.position.bytes.saturating_sub(self.position.offset as u64 + queued);
+        if self.must_roll { 0 } else { room }
     }
 
     /// Takes a piece of an incoming snapshot. A poisoned journal drops it.

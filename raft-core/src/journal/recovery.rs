@@ -84,7 +84,12 @@ impl Recovery {
         if let Some(damage) = &found.damage {
             check_may_abstain(&found, damage, directory, on_damage)?;
             if found.reading.layout == Layout::Current {
-                salvage::keep_more(&mut found, directory, &config)?;
+                match salvage::keep_more(&mut found, directory, &config) {
+                    Ok(is_salvaged) => found.is_salvaged = is_salvaged,
+                    // The others have what is behind the damage, and this disk may never read it again.
+                    Err(RestoreError::Unreadable { .. }) => {}
+                    Err(error) => return Err(error),
+                }
             }
         }
         Recovery::of(config, found, None)
@@ -149,7 +154,8 @@ impl Recovery {
         let mut plan = Plan::new(&found, repairs)?;
         if let Some(damage) = &found.damage {
             // A salvage that is repeated must know which segments were in use.
-            plan.abstain(damage, work.map_or(LogMark::default(), |_| found.hard_state.mark));
+            let is_salvage = work.is_some() || found.is_salvaged;
+            plan.abstain(damage, if is_salvage { found.hard_state.mark } else { LogMark::default() });
         }
         plan.make_room();
         plan.repair_headers();

@@ -127,12 +127,12 @@ pub(super) fn keep_what_is_whole(
     Ok(())
 }
 
-/// The same for an ordinary start, if that keeps more than a cut at the damage.
+/// The same for an ordinary start, if that keeps more than a cut at the damage. Returns whether it does.
 pub(super) fn keep_more(
     found: &mut Found,
     directory: &dyn Directory,
     config: &JournalConfig,
-) -> Result<(), RestoreError> {
+) -> Result<bool, RestoreError> {
     let headers = found.segments.values().filter_map(Segment::header);
     let fits = headers.fold(0, |bytes: u64, header| bytes.saturating_add(header.bytes)) <= START_BYTES_MAX;
     let remains = if fits { read_remains(found, directory)? } else { Remains::default() };
@@ -141,8 +141,9 @@ pub(super) fn keep_more(
         let knowledge = found.reading.log.knowledge().clone();
         begin_anew(found, directory, start, &remains, config)?;
         set_knowledge(found, knowledge);
+        return Ok(true);
     }
-    Ok(())
+    Ok(false)
 }
 
 fn set_knowledge(found: &mut Found, knowledge: Knowledge) {

@@ -9,6 +9,7 @@ use core::fmt;
 
 use super::directory::ReadBytes;
 use super::index::{ReadAhead, read_batch};
+use super::sector::SECTOR;
 use super::segment::{self, HEADER_BYTES, HeaderState, Place};
 use super::snapshot::{self, Home, Unread};
 
@@ -50,6 +51,8 @@ pub struct ScrubJob {
     pub(super) at: Cursor,
     /// The length of a snapshot's file; or the batch after the last durable one of a segment.
     pub(super) end: u64,
+    /// The next batch goes right after these, and none is under way.
+    pub(super) is_open: bool,
 }
 
 /// The result of a [`ScrubJob`].
@@ -67,6 +70,8 @@ pub struct DamagedFile {
     pub(crate) file: LogFile,
     offset: u64,
     what: String,
+    /// The damage is where this batch will be written.
+    pub(super) before_batch: Option<u64>,
 }
 
 impl ScrubJob {
@@ -85,7 +90,12 @@ impl ScrubJob {
                 Unread::Missing => (0, "the file is missing".into()),
                 Unread::Refused(what) | Unread::Unknown(what) => (next.offset, what.clone()),
             };
-            DamagedFile { file, offset, what }
+            DamagedFile {
+                file,
+                offset,
+                what,
+                before_batch: (next.batch == self.end && self.is_open).then_some(self.end),
+            }
         });
         if checked != Ok(false) {
             let after = if let LogFile::Segment(number) = file { number } else { 0 };
@@ -111,7 +121,12 @@ impl ScrubJob {
         let mut ahead = ReadAhead::new(read);
         if at.offset == 0 {
             match segment::read_header(ahead.at_least(number, 0, HEADER_BYTES as u64)?) {
-                HeaderState::Valid { header, bad_copy: None } if header.number == number => {}
+                HeaderState::Valid { header, bad_copy: None } if header.number == number => {
+                    let last = header.bytes.saturating_sub(SECTOR as u64);
+                    if ahead.at_least(number, last, SECTOR as u64)?.len() < SECTOR {
+                        return Err(Unread::Damaged(last, "the file is cut short".into()));
+                    }
+                }
                 HeaderState::Valid { .. }
                 | HeaderState::Void
                 | HeaderState::Damaged
@@ -126,6 +141,10 @@ impl ScrubJob {
             let lost = || Unread::Damaged(at.offset, "a batch was synced, and is not there".into());
             let (_, bytes) = read_batch(place, at.offset, at.batch, &mut ahead)?.ok_or_else(lost)?;
             (at.offset, at.batch) = (at.offset + bytes, at.batch + 1);
+        }
+        // A start would take anything but zeros for the remains of a batch.
+        if self.is_open && at.batch == self.end {
+            read_batch(place, at.offset, at.batch, &mut ahead)?;
         }
         Ok(at.batch >= self.end)
     }

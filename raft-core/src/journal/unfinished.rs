@@ -40,7 +40,8 @@ impl Unfinished {
     }
 
     /// The error for all but a repetition of this work.
-    pub(super) fn refusal(self) -> RestoreError {
+    #[must_use]
+    pub fn refusal(self) -> RestoreError {
         let what = match self {
             Unfinished::Bootstrap => {
                 "a forced bootstrap has not ended; repeat it (raft-kv recover, or directory::recover)"

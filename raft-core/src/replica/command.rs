@@ -3,6 +3,7 @@
 
 use alloc::vec::Vec;
 
+use bytes::Bytes;
 use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -61,7 +62,9 @@ enum Logged<'a> {
     WithLoggedExpiry { session: Option<SessionRequest>, origin: Option<Origin>, body: &'a [u8] },
 }
 
-/// The first byte of a command at which no session expires, however long its response is: see `expiry.rs`.
+/// The first byte of a command for the state machine.
+const COMMAND: u8 = 1;
+/// That of one at which no session expires, however long its response is: see `expiry.rs`.
 const WITH_LOGGED_EXPIRY: u8 = 3;
 
 impl<'a> From<Logged<'a>> for ReplicaCommand<'a> {
@@ -74,6 +77,17 @@ impl<'a> From<Logged<'a>> for ReplicaCommand<'a> {
             }
             Logged::Close { session, origin } => ReplicaCommand::Close { session, origin },
         }
+    }
+}
+
+/// A forwarded command as the leader logs it. The member that has encoded it may not know the level: it may have no log yet.
+pub(super) fn for_level(command: &Bytes, level: FeatureLevel) -> Bytes {
+    let is_of_session = matches!(command[..], [COMMAND | WITH_LOGGED_EXPIRY, 1, ..]);
+    let kind = if level >= FeatureLevel::LOGGED_EXPIRY { WITH_LOGGED_EXPIRY } else { COMMAND };
+    if is_of_session && command[0] != kind {
+        [&[kind], &command[1..]].concat().into()
+    } else {
+        command.clone()
     }
 }
 
@@ -170,6 +184,10 @@ mod tests {
         assert_eq!(command.encode_for(|| FeatureLevel(2)).expect("it can be written"), golden);
         let later = command.encode_for(|| FeatureLevel(3)).expect("it can be written");
         assert_eq!((later[0], &later[1..], ReplicaCommand::decode(&later)), (3, &golden[1..], Ok(command)));
+        let (earlier, later) = (Bytes::from(golden.to_vec()), Bytes::from(later));
+        for forwarded in [&earlier, &later] {
+            assert_eq!([2, 3].map(|level| for_level(forwarded, FeatureLevel(level))), [&earlier, &later]);
+        }
         let open = ReplicaCommand::Open { origin: None };
         assert_eq!(open.encode().expect("it can be written"), [0, 0]);
         assert_eq!(ReplicaCommand::decode(&[0, 0]), Ok(open));

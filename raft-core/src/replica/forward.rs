@@ -5,7 +5,7 @@ pub(super) mod dedup;
 use bytes::Bytes;
 
 use self::dedup::{Decision, Known, Request};
-use super::command::{Origin, ReplicaCommand};
+use super::command::{Origin, ReplicaCommand, for_level};
 use super::tickets::{ForwardState, Forwarded, Waiting};
 use super::{Outcome, OutcomeOf, Replica, ReplicaAction, StateMachine, Ticket};
 use crate::error::{Limit, Refused};
@@ -191,7 +191,8 @@ impl<S: StateMachine> Replica<S> {
         if let Err(refusal) = self.check_forwarded(request, command) {
             return Some(Decision::Refused(refusal));
         }
-        Some(match self.check_pace().and_then(|()| self.propose_to_core(now, command.clone())) {
+        let command = for_level(command, self.raft.feature_level());
+        Some(match self.check_pace().and_then(|()| self.propose_to_core(now, command)) {
             Ok(id) => Decision::Accepted(id),
             Err(refused) => Decision::Refused(match refused {
                 Refused::NotLeader(_) | Refused::LeaderChanged => ForwardRefusal::NotLeader,
@@ -211,8 +212,8 @@ impl<S: StateMachine> Replica<S> {
 
     /// Checks that the bytes are a command of this request that every member can apply. Other bytes must never enter a log: they
     /// would stop the whole cluster.
-    fn check_forwarded(&self, request: Request, bytes: &[u8]) -> Result<(), ForwardRefusal> {
-        let command = ReplicaCommand::decode(bytes).map_err(|_| ForwardRefusal::Malformed)?;
+    fn check_forwarded(&self, request: Request, command: &[u8]) -> Result<(), ForwardRefusal> {
+        let command = ReplicaCommand::decode(command).map_err(|_| ForwardRefusal::Malformed)?;
         let origin = Origin { member: request.from, boot: request.boot, request: request.number };
         let is_readable = match command {
             ReplicaCommand::Open { .. } | ReplicaCommand::Close { .. } => true,
@@ -222,11 +223,7 @@ impl<S: StateMachine> Replica<S> {
             return Err(ForwardRefusal::Malformed);
         }
         // The follower may not know yet that the feature level was lowered.
-        if command.feature_level_in(bytes) > self.raft.feature_level() {
-            Err(ForwardRefusal::Busy)
-        } else {
-            Ok(())
-        }
+        if command.feature_level() > self.raft.feature_level() { Err(ForwardRefusal::Busy) } else { Ok(()) }
     }
 
     pub(super) fn envelope(&self, to: Member, to_boot: Boot, message: Message) -> Envelope {

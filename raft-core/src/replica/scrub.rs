@@ -19,10 +19,9 @@ use crate::types::{Instant, Span};
 /// fn scrub<S: StateMachine>(scrubber: &mut Scrubber, replica: &mut Replica<S>, files: &dyn Directory, now: Instant) {
 ///     let Some(job) = scrubber.poll(now, replica) else { return };
 ///     let scrubbed = job.run(&mut |file, offset, bytes| files.read(file, offset, bytes));
-///     if let Some(damaged) = scrubber.finish(now, scrubbed)
-///         && replica.repair(&damaged)
-///     {
+///     if let Some(damaged) = scrubber.finish(now, scrubbed, replica) {
 ///         println!("the disk is failing: {damaged}");
+///         replica.repair(&damaged);
 ///     }
 /// }
 /// ```
@@ -76,12 +75,18 @@ impl Scrubber {
         job
     }
 
-    /// Takes the result of the last job. Returns the damage that it has found.
+    /// Takes the result of the last job. Returns the damage that it has found, unless the replica has replaced the file meanwhile.
+    /// A read that has failed counts as damage.
     #[must_use]
-    pub fn finish(&mut self, now: Instant, scrubbed: Scrubbed) -> Option<DamagedFile> {
+    pub fn finish<S: StateMachine>(
+        &mut self,
+        now: Instant,
+        scrubbed: Scrubbed,
+        replica: &Replica<S>,
+    ) -> Option<DamagedFile> {
         let micros = scrubbed.bytes().saturating_mul(1_000_000).div_ceil(self.bytes_per_second.max(1));
         (self.round, self.wait) = (Some(scrubbed.next), Some((now, Span(micros))));
-        scrubbed.damage
+        scrubbed.damage.filter(|damaged| replica.journal.confirms(damaged))
     }
 
     /// How many rounds have ended.
@@ -95,21 +100,22 @@ impl<S: StateMachine> Replica<S> {
     /// Replaces a damaged file by a snapshot of this node's state, as soon as that has all entries which the file may hold. The node goes
     /// on meanwhile, and needs no other member. A follower that lacks those entries then gets the snapshot.
     ///
-    /// Returns false if the file is not in use any more. Then it is no sign of damage that it could not be read.
-    pub fn repair(&mut self, damaged: &DamagedFile) -> bool {
-        self.repair_file(damaged.file)
+    /// The repair writes a snapshot, and may begin a segment. Leave it to a later round if the disk has no room for a segment, or if the
+    /// read has failed for a reason that says nothing of the file, such as a lack of file descriptors.
+    pub fn repair(&mut self, damaged: &DamagedFile) {
+        self.repair_file(damaged.file);
     }
 
-    pub(super) fn repair_file(&mut self, file: LogFile) -> bool {
-        let noted = match file {
-            _ if self.stopped.is_some() => None,
-            LogFile::Snapshot(serial) => {
-                self.journal.is_current(serial).then(|| self.raft.note_damaged_snapshot())
-            }
+    pub(super) fn repair_file(&mut self, file: LogFile) {
+        match file {
+            LogFile::Snapshot(serial) if self.journal.is_current(serial) => self.raft.note_damaged_snapshot(),
+            LogFile::Snapshot(_) => {}
             LogFile::Segment(number) => {
-                self.journal.retire_segment(number).map(|through| self.raft.note_damaged_log(through))
+                self.journal
+                    .retire_segment(number)
+                    .into_iter()
+                    .for_each(|through| self.raft.note_damaged_log(through));
             }
-        };
-        noted.is_some()
+        }
     }
 }

@@ -8,7 +8,7 @@
 //! ```
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
@@ -119,8 +119,13 @@ fn is_standard(file: &Path) -> bool {
 }
 
 fn read_file(file: &Path) -> Result<(Head, Store), String> {
-    let file = if is_standard(file) { Path::new("/dev/stdin") } else { file };
-    read(&raft_check::text::read_up_to(file, u64::MAX).map_err(|error| error.to_string())?)
+    if !is_standard(file) && file != Path::new("/dev/stdin") {
+        return read(&raft_check::text::read_up_to(file, u64::MAX).map_err(|error| error.to_string())?);
+    }
+    // It can't be opened anew if it is a socket, or another user's.
+    let mut bytes = Vec::new();
+    io::stdin().read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+    read(&raft_check::text::decode(bytes).map_err(|(line, what)| format!("line {line} {what}"))?)
 }
 
 /// Reads a whole backup. The error names the line.
@@ -202,7 +207,7 @@ enum Place {
 
 impl Place {
     fn of(file: &Path) -> io::Result<Place> {
-        if is_standard(file) || file == Path::new("/dev/stdout") {
+        if is_standard(file) || ["/dev/stdout", "/dev/fd/1"].map(Path::new).contains(&file) {
             return Ok(Place::StandardOutput);
         }
         match file.metadata().map(|metadata| metadata.file_type()) {
@@ -226,12 +231,14 @@ pub(crate) async fn restore(arguments: RestoreArguments) -> Result<(), Fatal> {
     })?;
     let secret = ClusterSecret::generate().map_err(|error| Fatal::new(Exit::Other, error.to_string()))?;
     let last = LogId { term: Term(head.term), index: index_after_loss(store.newest().max(head.index)) };
-    directory::found_with(&data, (NodeId(id), Some(address)), &secret, (&store, last))?;
+    let cluster =
+        directory::found_with(&data, (NodeId(id), Some(address)), &secret, (&store, last))?.cluster.0;
     let (keys, data) = (store.len(), data.display());
     say(format!(
         "{data}: {keys} keys, in a new cluster with one node. Start it:\n\n\
          \x20 raft-kv serve --id {id} --data {data} --raft {raft} --http 127.0.0.1:8001\n\n\
-         Then start others with empty directories, and bring them in: raft-kv add.\n"
+         Then start others with empty directories, and bring them in: raft-kv add.\n\
+         In configuration files that name the old cluster, write: cluster = \"{cluster:016x}\"\n"
     ));
     Ok(())
 }

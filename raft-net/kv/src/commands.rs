@@ -33,6 +33,7 @@ pub(crate) async fn put(arguments: PutArguments) -> Result<(), Fatal> {
         ..Question::new(Method::POST, "/key", Value::Object(pair).to_string())
     };
     let answer = send(&arguments.client, &question).await?;
+    answer.json::<Value>()?; // A proxy may answer 200 by itself.
     show(&arguments.client, &answer, &arguments.value);
     Ok(())
 }
@@ -44,6 +45,7 @@ pub(crate) async fn del(arguments: DelArguments) -> Result<(), Fatal> {
         ..Question::new(Method::DELETE, path_of(&arguments.key), String::new())
     };
     let answer = send(&arguments.client, &question).await?;
+    answer.json::<Value>()?;
     show(&arguments.client, &answer, &format!("{} deleted", arguments.key));
     Ok(())
 }
@@ -139,10 +141,17 @@ pub(crate) fn good(answer: Answer) -> Result<Answer, Fatal> {
             Some(value) => format!("{}; it is {}; {}", body.error, quoted(&value), in_hint(&body.hint)),
             None => format!("{}; {}", body.error, in_hint(&body.hint)),
         },
-        Err(_) => format!(
-            "the node answered {}; is this a raft-kv node, or does a proxy refuse the request?",
-            answer.status
-        ),
+        Err(_) => {
+            let what = format!(
+                "the node answered {}; is this a raft-kv node, or does a proxy refuse the request?",
+                answer.status
+            );
+            // Only a node can say anything about a key.
+            return Err(Fatal::new(
+                if matches!(exit, Exit::NotFound | Exit::Conflict) { Exit::Other } else { exit },
+                what,
+            ));
+        }
     };
     Err(Fatal::new(exit, what))
 }

@@ -7,7 +7,7 @@ use raft_core::replica::ReplicaConfig;
 use raft_net::compat;
 
 use crate::backup::index_after_loss;
-use crate::exit::Fatal;
+use crate::exit::{Exit, Fatal};
 use crate::print::say;
 use crate::program::in_hint;
 use crate::store::{Store, early};
@@ -16,10 +16,14 @@ use crate::store::{Store, early};
 pub(crate) fn run(path: &Path, is_sure: bool) -> Result<(), Fatal> {
     let anew = compat::found_anew_translating(path, &JournalConfig::default(), early::mark_deletion)?;
     say(format!("{}\n\n", anew.report));
+    if anew.report.has_lost_all() {
+        let what = "nothing would be kept, so nothing was changed; keep the directory, and recover from that of another node, or restore a backup";
+        return Err(Fatal::new(Exit::Directory, format!("{}: {what}", path.display())));
+    }
     if !is_sure {
         say(in_hint(
             "Nothing has changed yet. NODES THAT ARE ONLY OUT OF REACH ARE NOT LOST: bring them back instead. If they are lost for ever,\n\
-             do it with --yes, start this node, and bring new ones in: raft-kv serve on each, then raft-kv add.\n",
+             copy the directory, do it with --yes, start this node, and bring new ones in: raft-kv serve on each, then raft-kv add.\n",
         ));
         return Ok(());
     }

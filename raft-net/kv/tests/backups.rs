@@ -103,3 +103,33 @@ fn a_backup_that_is_ended_leaves_no_file() {
     backup.wait().unwrap();
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
 }
+
+#[test]
+fn a_directory_of_which_nothing_would_be_kept_is_refused_and_stays() {
+    let mut cluster = Cluster::start(1);
+    number(&cluster, "SET k v", "version");
+    stop(&mut cluster);
+    let data = cluster.data(1);
+    let mut files = fs::read_dir(&data).unwrap().map(|file| file.unwrap().path());
+    let segment =
+        files.find(|path| path.file_name().unwrap().to_string_lossy().starts_with("segment-")).unwrap();
+    let mut bytes = fs::read(&segment).unwrap();
+    bytes[1_024 + 60] ^= 1;
+    fs::write(&segment, &bytes).unwrap();
+    let output = run(&["recover", data.to_str().unwrap(), "--yes"]);
+    let (said, why) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(said.contains("kept: NOTHING") && why.contains("restore a backup"), "{said}{why}");
+    assert!(output.status.code() == Some(4) && fs::read(&segment).unwrap() == bytes);
+}
+
+#[test]
+fn no_newcomer_starts_where_a_restore_has_only_begun() {
+    let cluster = Cluster::unfounded(1);
+    let data = cluster.directory.path().join("begun");
+    std::os::unix::fs::DirBuilderExt::mode(&mut fs::DirBuilder::new(), 0o700).create(&data).unwrap();
+    fs::write(data.join("unfinished-restore"), "").unwrap();
+    let (http, raft) = (cluster.address(1).to_string(), format!("127.0.0.1:{}", cluster.raft[0]));
+    let (code, why) =
+        refused(&["serve", "--id", "1", "--data", data.to_str().unwrap(), "--http", &http, "--raft", &raft]);
+    assert!(code == 4 && why.contains("repeat it (raft-kv restore"), "{code}: {why}");
+}

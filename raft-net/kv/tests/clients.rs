@@ -125,3 +125,24 @@ fn requests_that_arrive_together_share_their_wait_for_a_leader() {
     let tries: u64 = refusals.unwrap().rsplit_once(' ').unwrap().1.parse().unwrap();
     assert!((32..1_000).contains(&tries), "{tries}");
 }
+
+#[test]
+fn a_page_of_a_proxy_is_neither_a_success_nor_an_absent_key() {
+    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+    let node = proxy.local_addr().unwrap().to_string();
+    let cases: [(u16, &[&str]); 4] =
+        [(200, &["put", "k", "v"]), (200, &["del", "k"]), (404, &["get", "k"]), (404, &["del", "k"])];
+    let answering = std::thread::spawn(move || {
+        for ((status, _), stream) in cases.into_iter().zip(proxy.incoming()) {
+            let mut stream = stream.unwrap();
+            assert!(stream.read(&mut [0; 4_096]).unwrap() > 0);
+            write!(stream, "HTTP/1.1 {status} X\r\nContent-Length: 6\r\n\r\n<html>").unwrap();
+            let _ = stream.read_to_end(&mut Vec::new());
+        }
+    });
+    for (_, command) in cases {
+        let (code, why) = refused(&[command, &["--node", &node]].concat());
+        assert!(code == 1 && why.contains("is this a raft-kv node"), "{command:?}: {code}: {why}");
+    }
+    answering.join().unwrap();
+}

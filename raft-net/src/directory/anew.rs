@@ -23,12 +23,22 @@ pub struct Recover<S> {
 /// `config` and `state` are those of [`Node::start`](crate::Node::start). No member of the cluster may run.
 ///
 /// # Errors
-/// [`DirectoryError`]: among others, the directory is served, or the store is that of another member.
+/// [`DirectoryError`]: among others, the directory is served, the store is that of another member, or nothing would be kept.
 pub fn recover<S: StateMachine>(config: &NodeConfig, state: S) -> Result<Recover<S>, DirectoryError> {
     let faults = config.disk.faults.clone();
     let survivor =
         Survivor::open(&config.directory, faults, &|member, founding| check(config, member, founding))?;
-    survivor.plan(&config.journal, (state, &config.replica), None)
+    let recover = survivor.plan(&config.journal, (state, &config.replica), None)?;
+    if recover.report().has_lost_all() {
+        let what =
+            "nothing would be kept; keep the directory, and take another member's, or restore a backup";
+        return Err(failed(
+            &config.directory,
+            "force a bootstrap",
+            io::Error::new(ErrorKind::InvalidData, what),
+        ));
+    }
+    Ok(recover)
 }
 
 impl<S: StateMachine> Recover<S> {
@@ -145,7 +155,7 @@ type Check<'a> = &'a dyn Fn(Member, &FoundingRecord) -> Result<(), DirectoryErro
 
 impl Survivor {
     fn open(directory: &Path, faults: Faults, check: Check<'_>) -> Result<Survivor, DirectoryError> {
-        if !exists(directory, PRIVATE_KEY) {
+        if !exists(directory, PRIVATE_KEY) && read::is_unused(directory) {
             return Err(DirectoryError::NotInitialised(directory.to_path_buf()));
         }
         let lock = lock::take(directory)?;
@@ -200,8 +210,8 @@ fn refused(directory: &Path, error: BootstrapError) -> DirectoryError {
         DirectoryError::Restore { directory, error }
     } else if let BootstrapError::Member(error) = error {
         DirectoryError::FoundAnew { directory, error }
-    } else if let BootstrapError::Disk(_) = error {
-        DirectoryError::Founding(format!("it was not written: {error}"))
+    } else if let BootstrapError::Disk(what) = error {
+        failed(&directory, "force a bootstrap", io::Error::other(what))
     } else {
         failed(&directory, "force a bootstrap", io::Error::other(error))
     }

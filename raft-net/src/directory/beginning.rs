@@ -30,7 +30,7 @@ pub fn restore<S: StateMachine>(
     }
     let (directory, address) = (&config.directory, config.addresses.get(&config.id).copied());
     let address = address.or(Some(config.listen)).filter(|address| !address.ip().is_unspecified());
-    let founding = begin(directory, (config.id, address), None)?;
+    let founding = begin(directory, (config.id, address), None, config.replica.raft.feature_level)?;
     let (mut files, journal, restored) = open_marked(directory, &config.journal, config.disk.faults.clone())?;
     let mut perform = |op| disk::perform(&mut files, &[op]).map(|_| ());
     replica::restore(
@@ -55,7 +55,7 @@ pub fn found_with<S: StateMachine>(
     secret: &ClusterSecret,
     (state, last): (&S, LogId),
 ) -> Result<FoundingRecord, DirectoryError> {
-    let founding = begin(directory, (id, address), Some(secret))?;
+    let founding = begin(directory, (id, address), Some(secret), FeatureLevel::LATEST)?;
     let (mut files, journal, restored) =
         open_marked(directory, &JournalConfig::default(), Faults::default())?;
     let mut perform = |op| disk::perform(&mut files, &[op]).map(|_| ());
@@ -69,6 +69,7 @@ fn begin(
     directory: &Path,
     (id, address): (NodeId, Option<SocketAddr>),
     secret: Option<&ClusterSecret>,
+    feature_level: FeatureLevel,
 ) -> Result<FoundingRecord, DirectoryError> {
     let is_marked = || {
         read::journal(directory)
@@ -89,6 +90,7 @@ fn begin(
     if !read::is_initialised(directory)? {
         let member = MemberRecord { address, ..write_new_key(directory, id)? };
         let founding = FoundingRecord::new(vec![member]).map_err(DirectoryError::Founding)?;
+        let founding = FoundingRecord { feature_level, ..founding };
         drop(files);
         return found_from(directory, &founding, secret).map(|()| founding);
     }

@@ -76,7 +76,7 @@ fn text(directory: &Path, path: &Path) -> Result<String, DirectoryError> {
 }
 
 /// Whether no journal was begun here. The files of others do not make a directory one of a node.
-fn is_unused(directory: &Path) -> bool {
+pub(super) fn is_unused(directory: &Path) -> bool {
     match journal(directory) {
         Ok((_, files)) => !files.iter().any(|name| names::is_of_journal(name)),
         Err(error) => matches!(error, DirectoryError::NotInitialised(_)),

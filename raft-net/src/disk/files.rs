@@ -266,10 +266,12 @@ impl DataReader {
     }
 
     /// The same bytes, from the medium.
-    pub(super) fn uncached(&self, file: &str, offset: u64, count: u64) -> Result<Vec<u8>, ReadFailed> {
-        self.activity
-            .during(|| super::uncached::read(&self.path.join(file), offset, count))
-            .map_err(read_failed)
+    pub(super) fn uncached(&self, file: &str, offset: u64, count: u64) -> io::Result<Vec<u8>> {
+        self.activity.during(|| super::uncached::read(&self.path.join(file), offset, count))
+    }
+
+    pub(super) fn directory(&self) -> &Path {
+        &self.path
     }
 }
 
@@ -293,7 +295,7 @@ impl Directory for DataReader {
     }
 }
 
-fn read_failed(error: io::Error) -> ReadFailed {
+pub(super) fn read_failed(error: io::Error) -> ReadFailed {
     if error.kind() == ErrorKind::NotFound {
         ReadFailed::Missing
     } else {

@@ -5,12 +5,13 @@ use std::io;
 use std::sync::mpsc;
 use std::thread;
 
-use raft_core::journal::{DiskOp, ReceiveJob, ScrubJob, Scrubbed, SnapshotWriteError, WrittenSnapshot};
+use raft_core::journal::{DiskOp, ReceiveJob, ScrubJob, SnapshotWriteError, WrittenSnapshot};
 use raft_core::replica::erased::AnyImage;
 use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob};
 use tokio::sync::mpsc as answers;
 
 use super::files::{DataFiles, DataReader};
+use super::scrubbing::{self, ScrubReport};
 use super::{Activity, describe, perform_one, room};
 
 /// The result of a job.
@@ -31,7 +32,7 @@ pub(crate) enum JobDone {
     /// Evicted entries or a piece of a snapshot were read.
     Loaded(LoadOutcome),
     /// A piece of a file was checked.
-    Scrubbed(Scrubbed),
+    Scrubbed(ScrubReport),
     /// A thread panicked, most likely in the state machine.
     Died,
 }
@@ -204,8 +205,6 @@ fn read(reader: &DataReader, job: &Read) -> JobDone {
         Read::Load(job) => {
             JobDone::Loaded(job.run(&mut |file, offset, count| reader.bytes(file, offset, count)))
         }
-        Read::Scrub(job) => {
-            JobDone::Scrubbed(job.run(&mut |file, offset, count| reader.uncached(file, offset, count)))
-        }
+        Read::Scrub(job) => JobDone::Scrubbed(scrubbing::run(reader, job)),
     }
 }

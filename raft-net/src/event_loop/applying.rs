@@ -41,7 +41,8 @@ pub(crate) struct Stale {
 pub(crate) enum StaleAsker {
     Query(AnyQuery, oneshot::Sender<AnyAnswer>),
     Inspect(AnyQuery, oneshot::Sender<(AnyAnswer, NodeStatus)>),
-    Backup(oneshot::Sender<Backup<AnyImage>>),
+    /// The answer is none while the node waits for a state.
+    Backup(oneshot::Sender<Option<Backup<AnyImage>>>),
 }
 
 /// What a round of the event loop has for the thread.
@@ -228,7 +229,7 @@ fn perform(applier: &mut AnyApplier, order: Order, read: &mut ReadBytes<'_>) -> 
                 Err(error) => Report::Failed(error),
             }),
             StaleAsker::Backup(reply) => {
-                applier.backup().map(|backup| _ = reply.send(backup)).err().map(Report::Failed)
+                applier.backup().map(|backup| _ = reply.send(Some(backup))).err().map(Report::Failed)
             }
         },
         Order::Sync => applier.sync().err().map(Report::Failed),

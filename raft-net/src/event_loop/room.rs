@@ -52,6 +52,10 @@ pub(super) struct Room {
 }
 
 impl Room {
+    pub(super) fn segment_bytes(&self) -> u64 {
+        self.segment_bytes
+    }
+
     pub(super) fn new(
         space: Option<watch::Receiver<Space>>,
         reserve_bytes: u64,

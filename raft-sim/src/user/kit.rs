@@ -162,9 +162,9 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
         }
         let stride = self.scale as usize * if self.has_store { STORE_STRIDE } else { 1 };
         // A store that came back wrong gives other answers too, and so looks like one that is not deterministic.
-        let stores = self.log.check_stores(&self.prototype);
+        let stores = self.rules.heed(self.log.check_stores(&self.prototype));
         if stores.is_ok() || !is_determined(&self.prototype, &self.log.steps) {
-            replay(&self.prototype, &self.log.steps, &queries, stride)?;
+            replay(&self.prototype, &self.log.steps, &queries, stride, &|rule| self.rules.is_off(rule))?;
         }
         stores
     }
@@ -272,7 +272,7 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
     }
 
     fn verdict(&self, is_whole: bool) -> Result<Witnessed, Failure> {
-        self.rules.heed(self.replay())?;
+        self.replay()?;
         self.check_invariants_alone()?;
         let wrong =
             |oracle: &'static str| move |what| Failure::new(FailureKind::Linearizability, oracle, what);
@@ -297,7 +297,7 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
         // A rule that is off ends the run, and what has happened until then is judged.
         let is_off = self.rules.is_off(&failure.oracle);
         match catch_unwind(AssertUnwindSafe(|| {
-            if is_off { self.verdict(false).map(drop) } else { self.rules.heed(self.replay()) }
+            if is_off { self.verdict(false).map(drop) } else { self.replay() }
         })) {
             Ok(Ok(())) => failure,
             Ok(Err(cause)) => cause,

@@ -23,7 +23,7 @@ const SNAPSHOT: &str = "snapshot-restores-state";
 const SHARED: &str = "separate-states";
 
 /// Replays a log. After every `stride`-th command, states are compared and restored anew, and the queries are asked. This takes long for
-/// long states.
+/// long states. Rules that are off are left out.
 ///
 /// # Errors
 /// What is wrong with the state machine, and what to do.
@@ -32,10 +32,13 @@ pub(crate) fn replay<S: Machine>(
     log: &[Step<S>],
     queries: &[S::Query],
     stride: usize,
+    is_off: &dyn Fn(&str) -> bool,
 ) -> Result<(), Failure> {
     let (mut one, mut other) = (prototype.clone(), prototype.clone());
     // One is restored again and again. Another one goes on for long, in case that the first commands after a snapshot hide a difference.
-    let (mut fresh, mut old) = (restored(prototype, &one)?, restored(prototype, &one)?);
+    let copy = |one: &S| (!is_off(SNAPSHOT)).then(|| restored(prototype, one)).transpose();
+    let (mut fresh, mut old) = (copy(&one)?, copy(&one)?);
+    let heed = |failure: Failure| if is_off(&failure.oracle) { Ok(()) } else { Err(failure) };
     for (place, step) in (1usize..).zip(log) {
         let is_due = place.is_multiple_of(stride) || place == log.len();
         let apply = |machine: &mut S| step.take(machine);
@@ -48,12 +51,14 @@ pub(crate) fn replay<S: Machine>(
             .or_else(|| difference(&response, &step.response))
             .or_else(|| different_state(&other));
         if let Some(now) = step.before.last().filter(|now| one.time() != Some(now.time)) {
-            return Err(forgotten_time(&one, now.time));
+            heed(forgotten_time(&one, now.time))?;
         }
         if let Some(differs) = differs {
-            return Err(undetermined(prototype, step, &differs));
+            heed(undetermined(prototype, step, &differs))?;
+            // Such a machine differs from its copies too.
+            (fresh, old) = (None, None);
         }
-        for copy in [&mut fresh, &mut old] {
+        for copy in fresh.iter_mut().chain(&mut old) {
             let again = apply(copy);
             let queries = if is_due { queries } else { &[] };
             let differs = difference(&response, &again)
@@ -68,28 +73,37 @@ pub(crate) fn replay<S: Machine>(
                 } else {
                     undetermined(prototype, step, &differs)
                 };
-                return Err(failure);
+                heed(failure)?;
+                (fresh, old) = (None, None);
+                break;
             }
         }
-        if is_due {
-            fresh = restored(prototype, &one)?;
+        if let Some(fresh) = fresh.as_mut().filter(|_| is_due) {
+            *fresh = restored(prototype, &one)?;
             if let Some(time) = one.time().filter(|time| fresh.time() != Some(*time)) {
-                return Err(forgotten_time(&fresh, time));
+                heed(forgotten_time(fresh, time))?;
             }
         }
-        if place.is_power_of_two() {
-            old = restored(prototype, &one)?;
+        if let Some(old) = old.as_mut().filter(|_| place.is_power_of_two()) {
+            *old = restored(prototype, &one)?;
         }
     }
-    check_wake_up(&mut one, log.last().map_or(Index(0), |step| step.index))
+    check_wake_up(&mut one, log.last().map_or(Index(0), |step| step.index), log.len() as u64).or_else(heed)
 }
 
 /// A wake-up that is due gets done. A machine may do a part of it in each call of `advance`.
-fn check_wake_up<S: Machine>(machine: &mut S, last: Index) -> Result<(), Failure> {
-    const CALLS: u64 = 1_000;
+fn check_wake_up<S: Machine>(machine: &mut S, last: Index, commands: u64) -> Result<(), Failure> {
+    /// A later wake-up means "never".
+    const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
+    // Each command may have left work.
+    let calls = 1_000 + 100 * commands;
     let wake_at = |machine: &S| call("wake_at", || machine.wake_at());
-    let Some((time, first)) = machine.time().zip(wake_at(machine)) else { return Ok(()) };
-    for number in 1..=CALLS {
+    let Some((time, first)) =
+        machine.time().zip(wake_at(machine)).filter(|(time, at)| at.since(*time) < CENTURY)
+    else {
+        return Ok(());
+    };
+    for number in 1..=calls {
         let now = Now::new(Index(last.0 + number), time.max(first) + Duration::from_micros(number));
         call("advance", || machine.advance(now));
         if wake_at(machine).is_none_or(|due| due > now.time) {
@@ -97,8 +111,9 @@ fn check_wake_up<S: Machine>(machine: &mut S, last: Index) -> Result<(), Failure
         }
     }
     let what = format!(
-        "`wake_at` still returns a time that has come, after {CALLS} calls of `advance`. The leader would write one entry after the other \
-         for ever: let `advance` remove what is due, or let `wake_at` return a later time"
+        "`wake_at` still returns a time that has come, after {calls} calls of `advance`. The leader would write one entry after the other \
+         for ever: let `advance` remove what is due, or let `wake_at` return a later time. If it does need more calls, use \
+         `without_rule(\"wake-up\")`"
     );
     Err(Failure::new(FailureKind::Invariant, "wake-up", what))
 }

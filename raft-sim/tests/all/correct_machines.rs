@@ -59,6 +59,8 @@ enum Kind {
     Woken,
     /// It is woken every 50 ms, for ever.
     Periodic,
+    /// It asks to be woken at the end of time.
+    Never,
     /// A mistake: it is woken when a key expires, and does not free it.
     Sleepless,
 }
@@ -124,6 +126,7 @@ impl PlainMachine for Keys {
         match self.kind {
             Kind::Untimed | Kind::Timed => None,
             Kind::Woken | Kind::Sleepless => first.copied().map(Time::from_micros),
+            Kind::Never => Some(self.time + Duration::MAX),
             Kind::Periodic => Some(self.time + Duration::from_millis(50)),
         }
     }
@@ -209,6 +212,51 @@ fn a_wake_up_that_is_never_cleared_is_named() {
     let failure = in_memory(Kind::Sleepless).events(1_000).run_one(0).failure.expect("it is wrong");
     assert_eq!(failure.oracle, "wake-up");
     assert!(failure.what.contains("`wake_at` still returns a time that has come"), "{}", failure.what);
+}
+
+#[test]
+fn a_wake_up_at_the_end_of_time_is_no_mistake() {
+    in_memory(Kind::Never).events(1_000).seeds(0..2).run();
+}
+
+#[test]
+fn a_rule_of_the_replay_that_is_off_leaves_the_others_on() {
+    /// Its snapshot lacks the sum, and its wake-up is always due.
+    #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+    struct TwoMistakes(Time, #[serde(skip)] u64);
+
+    impl PlainMachine for TwoMistakes {
+        type Command = u64;
+        type Response = u64;
+        type Query = u64;
+        type Answer = ();
+
+        fn apply(&mut self, by: u64) -> u64 {
+            self.1 += by + 1;
+            self.1
+        }
+
+        fn query(&self, _: u64) {}
+
+        fn time(&self) -> Option<Time> {
+            Some(self.0)
+        }
+
+        fn advance(&mut self, now: Now) {
+            self.0 = now.time;
+        }
+
+        fn wake_at(&self) -> Option<Time> {
+            Some(Time::default())
+        }
+    }
+
+    let check = Check::plain(TwoMistakes::default(), key, key).faults(raft_sim::Faults::None).events(1_000);
+    let first = check.run_one(0).failure.expect("it is wrong").oracle;
+    assert_eq!(first, "snapshot-restores-state");
+    let next =
+        check.without_rule(&first).without_rule("clients").run_one(0).failure.expect("it is still wrong");
+    assert_eq!(next.oracle, "wake-up");
 }
 
 #[test]

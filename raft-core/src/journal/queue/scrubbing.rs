@@ -1,7 +1,7 @@
 //! What a journal knows for a scrub: which files count, and what must happen so that a damaged one goes.
 
 use super::Journal;
-use crate::journal::scrub::{Cursor, LogFile, ScrubJob};
+use crate::journal::scrub::{Cursor, DamagedFile, LogFile, ScrubJob};
 use crate::journal::sector::identity_digest;
 use crate::journal::snapshot;
 use crate::types::Index;
@@ -14,7 +14,12 @@ impl Journal {
             at.unwrap_or(Cursor { file: first, offset: 0, batch: 0, last_segment: self.position.segment });
         let identity_digest = identity_digest(self.identity);
         if let Some(snapshot) = self.snapshot().filter(|_| at.file == first) {
-            return Some(ScrubJob { identity_digest, at, end: snapshot::file_bytes(snapshot.length) });
+            return Some(ScrubJob {
+                identity_digest,
+                at,
+                end: snapshot::file_bytes(snapshot.length),
+                is_open: false,
+            });
         }
         let place = self.segments.partition_point(|segment| LogFile::Segment(segment.number) < at.file);
         let segment = self.segments.get(place).filter(|segment| segment.number <= at.last_segment)?;
@@ -29,7 +34,17 @@ impl Journal {
             Cursor { file, offset: 0, batch: segment.first_batch, ..at }
         };
         let end = self.segments.get(place + 1).map_or(end, |next| next.first_batch.min(end));
-        Some(ScrubJob { identity_digest, at, end })
+        let is_open = segment.number == self.position.segment && self.under_way.is_none();
+        Some(ScrubJob { identity_digest, at, end, is_open })
+    }
+
+    /// Whether a job has read what the journal has there: it has not removed the file since, nor written to the place.
+    pub(crate) fn confirms(&self, damaged: &DamagedFile) -> bool {
+        let is_used = match damaged.file {
+            LogFile::Snapshot(serial) => self.is_current(serial),
+            LogFile::Segment(number) => self.segments.iter().any(|segment| segment.number == number),
+        };
+        is_used && damaged.before_batch.is_none_or(|batch| batch > self.position.last_batch)
     }
 
     /// Whether this is the file of the current snapshot.

@@ -177,12 +177,12 @@ impl<S: StateMachine> Recorder<S> {
     }
 
     /// See [`Replica::repair`](crate::replica::Replica::repair).
-    pub fn repair(&mut self, damaged: &DamagedFile) -> bool {
+    pub fn repair(&mut self, damaged: &DamagedFile) {
         self.note(self.replica.reading, || match damaged.file {
             LogFile::Segment(number) => Further::RepairSegment(number).into(),
             LogFile::Snapshot(serial) => Further::RepairSnapshot(serial).into(),
         });
-        self.replica.repair(damaged)
+        self.replica.repair(damaged);
     }
 
     /// See [`Replica::request_snapshot`](crate::replica::Replica::request_snapshot).

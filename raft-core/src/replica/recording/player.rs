@@ -130,8 +130,8 @@ impl<S: StateMachine<Query = ()>> Player<S> {
                 drop(run(u32::MAX));
                 self.replica.handle_applier_failed(now, StoreError::new("so the recording says"));
             }
-            Further::RepairSegment(number) => _ = self.replica.repair_file(LogFile::Segment(number)),
-            Further::RepairSnapshot(serial) => _ = self.replica.repair_file(LogFile::Snapshot(serial)),
+            Further::RepairSegment(number) => self.replica.repair_file(LogFile::Segment(number)),
+            Further::RepairSnapshot(serial) => self.replica.repair_file(LogFile::Snapshot(serial)),
         }
     }
 

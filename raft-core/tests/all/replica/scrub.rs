@@ -34,7 +34,8 @@ fn scrub(world: &mut World, id: u64) -> Vec<String> {
         let (now, node) = (scrubber.next_tick().unwrap(), world.nodes.get_mut(&id).unwrap());
         let Some(job) = scrubber.poll(now, &node.replica) else { continue };
         let scrubbed = job.run(&mut |file, offset, bytes| node.files.read(file, offset, bytes));
-        let damaged = scrubber.finish(now, scrubbed).filter(|damaged| node.replica.repair(damaged));
+        let damaged =
+            scrubber.finish(now, scrubbed, &node.replica).inspect(|damaged| node.replica.repair(damaged));
         found.extend(damaged.map(|damaged| damaged.name()));
         world.settle();
     }
@@ -126,7 +127,7 @@ fn a_file_that_is_removed_under_a_job_is_not_damaged() {
     world.at(1).take_snapshot();
     world.settle();
     let scrubbed = job.run(&mut |file, offset, bytes| world.nodes[&1].files.read(file, offset, bytes));
-    assert!(!world.at(1).repair(&scrubber.finish(now, scrubbed).unwrap()));
+    assert_eq!(scrubber.finish(now, scrubbed, world.at(1)), None);
 }
 
 #[test]
@@ -139,7 +140,7 @@ fn a_round_keeps_its_rate_and_its_pause() {
         assert!(scrubber.next_tick().is_none() && scrubber.poll(Instant(u64::MAX), world.at(1)).is_none());
         let scrubbed = job.run(&mut |file, offset, bytes| world.nodes[&1].files.read(file, offset, bytes));
         bytes += scrubbed.bytes();
-        assert_eq!(scrubber.finish(now, scrubbed), None);
+        assert_eq!(scrubber.finish(now, scrubbed, world.at(1)), None);
         assert!(scrubber.poll(now, world.at(1)).is_none());
         now = scrubber.next_tick().unwrap();
     }
@@ -147,4 +148,25 @@ fn a_round_keeps_its_rate_and_its_pause() {
     assert_eq!((now, scrubber.next_tick()), (Instant(7 + bytes * 1_000), Some(now.plus(Span(5)))));
     scrubber.set_pace(now, 0, Span(5));
     assert_eq!(scrubber.next_tick(), None);
+}
+
+#[test]
+fn damage_behind_the_last_batch_that_a_start_would_refuse_is_found() {
+    for is_cut in [false, true] {
+        let (mut world, _) = used(1, 4);
+        let (name, at) = written(&world.nodes[&1].files)
+            .into_iter()
+            .rfind(|(name, _)| name.starts_with("segment-"))
+            .unwrap();
+        let files = &mut world.nodes.get_mut(&1).unwrap().files;
+        let bytes = files.get_mut(&name).unwrap();
+        if is_cut {
+            bytes.truncate(at + 2 * SECTOR)
+        } else {
+            bytes[at + SECTOR] ^= 1
+        }
+        assert!(Recovery::start(world.journal.clone(), files, OnDamage::Refuse).is_err());
+        assert_eq!(scrub(&mut world, 1), [name]);
+        world.restart(1);
+    }
 }

@@ -8,7 +8,7 @@ use raft_net::secure::{DATAGRAM_BYTES_LIMIT, DATAGRAM_BYTES_MIN};
 use super::{ConfigError, Source};
 
 /// Those that are given. The others have the defaults of the library.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Links {
     datagram_bytes_max: Option<u64>,
     window_kib: Option<u64>,
@@ -39,8 +39,11 @@ impl Links {
     /// Puts them into the configuration of a node.
     pub(crate) fn apply(&self, config: &mut NodeConfig) {
         let raft = &mut config.replica.raft;
-        raft.proposal_timeout = self.write_timeout_ms.map_or(raft.proposal_timeout, Span::from_millis);
-        raft.read_timeout = self.read_timeout_ms.map_or(raft.read_timeout, Span::from_millis);
+        // By default, a request outlasts an election.
+        let election = Span(3 * raft.election_timeout.0);
+        raft.proposal_timeout =
+            self.write_timeout_ms.map_or(raft.proposal_timeout.max(election), Span::from_millis);
+        raft.read_timeout = self.read_timeout_ms.map_or(raft.read_timeout.max(election), Span::from_millis);
         if let Some(bytes) = self.window_kib.map(|kib| kib << 10) {
             // The other limits keep their ratios to it.
             let scaled = |count: usize| (count as u64 * bytes).div_ceil(raft.window_bytes_max) as usize;
@@ -50,5 +53,26 @@ impl Links {
         }
         config.wire.datagram_bytes_max =
             self.datagram_bytes_max.map_or(config.wire.datagram_bytes_max, |bytes| bytes as usize);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_net::NodeId;
+    use raft_net::secure::ClusterSecret;
+
+    use super::*;
+
+    #[test]
+    fn requests_outlast_an_election_unless_their_time_is_set() {
+        let secrets = ClusterSecret::generate().unwrap().into();
+        let mut config = NodeConfig::new("data".into(), NodeId(1), ([127, 0, 0, 1], 1).into(), secrets);
+        config.replica.raft.election_timeout = Span::from_millis(5_000);
+        Links { write_timeout_ms: Some(100), ..Links::default() }.apply(&mut config);
+        let raft = config.replica.raft;
+        assert_eq!(
+            (raft.proposal_timeout, raft.read_timeout),
+            (Span::from_millis(100), Span::from_millis(15_000))
+        );
     }
 }

@@ -1,10 +1,10 @@
 //! Has the log and the snapshot read again, and reports their damage.
 
 use raft_core::Instant;
-use raft_core::journal::Scrubbed;
 
 use super::Engine;
 use crate::disk::Jobs;
+use crate::disk::scrubbing::ScrubReport;
 use crate::status::ScrubFigures;
 
 impl Engine {
@@ -14,13 +14,24 @@ impl Engine {
         }
     }
 
-    pub(super) fn end_scrub(&mut self, now: Instant, scrubbed: Scrubbed) {
+    pub(super) fn end_scrub(&mut self, now: Instant, report: ScrubReport) {
+        let ScrubReport { scrubbed, is_inconclusive, free_bytes } = report;
         self.scrubbed.bytes += scrubbed.bytes();
-        if let Some(damaged) = self.scrubber.finish(now, scrubbed)
-            && self.replica.repair(&damaged)
-        {
-            self.scrubbed.damaged_files += 1;
-            tracing::error!(%damaged, "a file is damaged, and a new snapshot replaces it; check the disk");
+        match self.scrubber.finish(now, scrubbed, &self.replica) {
+            None => {}
+            Some(unread) if is_inconclusive => {
+                tracing::warn!(%unread, "a file was not checked; the next round tries again")
+            }
+            Some(damaged) => {
+                self.scrubbed.damaged_files += 1;
+                // A segment for which there is no room would stop the node.
+                if free_bytes.is_some_and(|free| free / 2 < self.room.segment_bytes()) {
+                    tracing::error!(%damaged, "a file is damaged; make room on the disk for its repair, and do not restart before");
+                } else {
+                    tracing::error!(%damaged, "a file is damaged, and a new snapshot replaces it; check the disk");
+                    self.replica.repair(&damaged);
+                }
+            }
         }
         self.counters.scrubbed(self.scrubbed);
     }

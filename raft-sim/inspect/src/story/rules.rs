@@ -283,6 +283,8 @@ pub const RULES: &[Rule] = &[
         "A state machine keeps the time of its last entry, so the time never goes back.", OWN, "user/history.rs"),
     rule("wake-up", "Wake-up that never ends",
         "When the time of `wake_at` has come, `advance` does what is due.", OWN, "user/replay.rs"),
+    rule("clients", "Check of the clients failed",
+        "What the clients have seen passes their own `Clients::check`.", OWN, "user/kit.rs"),
     rule("facts", "Subject reports too little",
         "A subject reports the facts that its capabilities need.", OWN, "subject/closing.rs"),
 ];

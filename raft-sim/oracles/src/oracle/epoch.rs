@@ -1,17 +1,18 @@
 //! A cluster that is founded anew goes on from the log of one member. What that log lacks was never committed, as far as all later rules
 //! are concerned, and the terms after its own are used again.
 
-use raft_core::{Index, LogId, Restored};
+use raft_core::{Index, LogId, Payload, Restored};
 
 use super::Oracles;
 use super::in_force::Appended;
+use super::medium::{LogReader, Medium};
 use super::member_model::MemberModel;
 
 impl Oracles {
     /// The operator has founded the cluster anew, and a start would find `restored`. All other members are gone for ever. Returns whether the
     /// log before the new epoch is the committed one.
     #[doc(hidden)]
-    pub fn begin_epoch(&mut self, node: usize, restored: &Restored) -> bool {
+    pub fn begin_epoch(&mut self, node: usize, restored: &Restored, medium: &impl Medium) -> bool {
         let (ghost, first) = (&mut self.ghost, restored.last());
         let term_at = |index: Index| {
             restored.term_starts().iter().rfind(|start| start.index <= index).map(|start| start.term)
@@ -33,6 +34,19 @@ impl Oracles {
         ghost.terms.retain(|term, _| *term < first.term);
         ghost.entries.retain(|id, _| id.term < first.term);
         ghost.configurations.retain(|id, _| id.term < first.term);
+        // The founder may have kept entries that were never synced or sent.
+        let mut previous =
+            ghost.configurations.keys().copied().filter(|id| id.index <= kept).max().unwrap_or_default();
+        for entry in LogReader::whole(medium).unwrap_or_default().configurations {
+            if let Payload::Configuration(configuration) = &entry.payload
+                && kept < entry.index
+                && entry.index < first.index
+            {
+                let appended = Appended::new(configuration, previous, entry.index.previous());
+                ghost.configurations.entry(entry.id()).or_insert(appended);
+                previous = entry.id();
+            }
+        }
         let founded = Appended::new(restored.configuration(), LogId::default(), first.index.previous());
         ghost.committed_by = founded.configuration.clone();
         ghost.configurations.insert(first, founded);

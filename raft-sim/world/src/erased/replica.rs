@@ -6,7 +6,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use raft_core::journal::{
-    Batch, DamagedFile, Directory, DiskOp, Journal, JournalConfig, ReceiveJob, ScrubJob, WrittenSnapshot,
+    Batch, DamagedFile, Directory, DiskOp, Journal, JournalConfig, ReceiveJob, ScrubJob, Scrubbed,
+    WrittenSnapshot,
 };
 use raft_core::message::{Envelope, StateDigest};
 use raft_core::replica::sessions::Sessions;
@@ -160,7 +161,7 @@ any_replica! {
         fn reconfigure(&mut self, now: Instant, config: Config) -> Result<(), ConfigError>;
         fn request_snapshot(&mut self, now: Instant) -> Result<(), Refused>;
         fn take_snapshot(&mut self);
-        fn repair(&mut self, damaged: &DamagedFile) -> bool;
+        fn repair(&mut self, damaged: &DamagedFile);
         fn seal(&mut self);
         fn wake(&mut self, now: Instant);
     }
@@ -190,6 +191,7 @@ pub(crate) trait AnyReplica: Untyped + Debug {
     /// The replica gets the result.
     fn end_work(&mut self, now: Instant);
     fn poll_scrub(&self, scrubber: &mut Scrubber, now: Instant) -> Option<ScrubJob>;
+    fn finish_scrub(&self, scrubber: &mut Scrubber, now: Instant, scrubbed: Scrubbed) -> Option<DamagedFile>;
     fn sessions(&self) -> &Sessions;
     /// The index of the state itself. Its replica learns of it when the work is over.
     fn state_index(&self) -> Index;
@@ -348,6 +350,10 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
 
     fn poll_scrub(&self, scrubber: &mut Scrubber, now: Instant) -> Option<ScrubJob> {
         scrubber.poll(now, &self.inner.replica)
+    }
+
+    fn finish_scrub(&self, scrubber: &mut Scrubber, now: Instant, scrubbed: Scrubbed) -> Option<DamagedFile> {
+        scrubber.finish(now, scrubbed, &self.inner.replica)
     }
 
     fn sessions(&self) -> &Sessions {

@@ -21,7 +21,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(in crate::replicas) fn begin_epoch(&mut self, left: usize) -> Result<(), Breach> {
         let (_, restored) = self.recovery_of(&self.env.machines[left].disk, left)?.finish();
         self.check(Fact::Founds { node: left, restored: &restored })?;
-        if !self.cluster.oracles.begin_epoch(left, &restored) {
+        if !self.cluster.oracles.begin_epoch(left, &restored, &self.env.machines[left].disk) {
             self.env.counts.tally(Tally::FoundedWithLoss);
             self.cut_history(Exemption::WritesLost)?;
         }

@@ -36,8 +36,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let disk = Unreadable::after(&self.env.machines[node].disk, reads);
         let scrubbed =
             job.take().map(|job| job.run(&mut |file, offset, bytes| disk.read(file, offset, bytes)));
-        let damaged = scrubbed.and_then(|scrubbed| scrubber.finish(now, scrubbed));
-        let damaged = damaged.filter(|damaged| running.replica.repair(damaged));
+        let damaged = scrubbed.and_then(|scrubbed| running.replica.finish_scrub(scrubber, now, scrubbed));
+        damaged.iter().for_each(|damaged| running.replica.repair(damaged));
         *job = running.replica.poll_scrub(scrubber, now);
         let has_failed = disk.has_failed();
         let next = scrubber.next_tick().map_or_else(|| self.env.disk_time(node, true, 0), |due| due.0);
