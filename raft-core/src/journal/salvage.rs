@@ -139,8 +139,9 @@ pub(super) fn keep_more(
     let start = Start::find(found, directory, &remains, None)?;
     if remains.after(start.last()).0.last().map_or(start.last(), Entry::id).index > found.last().index {
         let knowledge = found.reading.log.knowledge().clone();
-        begin_anew(found, directory, start, &remains, config)?;
-        set_knowledge(found, knowledge);
+        // The entries may be older than that knowledge, and a snapshot that is lost may have replaced some.
+        let commit = begin_anew(found, directory, start, &remains, config)?;
+        set_knowledge(found, Knowledge { commit, ..knowledge });
         return Ok(true);
     }
     Ok(false)
