@@ -1,12 +1,12 @@
 //! A cluster that is founded anew goes on from the log of one member. What that log lacks was never committed, as far as all later rules
 //! are concerned, and the terms after its own are used again.
 
-use raft_core::{Index, LogId, Payload, Restored};
+use raft_core::{Index, LogId, Payload, Restored, Term};
 
-use super::Oracles;
 use super::in_force::Appended;
 use super::medium::{LogReader, Medium};
 use super::member_model::MemberModel;
+use super::{Oracles, commit_quorum};
 
 impl Oracles {
     /// The operator has founded the cluster anew, and a start would find `restored`. All other members are gone for ever. Returns whether the
@@ -14,6 +14,12 @@ impl Oracles {
     #[doc(hidden)]
     pub fn begin_epoch(&mut self, node: usize, restored: &Restored, medium: &impl Medium) -> bool {
         let (ghost, first) = (&mut self.ghost, restored.last());
+        // An only voter commits without a message, and its state machine may not have shown that yet.
+        let founder = &self.models[self.places[node]];
+        let mut unseen = (ghost.committed.end().0 + 1..=founder.image.log.end().0).rev();
+        let _ = unseen.any(|index| {
+            commit_quorum::committed(ghost, &self.models, founder, Term::MAX, Index(index)).is_ok()
+        });
         let term_at = |index: Index| {
             restored.term_starts().iter().rfind(|start| start.index <= index).map(|start| start.term)
         };
