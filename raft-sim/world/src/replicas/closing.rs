@@ -157,7 +157,13 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
                 .claims_within(host.scene(), members, before.leader)
                 .is_some_and(|within| host.env.now > from + within) =>
             {
-                return Err(not_preferred(host.scene(), members, before));
+                // In a quiet cluster the next look may come long after the handover, while a wake-up is under way.
+                let rank = |leadership: Leadership| host.scene().priority(leadership.leader);
+                if host.scene().leadership(members).is_none_or(|present| rank(present) <= rank(before)) {
+                    return Err(not_preferred(host.scene(), members, before));
+                }
+                ask_again(host, core, since);
+                return Ok(false);
             }
             _ => return Ok(false),
         },
