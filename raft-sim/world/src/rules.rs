@@ -81,6 +81,7 @@ rules! {
     invariants: replica::invariants::Invariants,
     changes: replica::changes::Changes [office],
     outcomes: replica::outcomes::Outcomes,
+    sessions: replica::sessions::EqualSessions,
     throughput: progress::throughput::Throughput [waste],
     room: progress::room::Room,
     time: replica::time::Times,

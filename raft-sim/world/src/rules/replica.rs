@@ -13,6 +13,7 @@ pub(crate) mod promises;
 pub(crate) mod refusals;
 pub(crate) mod reserve;
 pub(crate) mod restore;
+pub(crate) mod sessions;
 pub(crate) mod set_back;
 pub(crate) mod stalls;
 pub(crate) mod step_down;

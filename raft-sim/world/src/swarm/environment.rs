@@ -346,10 +346,11 @@ fn draw_disasters(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'
     }
 }
 
-/// The responses change in one run of six. The manual asks for the latest feature level first, so these runs change no other version.
+/// The responses change in one run of eight, and in every other one with frequent snapshots. The manual asks for the latest feature level first, so these runs change no other version.
 fn draw_release(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
     let is_version = |fault: &Fault| matches!(fault.what, FaultKind::Upgrade | FaultKind::Downgrade);
-    if one_in(d, 6) && !setup.old_version && !setup.faults.iter().any(is_version) {
+    let is_drawn = one_in(d, if setup.settings.snapshot_after_bytes < 64 << 10 { 2 } else { 8 });
+    if is_drawn && !setup.old_version && !setup.faults.iter().any(is_version) {
         let at = setup.settings.election_timeout * d.log_uniform(6, 60);
         deployment.faults.push(FurtherFault { at, what: Further::NextRelease });
     }
