@@ -38,6 +38,7 @@ pub(crate) enum JobDone {
 }
 
 /// A job of the thread that reads.
+#[allow(clippy::large_enum_variant, reason = "nearly all jobs are of the large kind")]
 enum Read {
     Load(LoadJob),
     Scrub(ScrubJob),

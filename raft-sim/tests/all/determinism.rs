@@ -17,10 +17,10 @@ use crate::length::short_or_full;
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
     (0, 0x221a_228e_eed4_12b9, 0xcf4f_91da_7115_c0fc),
     (1, 0x3f6b_a8d8_f44c_19fb, 0xc239_fe3a_078f_a339),
-    (2, 0xd174_e643_6536_902a, 0x4aa2_3eb4_e5e2_3d48),
+    (2, 0xd174_e643_6536_902a, 0x9d76_3268_76d6_2904),
     (3, 0x9144_90e4_4728_ac2f, 0x0827_5001_f5f6_aaf1),
-    (4, 0x1d13_2a06_8da4_37cb, 0xe2fc_c68b_92c8_77e2),
-    (5, 0xae44_84a2_92e3_8d1b, 0x352f_eb42_e1f5_2d2f),
+    (4, 0x464f_af76_95ac_bd96, 0xc188_48b6_5a27_9052),
+    (5, 0xae44_84a2_92e3_8d1b, 0xc075_499f_019a_ea9b),
     (6, 0x4d08_c7fb_e125_260f, 0xf446_736d_c34f_9bb7),
     (7, 0x0bae_9534_5f79_adfa, 0x42ed_5135_d283_4807),
     (8, 0x7b8d_f99f_8de4_5997, 0xe06f_0222_378c_54fb),
