@@ -1,23 +1,23 @@
 //! A client that applies each command once: it keeps a session, numbers its commands, and tries again.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use raft_core::Refused;
+use raft_core::replica::StateMachine;
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyQuery, AnyResponse};
-use raft_core::replica::{SessionId, SessionRequest, StateMachine};
-use tokio::time::{sleep, timeout};
+use raft_node::{ClientId, Unanswered};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 
-use crate::error::{ProposeError, QueryError};
+use crate::event_loop::Request;
 use crate::handle::{Boxed, Handle};
 use crate::node::Node;
 
-/// The pause before the second try. It doubles each time.
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(200);
+/// The event loop ends a request when its time is over. If it stands still, the caller gives up so much later.
+const GRACE: Duration = Duration::from_millis(100);
 
 /// Sends requests to a node until they succeed or their time is over, through elections and lost messages. Each command is applied at
 /// most once, and exactly once if its call succeeds.
@@ -114,175 +114,52 @@ impl<S: StateMachine> fmt::Debug for Client<S> {
 /// What the clones of a client share, without the types of the state machine.
 struct Shared {
     node: Arc<Handle>,
-    /// Locked while a session is being opened.
-    session: tokio::sync::Mutex<Option<Arc<Session>>>,
+    id: ClientId,
 }
 
 impl Shared {
     fn new(node: &Arc<Handle>) -> Arc<Shared> {
-        Arc::new(Shared { node: Arc::clone(node), session: tokio::sync::Mutex::default() })
+        Arc::new(Shared { node: Arc::clone(node), id: node.next_client() })
     }
 
     fn propose(&self, command: AnyCommand, limit: Duration) -> Boxed<'_, Result<AnyResponse, ClientError>> {
-        Boxed::new(async move {
-            let mut tries = Tries::new();
-            let response = timeout(limit, self.try_command(command, &mut tries)).await;
-            response.ok().flatten().ok_or_else(|| tries.error())
-        })
+        let (client, time) = (self.id, (Instant::now(), limit));
+        let request = move |reply| Request::CallCommand { client, command, time, reply };
+        Boxed::new(self.call(request, limit, |_| ClientError::UnknownOutcome))
     }
 
     fn query(&self, query: AnyQuery, limit: Duration) -> Boxed<'_, Result<AnyAnswer, ClientError>> {
-        Boxed::new(async move {
-            let mut tries = Tries::new();
-            let answer = timeout(limit, self.try_query(query, &mut tries)).await;
-            answer.ok().flatten().ok_or_else(|| tries.error())
-        })
+        let time = (Instant::now(), limit);
+        Boxed::new(self.call(
+            move |reply| Request::CallQuery { query, time, reply },
+            limit,
+            ClientError::Refused,
+        ))
     }
 
-    async fn try_command(&self, command: AnyCommand, tries: &mut Tries) -> Option<AnyResponse> {
-        loop {
-            let number = Number::take(self.session(tries).await?);
-            loop {
-                // If the time ends during this try, its outcome is unknown.
-                let was_uncertain = std::mem::replace(&mut tries.is_uncertain, true);
-                let (request, copy) = (number.request(), command.clone());
-                let error = match self.node.propose(Some(request), copy).await {
-                    Ok(response) => return Some(response),
-                    Err(error) => error,
-                };
-                tries.is_uncertain = was_uncertain || error == ProposeError::UnknownOutcome;
-                if error == ProposeError::Expired {
-                    break;
-                }
-                tries.pause_after(refusal(error)).await?;
-            }
-            self.session.lock().await.take_if(|session| Arc::ptr_eq(session, &number.session));
-            // A new session would not know whether the old one has applied it.
-            if tries.is_uncertain {
-                return None;
-            }
-            // With more clients than `sessions_max`, each new session ends another one.
-            tries.pause_after(Refused::TimedOut).await?;
-        }
-    }
-
-    async fn try_query(&self, query: AnyQuery, tries: &mut Tries) -> Option<AnyAnswer> {
-        loop {
-            let copy = query.clone();
-            let refused = match self.node.query(copy).await {
-                Ok(answer) => return Some(answer),
-                Err(QueryError::Refused(refused)) => refused,
-                Err(QueryError::Stopped) => Refused::Stopped,
-            };
-            tries.pause_after(refused).await?;
-        }
-    }
-
-    async fn session(&self, tries: &mut Tries) -> Option<Arc<Session>> {
-        loop {
-            let mut session = self.session.lock().await;
-            if let Some(session) = &*session {
-                return Some(Arc::clone(session));
-            }
-            match self.node.open_session().await {
-                Ok(id) => {
-                    *session =
-                        Some(Arc::new(Session { id, node: Arc::clone(&self.node), open: Mutex::default() }))
-                }
-                Err(error) => {
-                    drop(session);
-                    tries.pause_after(refusal(error)).await?;
-                }
-            }
-        }
+    /// `lost` makes the error of a request that the event loop has taken, and not answered.
+    async fn call<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<Result<T, Unanswered>>) -> Request,
+        limit: Duration,
+        lost: fn(Refused) -> ClientError,
+    ) -> Result<T, ClientError> {
+        let (reply, answer) = oneshot::channel();
+        let mut error = ClientError::Refused(Refused::TimedOut);
+        let answered = timeout(limit.saturating_add(GRACE), async {
+            self.node.send(request(reply)).await.map_err(|_| ClientError::Refused(Refused::Stopped))?;
+            error = lost(Refused::TimedOut);
+            answer.await.map_err(|_| lost(Refused::Stopped))?.map_err(|unanswered| match unanswered {
+                Unanswered::Refused(refused) => ClientError::Refused(refused),
+                Unanswered::Unknown => ClientError::UnknownOutcome,
+            })
+        });
+        answered.await.unwrap_or(Err(error))
     }
 }
 
-/// What the tries of one request have met.
-struct Tries {
-    refused: Refused,
-    /// One of them may be applied.
-    is_uncertain: bool,
-    pause: Duration,
-}
-
-impl Tries {
-    fn new() -> Tries {
-        Tries { refused: Refused::TimedOut, is_uncertain: false, pause: PAUSE_MIN }
-    }
-
-    /// Waits before the next try. None if no try can succeed.
-    async fn pause_after(&mut self, refused: Refused) -> Option<()> {
-        let may_pass = matches!(
-            refused,
-            Refused::NotLeader(_) | Refused::Busy(_) | Refused::TimedOut | Refused::LeaderChanged
-        );
-        self.refused = refused;
-        may_pass.then(|| sleep(self.pause))?.await;
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
-        Some(())
-    }
-
-    fn error(self) -> ClientError {
-        if self.is_uncertain { ClientError::UnknownOutcome } else { ClientError::Refused(self.refused) }
-    }
-}
-
-fn refusal(error: ProposeError) -> Refused {
-    match error {
-        ProposeError::NotLeader(leader) => Refused::NotLeader(leader),
-        ProposeError::Refused(refused) => refused,
-        ProposeError::Lost => Refused::LeaderChanged,
-        ProposeError::UnknownOutcome | ProposeError::Expired => Refused::TimedOut,
-        ProposeError::Stopped => Refused::Stopped,
-    }
-}
-
-struct Session {
-    id: SessionId,
-    node: Arc<Handle>,
-    /// The last number that was given out, and those whose calls have not ended.
-    open: Mutex<(u64, BTreeSet<u64>)>,
-}
-
-impl Session {
-    fn open(&self) -> MutexGuard<'_, (u64, BTreeSet<u64>)> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Drop for Session {
+impl Drop for Shared {
     fn drop(&mut self) {
-        // If this fails, the session expires some day.
-        self.node.abandon_session(self.id);
-    }
-}
-
-/// The number of a command. The cluster keeps the command's response as long as this exists.
-struct Number {
-    session: Arc<Session>,
-    sequence: u64,
-}
-
-impl Number {
-    fn take(session: Arc<Session>) -> Number {
-        let sequence = {
-            let (last, open) = &mut *session.open();
-            *last += 1;
-            open.insert(*last);
-            *last
-        };
-        Number { session, sequence }
-    }
-
-    fn request(&self) -> SessionRequest {
-        let unanswered = self.session.open().1.first().copied().unwrap_or(self.sequence);
-        SessionRequest { session: self.session.id, sequence: self.sequence, unanswered }
-    }
-}
-
-impl Drop for Number {
-    fn drop(&mut self) {
-        self.session.open().1.remove(&self.sequence);
+        self.node.close_client(self.id);
     }
 }

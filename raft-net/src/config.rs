@@ -9,14 +9,16 @@ use std::time::Duration;
 use raft_core::journal::{JournalConfig, OnDamage};
 use raft_core::replica::ReplicaConfig;
 use raft_core::wire::WireConfig;
-use raft_core::{ClusterId, Config, ConfigError, NodeId};
+use raft_core::{ClusterId, Config, ConfigError, NodeId, Span};
+use raft_node::Limits;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::clock::micros;
 use crate::disk::Faults;
 use crate::secure::ClusterSecrets;
 
 /// The longest command that a node accepts by default, in bytes: 1 MiB, and room for the replica's own fields.
-pub const COMMAND_BYTES_MAX: u64 = (1 << 20) + 1_024;
+pub const COMMAND_BYTES_MAX: u64 = raft_node::COMMAND_BYTES_MAX;
 
 /// The settings of a node. [`NodeConfig::new`] sets the defaults.
 #[derive(Clone, Debug)]
@@ -122,12 +124,16 @@ pub struct DiskConfig {
 
 impl Default for DiskConfig {
     fn default() -> DiskConfig {
-        DiskConfig {
-            warn_after: Duration::from_millis(500),
-            stop_after: Duration::from_secs(30),
-            reserve_bytes: 128 << 20,
-            faults: Faults::default(),
-        }
+        let Limits { warn_after, stop_after, reserve_bytes } = Limits::default();
+        let [warn_after, stop_after] = [warn_after, stop_after].map(|span| Duration::from_micros(span.0));
+        DiskConfig { warn_after, stop_after, reserve_bytes, faults: Faults::default() }
+    }
+}
+
+impl DiskConfig {
+    pub(crate) fn limits(&self) -> Limits {
+        let [warn_after, stop_after] = [self.warn_after, self.stop_after].map(|span| Span(micros(span)));
+        Limits { warn_after, stop_after, reserve_bytes: self.reserve_bytes }
     }
 }
 
@@ -145,7 +151,7 @@ impl NodeConfig {
             note: String::new(),
             secrets,
             replica: ReplicaConfig { raft, ..ReplicaConfig::default() },
-            journal: JournalConfig { segment_bytes: 16 << 20, ..JournalConfig::default() },
+            journal: JournalConfig { segment_bytes: raft_node::SEGMENT_BYTES, ..JournalConfig::default() },
             wire: WireConfig::default(),
             socket_buffer_bytes: 4 << 20,
             disk: DiskConfig::default(),

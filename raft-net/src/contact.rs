@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::str::FromStr;
 
-use crate::secure::PublicKey;
+use crate::secure::{Peer, PublicKey};
 
 /// What the other members need to know of a member. Its text is the member's address in a
 /// [`Configuration`](raft_core::Configuration), so it comes to all members through the log.
@@ -30,8 +30,8 @@ pub struct Contact {
 
 impl fmt::Display for Contact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let space = if self.note.is_empty() { "" } else { " " };
-        write!(f, "{} {}{space}{}", self.public, self.address, self.note)
+        raft_node::Contact { key: self.public.to_string(), address: self.address, note: self.note.clone() }
+            .fmt(f)
     }
 }
 
@@ -39,10 +39,28 @@ impl FromStr for Contact {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Contact, String> {
-        let mut words = text.splitn(3, ' ');
-        let (key, address) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-        let public = key.parse().map_err(|error| format!("{text:?}: {error}"))?;
-        let address = address.parse().map_err(|_| format!("{text:?}: not \"KEY IP:PORT[ NOTE]\""))?;
-        Ok(Contact { public, address, note: words.next().unwrap_or_default().to_owned() })
+        raft_node::Contact::read(text, read_key).map(Contact::of_node)
     }
+}
+
+impl Contact {
+    pub(crate) fn of_node(raft_node::Contact { key, address, note }: raft_node::Contact) -> Contact {
+        Contact { public: key_of(&key), address, note }
+    }
+}
+
+/// The node knows a key by its text.
+pub(crate) fn read_key(text: &str) -> Result<String, String> {
+    text.parse::<PublicKey>().map(|key| key.to_string()).map_err(|error| error.to_string())
+}
+
+pub(crate) fn key_of(text: &str) -> PublicKey {
+    text.parse().expect("each key of the node has passed `read_key`")
+}
+
+pub(crate) fn peers_of(table: &[raft_node::Peer]) -> Vec<Peer> {
+    table
+        .iter()
+        .map(|peer| Peer { member: peer.member, public: key_of(&peer.key), address: peer.address })
+        .collect()
 }

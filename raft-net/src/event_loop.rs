@@ -13,13 +13,10 @@ mod advising;
 mod applying;
 mod engine;
 mod network;
-mod peers;
 mod receiving;
 mod request;
-mod room;
 mod violations;
 mod votes;
-mod watchdog;
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -29,21 +26,22 @@ use std::time::Duration;
 use raft_core::compat::Translate;
 use raft_core::journal::{Journal, RecoveryReport};
 use raft_core::replica::erased::{AnyApplier, AnyMachine, Erased};
+use raft_core::replica::recording::Recorder;
 use raft_core::replica::{DetachError, Replica, ReplicaConfig};
-use raft_core::wire::{Decoder, Encoder, WireConfig};
+use raft_core::wire::{Encoder, WireConfig};
 use raft_core::{Boot, Member, Restored};
 use tokio::sync::{mpsc, watch};
 
 use crate::alarm::Alarm;
 use crate::clock::Clock;
 use crate::config::{NodeConfig, RecordConfig};
-use crate::contact::Contact;
+use crate::contact::{Contact, peers_of, read_key};
 use crate::counters::Counters;
-use crate::directory::{self, FoundingRecord, Opened};
+use crate::directory::{self, FoundingRecord, MemberRecord, Opened};
 use crate::disk::{self, DataFiles, DataReader, Disk, Jobs};
 use crate::error::{StartError, StopReason};
 use crate::recording::Recording;
-use crate::secure::PrivateKey;
+use crate::secure::{PrivateKey, SEAL_BYTES};
 use crate::status::NodeStatus;
 use crate::transport::{Endpoint, Inbox, Opening};
 
@@ -51,10 +49,7 @@ use applying::Applying;
 pub(crate) use applying::{Stale, StaleAsker};
 use engine::{Engine, Parts};
 use network::Network;
-use peers::Peers;
 pub(crate) use request::{Proposal, Request};
-use room::Room;
-use watchdog::Watchdog;
 
 /// The most requests that are handled before their actions are performed.
 const EVENTS_MAX: usize = 256;
@@ -107,21 +102,30 @@ pub(crate) fn start(
     let Recovered { config, files, reader, key, founding, build, clock, replica, applier, is_quick } =
         recovered;
     let (identity, boot) = (replica.raft().identity(), replica.raft().boot());
-    let known_level = config.replica.raft.feature_level;
-    let voters_timeout = config.replica.raft.election_timeout.min(config.replica.raft.read_timeout);
-    let now = clock.now();
-    let own = Contact {
-        public: key.public(),
+    let contact = raft_node::Contact {
+        key: key.public().to_string(),
         address: config.addresses.get(&identity.member.id).copied().unwrap_or(config.listen),
         note: config.note,
     };
-    let mut peers = Peers::new(identity.member, own, founding, config.addresses, replica.raft());
-    let table = peers.update(now, replica.raft()).unwrap_or_default();
-    if let Some(member) = peers.unreachable() {
+    let (limits, segment_bytes) = (config.disk.limits(), config.journal.segment_bytes);
+    let settings = raft_node::Config {
+        raft: config.replica.raft.clone(),
+        wire: config.wire.clone(),
+        payload_bytes_max: config.wire.datagram_bytes_max,
+        seal_bytes: SEAL_BYTES,
+        segment_bytes,
+        limits,
+        contact,
+        read_key,
+        founding: (founding.members.iter().map(MemberRecord::for_node).collect(), founding.epoch),
+        addresses: config.addresses,
+    };
+    let (mut node, table) = raft_node::Node::new(settings, Recorder::new(replica), clock.now());
+    if let Some(member) = node.unreachable() {
         return Err(StartError::NoAddress(member));
     }
     // A founder that has lost its log may have lost the keys of all members that came later.
-    if let Some(misfit) = replica.misfit().filter(|_| table.is_empty()) {
+    if let Some(misfit) = node.replica().misfit().filter(|_| table.is_empty()) {
         return Err(StartError::of_misfit(config.directory, misfit.clone()));
     }
     let opening = Opening {
@@ -129,7 +133,7 @@ pub(crate) fn start(
         boot,
         cluster: identity.cluster,
         listen: config.listen,
-        peers: table,
+        peers: peers_of(&table),
         message_bytes_max: config.wire.message_bytes_max,
         key,
         secrets: config.secrets,
@@ -138,32 +142,30 @@ pub(crate) fn start(
     };
     let network = Network::open(transport, opening)?;
     let wire = WireConfig { datagram_bytes_max: network.payload_bytes_max(), ..config.wire };
+    node.set_payload_bytes_max(network.payload_bytes_max());
 
     let no_thread = |error| StartError::System(format!("no thread for the disk: {error}"));
-    let (reserve_bytes, segment_bytes) = (config.disk.reserve_bytes, config.journal.segment_bytes);
     let restoring = reader.for_another_thread("raft-apply");
-    let jobs =
-        Jobs::start(&files, reader, reserve_bytes.min(segment_bytes.saturating_mul(2))).map_err(no_thread)?;
-    let threads = [files.activity(), restoring.activity()].into_iter().chain(jobs.activities());
-    let watchdog = Watchdog::new(&config.disk, threads);
+    let jobs = Jobs::start(&files, reader, (limits.reserve_bytes, segment_bytes)).map_err(no_thread)?;
+    let [snapshots, incoming, reads] = jobs.activities();
+    let threads = [files.activity(), restoring.activity(), snapshots, incoming, reads];
     let disk = Disk::start(files).map_err(no_thread)?;
-    let space =
-        (reserve_bytes > 0).then(|| disk::room::watch(config.directory)).transpose().map_err(no_thread)?;
-    let (recording, replica) =
-        Recording::start(config.record.map(|record| (record, build)), replica, &applier, clock);
+    let space = (limits.reserve_bytes > 0)
+        .then(|| disk::room::watch(config.directory))
+        .transpose()
+        .map_err(no_thread)?;
+    let recording =
+        Recording::start(config.record.map(|record| (record, build)), node.replica_mut(), &applier, clock);
     let parts = Parts {
-        replica,
+        node,
         network,
-        peers,
-        known_level,
-        voters_timeout,
+        known_level: config.replica.raft.feature_level,
         clock,
-        encoder: Encoder::new(wire.clone()),
-        decoder: Decoder::new(wire),
+        encoder: Encoder::new(wire),
         counters: Counters::new(identity.member.id),
-        watchdog,
+        threads,
+        space,
         disk_timeouts: config.disk,
-        room: Room::new(space, reserve_bytes, segment_bytes, config.replica.raft.election_timeout),
         contacts,
     };
     let (engine, status) = Engine::new(parts);

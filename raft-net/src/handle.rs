@@ -13,6 +13,7 @@ use raft_core::compat::Translate;
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyImage, AnyMachine, AnyQuery, AnyResponse};
 use raft_core::replica::{Backup, SessionId, SessionRequest};
 use raft_core::{Limit, Member, Refused};
+use raft_node::ClientId;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
@@ -22,9 +23,6 @@ use crate::error::{ChangeError, ProposeError, QueryError, StartError, StopReason
 use crate::event_loop::{self, OpenTransport, Proposal, Request, Stale, StaleAsker};
 use crate::sequence::Sequence;
 use crate::status::NodeStatus;
-
-/// Calls that repeat themselves go on for ten election timeouts, and at least so long.
-const PATIENCE_MIN: Duration = Duration::from_secs(10);
 
 /// A future whose code is in this crate.
 ///
@@ -54,8 +52,10 @@ pub(crate) struct Handle {
     requests: mpsc::Sender<Request>,
     status: watch::Receiver<NodeStatus>,
     contacts: watch::Receiver<BTreeMap<Member, Contact>>,
-    /// Numbers the calls that are passed to the leader.
-    calls: AtomicU64,
+    /// Numbers the clients.
+    clients: AtomicU64,
+    /// Clients that were dropped while the event loop took no request.
+    dropped: Mutex<Vec<ClientId>>,
     /// Limits the stale queries that wait for the state machine.
     stale: Arc<Semaphore>,
     patience: Duration,
@@ -72,12 +72,12 @@ impl Handle {
             let (requests, inbox) = mpsc::channel(config.requests_max.max(1));
             let stale = Arc::new(Semaphore::new(requests.max_capacity()));
             let (told, contacts) = watch::channel(BTreeMap::new());
-            let elections = Duration::from_micros(config.replica.raft.election_timeout.0).saturating_mul(10);
-            let patience = elections.max(PATIENCE_MIN);
+            let patience = Duration::from_micros(raft_node::patience(config.replica.raft.election_timeout).0);
             let recovered = event_loop::recover(config, state, translate).await?;
             let launch: Launch = Box::new(move |transport| {
                 let status = event_loop::start(recovered, transport, inbox, told)?;
-                Ok(Arc::new(Handle { requests, status, contacts, calls: AtomicU64::new(0), stale, patience }))
+                let (clients, dropped) = Default::default();
+                Ok(Arc::new(Handle { requests, status, contacts, clients, dropped, stale, patience }))
             });
             Ok(launch)
         })
@@ -88,8 +88,8 @@ impl Handle {
         self.patience
     }
 
-    pub(crate) fn next_call(&self) -> u64 {
-        self.calls.fetch_add(1, Ordering::Relaxed)
+    pub(crate) fn next_client(&self) -> ClientId {
+        ClientId(self.clients.fetch_add(1, Ordering::Relaxed))
     }
 
     pub(crate) fn status(&self) -> NodeStatus {
@@ -126,7 +126,7 @@ impl Handle {
         let (reply, answer) = oneshot::channel();
         let next = Request::ProposeNext(sequence.clone(), Proposal { request, command, reply });
         self.requests.try_send(next).map(|()| answer).map_err(|error| {
-            sequence.end();
+            *sequence.state() = raft_node::Sequence::Ended;
             match error {
                 TrySendError::Full(_) => ProposeError::Refused(Refused::Busy(Limit::Tickets)),
                 TrySendError::Closed(_) => ProposeError::Stopped,
@@ -142,9 +142,15 @@ impl Handle {
         Boxed::new(self.command(move |reply| Request::Close { session, reply }))
     }
 
-    /// Asks to close a session, unless that would have to wait.
-    pub(crate) fn abandon_session(&self, session: SessionId) {
-        let _ = self.requests.try_send(Request::Close { session, reply: oneshot::channel().0 });
+    /// Asks to close the session of a client. If that would have to wait, it is done with that of the next one.
+    pub(crate) fn close_client(&self, client: ClientId) {
+        let mut dropped = self.dropped.lock().unwrap_or_else(PoisonError::into_inner);
+        dropped.push(client);
+        match self.requests.try_reserve() {
+            Ok(place) => place.send(Request::CloseClients(std::mem::take(&mut dropped))),
+            Err(TrySendError::Closed(())) => dropped.clear(),
+            Err(TrySendError::Full(())) => {}
+        }
     }
 
     /// A linearizable query.

@@ -1,14 +1,11 @@
 //! Adds, replaces and removes one member, from any node.
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::time::Duration;
 
 use raft_core::replica::StateMachine;
-use raft_core::{Configuration, FeatureLevel, Index, Member, MemberSet, NodeId, Target};
+use raft_core::{FeatureLevel, Member, NodeId};
+use raft_node::{Amendment, Unamended};
 use serde::{Deserialize, Serialize};
-use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::contact::Contact;
 use crate::directory::MemberRecord;
@@ -16,11 +13,7 @@ use crate::event_loop::Request;
 use crate::handle::{Boxed, Handle};
 use crate::node::Node;
 
-/// How often the leader is asked, until the change has ended. Questions and answers may be lost, and the leader may change.
-const ASK_EVERY: Duration = Duration::from_millis(100);
-
 /// Why a member was not added, replaced or removed. After each of them it is safe to repeat the call.
-// Append-only: the position of a variant is its number on the wire.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum MemberError {
@@ -78,49 +71,19 @@ impl fmt::Display for MemberError {
 
 impl std::error::Error for MemberError {}
 
-/// A change of one member. Its result does not depend on how often it is made, or on how far an earlier try has come.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Amendment {
-    pub(crate) leaving: Option<NodeId>,
-    /// With the text of its [`Contact`].
-    pub(crate) newcomer: Option<(Member, String)>,
-}
-
-/// What a leader says of an amendment.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Progress {
-    /// It is under way, or waits for a change that is.
-    UnderWay,
-    /// It is committed, at this index or before.
-    Done(Index),
-    Failed(MemberError),
-}
-
-impl Amendment {
-    /// The members after it.
-    pub(crate) fn target(&self, present: &Configuration) -> Result<Target, MemberError> {
-        let newcomer = self.newcomer.as_ref().map(|(member, _)| *member);
-        let leaves = |member: Member| Some(member.id) == self.leaving && Some(member) != newcomer;
-        let others = |set: &MemberSet| -> Vec<Member> {
-            set.iter().filter(|member| !leaves(*member) && Some(*member) != newcomer).collect()
-        };
-        let (mut voters, learners) = (others(&present.voters), others(&present.learners));
-        if let Some(newcomer) = newcomer {
-            if let Some(other) = voters.iter().chain(&learners).find(|other| other.id == newcomer.id) {
-                return Err(MemberError::Taken(*other));
-            }
-            // After an earlier try, the newcomer may have the place already.
-            let has_place = present.voters.iter().any(|voter| leaves(voter) || voter == newcomer);
-            if let Some(id) = self.leaving.filter(|_| !has_place) {
-                return Err(MemberError::NoSuchVoter(id));
-            }
-            voters.push(newcomer);
-        }
-        // A member that is there keeps its contact, which may have a note.
-        let is_known = |member: &Member| present.addresses.contains_key(member);
-        let addresses: BTreeMap<_, _> =
-            self.newcomer.clone().filter(|(new, _)| !is_known(new)).into_iter().collect();
-        Ok(Target { learners: learners.into_iter().collect(), addresses, ..Target::of_voters(voters) })
+fn error_of(unamended: Unamended) -> MemberError {
+    match unamended {
+        Unamended::Taken(member) => MemberError::Taken(member),
+        Unamended::NoSuchVoter(id) => MemberError::NoSuchVoter(id),
+        Unamended::Contact(what) => MemberError::Contact(what),
+        Unamended::LastVoter => MemberError::LastVoter,
+        Unamended::NoQuorum => MemberError::NoQuorum,
+        Unamended::NotCaughtUp => MemberError::NotCaughtUp,
+        Unamended::Cancelled => MemberError::Cancelled,
+        Unamended::Refused(what) => MemberError::Refused(what),
+        Unamended::FeatureLevel(level) => MemberError::FeatureLevel(level),
+        Unamended::TimedOut => MemberError::TimedOut,
+        Unamended::Stopped => MemberError::Stopped,
     }
 }
 
@@ -167,34 +130,10 @@ where
 
 impl Handle {
     fn amend(&self, amendment: Amendment) -> Boxed<'_, Result<(), MemberError>> {
-        Boxed::new(self.ask_until_amended(amendment))
-    }
-
-    async fn ask_until_amended(&self, amendment: Amendment) -> Result<(), MemberError> {
-        let call = self.next_call();
-        let (tell, mut told) = mpsc::channel(8);
-        let mut heard = Instant::now();
-        while heard.elapsed() < self.patience() {
-            let request = Request::Amend { call, amendment: amendment.clone(), tell: tell.clone() };
-            self.send(request).await.map_err(|_| MemberError::Stopped)?;
-            let again = Instant::now() + ASK_EVERY;
-            while let Ok(Some(progress)) = timeout_at(again, told.recv()).await {
-                match progress {
-                    Progress::UnderWay => heard = Instant::now(),
-                    Progress::Done(index) => return self.await_commit(index).await,
-                    Progress::Failed(error) => return Err(error),
-                }
-            }
-        }
-        Err(MemberError::TimedOut)
-    }
-
-    /// Waits until the status of this node shows a change that is done. If this node is cut off, it is done all the same.
-    async fn await_commit(&self, index: Index) -> Result<(), MemberError> {
-        let mut status = self.watch_status();
-        let shown = status.wait_for(|status| status.raft.commit >= index || status.is_removed);
-        let _ = timeout(self.patience(), shown).await;
-        Ok(())
+        Boxed::new(async move {
+            let ended = self.ask(|reply| Request::Amend { amendment, reply }).await;
+            ended.unwrap_or(Err(Unamended::Stopped)).map_err(error_of)
+        })
     }
 }
 
@@ -206,63 +145,4 @@ fn contact_of(
         MemberError::Contact(format!("the record of {member} needs the address at which the others reach it"))
     })?;
     Ok((*member, Contact { public: *public, address, note: String::new() }.to_string()))
-}
-
-#[cfg(test)]
-mod tests {
-    use raft_core::Incarnation;
-
-    use super::*;
-
-    /// 23 is node 2 in incarnation 3.
-    fn member(number: u64) -> Member {
-        Member { id: NodeId(number / 10), incarnation: Incarnation(number % 10) }
-    }
-
-    fn amended(
-        (voters, learners): (&[u64], &[u64]),
-        leaving: Option<u64>,
-        newcomer: Option<u64>,
-    ) -> Result<[Vec<u64>; 2], MemberError> {
-        let set = |numbers: &[u64]| numbers.iter().copied().map(member).collect();
-        let present =
-            Configuration { voters: set(voters), learners: set(learners), ..Configuration::default() };
-        let newcomer = newcomer.map(|number| (member(number), String::new()));
-        let Target { voters, learners, .. } =
-            Amendment { leaving: leaving.map(NodeId), newcomer }.target(&present)?;
-        Ok([voters, learners].map(|set| set.iter().map(|it| it.id.0 * 10 + it.incarnation.0).collect()))
-    }
-
-    #[test]
-    fn an_amendment_has_one_result_before_during_and_after_an_earlier_try() {
-        type Members = (&'static [u64], &'static [u64]);
-        let cases: [(_, _, [Members; 3]); 4] = [
-            (None, Some(31), [(&[11], &[51]), (&[11], &[31, 51]), (&[11, 31], &[51])]),
-            (Some(2), Some(31), [(&[11, 21], &[]), (&[11, 21], &[31]), (&[11, 31], &[])]),
-            (Some(2), Some(22), [(&[11, 21], &[]), (&[11, 21], &[22]), (&[11, 22], &[])]),
-            (Some(2), None, [(&[11, 21], &[51]), (&[11, 21], &[22, 51]), (&[11], &[51])]),
-        ];
-        for (leaving, newcomer, stages) in cases {
-            for stage in stages {
-                let expected = [stages[2].0.to_vec(), stages[2].1.to_vec()];
-                assert_eq!(
-                    amended(stage, leaving, newcomer),
-                    Ok(expected),
-                    "{leaving:?} {newcomer:?} {stage:?}"
-                );
-            }
-        }
-    }
-
-    #[test]
-    fn a_newcomer_takes_no_number_or_place_by_mistake() {
-        assert_eq!(amended((&[11, 21], &[]), None, Some(22)), Err(MemberError::Taken(member(21))));
-        assert_eq!(amended((&[11, 21], &[]), Some(1), Some(22)), Err(MemberError::Taken(member(21))));
-        for learners in [&[][..], &[21], &[31]] {
-            assert_eq!(
-                amended((&[11], learners), Some(2), Some(31)),
-                Err(MemberError::NoSuchVoter(NodeId(2)))
-            );
-        }
-    }
 }

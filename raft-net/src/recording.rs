@@ -18,7 +18,6 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use raft_core::replica::Replica;
 use raft_core::replica::erased::{AnyApplier, AnyImage, Erased};
 use raft_core::replica::recording::{Head, MAGIC, Part, Recorder, Tape};
 use raft_core::snapshot::Sink;
@@ -46,12 +45,11 @@ impl Recording {
     /// runs without a recording then.
     pub(crate) fn start(
         config: Option<(RecordConfig, u64)>,
-        replica: Replica<Erased>,
+        recorder: &mut Recorder<Erased>,
         applier: &AnyApplier,
         clock: Clock,
-    ) -> (Recording, Recorder<Erased>) {
-        let mut recorder = Recorder::new(replica);
-        let Some((config, build)) = config else { return (Recording::default(), recorder) };
+    ) -> Recording {
+        let Some((config, build)) = config else { return Recording::default() };
         let head = Head {
             program: config.program.clone(),
             version: config.version.clone(),
@@ -73,12 +71,12 @@ impl Recording {
         });
         if let Err(error) = thread {
             tracing::warn!(%error, "there is no recording: no thread for it");
-            return (Recording::default(), recorder);
+            return Recording::default();
         }
         if !recorder.record_any(head, tape(parts), applier) {
             tracing::warn!("there is no recording: it would begin with a copy of the state on disk");
         }
-        (Recording { is_full, done: Some(done) }, recorder)
+        Recording { is_full, done: Some(done) }
     }
 
     /// Begins the next file if the present one is full. Call it after all actions were polled.

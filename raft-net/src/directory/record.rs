@@ -8,6 +8,7 @@ use std::str::FromStr;
 use raft_core::{ClusterId, Epoch, FeatureLevel, Incarnation, Member, NodeId};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::contact::{key_of, read_key};
 use crate::secure::{PrivateKey, PublicKey};
 
 /// The most members of a founding record.
@@ -77,9 +78,7 @@ impl FoundingRecord {
 
 impl fmt::Display for MemberRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Member { id, incarnation } = self.member;
-        write!(f, "member {} incarnation {:016x} key {}", id.0, incarnation.0, self.public)?;
-        self.address.map_or(Ok(()), |address| write!(f, " address {address}"))
+        self.for_node().fmt(f)
     }
 }
 
@@ -88,19 +87,17 @@ impl FromStr for MemberRecord {
 
     fn from_str(line: &str) -> Result<MemberRecord, String> {
         let wrong = || format!("not \"member NUMBER incarnation HEX key KEY[ address IP:PORT]\": {line:?}");
-        let words: Vec<&str> = line.split(' ').collect();
-        let ["member", id, "incarnation", incarnation, "key", key, ref rest @ ..] = words[..] else {
-            return Err(wrong());
-        };
-        let address = match rest {
-            [] => None,
-            ["address", address] => Some(address.parse().map_err(|_| wrong())?),
-            _ => return Err(wrong()),
-        };
-        let id = NodeId(id.parse().map_err(|_| wrong())?);
-        let incarnation = Incarnation(hex(incarnation).ok_or_else(wrong)?);
-        let public = key.parse().map_err(|_| wrong())?;
-        Ok(MemberRecord { member: Member { id, incarnation }, public, address })
+        raft_node::Record::read(line, read_key).map(MemberRecord::of_node).ok_or_else(wrong)
+    }
+}
+
+impl MemberRecord {
+    pub(crate) fn for_node(&self) -> raft_node::Record {
+        raft_node::Record { member: self.member, key: self.public.to_string(), address: self.address }
+    }
+
+    pub(crate) fn of_node(raft_node::Record { member, key, address }: raft_node::Record) -> MemberRecord {
+        MemberRecord { member, public: key_of(&key), address }
     }
 }
 

@@ -66,9 +66,9 @@ pub(crate) struct Jobs {
 }
 
 impl Jobs {
-    /// Starts the threads. The directory stays locked until both writing threads have ended. A long snapshot leaves `spare_bytes` of
-    /// the disk to the log.
-    pub(crate) fn start(journal: &DataFiles, reader: DataReader, spare_bytes: u64) -> io::Result<Jobs> {
+    /// Starts the threads. The directory stays locked until both writing threads have ended. `kept` has the bytes of
+    /// the reserve and of a segment.
+    pub(crate) fn start(journal: &DataFiles, reader: DataReader, kept: (u64, u64)) -> io::Result<Jobs> {
         let mut files = journal.for_another_thread("raft-snapshots")?;
         let mut incoming_files = journal.for_another_thread("raft-incoming")?;
         let activities = [files.activity(), incoming_files.activity(), reader.activity()];
@@ -80,7 +80,7 @@ impl Jobs {
         thread::Builder::new().name(String::from("raft-snapshots")).spawn(move || {
             let _alarm = Alarm(written.clone());
             while let Ok(job) = to_write.recv() {
-                let done = write(&mut files, &job, spare_bytes);
+                let done = write(&mut files, &job, kept);
                 files.close_synced();
                 if written.send(done).is_err() {
                     break;
@@ -162,14 +162,13 @@ enum Unwritten {
     Failed(String),
 }
 
-fn write(files: &mut DataFiles, job: &SnapshotJob<AnyImage>, spare_bytes: u64) -> JobDone {
+fn write(files: &mut DataFiles, job: &SnapshotJob<AnyImage>, kept: (u64, u64)) -> JobDone {
     let (mut name, mut length) = (String::new(), 0);
     let written = job.write(&mut |op| {
         if let DiskOp::Create { file, bytes } = &op {
             (name, length) = (file.clone(), *bytes);
-            // A short one is the way out of a full disk, and needs little to spare.
-            let needed = bytes.saturating_add(spare_bytes.min(*bytes));
-            if room::free_bytes(files.directory()).is_some_and(|free| free < needed) {
+            let has_room = |free| raft_node::has_room_for_snapshot(*bytes, free, kept.0, kept.1);
+            if !room::free_bytes(files.directory()).is_none_or(has_room) {
                 return Err(Unwritten::NoRoom);
             }
         }

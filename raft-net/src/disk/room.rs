@@ -5,26 +5,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io, thread};
 
+use raft_node::Space;
 use tokio::sync::watch;
 
 /// How often the room is measured. A fast disk takes some ten MiB meanwhile.
 const EVERY: Duration = Duration::from_millis(100);
 /// A removed snapshot gives its room back a moment later. So the best of so many measurements counts.
 const REMEMBERED: usize = 4;
-
-/// The room on a disk, in bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Space {
-    /// What is free.
-    pub(crate) free: u64,
-    /// What would be free without the node's snapshots. This stays the same while one replaces another.
-    pub(crate) without_snapshots: u64,
-}
-
-impl Space {
-    /// If the system does not tell, the disk's own errors will.
-    const UNKNOWN: Space = Space { free: u64::MAX, without_snapshots: u64::MAX };
-}
 
 /// Starts a thread that measures. That can take long on a disk that hangs, so it has a thread of its own, which ends soon after the
 /// receiver is dropped.

@@ -1,100 +1,74 @@
 //! The part of the event loop that never waits: events go in, replies and payloads come out.
 
-mod amendments;
 mod applying;
-mod members;
 mod messages;
-mod proposing;
+mod notices;
 mod publishing;
-mod room;
-mod scrubbing;
+mod requests;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::replica::erased::Erased;
-use raft_core::replica::recording::Recorder;
-use raft_core::replica::{OutcomeOf, ReplicaAction, Scrubber, Ticket};
-use raft_core::wire::{Decoder, Encoder};
-use raft_core::{ChangeId, FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span};
+use raft_core::replica::{ActionOf, ReplicaAction, Ticket};
+use raft_core::wire::Encoder;
+use raft_core::{FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span};
+use raft_node::{Action, Call, Node, Readings, Space, Unchanged, outcome_name};
 use tokio::sync::watch;
 
-use self::amendments::Amendments;
-use self::members::{Asker, Attempt, Change};
 use self::publishing::end_office;
 use super::advising::Advising;
 use super::network::Network;
-use super::peers::Peers;
 use super::receiving::Receiving;
-use super::request::{Request, Waiter, outcome_name};
-use super::room::Room;
+use super::request::{Caller, Waiter};
 use super::violations::Violations;
 use super::votes::Votes;
-use super::watchdog::Watchdog;
 use crate::clock::{Clock, micros};
 use crate::config::DiskConfig;
-use crate::contact::Contact;
+use crate::contact::{Contact, peers_of};
 use crate::counters::Counters;
-use crate::disk::{Answer, BatchReport, Disk, JobDone, Jobs};
+use crate::disk::scrubbing::ScrubReport;
+use crate::disk::{Activity, Answer, BatchReport, Disk, JobDone, Jobs};
 use crate::error::{ChangeError, StopReason};
 use crate::recording::Recording;
-use crate::status::{DiskFigures, LogLine, NetworkFigures, NodeStatus, ScrubFigures};
+use crate::status::{DiskFigures, NetworkFigures, NodeStatus, ScrubFigures};
 
 /// The shortest time between two publications of the status. A change of role, term, leader or members is published at once.
 const PUBLISH_EVERY: Span = Span(10_000);
 
-/// After this idle time, the journal writes a record that marks its last batch as durable.
-const SEAL_AFTER: Span = Span(1_000_000);
-
-/// The most entries of the log in one answer.
-const LOG_LINES_MAX: usize = 10_000;
-
 /// The parts of an engine.
 pub(super) struct Parts {
-    pub(super) replica: Recorder<Erased>,
+    pub(super) node: Node,
     pub(super) network: Network,
-    pub(super) peers: Peers,
     pub(super) known_level: FeatureLevel,
-    pub(super) voters_timeout: Span,
     pub(super) clock: Clock,
     pub(super) encoder: Encoder,
-    pub(super) decoder: Decoder,
     pub(super) counters: Counters,
-    pub(super) watchdog: Watchdog,
+    pub(super) threads: [Activity; 5],
+    pub(super) space: Option<watch::Receiver<Space>>,
     pub(super) disk_timeouts: DiskConfig,
-    pub(super) room: Room,
     pub(super) contacts: watch::Sender<BTreeMap<Member, Contact>>,
 }
 
-/// Owns all state of a node.
+/// Gives the node its events, and performs its actions. It decides nothing.
 pub(super) struct Engine {
-    replica: Recorder<Erased>,
+    node: Node,
     network: Network,
-    peers: Peers,
     /// The highest feature level that this node knows.
     known_level: FeatureLevel,
-    is_removed: bool,
     clock: Clock,
     encoder: Encoder,
-    decoder: Decoder,
     counters: Counters,
-    watchdog: Watchdog,
+    /// The threads that work on the data directory.
+    threads: [Activity; 5],
+    /// None without a reserve.
+    space: Option<watch::Receiver<Space>>,
     disk_timeouts: DiskConfig,
-    room: Room,
-    /// The replica was told that the disk is low.
-    refuses: bool,
-    /// What the peers say of themselves, and when this node tells them next.
+    /// What the peers say of themselves.
     contacts: watch::Sender<BTreeMap<Member, Contact>>,
-    introduce_at: Instant,
     waiters: BTreeMap<Ticket, Waiter>,
-    changes: BTreeMap<ChangeId, Change>,
-    attempts: Vec<Attempt>,
-    amendments: Amendments,
-    /// How long an attempt waits for the voters.
-    voters_timeout: Span,
-    /// When the last batch ended, if no record marks it as durable yet.
-    seal_from: Option<Instant>,
+    callers: BTreeMap<Call, Caller>,
     votes: Votes,
     elections: u64,
     leader: Option<Member>,
@@ -107,7 +81,6 @@ pub(super) struct Engine {
     dropped: BTreeMap<&'static str, u64>,
     violations: Violations,
     advising: Advising,
-    scrubber: Scrubber,
     scrubbed: ScrubFigures,
     status: watch::Sender<NodeStatus>,
     published: Instant,
@@ -120,20 +93,18 @@ pub(super) struct Engine {
 impl Engine {
     pub(super) fn new(parts: Parts) -> (Engine, watch::Receiver<NodeStatus>) {
         let Parts {
-            replica,
+            node,
             network,
-            peers,
             known_level,
-            voters_timeout,
             clock,
             encoder,
-            decoder,
             counters,
-            watchdog,
+            threads,
+            space,
             disk_timeouts,
-            room,
             contacts,
         } = parts;
+        let replica = node.replica();
         let raft = replica.status();
         let identity = replica.raft().identity();
         let durable = raft.durable;
@@ -154,27 +125,18 @@ impl Engine {
             stopped: None,
         });
         let engine = Engine {
-            replica,
+            node,
             network,
-            peers,
             known_level,
-            is_removed: false,
             clock,
             encoder,
-            decoder,
             counters,
-            watchdog,
+            threads,
+            space,
             disk_timeouts,
-            room,
-            refuses: false,
             contacts,
-            introduce_at: Instant(0),
             waiters: BTreeMap::new(),
-            changes: BTreeMap::new(),
-            attempts: Vec::new(),
-            amendments: Amendments::default(),
-            voters_timeout,
-            seal_from: None,
+            callers: BTreeMap::new(),
             votes: Votes::default(),
             elections: 0,
             leader: None,
@@ -185,7 +147,6 @@ impl Engine {
             dropped: BTreeMap::new(),
             violations: Violations::default(),
             advising: Advising::default(),
-            scrubber: Scrubber::new(clock.now()),
             scrubbed: ScrubFigures::default(),
             status,
             published: Instant(0),
@@ -196,73 +157,14 @@ impl Engine {
         (engine, receiver)
     }
 
-    /// Handles a request of a handle.
-    pub(super) fn handle_request(&mut self, request: Request) {
-        self.is_published = false;
-        let now = self.clock.now();
-        match request {
-            Request::Propose(proposal) => self.propose(now, proposal),
-            Request::ProposeNext(sequence, proposal) => self.propose_next(now, &sequence, proposal),
-            Request::Open { reply } => {
-                let ticket = self.replica.open_session(now);
-                self.waiters.insert(ticket, Waiter::Open(reply));
-            }
-            Request::Close { session, reply } => {
-                let ticket = self.replica.close_session(now, session);
-                self.waiters.insert(ticket, Waiter::Close(reply));
-            }
-            Request::Query { query, reply } => {
-                let ticket = self.replica.query(now, query);
-                self.waiters.insert(ticket, Waiter::Query(reply));
-            }
-            Request::ChangeMembership { edit, reply } => {
-                self.begin_change(now, edit(self.replica.raft().configuration()), Asker::Handle(reply));
-            }
-            Request::Amend { call, amendment, tell } => self.ask_leader(call, amendment, tell),
-            Request::ChangeFeatureLevel { level, reply } => self.begin_level_change(now, level, reply),
-            Request::FeatureLevels { reply } => drop(reply.send(self.feature_levels())),
-            Request::Advice { reply } => drop(reply.send(self.replica.advice())),
-            Request::CancelChange { newcomer, reply } => drop(reply.send(self.cancel_change(now, newcomer))),
-            Request::Transfer { to, reply } => {
-                let begun = self.replica.transfer_leadership(now, to);
-                drop(reply.send(begun.map_err(ChangeError::Refused)));
-            }
-            Request::Record { reply } => {
-                let identity = self.replica.raft().identity();
-                let level = self.replica.raft().feature_level();
-                drop(reply.send(self.peers.record(identity, level)));
-            }
-            Request::Ignore { id } => self.peers.ignore(id),
-            Request::SetAddress { id, address } => self.peers.set_address(id, address),
-            Request::ExpectLoss { percent, reply } => _ = reply.send(self.encoder.expect_loss(percent)),
-            Request::Scrub { bytes_per_second, pause } => {
-                self.scrubber.set_pace(now, bytes_per_second, pause)
-            }
-            Request::Scrubbed { reply } => _ = reply.send(self.scrub_figures()),
-            Request::Publish { reply } => {
-                self.publish(now);
-                let _ = reply.send(());
-            }
-            Request::Connections { reply } => drop(reply.send(self.network.connections())),
-            Request::Dropped { reply } => drop(reply.send(self.figures().dropped)),
-            Request::Log { from, limit, reply } => {
-                let entries = self.replica.raft().entries(from.max(Index(1)));
-                drop(reply.send(entries.take(limit.min(LOG_LINES_MAX)).map(LogLine::of).collect()));
-            }
-            // The event loop handles these.
-            Request::Stale(_) | Request::Shutdown => {}
-        }
-    }
-
     /// Handles the end of a batch. After a failure this node sends nothing, not even messages that were ready.
     pub(super) fn handle_disk(&mut self, answer: Answer) {
         self.is_published = false;
         let now = self.clock.now();
         match answer {
             Answer::Done(report) => {
-                self.seal_from = Some(now);
                 self.note_batch(&report);
-                self.replica.handle_batch_done(now);
+                self.node.handle_batch_done(now);
             }
             Answer::Failed(what) => self.handle_disk_failed(now, what),
         }
@@ -270,7 +172,7 @@ impl Engine {
 
     fn handle_disk_failed(&mut self, now: Instant, what: String) {
         tracing::error!(what, "the disk failed; this node is silent from here on");
-        self.replica.handle_disk_failed(now);
+        self.node.replica_mut().handle_disk_failed(now);
         self.stopped.get_or_insert(StopReason::DiskFailed(what));
     }
 
@@ -282,21 +184,24 @@ impl Engine {
             JobDone::Written(written) => {
                 let meta = written.meta();
                 tracing::info!(last = %meta.last, bytes = meta.length, "a snapshot is durable");
-                self.room.note_snapshot_ended(now, false);
                 self.disk.snapshots += 1;
                 self.disk.snapshot_bytes_last = meta.length;
-                self.replica.handle_snapshot_written(now, &written);
+                self.node.handle_snapshot_written(now, &written);
             }
-            JobDone::PutOff(bytes) => self.put_snapshot_off(now, bytes),
+            JobDone::PutOff(bytes) => self.node.handle_snapshot_put_off(now, bytes),
             JobDone::DiskFailed(what) => self.handle_disk_failed(now, what),
-            JobDone::Received => self.replica.handle_receive_done(now),
+            JobDone::Received => self.node.replica_mut().handle_receive_done(now),
             JobDone::NoRoom(what, performed) => {
                 tracing::error!(%what, "no room for a snapshot that comes in; free some, it will be sent again");
-                self.replica.handle_no_room(now, performed);
+                self.node.replica_mut().handle_no_room(now, performed);
             }
-            JobDone::Unwritable(what) => self.replica.handle_snapshot_failed(now, &what),
-            JobDone::Loaded(outcome) => self.replica.handle_loaded(now, outcome),
-            JobDone::Scrubbed(scrubbed) => self.end_scrub(now, scrubbed),
+            JobDone::Unwritable(what) => self.node.replica_mut().handle_snapshot_failed(now, &what),
+            JobDone::Loaded(outcome) => self.node.replica_mut().handle_loaded(now, outcome),
+            JobDone::Scrubbed(ScrubReport { scrubbed, is_inconclusive, free_bytes }) => {
+                self.scrubbed.bytes += scrubbed.bytes();
+                self.counters.scrubbed(self.scrubbed);
+                self.node.handle_scrubbed(now, scrubbed, is_inconclusive, free_bytes);
+            }
             JobDone::Died => {
                 self.stopped.get_or_insert(StopReason::Broken);
             }
@@ -318,62 +223,54 @@ impl Engine {
     /// Runs all timers that are due.
     pub(super) fn handle_time(&mut self) {
         let now = self.clock.now();
-        self.repeat_changes(now, false);
-        if self.replica.next_tick().is_some_and(|due| due <= now) {
-            self.replica.tick(now);
-        }
-        if self.seal_from.is_some_and(|from| from.plus(SEAL_AFTER) <= now) {
-            self.seal();
-        }
-        // If the journal hangs, a leader has stepped down long before this.
-        if self.watchdog.look(now) {
-            self.replica.handle_disk_failed(now);
+        let space = self.space.as_ref().map_or(Space::UNKNOWN, |space| *space.borrow());
+        let readings = Readings { space, operations: &self.threads.each_ref().map(Activity::under_way) };
+        self.node.tick(now, readings, &|call| self.callers.get(&call).is_some_and(Caller::waits));
+        if self.node.is_stalled() {
             self.stopped.get_or_insert(StopReason::DiskStalled(self.disk_timeouts.stop_after));
         }
-        self.look_for_room(now);
-        self.introduce(now);
-        if let Some(advice) = self.advising.poll_news(now, || self.replica.advice()) {
+        if let Some(advice) = self.advising.poll_news(now, || self.node.replica().advice()) {
             tracing::warn!(setting = advice.setting(), "advice: {advice}");
         }
     }
 
     /// Makes the journal write a record that marks its last batch as durable.
     pub(super) fn seal(&mut self) {
-        self.seal_from = None;
-        self.replica.seal();
+        self.node.seal();
     }
 
-    /// Performs all actions of the replica.
+    /// Performs all actions of the node.
     pub(super) fn drain(&mut self, disk: &Disk, jobs: &Jobs) {
-        if self.stopped.is_some() || self.replica.stopped().is_some() {
+        if self.stopped.is_some() || self.node.replica().stopped().is_some() {
             // A transport may send a payload at once, and nothing is sent after a failure.
             self.network.close();
         }
-        self.follow_members();
-        while let Some(action) = self.replica.poll_action() {
+        let now = self.clock.now();
+        while let Some(action) = self.node.poll_action(now) {
             match action {
-                ReplicaAction::Send(envelope) => self.send(&envelope),
-                ReplicaAction::Disk(batch) => disk.perform(batch),
-                ReplicaAction::TakeSnapshot(job) => {
-                    tracing::info!(last = %job.last(), "writes a snapshot");
-                    self.room.note_snapshot_begun(self.clock.now());
-                    jobs.write(job);
+                Action::Replica(action) => self.perform(action, disk, jobs),
+                Action::Send(to, note) => self.send_note(to, &note),
+                Action::SendToAll(note) => {
+                    self.network.reachable().into_iter().for_each(|to| self.send_note(to, &note))
                 }
-                ReplicaAction::Receive(job) => jobs.receive(job),
-                ReplicaAction::RestoreSnapshot(_) => {
-                    unreachable!("the applier of a detached replica restores")
+                Action::SetPeers(table) => {
+                    if let Err(error) = self.network.set_peers(&peers_of(&table)) {
+                        tracing::error!(%error, "the members' keys can't be used; the peers stay as they were");
+                    }
                 }
-                ReplicaAction::Load(job) => jobs.load(job),
-                ReplicaAction::Reply(ticket, outcome) => self.reply(ticket, outcome),
-                ReplicaAction::ChangeEnded(id, outcome) => self.end_change(id, outcome),
-                ReplicaAction::RoleChanged(change) => self.note_role(change),
+                Action::Scrub(job) => jobs.scrub(job),
+                Action::Notice(notice) => self.take_notice(notice),
+                end @ (Action::Applied(..)
+                | Action::Answered(..)
+                | Action::Changed(..)
+                | Action::Amended(..)) => {
+                    self.end_call(end);
+                }
             }
         }
         if self.stopped.is_none() {
-            self.stopped = self.replica.stopped().cloned().map(StopReason::Replica);
+            self.stopped = self.node.replica().stopped().cloned().map(StopReason::Replica);
         }
-        let now = self.clock.now();
-        self.begin_scrub(now, jobs);
         if !self.is_published && (self.published.plus(PUBLISH_EVERY) <= now || self.has_other_members()) {
             self.publish(now);
         }
@@ -381,18 +278,61 @@ impl Engine {
 
     /// Begins the next file of the recording if the present one is full. All actions were polled.
     pub(super) fn follow(&mut self, recording: &Recording) {
-        recording.follow(&mut self.replica);
+        recording.follow(self.node.replica_mut());
     }
 
     /// Ends the recording, so that its thread can end, too.
     pub(super) fn end_recording(&mut self) {
-        self.replica.end();
+        self.node.replica_mut().end();
     }
 
-    fn reply(&mut self, ticket: Ticket, outcome: OutcomeOf<Erased>) {
-        self.counters.outcome(outcome_name(&outcome));
-        if let Some(waiter) = self.waiters.remove(&ticket) {
-            waiter.answer(outcome);
+    fn perform(&mut self, action: ActionOf<Erased>, disk: &Disk, jobs: &Jobs) {
+        match action {
+            ReplicaAction::Send(envelope) => self.send(&envelope),
+            ReplicaAction::Disk(batch) => disk.perform(batch),
+            ReplicaAction::TakeSnapshot(job) => {
+                tracing::info!(last = %job.last(), "writes a snapshot");
+                jobs.write(job);
+            }
+            ReplicaAction::Receive(job) => jobs.receive(job),
+            ReplicaAction::Load(job) => jobs.load(job),
+            ReplicaAction::Reply(ticket, outcome) => {
+                self.counters.outcome(outcome_name(&outcome));
+                if let Some(waiter) = self.waiters.remove(&ticket) {
+                    waiter.answer(outcome);
+                }
+            }
+            ReplicaAction::RoleChanged(change) => self.note_role(change),
+            ReplicaAction::RestoreSnapshot(_) | ReplicaAction::ChangeEnded(..) => {
+                unreachable!("the applier restores, and the node ends the changes")
+            }
+        }
+    }
+
+    /// Answers the caller. After a change the status is published first, so that it shows the result.
+    fn end_call(&mut self, end: Action) {
+        let (Action::Applied(call, _)
+        | Action::Answered(call, _)
+        | Action::Changed(call, _)
+        | Action::Amended(call, _)) = end
+        else {
+            return;
+        };
+        match (end, self.callers.remove(&call)) {
+            (Action::Applied(_, result), Some(Caller::Command(reply))) => drop(reply.send(result)),
+            (Action::Answered(_, result), Some(Caller::Query(reply))) => drop(reply.send(result)),
+            (Action::Changed(_, result), Some(Caller::Change(reply))) => {
+                self.publish(self.clock.now());
+                drop(reply.send(result.map_err(|unchanged| match unchanged {
+                    Unchanged::Refused(refused) => ChangeError::Refused(refused),
+                    Unchanged::Contact(what) => ChangeError::Contact(what),
+                })));
+            }
+            (Action::Amended(_, result), Some(Caller::Amend(reply))) => {
+                self.publish(self.clock.now());
+                drop(reply.send(result));
+            }
+            _ => {}
         }
     }
 
@@ -416,13 +356,8 @@ impl Engine {
 
     /// The next time at which a timer is due.
     pub(super) fn next_wake(&self) -> tokio::time::Instant {
-        let publish = (!self.is_published).then(|| self.published.plus(PUBLISH_EVERY));
-        let seal = self.seal_from.map(|from| from.plus(SEAL_AFTER));
-        let look = Some(self.watchdog.next_look());
-        let (peers, scrub) = (self.peers.next_tick(self.replica.raft()), self.scrubber.next_tick());
-        let all = [self.replica.next_tick(), peers, look, publish, seal, scrub];
-        let attempts = self.attempts.iter().map(|attempt| attempt.until);
-        self.clock.when(all.into_iter().flatten().chain(attempts).min().unwrap_or(Instant(u64::MAX)))
+        let publish = if self.is_published { Instant(u64::MAX) } else { self.published.plus(PUBLISH_EVERY) };
+        self.clock.when(self.node.next_tick().min(publish))
     }
 
     /// Why the node stops. None while it runs.
@@ -432,7 +367,7 @@ impl Engine {
 
     /// Whether no write is queued or under way.
     pub(super) fn is_settled(&self) -> bool {
-        self.replica.is_disk_idle()
+        self.node.replica().is_disk_idle()
     }
 
     /// Drops the channels of all open requests. A caller that waits for a command gets an unknown outcome. The status shows no
@@ -440,8 +375,8 @@ impl Engine {
     pub(super) fn fail_waiters(&mut self) {
         self.status.send_modify(end_office);
         self.waiters.clear();
-        self.changes.clear();
-        self.attempts.clear();
+        self.node.stop().collect::<Vec<_>>().into_iter().for_each(|end| self.end_call(end));
+        self.callers.clear();
     }
 
     /// How long to wait for the disk threads to end.

@@ -1,16 +1,17 @@
 //! The requests of handles to the event loop.
 
 use std::net::SocketAddr;
+use std::time::{Duration, Instant};
 
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyQuery, AnyResponse, Erased};
 use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest};
 use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Refused, Target};
-use tokio::sync::{mpsc, oneshot};
+use raft_node::{Amendment, ClientId, Unamended, Unanswered};
+use tokio::sync::oneshot;
 
 use super::applying::Stale;
 use crate::directory::FoundingRecord;
 use crate::error::{ChangeError, ProposeError, QueryError};
-use crate::members::{Amendment, Progress};
 use crate::node::FeatureLevels;
 use crate::secure::Connection;
 use crate::sequence::Sequence;
@@ -45,14 +46,26 @@ pub(crate) enum Request {
         reply: Reply<Result<AnyAnswer, QueryError>>,
     },
     Stale(Stale),
+    /// A command of a client. `time` has the beginning of its call, and how long that may take.
+    CallCommand {
+        client: ClientId,
+        command: AnyCommand,
+        time: (Instant, Duration),
+        reply: Reply<Result<AnyResponse, Unanswered>>,
+    },
+    CallQuery {
+        query: AnyQuery,
+        time: (Instant, Duration),
+        reply: Reply<Result<AnyAnswer, Unanswered>>,
+    },
+    CloseClients(Vec<ClientId>),
     ChangeMembership {
         edit: Edit,
         reply: Reply<Result<ChangeOutcome, ChangeError>>,
     },
     Amend {
-        call: u64,
         amendment: Amendment,
-        tell: mpsc::Sender<Progress>,
+        reply: Reply<Result<(), Unamended>>,
     },
     ChangeFeatureLevel {
         level: FeatureLevel,
@@ -135,7 +148,12 @@ impl Request {
             }
             Request::CancelChange { reply, .. } => drop(reply.send(Err(ChangeError::Stopped))),
             Request::Transfer { reply, .. } => drop(reply.send(Err(ChangeError::Stopped))),
-            Request::Amend { .. }
+            Request::CallCommand { reply, .. } => {
+                drop(reply.send(Err(Unanswered::Refused(Refused::Stopped))))
+            }
+            Request::CallQuery { .. }
+            | Request::CloseClients(_)
+            | Request::Amend { .. }
             | Request::Record { .. }
             | Request::FeatureLevels { .. }
             | Request::Advice { .. }
@@ -214,16 +232,22 @@ fn query_error(outcome: OutcomeOf<Erased>) -> QueryError {
     }
 }
 
-/// An outcome's name in metrics.
-pub(super) fn outcome_name(outcome: &OutcomeOf<Erased>) -> &'static str {
-    match outcome {
-        Outcome::Done(_) => "done",
-        Outcome::Opened(_) => "opened",
-        Outcome::Closed => "closed",
-        Outcome::Answer(..) => "answered",
-        Outcome::Lost => "lost",
-        Outcome::Unknown => "unknown",
-        Outcome::Refused(_) => "refused",
-        Outcome::Expired => "expired",
+/// The channel for the end of a call.
+pub(super) enum Caller {
+    Command(Reply<Result<AnyResponse, Unanswered>>),
+    Query(Reply<Result<AnyAnswer, Unanswered>>),
+    Change(Reply<Result<ChangeOutcome, ChangeError>>),
+    Amend(Reply<Result<(), Unamended>>),
+}
+
+impl Caller {
+    /// Whether its future has not been dropped.
+    pub(super) fn waits(&self) -> bool {
+        match self {
+            Caller::Command(reply) => !reply.is_closed(),
+            Caller::Query(reply) => !reply.is_closed(),
+            Caller::Change(reply) => !reply.is_closed(),
+            Caller::Amend(reply) => !reply.is_closed(),
+        }
     }
 }

@@ -43,8 +43,10 @@ fn every_verb_of_the_replica_that_raft_net_calls_is_called_here() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut replica = source(&root.join("raft-core/src/replica"));
     replica += &fs::read_to_string(root.join("raft-core/src/replica.rs")).expect("the source can be read");
-    let (net, sim) =
-        (source(&root.join("raft-net/src/event_loop")), source(&root.join("raft-sim/world/src/replicas")));
+    let (net, sim) = (
+        source(&root.join("raft-net/src/event_loop")) + &source(&root.join("raft-core/node/src")),
+        source(&root.join("raft-sim/world/src/replicas")),
+    );
     // The erased replica reads the snapshot and hands it over in one call.
     let sim = sim.replace("replica.restore(", "replica.handle_restored(");
     // It also keeps the work and its result.
@@ -52,7 +54,7 @@ fn every_verb_of_the_replica_that_raft_net_calls_is_called_here() {
         .replace("replica.begin_work(", "replica.poll_work(")
         .replace("replica.end_work(", "replica.handle_worked(");
     // raft-net hides the types of its state machine, and its command is encoded on the way to the same call.
-    let net = net.replace("replica.propose_any(", "replica.propose(");
+    let net = net.replace("replica.propose_any(", "replica.propose(").replace("replica_mut().", "replica.");
     let calls = |text: &str, verb: &str| text.contains(&format!("replica.{verb}("));
     let verbs = verbs(&replica);
     let called: Vec<&str> = verbs.into_iter().filter(|verb| calls(&net, verb)).collect();

@@ -110,7 +110,7 @@ impl Recorder<Erased> {
         &mut self,
         now: Instant,
         request: Option<SessionRequest>,
-        command: AnyCommand,
+        command: &AnyCommand,
     ) -> Ticket {
         self.propose_encoded(now, request, command.encode())
     }

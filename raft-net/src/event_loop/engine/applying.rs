@@ -13,18 +13,18 @@ const WAITING_MAX: u64 = 1_024;
 impl Engine {
     /// What the thread of the state machine needs to be told, if anything. All actions were polled.
     pub(in crate::event_loop) fn poll_work(&mut self, is_quick: bool) -> Option<Turn> {
-        let is_urgent = is_quick || !self.waiters.is_empty() || self.is_behind();
-        let work = self.replica.poll_work();
+        let is_urgent = is_quick || !self.waiters.is_empty() || !self.callers.is_empty() || self.is_behind();
+        let work = self.node.replica_mut().poll_work();
         (work.is_some() || is_urgent).then_some(Turn { work, is_urgent })
     }
 
     pub(in crate::event_loop) fn is_damaged(&self) -> bool {
-        self.replica.is_damaged()
+        self.node.replica().is_damaged()
     }
 
     /// Whether the apply queue is full, or long.
     fn is_behind(&self) -> bool {
-        let Status { commit, durable, applying, applied, .. } = self.replica.status();
+        let Status { commit, durable, applying, applied, .. } = self.node.replica().status();
         applying < commit.min(durable) || applying.0 - applied.0 >= WAITING_MAX
     }
 
@@ -32,16 +32,18 @@ impl Engine {
         self.is_published = false;
         let now = self.clock.now();
         match report {
-            Report::Worked(worked) => self.replica.handle_worked(now, worked),
+            Report::Worked(worked) => self.node.replica_mut().handle_worked(now, worked),
             Report::Inspected(answer, applied, reply) => {
                 self.publish(now);
                 let mut status = self.status.borrow().clone();
                 status.raft.applied = applied;
                 let _ = reply.send((answer, status));
             }
-            Report::Failed(error) => self.replica.handle_applier_failed(now, error),
+            Report::Failed(error) => self.node.replica_mut().handle_applier_failed(now, error),
             Report::Panicked => {
-                self.replica.handle_applier_failed(now, StoreError::new("the state machine has panicked"));
+                self.node
+                    .replica_mut()
+                    .handle_applier_failed(now, StoreError::new("the state machine has panicked"));
                 self.stopped.get_or_insert(StopReason::Broken);
             }
         }

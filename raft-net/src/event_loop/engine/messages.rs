@@ -3,11 +3,11 @@
 use std::io;
 use std::task::{Context, Poll};
 
-use raft_core::message::{Envelope, Message};
+use raft_core::message::Envelope;
 use raft_core::{Boot, Instant, Member, Violation};
+use raft_node::Received;
 
 use super::Engine;
-use super::members::ASIDE;
 use crate::event_loop::violations::{Telling, kind_of};
 use crate::secure::WentBack;
 use crate::status::{Proven, SafetyProof};
@@ -44,18 +44,14 @@ impl Engine {
         if !self.network.is_peer(from) {
             return self.drop_message("not_a_peer");
         }
-        if let [ASIDE, text @ ..] = payload {
-            return self.handle_aside(from, text);
-        }
         let now = self.clock.now();
-        match self.decoder.handle_datagram(now, payload) {
-            Ok(Some(envelope)) if envelope.from == from && boot.is_none_or(|it| it == envelope.from_boot) => {
-                self.handle_message(now, envelope)
-            }
-            Ok(Some(_)) => self.drop_message("wrong_sender"),
-            Ok(None) => {}
-            Err(_) => self.drop_message("wire"),
-        }
+        let Received { is_message, vote, violation, dropped } =
+            self.node.handle_payload(now, from, boot, payload);
+        self.traffic.messages_in += u64::from(is_message);
+        self.is_published &= !is_message;
+        vote.inspect(|vote| self.votes.note(vote.term, vote.decision.is_granted(), from));
+        violation.inspect(|violation| self.note_violation(now, from, violation));
+        dropped.inspect(|reason| self.drop_message(reason));
     }
 
     /// Notes that receiving failed. The event loop tries again. Only the first failure of a series is logged.
@@ -66,24 +62,6 @@ impl Engine {
             tracing::warn!(%error, count, "receiving datagrams fails; it is tried on, and counted: see raft_receive_errors_total");
         }
         self.traffic.receive_errors = self.receiving.errors();
-    }
-
-    fn handle_message(&mut self, now: Instant, envelope: Envelope) {
-        self.traffic.messages_in += 1;
-        self.is_published = false;
-        self.room.note_heard(now, envelope.from);
-        if !self.has_room_for(&envelope.message) {
-            return self.drop_message("no_room");
-        }
-        if let Message::VoteAnswer(answer) = &envelope.message {
-            self.votes.note(answer.term, answer.decision.is_granted(), envelope.from);
-        }
-        let (from, is_answer) = (envelope.from, matches!(envelope.message, Message::HeartbeatAnswer(_)));
-        if let Err(violation) = self.replica.handle_message(now, envelope) {
-            self.note_violation(now, from, &violation);
-            self.drop_message("violation");
-        }
-        self.repeat_changes(now, is_answer);
     }
 
     fn note_violation(&mut self, now: Instant, from: Member, violation: &Violation) {
@@ -124,6 +102,13 @@ impl Engine {
                 tracing::debug!(%to, "a message can't be sent: the member is no peer, or this node stops")
             }
             Err(error) => tracing::error!(%error, %to, "a message can't be sent"),
+        }
+    }
+
+    /// Sends a payload that is for the node at the other end, and not for its core.
+    pub(super) fn send_note(&mut self, to: Member, payload: &[u8]) {
+        if !self.network.send(to, payload) {
+            tracing::debug!(%to, bytes = payload.len(), "a question or answer about the members can't be sent");
         }
     }
 

@@ -12,14 +12,14 @@ use crate::transport::Figures;
 impl Engine {
     /// Whether the configuration is another one than that of the status.
     pub(super) fn has_other_members(&self) -> bool {
-        *self.status.borrow().configuration != *self.replica.raft().configuration()
+        *self.status.borrow().configuration != *self.node.replica().raft().configuration()
     }
 
     pub(super) fn publish(&mut self, now: Instant) {
         self.published = now;
         self.is_published = true;
-        let mut raft = self.replica.status();
-        raft.applied = self.replica.applied();
+        let mut raft = self.node.replica().status();
+        raft.applied = self.node.replica().applied();
         self.disk.entries += raft.durable.0.saturating_sub(self.durable.0);
         self.durable = raft.durable;
         let Figures { datagrams_in, datagrams_out, datagrams_unsent, dropped } = self.figures();
@@ -42,7 +42,7 @@ impl Engine {
         let (votes_for, votes_against) = (votes(&self.votes.granted), votes(&self.votes.refused));
         let (elections, disk) = (self.elections, self.disk);
         let stopped = self.stopped.clone().filter(|_| self.is_closed);
-        let present = self.replica.raft().configuration();
+        let present = self.node.replica().raft().configuration();
         self.status.send_modify(|status| {
             let is_same = *status.configuration == *present;
             let configuration =
@@ -56,7 +56,7 @@ impl Engine {
                 disk,
                 network,
                 safety_broken,
-                is_removed: self.is_removed,
+                is_removed: self.node.is_removed(),
                 stopped,
                 cluster: status.cluster,
                 epoch: status.epoch,

@@ -1,41 +1,31 @@
-//! What the engine does about a disk that fills. [`Room`](crate::event_loop::room::Room) says when.
+//! What the node does about a disk that fills. [`Room`](crate::room::Room) says when.
 
 use raft_core::message::Message;
 use raft_core::{Entry, Instant};
 
-use super::Engine;
-use super::members::LOW;
+use super::Node;
+use super::payloads::LOW;
+use crate::action::Notice;
 
-impl Engine {
+impl Node {
     /// Tells the replica and the leader when the disk is low, and makes room.
     pub(super) fn look_for_room(&mut self, now: Instant) {
         if !self.room.is_look_due(now) {
             return;
         }
-        let used = self.replica.disk_use();
+        let (used, was_low) = (self.replica.disk_use(), self.room.is_low());
         let is_low = self.room.look(used);
-        if is_low != self.disk.is_low {
-            (self.disk.is_low, self.is_published) = (is_low, false);
-            if is_low {
-                tracing::warn!(
-                    reserve_bytes = self.disk_timeouts.reserve_bytes,
-                    next_snapshot = used.next_snapshot,
-                    "the disk is nearly full: this node takes no new commands but those that free room"
-                );
-            } else {
-                tracing::info!("the disk has room again: this node takes commands");
-            }
+        if is_low != was_low {
+            self.notify(if is_low { Notice::DiskLow(used.next_snapshot) } else { Notice::DiskHasRoom });
         }
         let raft = self.replica.raft();
         let (own, leader) = (raft.identity().member, raft.leader());
         let needs_low_peer = self.room.needs_low_peer(now, own, raft.configuration()) && raft.is_leader();
         let refuses = is_low || needs_low_peer;
-        if std::mem::replace(&mut self.refuses, refuses) != refuses {
+        if core::mem::replace(&mut self.room.refuses, refuses) != refuses {
             self.replica.handle_disk_low(refuses);
             if refuses && !is_low {
-                tracing::warn!(
-                    "too many disks of the voters are nearly full: the leader takes no new commands but those that free room"
-                );
+                self.notify(Notice::VotersLow);
             }
         }
         if self.room.is_snapshot_due(now, used) {
@@ -43,8 +33,8 @@ impl Engine {
         }
         match leader {
             Some(leader) if leader == own => self.hand_over_for_room(now),
-            Some(leader) if self.has_further_asides() && self.room.is_report_due(now) => {
-                self.send_aside(leader, LOW)
+            Some(leader) if self.has_further_notes() && self.room.is_report_due(now) => {
+                self.send_note(leader, LOW.as_bytes());
             }
             Some(_) | None => {}
         }
@@ -73,20 +63,13 @@ impl Engine {
         } else {
             0
         };
-        bytes == 0 || self.takes(bytes)
+        bytes == 0 || self.room.takes(bytes, || self.replica.disk_use())
     }
 
-    pub(super) fn takes(&self, bytes: u64) -> bool {
-        self.room.takes(bytes, || self.replica.disk_use())
-    }
-
-    /// The disk had no room for a snapshot of so many bytes.
-    pub(super) fn put_snapshot_off(&mut self, now: Instant, bytes: u64) {
+    /// The disk had no room for a snapshot of so many bytes, and has no file of it.
+    pub fn handle_snapshot_put_off(&mut self, now: Instant, bytes: u64) {
         if !self.room.note_snapshot_ended(now, true) {
-            tracing::warn!(
-                bytes,
-                "no room for a snapshot: it is put off, and the log stays; delete data, or make room on the disk"
-            );
+            self.notify(Notice::SnapshotPutOff(bytes));
         }
         self.replica.handle_snapshot_put_off();
     }

@@ -7,14 +7,12 @@
 //!
 //! A leader acts as if it were low when the voters that answer and are not low are no quorum.
 
-use std::collections::BTreeMap;
+use alloc::collections::BTreeMap;
 
 use raft_core::replica::DiskUse;
 use raft_core::{Configuration, Instant, Member, Span};
-use tokio::sync::watch;
 
-use crate::clock::is_due;
-use crate::disk::room::Space;
+use crate::is_due;
 
 /// The shortest time between two looks at the room.
 const LOOK_EVERY: Span = Span::from_millis(20);
@@ -32,10 +30,33 @@ const SHORT_BYTES: u64 = 4 << 10;
 const AFTER_SHORT: u64 = 256 << 10;
 const AFTER_LONG: u64 = 4 << 20;
 
+/// The room on a disk, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Space {
+    /// What is free.
+    pub free: u64,
+    /// What would be free without the node's snapshots. This stays the same while one replaces another.
+    pub without_snapshots: u64,
+}
+
+impl Space {
+    /// If the system does not tell, the disk's own errors will.
+    pub const UNKNOWN: Space = Space { free: u64::MAX, without_snapshots: u64::MAX };
+}
+
+/// Whether the file of a snapshot with so many bytes may be made. It leaves up to two segments of the reserve to the log. A short
+/// one is the way out of a full disk, and needs little to spare.
+#[must_use]
+pub fn has_room_for_snapshot(bytes: u64, free: u64, reserve_bytes: u64, segment_bytes: u64) -> bool {
+    free >= bytes.saturating_add(reserve_bytes.min(segment_bytes.saturating_mul(2)).min(bytes))
+}
+
 /// The room on this node's disk, and what it has heard of the others'.
-pub(super) struct Room {
-    /// None without a reserve.
-    space: Option<watch::Receiver<Space>>,
+pub(crate) struct Room {
+    /// Unknown without a reserve.
+    space: Space,
+    /// The replica was told that the disk is low.
+    pub(crate) refuses: bool,
     reserve_bytes: u64,
     segment_bytes: u64,
     /// How long a report counts. A voter that is silent for so long does not answer, so it spans several heartbeats.
@@ -52,18 +73,14 @@ pub(super) struct Room {
 }
 
 impl Room {
-    pub(super) fn segment_bytes(&self) -> u64 {
+    pub(crate) fn segment_bytes(&self) -> u64 {
         self.segment_bytes
     }
 
-    pub(super) fn new(
-        space: Option<watch::Receiver<Space>>,
-        reserve_bytes: u64,
-        segment_bytes: u64,
-        election_timeout: Span,
-    ) -> Room {
+    pub(crate) fn new(reserve_bytes: u64, segment_bytes: u64, election_timeout: Span) -> Room {
         Room {
-            space,
+            space: Space::UNKNOWN,
+            refuses: false,
             reserve_bytes,
             segment_bytes,
             report_lasts: election_timeout.max(REPORT_LASTS_MIN),
@@ -78,13 +95,23 @@ impl Room {
         }
     }
 
-    pub(super) fn is_look_due(&mut self, now: Instant) -> bool {
+    pub(crate) fn note_space(&mut self, space: Space) {
+        if self.reserve_bytes > 0 {
+            self.space = space;
+        }
+    }
+
+    pub(crate) fn is_low(&self) -> bool {
+        self.is_low
+    }
+
+    pub(crate) fn is_look_due(&mut self, now: Instant) -> bool {
         is_due(&mut self.look_at, now, LOOK_EVERY)
     }
 
     /// Whether the disk is low now.
-    pub(super) fn look(&mut self, used: DiskUse) -> bool {
-        let Some(space) = self.space.as_ref().map(|space| *space.borrow()) else { return false };
+    pub(crate) fn look(&mut self, used: DiskUse) -> bool {
+        let space = self.space;
         // There is enough again only with a quarter more than the reserve: a segment alone must not switch this back and forth.
         let reserve = self.reserve_bytes.saturating_add(if self.is_low { self.reserve_bytes / 4 } else { 0 });
         // The next snapshot is beside the current one, and the one after it beside the next.
@@ -95,59 +122,58 @@ impl Room {
 
     /// Whether the log can take entries of so many bytes. On a file system that copies on write, the rest of a segment needs new
     /// room all the same; only the reserve protects the log there.
-    pub(super) fn takes(&self, bytes: u64, used: impl FnOnce() -> DiskUse) -> bool {
+    pub(crate) fn takes(&self, bytes: u64, used: impl FnOnce() -> DiskUse) -> bool {
         // A start needs a segment too.
         let floor = self.reserve_bytes.clamp(self.segment_bytes, self.segment_bytes.saturating_mul(3));
         let after = if bytes <= SHORT_BYTES { AFTER_SHORT } else { AFTER_LONG };
-        self.space.as_ref().is_none_or(|space| space.borrow().free >= floor)
-            || used().segment_room >= bytes + after
+        self.space.free >= floor || used().segment_room >= bytes + after
     }
 
-    pub(super) fn note_heard(&mut self, now: Instant, peer: Member) {
+    pub(crate) fn note_heard(&mut self, now: Instant, peer: Member) {
         self.peers.entry(peer).or_insert((now, None)).0 = now;
     }
 
-    pub(super) fn note_low(&mut self, now: Instant, peer: Member) {
+    pub(crate) fn note_low(&mut self, now: Instant, peer: Member) {
         self.peers.insert(peer, (now, Some(now)));
     }
 
     /// Whether a peer answers, and is not low.
-    pub(super) fn has_room(&self, now: Instant, peer: Member) -> bool {
+    pub(crate) fn has_room(&self, now: Instant, peer: Member) -> bool {
         let is_recent = |at: Instant| now.since(at) < self.report_lasts;
         self.peers.get(&peer).is_some_and(|(heard, low)| is_recent(*heard) && !low.is_some_and(is_recent))
     }
 
     /// Whether a leader's commands would need a voter that is low.
-    pub(super) fn needs_low_peer(&mut self, now: Instant, own: Member, members: &Configuration) -> bool {
+    pub(crate) fn needs_low_peer(&mut self, now: Instant, own: Member, members: &Configuration) -> bool {
         self.peers.retain(|_, (heard, _)| now.since(*heard) < self.report_lasts);
         let is_one_low = self.peers.keys().any(|peer| !self.has_room(now, *peer));
         is_one_low && !members.is_quorum(|voter| voter == own || self.has_room(now, voter))
     }
 
-    pub(super) fn is_report_due(&mut self, now: Instant) -> bool {
+    pub(crate) fn is_report_due(&mut self, now: Instant) -> bool {
         self.is_low && is_due(&mut self.report_at, now, REPORT_EVERY)
     }
 
-    pub(super) fn is_handover_due(&mut self, now: Instant) -> bool {
+    pub(crate) fn is_handover_due(&mut self, now: Instant) -> bool {
         self.is_low && is_due(&mut self.handover_at, now, HANDOVER_EVERY)
     }
 
     /// Whether to ask for a snapshot now. Deleted data stays on the disk until there is one.
-    pub(super) fn is_snapshot_due(&mut self, now: Instant, used: DiskUse) -> bool {
+    pub(crate) fn is_snapshot_due(&mut self, now: Instant, used: DiskUse) -> bool {
         let has_shrunk = used.snapshot > used.next_snapshot.saturating_mul(2).saturating_add(SHRUNK_BYTES);
         let is_wanted = (self.is_low || self.is_put_off || has_shrunk) && self.writes_since.is_none();
         is_wanted && is_due(&mut self.snapshot_at, now, SNAPSHOT_PAUSE)
     }
 
-    pub(super) fn note_snapshot_begun(&mut self, now: Instant) {
+    pub(crate) fn note_snapshot_begun(&mut self, now: Instant) {
         self.writes_since = Some(now);
     }
 
     /// A snapshot is written or put off. Returns whether the one before it was put off.
-    pub(super) fn note_snapshot_ended(&mut self, now: Instant, is_put_off: bool) -> bool {
+    pub(crate) fn note_snapshot_ended(&mut self, now: Instant, is_put_off: bool) -> bool {
         let took = self.writes_since.take().map_or(0, |since| now.since(since).0);
         self.snapshot_at = now.plus(SNAPSHOT_PAUSE.max(Span(4 * took)));
-        std::mem::replace(&mut self.is_put_off, is_put_off)
+        core::mem::replace(&mut self.is_put_off, is_put_off)
     }
 }
 
@@ -162,7 +188,7 @@ mod tests {
         let [own, low, roomy] = [1, 2, 3].map(|id| Member { id: NodeId(id), incarnation: Incarnation(1) });
         let (voters, at) =
             (Configuration::of_voters([own, low, roomy]), |seconds: u64| Instant(seconds * 1_000_000));
-        let mut room = Room::new(None, 0, 0, Span::from_millis(9_000));
+        let mut room = Room::new(0, 0, Span::from_millis(9_000));
         room.note_heard(at(0), roomy);
         room.note_low(at(3), low);
         assert!(!room.needs_low_peer(at(3), own, &voters));

@@ -1,13 +1,16 @@
 //! Who the peers are: the members of the cluster's configuration, with their keys and addresses.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::net::SocketAddr;
 
-use raft_core::{Configuration, FeatureLevel, Identity, Instant, Member, NodeId, Raft, Span, Target};
+use raft_core::wire::JOINING_PEERS_MAX;
+use raft_core::{Configuration, Instant, Member, NodeId, Raft, Span, Target};
 
-use crate::contact::Contact;
-use crate::directory::{FoundingRecord, MemberRecord};
-use crate::secure::{PEERS_MAX, Peer};
+use crate::config::Config;
+use crate::contact::{Contact, Peer, ReadKey, Record};
 
 /// A removed member keeps its sessions for so long, so that it learns of its removal. After that nobody listens to it.
 const FAREWELL: Span = Span::from_millis(10_000);
@@ -15,19 +18,20 @@ const FAREWELL: Span = Span::from_millis(10_000);
 const ASK_EVERY: Span = Span::from_millis(1_000);
 
 /// The peers of this node.
-pub(super) struct Peers {
+pub(crate) struct Peers {
     own: Member,
     own_contact: Contact,
+    pub(crate) read_key: ReadKey,
     /// The members that the directory was made with. The founding configuration has no keys.
-    known: Vec<MemberRecord>,
+    known: Vec<Record>,
     /// The cluster was founded anew since then. The members that were lost may come back, and must learn that.
     is_anew: bool,
     /// The addresses in the node's settings. They count more than those in the log: only people know that a machine has moved.
     addresses: BTreeMap<NodeId, SocketAddr>,
     /// The live configurations of the log.
     live: Vec<Configuration>,
-    /// Members that peers told this node of, since the log may be old. At most [`PEERS_MAX`].
-    told: BTreeMap<Member, MemberRecord>,
+    /// Members that peers told this node of, since the log may be old. At most [`JOINING_PEERS_MAX`].
+    told: BTreeMap<Member, Record>,
     /// Members that this node was told not to listen to.
     ignored: BTreeSet<Member>,
     /// Members that were removed, and when their sessions end.
@@ -39,19 +43,15 @@ pub(super) struct Peers {
 }
 
 impl Peers {
-    pub(super) fn new(
-        own: Member,
-        own_contact: Contact,
-        founding: FoundingRecord,
-        addresses: BTreeMap<NodeId, SocketAddr>,
-        raft: &Raft,
-    ) -> Peers {
+    pub(crate) fn new(config: &Config, raft: &Raft) -> Peers {
+        let (own, (known, epoch)) = (raft.identity().member, config.founding.clone());
         Peers {
             own,
-            own_contact,
-            known: founding.members,
-            is_anew: raft.identity().epoch > founding.epoch,
-            addresses,
+            own_contact: config.contact.clone(),
+            read_key: config.read_key,
+            known,
+            is_anew: raft.identity().epoch > epoch,
+            addresses: config.addresses.clone(),
             live: Vec::new(),
             told: BTreeMap::new(),
             ignored: BTreeSet::new(),
@@ -63,12 +63,12 @@ impl Peers {
         }
     }
 
-    pub(super) fn own_contact(&self) -> &Contact {
+    pub(crate) fn own_contact(&self) -> &Contact {
         &self.own_contact
     }
 
     /// The new table of peers, if the members have changed.
-    pub(super) fn update(&mut self, now: Instant, raft: &Raft) -> Option<Vec<Peer>> {
+    pub(crate) fn update(&mut self, now: Instant, raft: &Raft) -> Option<Vec<Peer>> {
         if !raft.live_configurations().eq(&self.live) {
             self.live = raft.live_configurations().cloned().collect();
             self.was_member |= self.is_member();
@@ -87,7 +87,7 @@ impl Peers {
         members.remove(&self.own);
         members.retain(|member| !self.ignored.contains(member));
         let peers: Vec<Peer> = members.iter().filter_map(|member| self.peer(*member)).collect();
-        for peer in std::mem::take(&mut self.table) {
+        for peer in core::mem::take(&mut self.table) {
             if !members.contains(&peer.member) && !self.ignored.contains(&peer.member) {
                 self.former.entry(peer.member).or_insert((peer, now.plus(FAREWELL)));
             }
@@ -100,20 +100,20 @@ impl Peers {
     }
 
     /// A peer tells of a member. That counts until the log has a new configuration.
-    pub(super) fn note_told(&mut self, told: MemberRecord) {
-        let is_other = |member: Member, public| member != told.member && public != told.public;
-        let is_new = is_other(self.own, self.own_contact.public)
-            && self.table.iter().all(|peer| is_other(peer.member, peer.public))
-            && self.told.values().all(|known| is_other(known.member, known.public));
+    pub(crate) fn note_told(&mut self, told: Record) {
+        let is_other = |member: Member, key: &str| member != told.member && key != told.key;
+        let is_new = is_other(self.own, &self.own_contact.key)
+            && self.table.iter().all(|peer| is_other(peer.member, &peer.key))
+            && self.told.values().all(|known| is_other(known.member, &known.key));
         // One key for two members would spoil the whole table.
-        if is_new && self.table.len() + self.told.len() < PEERS_MAX {
+        if is_new && self.table.len() + self.told.len() < JOINING_PEERS_MAX {
             self.told.insert(told.member, told);
             self.is_current = false;
         }
     }
 
     /// Ends the sessions with the present members of this number.
-    pub(super) fn ignore(&mut self, id: NodeId) {
+    pub(crate) fn ignore(&mut self, id: NodeId) {
         let present = self.live.iter().flat_map(Configuration::members);
         self.ignored = present
             .filter(|member| *member != self.own && (member.id == id || self.ignored.contains(member)))
@@ -122,13 +122,13 @@ impl Peers {
     }
 
     /// A member has another address from now on.
-    pub(super) fn set_address(&mut self, id: NodeId, address: SocketAddr) {
+    pub(crate) fn set_address(&mut self, id: NodeId, address: SocketAddr) {
         self.addresses.insert(id, address);
         self.is_current = false;
     }
 
     /// Whom to ask who the members are, if this node knows no leader and has not asked for a while.
-    pub(super) fn poll_questions(&mut self, now: Instant, raft: &Raft) -> Vec<Member> {
+    pub(crate) fn poll_questions(&mut self, now: Instant, raft: &Raft) -> Vec<Member> {
         if raft.leader().is_some() {
             self.ask_at = now.plus(ASK_EVERY);
         }
@@ -140,7 +140,7 @@ impl Peers {
     }
 
     /// When this must be looked at again.
-    pub(super) fn next_tick(&self, raft: &Raft) -> Option<Instant> {
+    pub(crate) fn next_tick(&self, raft: &Raft) -> Option<Instant> {
         let farewell = self.former.values().map(|(_, until)| *until).min();
         let ask = raft.leader().is_none().then_some(self.ask_at);
         farewell.into_iter().chain(ask).min()
@@ -148,14 +148,14 @@ impl Peers {
 
     /// A member without a key or without an address, if this node is a member too. Those that are leaving do not matter: a node that came
     /// later may never have heard of them. Nor does the lost member whose number and place this node takes.
-    pub(super) fn unreachable(&self) -> Option<Member> {
+    pub(crate) fn unreachable(&self) -> Option<Member> {
         let present = self.live.last().filter(|present| present.names(self.own))?;
         let mut staying = present.voters.iter().chain(&present.learners);
         staying.find(|member| member.id != self.own.id && self.peer(*member).is_none())
     }
 
     /// Whether this node was a member and is none any more.
-    pub(super) fn is_removed(&self) -> bool {
+    pub(crate) fn is_removed(&self) -> bool {
         self.was_member && !self.is_member()
     }
 
@@ -167,25 +167,19 @@ impl Peers {
     ///
     /// # Errors
     /// A member that nobody could reach, or whose address or key is wrong.
-    pub(super) fn complete(&self, target: &mut Target, present: &Configuration) -> Result<(), String> {
+    pub(crate) fn complete(&self, target: &mut Target, present: &Configuration) -> Result<(), String> {
         let mut keys = BTreeMap::new();
         // Both are peers until the change ends.
         for member in present.members() {
-            keys.extend(self.contact(member).map(|contact| (contact.public, member)));
+            keys.extend(self.contact(member).map(|contact| (contact.key, member)));
         }
         for member in target.voters.iter().chain(&target.learners) {
             let given = target.addresses.get(&member).or_else(|| present.addresses.get(&member));
             let contact = match given {
-                Some(text) => text.parse()?,
+                Some(text) => Contact::read(text, self.read_key)?,
                 None => self.contact(member).ok_or_else(|| format!("{member} has no key or no address"))?,
             };
-            let Contact { public, .. } = &contact;
-            if public.is_weak() {
-                return Err(format!(
-                    "the public key of {member} belongs to nobody; make a new key pair for it"
-                ));
-            }
-            if let Some(other) = keys.insert(*public, member).filter(|other| *other != member) {
+            if let Some(other) = keys.insert(contact.key.clone(), member).filter(|other| *other != member) {
                 return Err(format!(
                     "{other} and {member} have the same public key; give each its own directory"
                 ));
@@ -196,19 +190,18 @@ impl Peers {
     }
 
     /// The present members, as far as they can be reached.
-    pub(super) fn record(&self, identity: Identity, feature_level: FeatureLevel) -> FoundingRecord {
+    pub(crate) fn records(&self) -> Vec<Record> {
         let present = self.live.iter().flat_map(Configuration::members).collect::<BTreeSet<_>>();
         let record = |member: Member| {
-            let Contact { public, address, .. } = self.contact(member)?;
-            Some(MemberRecord { member, public, address: Some(address) })
+            let Contact { key, address, .. } = self.contact(member)?;
+            Some(Record { member, key, address: Some(address) })
         };
-        let members = present.into_iter().filter_map(record).collect();
-        FoundingRecord { cluster: identity.cluster, epoch: identity.epoch, feature_level, members }
+        present.into_iter().filter_map(record).collect()
     }
 
     fn peer(&self, member: Member) -> Option<Peer> {
-        let Contact { public, address, .. } = self.contact(member)?;
-        Some(Peer { member, public, address })
+        let Contact { key, address, .. } = self.contact(member)?;
+        Some(Peer { member, key, address })
     }
 
     fn contact(&self, member: Member) -> Option<Contact> {
@@ -216,25 +209,26 @@ impl Peers {
             return Some(self.own_contact.clone());
         }
         let texts = self.live.iter().filter_map(|known| known.addresses.get(&member));
-        let of_log = texts.filter_map(|text| text.parse::<Contact>().ok()).next_back();
+        let of_log = texts.filter_map(|text| Contact::read(text, self.read_key).ok()).next_back();
         let record = self.known.iter().chain(self.told.values()).find(|record| record.member == member);
-        let public = of_log.as_ref().map(|contact| contact.public).or(record.map(|record| record.public))?;
+        let key = of_log.as_ref().map(|contact| &contact.key).or(record.map(|record| &record.key))?.clone();
         let set = self.addresses.get(&member.id).copied();
         let all =
             [set, of_log.as_ref().map(|contact| contact.address), record.and_then(|record| record.address)];
         let mut all = all.into_iter().flatten();
         // One that is not known yet is better than none: the member may call.
         let address = all.clone().find(|address| !address.ip().is_unspecified()).or_else(|| all.next())?;
-        Some(Contact { public, address, note: of_log.map(|contact| contact.note).unwrap_or_default() })
+        Some(Contact { key, address, note: of_log.map(|contact| contact.note).unwrap_or_default() })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use alloc::vec;
+
     use raft_core::Incarnation;
 
     use super::*;
-    use crate::secure::PrivateKey;
 
     /// A node takes the place of one whose disk was lost, and is started again before the change is over, or while it catches up: its log
     /// still names the lost one, which it has never heard of.
@@ -242,7 +236,6 @@ mod tests {
     fn a_member_that_leaves_need_not_be_reachable() {
         let member = |id, incarnation| Member { id: NodeId(id), incarnation: Incarnation(incarnation) };
         let (first, lost, own) = (member(1, 1), member(2, 1), member(2, 2));
-        let public = |seed| PrivateKey::from_bytes([seed; 32]).public();
         let address = SocketAddr::from(([127, 0, 0, 1], 7_001));
         let founding = Configuration::of_voters([first, lost]);
         let mut catching_up = founding.clone();
@@ -251,8 +244,9 @@ mod tests {
             Configuration { outgoing: founding.voters.clone(), ..Configuration::of_voters([first, own]) };
         let mut peers = Peers {
             own,
-            own_contact: Contact { public: public(2), address, note: String::new() },
-            known: vec![MemberRecord { member: first, public: public(1), address: Some(address) }],
+            own_contact: Contact { key: "two".into(), address, note: String::new() },
+            read_key: |key| Ok(key.into()),
+            known: vec![Record { member: first, key: "one".into(), address: Some(address) }],
             is_anew: false,
             addresses: BTreeMap::new(),
             live: vec![founding, joint],

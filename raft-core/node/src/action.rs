@@ -1,0 +1,105 @@
+//! What a node asks of its host, and tells it.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use raft_core::journal::{DamagedFile, ScrubJob};
+use raft_core::replica::erased::{AnyAnswer, AnyResponse, Erased};
+use raft_core::replica::{ActionOf, Outcome, OutcomeOf};
+use raft_core::{ChangeId, ChangeOutcome, Member, Refused, Span};
+
+use crate::amendment::Unamended;
+use crate::contact::{Contact, Peer};
+
+/// Names a call of a client or of the operator. Each one ends in one action, unless the host gives it up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Call(pub(crate) u64);
+
+/// Work for the host. Each action may be performed the moment it is seen.
+#[must_use]
+pub enum Action {
+    /// As for a detached replica. A `Reply` is of a ticket that the host was given, and there is no `ChangeEnded`.
+    Replica(ActionOf<Erased>),
+    /// Send this payload as it is.
+    Send(Member, Vec<u8>),
+    /// Send this payload to each peer that is in reach.
+    SendToAll(Vec<u8>),
+    /// Exchange payloads with these members from now on, and with no others.
+    SetPeers(Vec<Peer>),
+    /// Run the job, then call [`handle_scrubbed`](crate::Node::handle_scrubbed).
+    Scrub(ScrubJob),
+    /// The command of a client has ended.
+    Applied(Call, Result<AnyResponse, Unanswered>),
+    /// The query of a client has ended.
+    Answered(Call, Result<AnyAnswer, Unanswered>),
+    /// A change of the members or of the feature level has ended.
+    Changed(Call, Result<ChangeOutcome, Unchanged>),
+    /// A change of one member has ended.
+    Amended(Call, Result<(), Unamended>),
+    /// For the log and the metrics.
+    Notice(Notice),
+}
+
+/// Why the request of a client has no answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Unanswered {
+    /// It had no effect. This was the last refusal.
+    Refused(Refused),
+    /// One of its tries may be applied.
+    Unknown,
+}
+
+/// Why a change did not begin.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Unchanged {
+    /// The core refused it.
+    Refused(Refused),
+    /// A member could not be reached as the target says it.
+    Contact(String),
+}
+
+/// Something that an operator may want to know. The node needs nothing done about it.
+#[derive(Clone, Debug)]
+pub enum Notice {
+    /// A try of a client has ended, with an outcome of this [name](outcome_name).
+    Tried(&'static str),
+    /// A change that this node has made as the leader has ended.
+    ChangeEnded(ChangeId, ChangeOutcome),
+    /// This node was a member, and is none any more.
+    Removed,
+    /// The configuration has no key or no address for this member.
+    Unreachable(Member),
+    /// A peer has told how it is reached.
+    Introduced(Member, Contact),
+    /// The disk is nearly full, with a next snapshot of so many bytes.
+    DiskLow(u64),
+    /// The disk has room again.
+    DiskHasRoom,
+    /// This leader takes no commands, since too many disks of the voters are nearly full.
+    VotersLow,
+    /// A snapshot of so many bytes is put off, and the one before it was not.
+    SnapshotPutOff(u64),
+    /// The operation of the disk thread with this number has not ended after so long.
+    DiskSlow(usize, Span),
+    /// A file could not be read, for a reason that says nothing of the file.
+    Unchecked(DamagedFile),
+    /// A file is damaged, and a snapshot replaces it.
+    Repairs(DamagedFile),
+    /// A file is damaged, and the disk has no room for its repair.
+    NoRoomForRepair(DamagedFile),
+}
+
+/// An outcome's name in metrics.
+#[must_use]
+pub fn outcome_name(outcome: &OutcomeOf<Erased>) -> &'static str {
+    match outcome {
+        Outcome::Done(_) => "done",
+        Outcome::Opened(_) => "opened",
+        Outcome::Closed => "closed",
+        Outcome::Answer(..) => "answered",
+        Outcome::Lost => "lost",
+        Outcome::Unknown => "unknown",
+        Outcome::Refused(_) => "refused",
+        Outcome::Expired => "expired",
+    }
+}

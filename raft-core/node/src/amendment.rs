@@ -1,0 +1,119 @@
+//! Adds, replaces or removes one member.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use raft_core::{Configuration, FeatureLevel, Member, MemberSet, NodeId, Target};
+use serde::{Deserialize, Serialize};
+
+/// A change of one member. Its result does not depend on how often it is made, or on how far an earlier try has come.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Amendment {
+    /// The number of the member that goes.
+    pub leaving: Option<NodeId>,
+    /// The member that comes, with the text of its [`Contact`](crate::Contact).
+    pub newcomer: Option<(Member, String)>,
+}
+
+/// Why an amendment was not made. `MemberError` of raft-net explains each variant.
+// Append-only: the position of a variant is its number on the wire.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs)]
+pub enum Unamended {
+    Taken(Member),
+    NoSuchVoter(NodeId),
+    Contact(String),
+    LastVoter,
+    NoQuorum,
+    NotCaughtUp,
+    Cancelled,
+    Refused(String),
+    FeatureLevel(FeatureLevel),
+    TimedOut,
+    Stopped,
+}
+
+impl Amendment {
+    /// The members after it.
+    pub(crate) fn target(&self, present: &Configuration) -> Result<Target, Unamended> {
+        let newcomer = self.newcomer.as_ref().map(|(member, _)| *member);
+        let leaves = |member: Member| Some(member.id) == self.leaving && Some(member) != newcomer;
+        let others = |set: &MemberSet| -> Vec<Member> {
+            set.iter().filter(|member| !leaves(*member) && Some(*member) != newcomer).collect()
+        };
+        let (mut voters, learners) = (others(&present.voters), others(&present.learners));
+        if let Some(newcomer) = newcomer {
+            if let Some(other) = voters.iter().chain(&learners).find(|other| other.id == newcomer.id) {
+                return Err(Unamended::Taken(*other));
+            }
+            // After an earlier try, the newcomer may have the place already.
+            let has_place = present.voters.iter().any(|voter| leaves(voter) || voter == newcomer);
+            if let Some(id) = self.leaving.filter(|_| !has_place) {
+                return Err(Unamended::NoSuchVoter(id));
+            }
+            voters.push(newcomer);
+        }
+        // A member that is there keeps its contact, which may have a note.
+        let is_known = |member: &Member| present.addresses.contains_key(member);
+        let addresses: BTreeMap<_, _> =
+            self.newcomer.clone().filter(|(new, _)| !is_known(new)).into_iter().collect();
+        Ok(Target { learners: learners.into_iter().collect(), addresses, ..Target::of_voters(voters) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::Incarnation;
+
+    use super::*;
+
+    /// 23 is node 2 in incarnation 3.
+    fn member(number: u64) -> Member {
+        Member { id: NodeId(number / 10), incarnation: Incarnation(number % 10) }
+    }
+
+    fn amended(
+        (voters, learners): (&[u64], &[u64]),
+        leaving: Option<u64>,
+        newcomer: Option<u64>,
+    ) -> Result<[Vec<u64>; 2], Unamended> {
+        let set = |numbers: &[u64]| numbers.iter().copied().map(member).collect();
+        let present =
+            Configuration { voters: set(voters), learners: set(learners), ..Configuration::default() };
+        let newcomer = newcomer.map(|number| (member(number), String::new()));
+        let Target { voters, learners, .. } =
+            Amendment { leaving: leaving.map(NodeId), newcomer }.target(&present)?;
+        Ok([voters, learners].map(|set| set.iter().map(|it| it.id.0 * 10 + it.incarnation.0).collect()))
+    }
+
+    #[test]
+    fn an_amendment_has_one_result_before_during_and_after_an_earlier_try() {
+        type Members = (&'static [u64], &'static [u64]);
+        let cases: [(_, _, [Members; 3]); 4] = [
+            (None, Some(31), [(&[11], &[51]), (&[11], &[31, 51]), (&[11, 31], &[51])]),
+            (Some(2), Some(31), [(&[11, 21], &[]), (&[11, 21], &[31]), (&[11, 31], &[])]),
+            (Some(2), Some(22), [(&[11, 21], &[]), (&[11, 21], &[22]), (&[11, 22], &[])]),
+            (Some(2), None, [(&[11, 21], &[51]), (&[11, 21], &[22, 51]), (&[11], &[51])]),
+        ];
+        for (leaving, newcomer, stages) in cases {
+            for stage in stages {
+                let expected = [stages[2].0.to_vec(), stages[2].1.to_vec()];
+                assert_eq!(
+                    amended(stage, leaving, newcomer),
+                    Ok(expected),
+                    "{leaving:?} {newcomer:?} {stage:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_newcomer_takes_no_number_or_place_by_mistake() {
+        assert_eq!(amended((&[11, 21], &[]), None, Some(22)), Err(Unamended::Taken(member(21))));
+        assert_eq!(amended((&[11, 21], &[]), Some(1), Some(22)), Err(Unamended::Taken(member(21))));
+        for learners in [&[][..], &[21], &[31]] {
+            assert_eq!(amended((&[11], learners), Some(2), Some(31)), Err(Unamended::NoSuchVoter(NodeId(2))));
+        }
+    }
+}

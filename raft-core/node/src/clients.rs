@@ -1,0 +1,304 @@
+//! Clients that apply each command once: they keep a session, number their commands, and try again.
+//!
+//! ```text
+//!   new ──> waits for a session ──> a try is out ──> ended
+//!    ^                │                  │
+//!    └──── pause <────┴──────────────────┘
+//! ```
+
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::vec::Vec;
+
+use raft_core::replica::erased::{AnyCommand, AnyQuery, Erased};
+use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
+use raft_core::{Instant, Refused, Span};
+
+use crate::action::{Action, Call, Unanswered};
+
+/// The pause before the second try. It doubles each time.
+const PAUSE_MIN: Span = Span::from_millis(5);
+const PAUSE_MAX: Span = Span::from_millis(200);
+
+/// Names a client. The host chooses it. The commands of a client share a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClientId(pub u64);
+
+/// What clients send their tries to.
+pub(crate) trait Server {
+    fn open_session(&mut self) -> Ticket;
+    fn close_session(&mut self, session: SessionId) -> Ticket;
+    fn propose(&mut self, request: SessionRequest, command: &AnyCommand) -> Result<Ticket, Refused>;
+    fn query(&mut self, query: AnyQuery) -> Ticket;
+}
+
+/// What a call asks for.
+pub(crate) enum Ask {
+    Command(ClientId, AnyCommand),
+    Query(AnyQuery),
+}
+
+/// All clients of a node.
+#[derive(Default)]
+pub(crate) struct Clients {
+    clients: BTreeMap<ClientId, Client>,
+    calls: BTreeMap<Call, Tries>,
+    tickets: BTreeMap<Ticket, Purpose>,
+    /// The `wakes_at` of each call.
+    timers: BTreeSet<(Instant, Call)>,
+    ended: VecDeque<Action>,
+}
+
+enum Client {
+    /// With the calls that wait for the session.
+    Opening(Vec<Call>),
+    Open(Session),
+}
+
+struct Session {
+    id: SessionId,
+    /// The last number that was given out.
+    last: u64,
+    /// The numbers whose calls have not ended. The cluster keeps their responses.
+    open: BTreeSet<u64>,
+}
+
+enum Purpose {
+    Try(Call),
+    Open(ClientId),
+    Close,
+}
+
+/// A call, and what its tries have met.
+struct Tries {
+    ask: Ask,
+    number: Option<(SessionId, u64)>,
+    refused: Refused,
+    /// An earlier try may be applied.
+    is_uncertain: bool,
+    is_out: bool,
+    pause: Span,
+    deadline: Instant,
+    /// The end of its pause, or else the deadline.
+    wakes_at: Instant,
+}
+
+impl Clients {
+    pub(crate) fn begin(&mut self, now: Instant, call: Call, ask: Ask, limit: Span, server: &mut dyn Server) {
+        let deadline = now.plus(limit);
+        let tries = Tries {
+            ask,
+            number: None,
+            refused: Refused::TimedOut,
+            is_uncertain: false,
+            is_out: false,
+            pause: PAUSE_MIN,
+            deadline,
+            wakes_at: deadline,
+        };
+        self.calls.insert(call, tries);
+        self.timers.insert((deadline, call));
+        self.send(now, call, server);
+    }
+
+    /// Nobody uses a client any more, nor waits for its calls.
+    pub(crate) fn close(&mut self, client: ClientId, server: &mut dyn Server) {
+        if let Some(Client::Open(session)) = self.clients.remove(&client) {
+            self.tickets.insert(server.close_session(session.id), Purpose::Close);
+        }
+    }
+
+    fn send(&mut self, now: Instant, call: Call, server: &mut dyn Server) {
+        let Some(tries) = self.calls.get_mut(&call) else { return };
+        let sent = match &tries.ask {
+            Ask::Query(query) => Ok(server.query(query.clone())),
+            Ask::Command(client, command) => {
+                let known = self.clients.get_mut(client);
+                let (session, sequence) = match (tries.number, known) {
+                    (Some(number), _) => number,
+                    (None, Some(Client::Open(session))) => {
+                        session.last += 1;
+                        session.open.insert(session.last);
+                        *tries.number.insert((session.id, session.last))
+                    }
+                    (None, Some(Client::Opening(waiting))) => return waiting.push(call),
+                    (None, None) => {
+                        self.clients.insert(*client, Client::Opening([call].into()));
+                        self.tickets.insert(server.open_session(), Purpose::Open(*client));
+                        return;
+                    }
+                };
+                let first = session_of(&mut self.clients, *client, session).and_then(|it| it.open.first());
+                server
+                    .propose(SessionRequest { session, sequence, unanswered: *first.unwrap_or(&0) }, command)
+            }
+        };
+        match sent {
+            Ok(ticket) => {
+                tries.is_out = true;
+                self.tickets.insert(ticket, Purpose::Try(call));
+            }
+            Err(refused) => self.pause(now, call, refused),
+        }
+    }
+
+    pub(crate) fn has(&self, ticket: Ticket) -> bool {
+        self.tickets.contains_key(&ticket)
+    }
+
+    pub(crate) fn handle_reply(
+        &mut self,
+        now: Instant,
+        ticket: Ticket,
+        outcome: OutcomeOf<Erased>,
+        server: &mut dyn Server,
+    ) {
+        match self.tickets.remove(&ticket) {
+            Some(Purpose::Try(call)) => self.end_try(now, call, outcome),
+            Some(Purpose::Open(client)) => self.end_opening(now, client, &outcome, server),
+            Some(Purpose::Close) | None => {}
+        }
+    }
+
+    fn end_opening(
+        &mut self,
+        now: Instant,
+        client: ClientId,
+        outcome: &OutcomeOf<Erased>,
+        server: &mut dyn Server,
+    ) {
+        let waiting = match self.clients.remove(&client) {
+            Some(Client::Opening(waiting)) => Some(waiting),
+            Some(Client::Open(_)) | None => None,
+        };
+        let Outcome::Opened(id) = *outcome else {
+            return waiting.into_iter().flatten().for_each(|call| self.pause(now, call, refusal(outcome)));
+        };
+        self.clients.insert(client, Client::Open(Session { id, last: 0, open: BTreeSet::new() }));
+        match waiting {
+            Some(waiting) => waiting.into_iter().for_each(|call| self.send(now, call, server)),
+            None => self.close(client, server),
+        }
+    }
+
+    fn end_try(&mut self, now: Instant, call: Call, outcome: OutcomeOf<Erased>) {
+        let Some(tries) = self.calls.get_mut(&call) else { return };
+        tries.is_out = false;
+        let action = match outcome {
+            Outcome::Done(response) => Action::Applied(call, Ok(response)),
+            Outcome::Answer(answer, _) => Action::Answered(call, Ok(answer)),
+            Outcome::Expired => {
+                if let (Ask::Command(client, _), Some((id, _))) = (&tries.ask, tries.number.take())
+                    && session_of(&mut self.clients, *client, id).is_some()
+                {
+                    self.clients.remove(client);
+                }
+                // A new session would not know whether the old one has applied it. And with more clients than `sessions_max`,
+                // each new session ends another one: so there is a pause.
+                return if tries.is_uncertain {
+                    self.fail(call)
+                } else {
+                    self.pause(now, call, Refused::TimedOut)
+                };
+            }
+            Outcome::Lost | Outcome::Refused(_) => return self.pause(now, call, refusal(&outcome)),
+            Outcome::Unknown | Outcome::Opened(_) | Outcome::Closed => {
+                tries.is_uncertain = true;
+                return self.pause(now, call, Refused::TimedOut);
+            }
+        };
+        self.remove(call);
+        self.ended.push_back(action);
+    }
+
+    /// Plans the next try, unless none can succeed.
+    fn pause(&mut self, now: Instant, call: Call, refused: Refused) {
+        let Some(tries) = self.calls.get_mut(&call) else { return };
+        let may_pass = matches!(
+            refused,
+            Refused::NotLeader(_) | Refused::Busy(_) | Refused::TimedOut | Refused::LeaderChanged
+        );
+        tries.refused = refused;
+        if !may_pass {
+            return self.fail(call);
+        }
+        let again = now.plus(tries.pause);
+        tries.pause = Span(tries.pause.0 * 2).min(PAUSE_MAX);
+        self.wake_at(call, again);
+    }
+
+    fn wake_at(&mut self, call: Call, at: Instant) {
+        let Some(tries) = self.calls.get_mut(&call) else { return };
+        self.timers.remove(&(tries.wakes_at, call));
+        tries.wakes_at = at.min(tries.deadline);
+        self.timers.insert((tries.wakes_at, call));
+    }
+
+    fn fail(&mut self, call: Call) {
+        let Some(Tries { ask, refused, is_uncertain, is_out, .. }) = self.remove(call) else { return };
+        self.ended.push_back(match ask {
+            Ask::Command(..) if is_uncertain || is_out => Action::Applied(call, Err(Unanswered::Unknown)),
+            Ask::Command(..) => Action::Applied(call, Err(Unanswered::Refused(refused))),
+            Ask::Query(_) => Action::Answered(call, Err(Unanswered::Refused(refused))),
+        });
+    }
+
+    fn remove(&mut self, call: Call) -> Option<Tries> {
+        let tries = self.calls.remove(&call)?;
+        self.timers.remove(&(tries.wakes_at, call));
+        if let (Ask::Command(client, _), Some((id, sequence))) = (&tries.ask, tries.number) {
+            session_of(&mut self.clients, *client, id).map(|session| session.open.remove(&sequence));
+        }
+        Some(tries)
+    }
+
+    /// Tries again after a pause, and ends the calls whose time is over or for which nobody waits.
+    pub(crate) fn tick(&mut self, now: Instant, is_awaited: &dyn Fn(Call) -> bool, server: &mut dyn Server) {
+        while let Some(&(_, call)) = self.timers.first().filter(|(at, _)| *at <= now) {
+            if self.calls[&call].deadline <= now || !is_awaited(call) {
+                self.fail(call);
+            } else {
+                self.wake_at(call, Instant(u64::MAX));
+                self.send(now, call, server);
+            }
+        }
+    }
+
+    pub(crate) fn next_tick(&self) -> Option<Instant> {
+        self.timers.first().map(|(at, _)| *at)
+    }
+
+    /// The node stops, and ends all calls.
+    pub(crate) fn stop(&mut self) {
+        while let Some(mut first) = self.calls.first_entry() {
+            first.get_mut().refused = Refused::Stopped;
+            let call = *first.key();
+            self.fail(call);
+        }
+    }
+
+    pub(crate) fn poll_ended(&mut self) -> Option<Action> {
+        self.ended.pop_front()
+    }
+}
+
+/// The session of a client, if it is still this one.
+fn session_of(
+    clients: &mut BTreeMap<ClientId, Client>,
+    client: ClientId,
+    id: SessionId,
+) -> Option<&mut Session> {
+    match clients.get_mut(&client)? {
+        Client::Open(session) if session.id == id => Some(session),
+        Client::Open(_) | Client::Opening(_) => None,
+    }
+}
+
+fn refusal(outcome: &OutcomeOf<Erased>) -> Refused {
+    if let Outcome::Refused(refused) = outcome {
+        refused.clone()
+    } else if matches!(outcome, Outcome::Lost) {
+        Refused::LeaderChanged
+    } else {
+        Refused::TimedOut
+    }
+}

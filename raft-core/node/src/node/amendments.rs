@@ -1,0 +1,299 @@
+//! Carries changes of single members to the leader, and its answers back.
+//!
+//! The caller asks again and again, each time the leader of that moment. A leader takes a question only in the term that it names, and
+//! remembers how the last calls have ended. So a copy that arrives after its call has its answer changes nothing.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::format;
+use alloc::string::ToString;
+use alloc::vec::Vec;
+
+use raft_core::{
+    Boot, ChangeOutcome, FeatureLevel, Index, Instant, Member, MembershipRefused, Refused, Span, Term,
+};
+use serde::{Deserialize, Serialize};
+
+use super::Node;
+use super::changes::Asker;
+use crate::action::{Action, Call, Unchanged};
+use crate::amendment::{Amendment, Unamended};
+
+/// A [`Note`] follows, in postcard.
+pub(super) const AMEND: &str = "amend ";
+/// How often the leader is asked, until the change has ended. Questions and answers may be lost, and the leader may change.
+const ASK_EVERY: Span = Span::from_millis(100);
+/// How many questions a leader remembers.
+const QUESTIONS_MAX: usize = 256;
+/// The most bytes of an answer beside its reason.
+const ANSWER_BYTES_MAX: usize = 40;
+
+/// Names a question in the whole cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Question {
+    from: Member,
+    boot: Boot,
+    number: u64,
+}
+
+/// Append-only: the position of a variant is its number on the wire.
+#[derive(Serialize, Deserialize)]
+enum Note {
+    Question { boot: Boot, number: u64, term: Term, amendment: Amendment },
+    Answer { boot: Boot, number: u64, progress: Progress },
+}
+
+/// What a leader says of an amendment.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Progress {
+    /// It is under way, or waits for a change that is.
+    UnderWay,
+    /// It is committed, at this index or before.
+    Done(Index),
+    Failed(Unamended),
+}
+
+impl Note {
+    fn encode(&self) -> Vec<u8> {
+        let bytes = postcard::to_extend(self, AMEND.as_bytes().to_vec());
+        bytes.expect("a vector grows, and a note has only shapes that postcard knows")
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Amendments {
+    /// The open calls of this node.
+    asking: BTreeMap<Call, Asking>,
+    /// Calls that are done at an index, and how long they wait until this node shows that. If it is cut off, they are done all the same.
+    done: BTreeMap<Call, (Index, Instant)>,
+    /// The questions that this node has taken as the leader, oldest first.
+    taken: VecDeque<(Question, Progress)>,
+}
+
+struct Asking {
+    amendment: Amendment,
+    /// Whom it has asked last.
+    asked: Option<Member>,
+    ask_at: Instant,
+    /// When a leader last worked on it.
+    heard: Instant,
+}
+
+impl Amendments {
+    pub(super) fn next_tick(&self) -> Option<Instant> {
+        self.asking
+            .values()
+            .map(|asking| asking.ask_at)
+            .chain(self.done.values().map(|(_, until)| *until))
+            .min()
+    }
+}
+
+/// The caller's side.
+impl Node {
+    /// Changes one member, at any node. Ends in [`Action::Amended`].
+    pub fn amend(&mut self, now: Instant, amendment: Amendment) -> Call {
+        let call = self.next_call();
+        self.amendments.asking.insert(call, Asking { amendment, asked: None, ask_at: now, heard: now });
+        self.ask_leader(now, call);
+        call
+    }
+
+    pub(super) fn tick_amendments(&mut self, now: Instant, is_awaited: &dyn Fn(Call) -> bool) {
+        while let Some((&call, asking)) =
+            self.amendments.asking.iter().find(|(_, asking)| asking.ask_at <= now)
+        {
+            if now.since(asking.heard) < self.patience && is_awaited(call) {
+                self.ask_leader(now, call);
+            } else {
+                self.note_progress(now, call, Progress::Failed(Unamended::TimedOut));
+            }
+        }
+    }
+
+    /// Asks the leader once. Without one, the call asks again later.
+    fn ask_leader(&mut self, now: Instant, call: Call) {
+        let Some(asking) = self.amendments.asking.get_mut(&call) else { return };
+        asking.ask_at = now.plus(ASK_EVERY);
+        let (amendment, raft) = (asking.amendment.clone(), self.replica.raft());
+        let (own, boot, term) = (raft.identity().member, raft.boot(), raft.term());
+        // Nobody tells a removed node more. It knows itself whether the change that removed it was this one.
+        let is_reached = || {
+            amendment.target(raft.configuration()).is_ok_and(|it| it.voters == raft.configuration().voters)
+        };
+        if self.is_removed && amendment.leaving == Some(own.id) && is_reached() {
+            return self.note_progress(now, call, Progress::Done(raft.status().commit));
+        }
+        let Some(leader) = raft.leader() else { return };
+        asking.asked = Some(leader);
+        if leader != own && !self.has_further_notes() {
+            let error = Unamended::FeatureLevel(FeatureLevel::DURABLE_COMMITS);
+            return self.note_progress(now, call, Progress::Failed(error));
+        }
+        let question = Note::Question { boot, number: call.0, term, amendment };
+        let payload_bytes = 1 + question.encode().len();
+        if leader != own && payload_bytes > self.payload_bytes_max {
+            let bytes = payload_bytes + self.seal_bytes;
+            let what = format!(
+                "the request needs a datagram of {bytes} bytes; ask the leader, or raise datagram_bytes_max"
+            );
+            return self.note_progress(now, call, Progress::Failed(Unamended::Refused(what)));
+        }
+        self.send_amend(now, leader, question);
+    }
+
+    fn handle_answer(&mut self, now: Instant, from: Member, number: u64, progress: Progress) {
+        let Some(asking) = self.amendments.asking.get(&Call(number)) else { return };
+        // What an earlier leader refuses, the present one may have taken.
+        if asking.asked == Some(from) || matches!(progress, Progress::Done(_)) {
+            self.note_progress(now, Call(number), progress);
+        }
+    }
+
+    fn note_progress(&mut self, now: Instant, call: Call, progress: Progress) {
+        let Some(asking) = self.amendments.asking.remove(&call) else { return };
+        match progress {
+            Progress::UnderWay => _ = self.amendments.asking.insert(call, Asking { heard: now, ..asking }),
+            Progress::Done(index) => {
+                self.amendments.done.insert(call, (index, now.plus(self.patience)));
+                self.end_amendments(now);
+            }
+            Progress::Failed(error) => self.out.push_back(Action::Amended(call, Err(error))),
+        }
+    }
+
+    /// Ends the calls whose change this node shows.
+    pub(super) fn end_amendments(&mut self, now: Instant) {
+        self.amendments.done.retain(|call, (index, until)| {
+            let is_over = self.replica.status().commit >= *index || self.is_removed || *until <= now;
+            self.out.extend(is_over.then_some(Action::Amended(*call, Ok(()))));
+            !is_over
+        });
+    }
+}
+
+/// The leader's side, and the way between the two.
+impl Node {
+    /// None if the note can't be read.
+    pub(super) fn handle_amend(&mut self, now: Instant, from: Member, bytes: &[u8]) -> Option<()> {
+        let Ok((note, [])) = postcard::take_from_bytes(bytes) else { return None };
+        self.take_amend(now, from, note);
+        Some(())
+    }
+
+    fn take_amend(&mut self, now: Instant, from: Member, note: Note) {
+        match note {
+            Note::Question { boot, number, term, amendment } => {
+                self.handle_question(now, Question { from, boot, number }, term, &amendment);
+            }
+            Note::Answer { boot, number, progress } if boot == self.replica.raft().boot() => {
+                self.handle_answer(now, from, number, progress);
+            }
+            Note::Answer { .. } => {}
+        }
+    }
+
+    fn handle_question(&mut self, now: Instant, question: Question, term: Term, amendment: &Amendment) {
+        if let Some((_, progress)) = self.amendments.taken.iter().find(|(taken, _)| *taken == question) {
+            return self.answer(now, question, progress.clone());
+        }
+        let raft = self.replica.raft();
+        let present = raft.configuration();
+        // A removed member keeps its sessions for a while.
+        if !raft.is_leader() || raft.term() != term || !present.names(question.from) {
+            return;
+        }
+        if !self.changes.is_empty() || !present.outgoing.is_empty() {
+            return self.answer(now, question, Progress::UnderWay);
+        }
+        let target = amendment.target(present);
+        if self.amendments.taken.len() == QUESTIONS_MAX {
+            self.amendments.taken.pop_front();
+        }
+        self.amendments.taken.push_back((question, Progress::UnderWay));
+        match target {
+            Ok(target) => self.begin_change(now, target, Asker::Member(question)),
+            Err(error) => self.end_question(now, question, Some(Progress::Failed(error))),
+        }
+    }
+
+    /// The change of a question has ended, or could not begin.
+    pub(super) fn end_amendment(
+        &mut self,
+        now: Instant,
+        question: Question,
+        result: Result<ChangeOutcome, Unchanged>,
+    ) {
+        let progress = match result {
+            Ok(ChangeOutcome::Done) => Some(Progress::Done(self.replica.status().commit)),
+            Ok(ChangeOutcome::LeaderChanged) => None,
+            Ok(ChangeOutcome::Cancelled) => Some(Progress::Failed(Unamended::Cancelled)),
+            Ok(ChangeOutcome::TimedOut) => Some(Progress::Failed(Unamended::NotCaughtUp)),
+            Err(Unchanged::Contact(what)) => Some(Progress::Failed(Unamended::Contact(what))),
+            Err(Unchanged::Refused(refused)) => lasting(refused).map(Progress::Failed),
+        };
+        self.end_question(now, question, progress);
+    }
+
+    /// Without an answer, the next copy of the question begins the change again.
+    fn end_question(&mut self, now: Instant, question: Question, answer: Option<Progress>) {
+        self.amendments.taken.retain(|(taken, _)| *taken != question);
+        if let Some(progress) = answer {
+            self.amendments.taken.push_back((question, progress.clone()));
+            self.answer(now, question, progress);
+        }
+    }
+
+    fn answer(&mut self, now: Instant, Question { from, boot, number }: Question, mut progress: Progress) {
+        if let Progress::Failed(Unamended::Contact(what) | Unamended::Refused(what)) = &mut progress {
+            while what.len() + ANSWER_BYTES_MAX > self.payload_bytes_max {
+                what.pop();
+            }
+        }
+        self.send_amend(now, from, Note::Answer { boot, number, progress });
+    }
+
+    fn send_amend(&mut self, now: Instant, to: Member, note: Note) {
+        if to == self.replica.raft().identity().member {
+            return self.take_amend(now, to, note);
+        }
+        self.send_note(to, &note.encode());
+    }
+}
+
+/// The error for a refusal, unless a later try may pass.
+fn lasting(refused: Refused) -> Option<Unamended> {
+    use MembershipRefused::{NoQuorum, NoVoters, NotReady, OldVersion, TooLarge, TooLate, Twice, UnderWay};
+    let Refused::Membership(why) = refused else { return None };
+    match why {
+        UnderWay | NotReady => None,
+        NoVoters => Some(Unamended::LastVoter),
+        NoQuorum => Some(Unamended::NoQuorum),
+        Twice(_) | TooLarge | TooLate | OldVersion(_) => Some(Unamended::Refused(refused.to_string())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::String;
+
+    use raft_core::{Incarnation, NodeId};
+
+    use super::*;
+
+    fn bytes(note: &Note) -> Vec<u8> {
+        postcard::to_allocvec(note).unwrap()
+    }
+
+    #[test]
+    fn the_bytes_of_a_note_do_not_change() {
+        let (boot, number) = (Boot(3), 4);
+        let newcomer = Some((Member { id: NodeId(7), incarnation: Incarnation(8) }, String::from("c")));
+        let amendment = Amendment { leaving: Some(NodeId(6)), newcomer };
+        let question = Note::Question { boot, number, term: Term(5), amendment };
+        assert_eq!(bytes(&question), [0, 3, 4, 5, 1, 6, 1, 7, 8, 1, b'c']);
+        let answer = |progress| bytes(&Note::Answer { boot, number, progress });
+        assert_eq!(answer(Progress::UnderWay), [1, 3, 4, 0]);
+        assert_eq!(answer(Progress::Done(Index(9))), [1, 3, 4, 1, 9]);
+        assert_eq!(answer(Progress::Failed(Unamended::Refused(String::new()))), [1, 3, 4, 2, 7, 0]);
+    }
+}

@@ -1,0 +1,137 @@
+//! Payloads from the peers: datagrams for the replica, and notes that nodes send each other.
+
+use alloc::format;
+use alloc::string::ToString;
+use alloc::vec::Vec;
+
+use raft_core::message::{Envelope, Message, VoteAnswer};
+use raft_core::{Boot, FeatureLevel, Instant, Member, Span, Violation};
+
+use super::Node;
+use super::amendments::AMEND;
+use crate::action::{Action, Notice};
+use crate::contact::{Contact, Record};
+use crate::is_due;
+
+/// The first byte of a payload that is for the node and not for its core, whose payloads begin with their version.
+const NOTE: u8 = 0xFF;
+/// A node that knows no leader asks who the members are: its leader may have joined while it was away, and then it does not have
+/// the leader's key. Each answer is a member's [`Record`].
+const WHO: &str = "who?";
+/// The sender's disk is low.
+pub(super) const LOW: &str = "low";
+/// The sender's own [`Contact`] follows.
+const HERE: &str = "here ";
+/// How often a node tells its peers how it is reached.
+const INTRODUCE_EVERY: Span = Span::from_millis(1_000);
+
+/// What has become of a payload, for the status and the metrics.
+#[derive(Clone, Debug, Default)]
+pub struct Received {
+    /// It has completed a message for the replica.
+    pub is_message: bool,
+    /// That message, if it is a vote.
+    pub vote: Option<VoteAnswer>,
+    /// The rule that the message breaks.
+    pub violation: Option<Violation>,
+    /// Why it was dropped.
+    pub dropped: Option<&'static str>,
+}
+
+impl Node {
+    /// Takes a payload of a peer. The transport has found who has sent it, and may know in which boot.
+    pub fn handle_payload(
+        &mut self,
+        now: Instant,
+        from: Member,
+        boot: Option<Boot>,
+        payload: &[u8],
+    ) -> Received {
+        let dropped = |reason| Received { dropped: Some(reason), ..Received::default() };
+        if let [NOTE, text @ ..] = payload {
+            return self.handle_note(now, from, text).map_or(dropped("wire"), |()| Received::default());
+        }
+        match self.decoder.handle_datagram(now, payload) {
+            Ok(Some(envelope)) if envelope.from == from && boot.is_none_or(|it| it == envelope.from_boot) => {
+                self.handle_message(now, envelope)
+            }
+            Ok(Some(_)) => dropped("wrong_sender"),
+            Ok(None) => Received::default(),
+            Err(_) => dropped("wire"),
+        }
+    }
+
+    fn handle_message(&mut self, now: Instant, envelope: Envelope) -> Received {
+        self.room.note_heard(now, envelope.from);
+        if !self.has_room_for(&envelope.message) {
+            return Received { is_message: true, dropped: Some("no_room"), ..Received::default() };
+        }
+        let vote = if let Message::VoteAnswer(vote) = &envelope.message { Some(vote.clone()) } else { None };
+        let is_answer = matches!(envelope.message, Message::HeartbeatAnswer(_));
+        let violation = self.replica.handle_message(now, envelope).err();
+        self.repeat_changes(now, is_answer);
+        Received { is_message: true, vote, dropped: violation.is_some().then_some("violation"), violation }
+    }
+
+    /// A peer tells of itself, speaks of an amendment, asks who the members are, or answers with one of them. None if the note can't
+    /// be read.
+    fn handle_note(&mut self, now: Instant, from: Member, bytes: &[u8]) -> Option<()> {
+        if let Some(note) = bytes.strip_prefix(AMEND.as_bytes()) {
+            return self.handle_amend(now, from, note);
+        }
+        let (text, read_key) = (core::str::from_utf8(bytes).ok()?, self.peers.read_key);
+        if text == LOW {
+            self.room.note_low(now, from);
+        } else if text == WHO {
+            self.peers
+                .records()
+                .iter()
+                .for_each(|member| self.send_note(from, member.to_string().as_bytes()));
+        } else if let Some(contact) = text.strip_prefix(HERE) {
+            self.notify(Notice::Introduced(from, Contact::read(contact, read_key).ok()?));
+        } else {
+            let told = Record::read(text, read_key)?;
+            // Only who knows no leader has asked.
+            if self.replica.raft().leader().is_none() {
+                self.peers.note_told(told);
+            }
+        }
+        Some(())
+    }
+
+    /// Gives the transport its new peers, before the first message to one of them.
+    pub(super) fn follow_members(&mut self, now: Instant) {
+        for to in self.peers.poll_questions(now, self.replica.raft()) {
+            self.send_note(to, WHO.as_bytes());
+        }
+        let update = self.peers.update(now, self.replica.raft());
+        if !core::mem::replace(&mut self.is_removed, self.peers.is_removed()) && self.is_removed {
+            self.notify(Notice::Removed);
+        }
+        let Some(table) = update else { return };
+        self.out.extend(self.peers.unreachable().map(|member| Action::Notice(Notice::Unreachable(member))));
+        self.out.push_back(Action::SetPeers(table));
+    }
+
+    /// Whether all members know [`LOW`], [`HERE`] and [`AMEND`].
+    pub(super) fn has_further_notes(&self) -> bool {
+        self.replica.raft().feature_level() >= FeatureLevel::DURABLE_COMMITS
+    }
+
+    /// Tells the peers now and then how this node is reached. It may have moved since the log was told.
+    pub(super) fn introduce(&mut self, now: Instant) {
+        let is_wanted = !self.peers.own_contact().note.is_empty() && self.has_further_notes();
+        if is_wanted && is_due(&mut self.introduce_at, now, INTRODUCE_EVERY) {
+            let text = format!("{HERE}{}", self.peers.own_contact());
+            self.out.push_back(Action::SendToAll(payload(text.as_bytes())));
+        }
+    }
+
+    pub(super) fn send_note(&mut self, to: Member, note: &[u8]) {
+        self.out.push_back(Action::Send(to, payload(note)));
+    }
+}
+
+fn payload(note: &[u8]) -> Vec<u8> {
+    [&[NOTE], note].concat()
+}

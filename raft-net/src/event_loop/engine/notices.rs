@@ -1,0 +1,72 @@
+//! What the node tells, for the log, the status and the metrics.
+
+use std::time::Duration;
+
+use raft_node::Notice;
+
+use super::Engine;
+use crate::contact::Contact;
+
+impl Engine {
+    pub(super) fn take_notice(&mut self, notice: Notice) {
+        match notice {
+            Notice::Tried(outcome) => self.counters.outcome(outcome),
+            Notice::ChangeEnded(id, outcome) => {
+                tracing::info!(%id, %outcome, "membership change");
+                self.publish(self.clock.now());
+            }
+            Notice::Removed => tracing::warn!(
+                "this node was removed; it does nothing until a change of the members brings it in again"
+            ),
+            Notice::Unreachable(member) => {
+                tracing::error!(%member, "the configuration has no key or no address for a member, and it can't be reached");
+            }
+            Notice::Introduced(from, contact) => {
+                let members = self.node.replica().raft().configuration();
+                self.contacts.send_modify(|contacts| {
+                    contacts.insert(from, Contact::of_node(contact));
+                    contacts.retain(|member, _| members.names(*member));
+                });
+            }
+            Notice::DiskLow(next_snapshot) => {
+                (self.disk.is_low, self.is_published) = (true, false);
+                tracing::warn!(
+                    reserve_bytes = self.disk_timeouts.reserve_bytes,
+                    next_snapshot,
+                    "the disk is nearly full: this node takes no new commands but those that free room"
+                );
+            }
+            Notice::DiskHasRoom => {
+                (self.disk.is_low, self.is_published) = (false, false);
+                tracing::info!("the disk has room again: this node takes commands");
+            }
+            Notice::VotersLow => tracing::warn!(
+                "too many disks of the voters are nearly full: the leader takes no new commands but those that free room"
+            ),
+            Notice::SnapshotPutOff(bytes) => tracing::warn!(
+                bytes,
+                "no room for a snapshot: it is put off, and the log stays; delete data, or make room on the disk"
+            ),
+            Notice::DiskSlow(thread, lasts) => {
+                let (name, lasts) = (self.threads[thread].thread(), Duration::from_micros(lasts.0));
+                tracing::warn!(thread = name, ?lasts, "the disk is slow: an operation has not ended yet");
+            }
+            Notice::Unchecked(unread) => {
+                tracing::warn!(%unread, "a file was not checked; the next round tries again")
+            }
+            Notice::Repairs(damaged) => {
+                tracing::error!(%damaged, "a file is damaged, and a new snapshot replaces it; check the disk");
+                self.count_damage();
+            }
+            Notice::NoRoomForRepair(damaged) => {
+                tracing::error!(%damaged, "a file is damaged; make room on the disk for its repair, and do not restart before");
+                self.count_damage();
+            }
+        }
+    }
+
+    fn count_damage(&mut self) {
+        self.scrubbed.damaged_files += 1;
+        self.counters.scrubbed(self.scrubbed);
+    }
+}
