@@ -93,7 +93,8 @@ impl Directory for Unreadable<'_> {
 }
 
 /// Performs an operation as a healthy disk does.
-pub(crate) fn perform(disk: &mut VirtualDisk, op: &DiskOp) -> Result<(), DiskError> {
+#[doc(hidden)]
+pub fn perform(disk: &mut VirtualDisk, op: &DiskOp) -> Result<(), DiskError> {
     match op {
         DiskOp::Create { file, bytes } => {
             disk.create(file, *bytes);

@@ -7,6 +7,7 @@
 mod capabilities;
 mod closing;
 mod io;
+mod machine;
 mod old_datagrams;
 mod operator;
 mod process;
@@ -18,10 +19,16 @@ use std::error::Error;
 
 pub use raft_core::journal::DiskOp;
 
+#[doc(hidden)]
+pub use crate::disk_ops::perform;
 pub use crate::rules::raft::Fact;
+#[doc(hidden)]
+pub use crate::rules::raft::Judge;
 use crate::trace::Role;
 pub use capabilities::Capabilities;
 pub use io::{DiskFailed, Io};
+#[doc(hidden)]
+pub use io::{Machine, Parts};
 pub(crate) use process::Subjects;
 pub use store::Store;
 pub use wal::Wal;
@@ -83,6 +90,15 @@ pub enum Request {
     Snapshot,
     /// Ask the leader for a snapshot. The state is whole, and the process may go on with it.
     FetchSnapshot,
+    /// As `Command`, but without a second try.
+    #[doc(hidden)]
+    Once { id: u64, bytes: Vec<u8> },
+    /// To any member: one machine leaves the voters, one joins them, or both. It gets a reply without bytes.
+    #[doc(hidden)]
+    Amend { id: u64, leaving: Option<u64>, newcomer: Option<u64> },
+    /// To a leader: hand the leadership over to a member of its own choice.
+    #[doc(hidden)]
+    HandOver,
 }
 
 /// The end of a command or a query. Without one, the client gives up after a while.

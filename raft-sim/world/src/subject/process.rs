@@ -9,11 +9,11 @@ use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
 use raft_sim_oracles::sorted::Map;
 
 use super::closing::Closing;
-use super::io::{End, Port};
+use super::machine::{End, Port, Surroundings};
 use super::old_datagrams::{Datagram, OldDatagrams};
 use super::operator::Operator;
 use super::store::encode;
-use super::{Capabilities, Io, Reply, Request, Role, Start, Subject};
+use super::{Capabilities, Io, Machine, Reply, Request, Role, Start, Subject};
 use crate::clients::{self, Asker, Body, Clients, OutcomeOf, Servers};
 use crate::counts::Effect;
 use crate::disk_ops::interrupt;
@@ -112,7 +112,7 @@ impl<'a, 's> Subjects<'a, 's> {
     ) -> Result<(), Breach> {
         self.run(env, clients, node, |subject, io| {
             if let Some(subject) = subject {
-                call(&mut **subject, io);
+                call(&mut **subject, &mut Io::of(io));
             }
         })
     }
@@ -123,12 +123,12 @@ impl<'a, 's> Subjects<'a, 's> {
         env: &mut Env,
         clients: &mut Clients<'_>,
         node: usize,
-        code: impl FnOnce(&mut Option<Box<dyn Subject + 's>>, &mut Io<'_>),
+        code: impl FnOnce(&mut Option<Box<dyn Subject + 's>>, &mut Surroundings<'_>),
     ) -> Result<(), Breach> {
         let Subjects { processes, rules, view, capabilities, .. } = self;
         let Some(Process { subject, port, .. }) = &mut processes[node] else { return Ok(()) };
         let is_uncounted = matches!(env.present, Event::Tick { .. });
-        let mut io = Io { env, node, port, rules, view, capabilities, is_uncounted, acts: 0 };
+        let mut io = Surroundings { env, node, port, rules, view, capabilities, is_uncounted, acts: 0 };
         let ended = catch_unwind(AssertUnwindSafe(|| code(subject, &mut io)));
         let replies = std::mem::take(&mut port.replies);
         let crash = match ended.map_err(|panic| panic.downcast::<End>().map(|end| *end)) {
@@ -297,7 +297,7 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
         self.processes[node] =
             Some(Process { subject: None, port: Port::new(env, node), timer_at: None, overdue: 0 });
         let (start, mut refusal) = (self.start, None);
-        self.run(env, clients, node, |subject, io| match start(io) {
+        self.run(env, clients, node, |subject, io| match start(&mut Io::of(io)) {
             Ok(started) => *subject = Some(started),
             Err(_) if io.port.has_failed => io.exit(),
             Err(error) => refusal = Some(format!("n{} can't start: {error}", node + 1)),
@@ -367,9 +367,11 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
             }
             Event::JobDone { node, generation, job } if env.is_op_over(node.into(), generation, event) => {
                 env.count_event(event, job.into());
-                self.call(env, clients, node.into(), |subject, io| {
-                    if let Some(result) = io.continue_job(job) {
-                        subject.handle_disk(io, job.into(), result);
+                self.run(env, clients, node.into(), |subject, io| {
+                    if let Some(subject) = subject
+                        && let Some(result) = io.continue_job(job)
+                    {
+                        subject.handle_disk(&mut Io::of(io), job.into(), result);
                     }
                 })
             }

@@ -1,0 +1,282 @@
+//! The one rule of progress: while a majority of the voters is healthy and connected, and was so for ten seconds, it serves.
+//!
+//! If links are cut, there may be several such majorities. Then one of them must serve, and the subject may choose which.
+//!
+//! Architecture Invariant: no condition and no bound here names a mechanism of Raft or of a node.
+
+use std::collections::BTreeMap;
+
+use raft_sim_oracles::failure::{Breach, FailureKind};
+use raft_sim_world::subject::Reply;
+
+use crate::plan::MACHINES_MAX;
+use crate::world::World;
+use crate::{SECOND, machines_of, names, seconds};
+
+/// How long a majority must have been healthy.
+const CALM: u64 = 10 * SECOND;
+/// How long a request may take.
+const BOUND: u64 = 5 * SECOND;
+/// The load is above half of the capacity while a cluster of half the speed would be so far behind.
+const BACKLOG_MAX: u64 = 2 * SECOND;
+/// The most terms in a time in which nothing changes.
+const TERMS_MAX: u64 = 4;
+
+/// A request of a client.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Asked {
+    pub(crate) at: u64,
+    pub(crate) machine: usize,
+    pub(crate) is_write: bool,
+    pub(crate) is_once: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Availability {
+    /// The requests that are younger than the bound, and whether each is done. A single try also counts as done if it is refused.
+    young: BTreeMap<u64, (Asked, bool)>,
+    /// The single tries that have not ended.
+    tries: BTreeMap<u64, Asked>,
+    /// When a cluster of half the speed would have done all requests.
+    backlog_until: u64,
+    overloaded: Option<u64>,
+    /// For reads and for writes, by machine: the first request since one of that kind was last done anywhere.
+    waiting: [[Option<u64>; MACHINES_MAX]; 2],
+    /// By machine: when it last failed a client.
+    failed: [Option<u64>; MACHINES_MAX],
+    /// The voters before each change, and its beginning. A change soon after a fault empties this.
+    before_changes: Vec<(u16, u64)>,
+    /// Since when the open change is possible.
+    possible_since: Option<u64>,
+    /// The last term with a leader at the beginning of the present time without a change.
+    calm_term: Option<u64>,
+    /// The majorities that the story has named last.
+    told: Vec<u16>,
+}
+
+impl Availability {
+    /// A request comes, which keeps the cluster busy for `cost`.
+    pub(crate) fn note_request(&mut self, id: u64, asked: Asked, cost: u64) {
+        self.backlog_until = self.backlog_until.max(asked.at) + 2 * cost;
+        if self.backlog_until > asked.at + BACKLOG_MAX {
+            // The excess is to be refused, so it does not pile up.
+            (self.backlog_until, self.overloaded) = (asked.at + BACKLOG_MAX, Some(asked.at));
+        }
+        self.young.insert(id, (asked, false));
+        self.tries.extend(asked.is_once.then_some((id, asked)));
+        self.waiting[usize::from(asked.is_write)][asked.machine].get_or_insert(asked.at);
+    }
+
+    pub(crate) fn note_change(&mut self, now: u64, struck: u64, voters: u16) {
+        self.before_changes.push((voters, now));
+        self.before_changes.retain(|_| struck + CALM <= now);
+    }
+
+    /// Whether the load has been below half since then. Clients repeat the requests of an overload for ten seconds.
+    fn is_light_since(&self, since: u64) -> bool {
+        self.overloaded.is_none_or(|at| at + CALM <= since)
+    }
+}
+
+impl World<'_> {
+    /// The majorities that have been healthy and connected since ten seconds before this time.
+    fn serving(&self, from: u64) -> Vec<u16> {
+        let Some(since) = from.checked_sub(CALM) else { return Vec::new() };
+        let healthy = |set| {
+            machines_of(set)
+                .filter(|at| self.health.is_healthy_since(*at, since))
+                .fold(0, |set, at| set | 1 << at)
+        };
+        let (voters, change) = (self.operator.voters, self.operator.change);
+        let after = change.map_or(voters, |change| change.voters_after(voters));
+        // A change that would end the service must wait. Nobody can know that of a fault to come, nor of a link between two others.
+        let is_known = |(_, began): &&(u16, u64)| self.health.struck < *began && self.health.are_linked_since(after, self.now);
+        let earlier = self.availability.before_changes.iter().rev().take_while(is_known).map(|(before, _)| [*before; 2]);
+        let mut found = [[voters, after]].into_iter().chain(earlier).map(|sets| self.health.majorities(healthy(sets[0]), &sets, since));
+        found.find(|majorities| !majorities.is_empty()).unwrap_or_default()
+    }
+
+    /// A machine has failed a client in a way that it must not, if it is in one of these majorities.
+    fn blame(&mut self, machine: usize, serving: &[u16], what: impl FnOnce() -> String) {
+        let is_leaving = self.operator.change.is_some_and(|change| change.leaving == Some(machine));
+        if is_leaving || serving.iter().all(|set| (set & self.operator.voters) >> machine & 1 == 0) {
+            return;
+        }
+        self.availability.failed[machine] = Some(self.now);
+        let has_failed =
+            |at: usize| self.availability.failed[at].is_some_and(|failed| self.now <= failed + BOUND);
+        if serving.iter().all(|set| machines_of(*set).any(has_failed)) {
+            self.break_rule(serving, &what());
+        }
+    }
+
+    fn break_rule(&mut self, serving: &[u16], what: &str) {
+        let what = format!("{what}; healthy and connected: {}", words(serving));
+        self.fail(Breach::new(FailureKind::Liveness, "availability", what));
+    }
+
+    pub(crate) fn judge_reply(&mut self, id: u64, is_write: bool, reply: &Reply) {
+        let (is_done, own) = (matches!(reply, Reply::Done(_)), &mut self.availability);
+        if let Some((asked, is_served)) = own.young.get_mut(&id) {
+            *is_served = is_done || (asked.is_once && *reply == Reply::Refused);
+        }
+        if is_done {
+            own.waiting[usize::from(is_write)] = Default::default();
+        }
+        let Some(Asked { at, machine, .. }) = own.tries.remove(&id) else { return };
+        // A single try can't outlive the failure of another machine, or a change of the leader.
+        let is_calm = self.health.changed.max(self.operator.acted) + CALM <= at
+            && self.health.is_flawless(self.operator.voters);
+        if is_calm
+            && self.operator.change.is_none()
+            && !is_done
+            && (*reply != Reply::Refused || self.now > at + BOUND)
+        {
+            let what = || {
+                format!(
+                    "n{} has neither done nor refused at once a single try of {}",
+                    machine + 1,
+                    seconds(at)
+                )
+            };
+            self.blame(machine, &self.serving(at), what);
+        }
+    }
+
+    pub(crate) fn judge_availability(&mut self) {
+        self.judge_requests();
+        self.judge_change();
+        self.judge_calm();
+    }
+
+    fn judge_requests(&mut self) {
+        let from = self.now.saturating_sub(BOUND);
+        // The oldest of these requests came a look earlier.
+        let serving = self.serving(from.saturating_sub(SECOND / 10));
+        let is_light = self.availability.is_light_since(from.saturating_sub(CALM));
+        while let Some(entry) = self.availability.young.first_entry().filter(|entry| entry.get().0.at <= from)
+        {
+            let (Asked { at, machine, is_write, is_once }, is_served) = entry.remove();
+            let is_owed = serving.iter().any(|set| set >> machine & 1 == 1);
+            self.count(match (is_owed, is_light) {
+                (true, true) => "requests judged: each must be done",
+                (true, false) => "requests judged: under overload",
+                (false, _) => "requests not judged: no healthy majority has their machine",
+            });
+            if is_light && !is_served && !is_once {
+                let kind = if is_write { "write" } else { "read" };
+                self.blame(machine, &serving, || {
+                    format!(
+                        "n{} has not done a {kind} of {} within {}",
+                        machine + 1,
+                        seconds(at),
+                        seconds(BOUND)
+                    )
+                });
+            }
+        }
+        // Under any load, both kinds go on.
+        for (kind, name) in ["read", "write"].into_iter().enumerate() {
+            for machine in 0..self.machines.len() {
+                let Some(at) =
+                    self.availability.waiting[kind][machine].take_if(|at| *at + 2 * BOUND <= self.now)
+                else {
+                    continue;
+                };
+                self.blame(machine, &self.serving(at), || {
+                    format!("no {name} was done since n{} got one at {}", machine + 1, seconds(at))
+                });
+            }
+        }
+    }
+
+    /// The majorities in which the open change can be made, with its caller and its newcomer. Empty unless all have them.
+    fn able_to_change(&self) -> Vec<u16> {
+        let (Some(change), Some(since)) = (self.operator.change, self.now.checked_sub(CALM)) else {
+            return Vec::new();
+        };
+        let (voters, newcomer) =
+            (self.operator.voters, change.newcomer.filter(|at| self.health.is_sound_since(*at, self.now)));
+        let healthy = machines_of(voters).filter(|at| self.health.is_healthy_since(*at, since));
+        let among = healthy.chain(newcomer).fold(0, |set, at| set | 1 << at);
+        let needed = change.newcomer.map_or(0, |at| 1 << at) | 1 << self.operator.caller;
+        let sets = self.health.majorities(among, &[voters, change.voters_after(voters)], self.now);
+        let is_possible = sets
+            .iter()
+            .all(|set| set & needed == needed && self.health.are_linked_since(set & voters, since));
+        if is_possible && self.availability.is_light_since(since) { sets } else { Vec::new() }
+    }
+
+    fn judge_change(&mut self) {
+        let able = self.able_to_change();
+        let since = &mut self.availability.possible_since;
+        *since = (!able.is_empty()).then(|| since.unwrap_or(self.now));
+        let (Some(since), Some(change)) = (*since, self.operator.change) else { return };
+        // A fault of another machine may cost what was done so far.
+        let since = since.max(self.health.changed);
+        let needs = 2 * BOUND + change.newcomer.map_or(0, |at| self.health.allowance(at, self.plan));
+        if self.now > since + needs {
+            self.break_rule(
+                &able,
+                &format!(
+                    "the operator's call is possible since {}, and has not ended within {}",
+                    seconds(since),
+                    seconds(needs)
+                ),
+            );
+        }
+    }
+
+    /// The open call ends.
+    pub(crate) fn judge_call(&mut self, reply: &Reply) {
+        let began = self.operator.change.and_then(|change| change.call).map_or(0, |(_, began)| began);
+        let able = self.able_to_change();
+        let was_possible =
+            self.availability.possible_since.is_some_and(|since| since <= began) && !able.is_empty();
+        if was_possible {
+            self.count("calls judged");
+        }
+        if was_possible && *reply == Reply::Refused && self.health.struck + CALM <= began {
+            self.break_rule(&able, "the operator's call is possible, and is refused");
+        }
+        if *reply != Reply::Unknown {
+            self.availability.possible_since = None;
+        }
+    }
+
+    /// While nothing changes, neither do the voters, and the terms stop growing.
+    fn judge_calm(&mut self) {
+        let leader = self.judge.leader().map(|leader| (leader, self.judge.standing(leader)));
+        if let (Some((leader, (term, _, Some(voters)))), None) = (leader, self.operator.change)
+            && term == self.last_term
+            && voters != self.operator.voters
+        {
+            let what = format!(
+                "all calls have ended with the voters {}, and leader n{} has {}",
+                names(self.operator.voters),
+                leader + 1,
+                names(voters)
+            );
+            self.fail(Breach::new(FailureKind::Liveness, "availability", what));
+        }
+        let serving = self.serving(self.now);
+        if serving != self.availability.told {
+            self.note(format!("must serve: {}", words(&serving)));
+            self.availability.told.clone_from(&serving);
+        }
+        let is_calm = !serving.is_empty() && self.health.changed.max(self.operator.acted) + CALM <= self.now;
+        let first = &mut self.availability.calm_term;
+        *first = is_calm.then(|| first.unwrap_or(self.last_term));
+        if let Some(first) = first.filter(|first| self.last_term > first + TERMS_MAX) {
+            self.break_rule(
+                &serving,
+                &format!("the term has grown from {first} to {} while nothing changed", self.last_term),
+            );
+        }
+    }
+}
+
+fn words(majorities: &[u16]) -> String {
+    let sets = majorities.iter().map(|set| names(*set));
+    sets.reduce(|all, set| format!("{all}, or {set}")).unwrap_or_else(|| "nobody".to_owned())
+}

@@ -1,0 +1,194 @@
+//! What a seed means. No range here depends on what the subject can bear. Two limit what a run costs: the size of the state, and
+//! the bytes that clients write.
+
+use raft_sim_world::choices::{Choices, Draw};
+
+use crate::load::cost;
+use crate::plan::{
+    Fault, Hardware, Links, Load, Network, Plan, Requests, Surge, Target, Task, Trouble, Work,
+};
+use crate::{SECOND, time_for};
+
+const MB: u64 = 1_000_000;
+/// The most bytes that the steady load writes in a run, and that a surge does.
+const WRITTEN_MAX: u64 = 400 * MB;
+/// The first faults and tasks come after this time.
+const QUIET_MS: u64 = 14_000;
+/// And the last ones within so much more.
+const BUSY_MS: u64 = 40_000;
+
+impl Plan {
+    /// The plan of a seed.
+    #[must_use]
+    pub fn of_seed(seed: u64) -> Plan {
+        let mut choices = Choices::seeded(seed);
+        let stream = choices.stream("plan", 0, 0);
+        let draw = &mut Draw::new(&mut choices, stream);
+        let (voters, network) = (pick(draw, &[3, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 5, 4, 2, 1]), network(draw));
+        let hardware = hardware(draw, &network);
+        let tasks = tasks(draw);
+        let faults = faults(draw, voters, &tasks);
+        let rates =
+            [network.bytes_per_second / 2, hardware.disk_bytes_per_second, hardware.install_bytes_per_second];
+        let copy: u64 = rates.map(|rate| time_for(hardware.state_bytes, rate)).iter().sum();
+        let restarts = tasks.iter().any(|task| matches!(task.what, Work::RestartAll(_)));
+        let seconds =
+            (QUIET_MS + BUSY_MS) / 1_000 + 30 + (2 * copy / SECOND).min(400) + u64::from(restarts) * 30;
+        let load = Load {
+            past: pick(draw, &[0, 1_200, 1_200]),
+            steady: Requests { per_second: 1, reads_percent: 0, bytes: 0 },
+            surges: Vec::new(),
+        };
+        let has_default_settings = seed.is_multiple_of(2);
+        let mut plan =
+            Plan { seed, voters, seconds, has_default_settings, network, hardware, load, faults, tasks };
+        plan.load.steady = steady(draw, &plan);
+        plan.load.surges = (0..pick(draw, &[0, 0, 0, 1, 1, 2])).map(|_| surge(draw, &plan)).collect();
+        plan
+    }
+}
+
+fn pick<T: Copy>(draw: &mut Draw<'_>, items: &[T]) -> T {
+    items[draw.below(items.len() as u64) as usize]
+}
+
+/// Half of the networks are those of one data centre.
+fn network(draw: &mut Draw<'_>) -> Network {
+    let is_stream = draw.below(3) == 0;
+    if draw.below(2) == 0 {
+        return Network { is_stream, ..Network::FAST };
+    }
+    Network {
+        bytes_per_second: draw.log_uniform(1_250_000, 125 * MB),
+        queue_ms: draw.log_uniform(10, 2_000),
+        latency_us: draw.log_uniform(100, 50_000),
+        loss_ppm: if is_stream { 0 } else { pick(draw, &[0, 0, 1_000, 10_000, 50_000]) },
+        is_stream,
+    }
+}
+
+impl Network {
+    /// 10 Gbit/s, without distance or loss.
+    pub(crate) const FAST: Network = Network {
+        bytes_per_second: 1_250 * MB,
+        queue_ms: 100,
+        latency_us: 100,
+        loss_ppm: 0,
+        is_stream: false,
+    };
+}
+
+fn hardware(draw: &mut Draw<'_>, network: &Network) -> Hardware {
+    let is_on_disk = draw.below(2) == 0;
+    // A state in memory is written again and again.
+    let most = if is_on_disk { 256 * MB } else { 32 * MB }.min(network.bytes_per_second * 100);
+    let least = pick(draw, &[1_000, most / 8]);
+    Hardware {
+        disk_bytes_per_second: draw.log_uniform(100 * MB, 2_000 * MB),
+        sync_us: draw.log_uniform(100, 20_000),
+        command_us: draw.log_uniform(2, 2_000),
+        state_bytes: draw.log_uniform(least, most),
+        install_bytes_per_second: draw.log_uniform(4 * MB, 500 * MB),
+        is_on_disk,
+    }
+}
+
+/// Up to two fifths of what the cluster could take.
+fn steady(draw: &mut Draw<'_>, plan: &Plan) -> Requests {
+    let bytes = pick(draw, &[20, 20, 200, 200, 2_000, 20_000, 100_000]);
+    let by_capacity = SECOND * 2 / 5 / cost(plan, bytes);
+    let per_second = draw.log_uniform(8, 200).min(by_capacity).min(WRITTEN_MAX / plan.seconds / bytes).max(1);
+    Requests { per_second, reads_percent: pick(draw, &[10, 30, 50, 90]), bytes }
+}
+
+/// A burst at one voter, or up to four times what the cluster could take.
+fn surge(draw: &mut Draw<'_>, plan: &Plan) -> Surge {
+    let at_ms = QUIET_MS + draw.below(BUSY_MS);
+    let bytes = pick(draw, &[20, 2_000, 65_000, 900_000]);
+    let (is_once, reads_percent) = (draw.below(2) == 0, pick(draw, &[0, 30]));
+    if draw.below(2) == 0 {
+        let count = draw.log_uniform(4, (50 * MB / bytes).min(2_000));
+        let requests = Requests { per_second: count * 100, reads_percent, bytes };
+        return Surge { at_ms, for_ms: 10, requests, target: Some(target(draw)), is_once };
+    }
+    let for_ms = draw.between(5_000, 15_000);
+    let above = draw.between(12, 40) * SECOND / 10 / cost(plan, bytes);
+    let per_second = above.min(WRITTEN_MAX / 2 / bytes * 1_000 / for_ms).clamp(1, 2_000);
+    Surge { at_ms, for_ms, requests: Requests { per_second, reads_percent, bytes }, target: None, is_once }
+}
+
+fn target(draw: &mut Draw<'_>) -> Target {
+    let follower = Target::Follower(draw.below(4) as u8);
+    pick(draw, &[Target::Leader, Target::Leader, Target::Leader, follower, follower, follower, Target::Newest])
+}
+
+fn tasks(draw: &mut Draw<'_>) -> Vec<Task> {
+    let mut at_ms = QUIET_MS;
+    let mut task = |draw: &mut Draw<'_>| {
+        at_ms += draw.below(BUSY_MS / 2) * draw.below(3).min(1);
+        let (whom, down_ms) = (target(draw), draw.log_uniform(500, 8_000));
+        let kinds = [
+            Work::Add,
+            Work::Add,
+            Work::Remove(whom),
+            Work::Remove(whom),
+            Work::Replace(whom),
+            Work::ReplaceInPlace(whom),
+            Work::HandOver(None),
+            Work::HandOver(Some(whom)),
+            Work::RestartAll(down_ms),
+        ];
+        Task { at_ms: at_ms.min(QUIET_MS + BUSY_MS), what: pick(draw, &kinds) }
+    };
+    (0..pick(draw, &[0, 1, 1, 2, 3, 4])).map(|_| task(draw)).collect()
+}
+
+/// Some passing faults come right after the beginning of a task.
+fn faults(draw: &mut Draw<'_>, voters: u8, tasks: &[Task]) -> Vec<Fault> {
+    let lasting = pick(draw, &[0, 1, 1, 1, 1 + u64::from(voters > 4)]);
+    let mut faults: Vec<Fault> = (0..lasting + pick(draw, &[0, 0, 1, 2, 3]))
+        .map(|number| {
+            let mut fault = Fault {
+                at_ms: QUIET_MS + draw.below(BUSY_MS),
+                for_ms: None,
+                target: target(draw),
+                what: trouble(draw),
+            };
+            if number < lasting {
+                fault.at_ms = pick(draw, &[fault.at_ms, fault.at_ms / 4]);
+            } else {
+                fault.for_ms = Some(draw.log_uniform(100, 20_000));
+                if !tasks.is_empty() && draw.below(2) == 0 {
+                    fault.at_ms = pick(draw, tasks).at_ms + draw.log_uniform(1, 5_000);
+                    fault.target = pick(draw, &[fault.target, fault.target, Target::Caller]);
+                }
+            }
+            fault
+        })
+        .collect();
+    faults.sort_by_key(|fault| fault.at_ms);
+    faults
+}
+
+fn trouble(draw: &mut Draw<'_>) -> Trouble {
+    let (other, graph) = (draw.below(4) as u8, draw.below(1 << 32) as u32);
+    let links = pick(
+        draw,
+        &[Links::All, Links::In, Links::Out, Links::With(other), Links::To(other), Links::Graph(graph)],
+    );
+    let kinds = [
+        Trouble::Kill,
+        Trouble::PowerLoss,
+        Trouble::Pause,
+        Trouble::DiskFull(pick(draw, &[0, 20 * MB, 100 * MB])),
+        Trouble::DiskSlow(draw.log_uniform(10, 2_000)),
+        Trouble::DiskHung,
+        Trouble::StoreSlow(draw.log_uniform(10, 10_000)),
+        Trouble::StoreHung,
+        Trouble::Cut(links),
+        Trouble::Cut(links),
+        Trouble::Flap(links, draw.log_uniform(50, 5_000), draw.log_uniform(50, 5_000)),
+        Trouble::Delay(links, draw.log_uniform(100, 10_000)),
+    ];
+    pick(draw, &kinds)
+}

@@ -1,0 +1,161 @@
+//! `cargo outside`: hunts, replays and shrinks runs of the whole node under faults that last.
+
+use std::collections::BTreeMap;
+use std::io::Write as _;
+use std::ops::Range;
+use std::process::ExitCode;
+use std::sync::Mutex;
+use std::sync::mpsc;
+
+use clap::{Parser, Subcommand};
+use raft_sim_outside::whole_node::start;
+use raft_sim_outside::{KNOWN_DEFECTS, Plan, Report, known_defect, run, shrink};
+
+/// Runs the whole node under faults that last, and demands that a healthy majority serves.
+///
+/// Exit codes: 0 ok, or only known defects; 2 wrong usage or input; 3 invariant; 4 linearizability; 5 availability; 7 panic; 9 undecided.
+#[derive(Parser)]
+#[command(name = "cargo outside", bin_name = "cargo outside")]
+struct Arguments {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Runs many seeds, and counts the known defects apart.
+    Run {
+        /// A range like 0..100; the end is exclusive
+        #[arg(long, default_value = "0..100", value_parser = range)]
+        seeds: Range<u64>,
+        /// Print each run that has a known defect, and how often each thing has happened
+        #[arg(long)]
+        details: bool,
+    },
+    /// Runs one seed or plan, and tells its story.
+    Replay {
+        /// A seed, or the file of a plan
+        #[arg(value_parser = plan)]
+        run: Plan,
+        /// Also print the messages of this time, in milliseconds, like 20000..20100
+        #[arg(long, value_parser = range)]
+        messages: Option<Range<u64>>,
+    },
+    /// Prints the plan of a seed, as a file to edit and replay.
+    Plan {
+        /// The seed
+        seed: u64,
+    },
+    /// Prints the plainest plan that breaks the same rule.
+    Shrink {
+        /// A seed, or the file of a plan
+        #[arg(value_parser = plan)]
+        run: Plan,
+    },
+}
+
+/// Prints a line. If the reader has closed the output, as `head` does, this is no error.
+macro_rules! out {
+    ($($text:tt)*) => { _ = writeln!(std::io::stdout(), $($text)*) };
+}
+
+fn range(text: &str) -> Result<Range<u64>, String> {
+    let ends = text.split_once("..").and_then(|(start, end)| Some(start.parse().ok()?..end.parse().ok()?));
+    ends.filter(|range| !range.is_empty())
+        .ok_or_else(|| "give a range like 0..100, whose end is above its start".into())
+}
+
+fn plan(text: &str) -> Result<Plan, String> {
+    text.parse().map(Plan::of_seed).or_else(|_| {
+        let file = raft_sim_world::text_file::read(text.as_ref());
+        Plan::from_json(&file.map_err(|error| format!("it is no seed, and no file that can be read: {error}"))?)
+    })
+}
+
+fn verdict(report: &Report) -> String {
+    let at = format!("{}.{} s", report.ended / 1_000_000, report.ended / 100_000 % 10);
+    report
+        .failure
+        .as_ref()
+        .map_or(format!("passes {at}"), |it| format!("at {at}, {}: {}", it.oracle, it.what))
+}
+
+fn code(report: &Report) -> u8 {
+    report.failure.as_ref().map_or(0, |failure| failure.kind.exit_code())
+}
+
+#[allow(clippy::disallowed_methods, reason = "each run has one thread")]
+fn hunt(seeds: Range<u64>, details: bool) -> u8 {
+    let (left, (sender, results)) = (Mutex::new(seeds.clone()), mpsc::channel());
+    let (mut counts, mut known, mut failed) =
+        (BTreeMap::<&str, u64>::new(), BTreeMap::<&str, u64>::new(), BTreeMap::new());
+    std::thread::scope(|scope| {
+        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
+            let (left, sender) = (&left, sender.clone());
+            scope.spawn(move || {
+                while let Some(seed) = left.lock().ok().and_then(|mut left| left.next()) {
+                    let plan = Plan::of_seed(seed);
+                    let report = run(&plan, &start, 0..0);
+                    _ = sender.send((seed, known_defect(&plan, &report, &start), report));
+                }
+            });
+        }
+        drop(sender);
+        for (seed, defect, report) in results {
+            report.counts.iter().for_each(|(what, count)| *counts.entry(what).or_default() += count);
+            if let Some(name) = defect {
+                *known.entry(name).or_default() += 1;
+                details.then(|| out!("seed {seed} has the known defect {name} {}", verdict(&report)));
+            } else if report.failure.is_some() {
+                out!("seed {seed} fails {}", verdict(&report));
+                failed.insert(seed, code(&report));
+            }
+        }
+    });
+    for (what, count) in counts.iter().filter(|(what, _)| details || what.contains("judged")) {
+        out!("{count:>12}  {what}");
+    }
+    for defect in KNOWN_DEFECTS {
+        out!("{:>12}  runs with the known defect {}", known.get(defect.name).unwrap_or(&0), defect.name);
+    }
+    let (all, excused) = (seeds.end - seeds.start, known.values().sum::<u64>());
+    out!(
+        "{all} seeds: {} pass, {excused} have a known defect, {} fail",
+        all - excused - failed.len() as u64,
+        failed.len()
+    );
+    failed.first_key_value().map_or(0, |(seed, code)| {
+        out!("to see why: cargo outside replay {seed}");
+        *code
+    })
+}
+
+fn main() -> ExitCode {
+    ExitCode::from(match Arguments::parse().command {
+        Command::Run { seeds, details } => hunt(seeds, details),
+        Command::Replay { run: plan, messages } => {
+            let shown =
+                messages.map_or(0..0, |ms| ms.start.saturating_mul(1_000)..ms.end.saturating_mul(1_000));
+            let report = run(&plan, &start, shown);
+            report.story.iter().for_each(|line| out!("{line}"));
+            out!("{}\nfingerprint {:016x}", verdict(&report), report.fingerprint);
+            code(&report)
+        }
+        Command::Plan { seed } => {
+            out!("{}", Plan::of_seed(seed).to_json());
+            0
+        }
+        Command::Shrink { run: plan } => match shrink(&plan, &start) {
+            Some(small) => {
+                out!("{}", small.to_json());
+                0
+            }
+            None => {
+                eprintln!(
+                    "this run passes, so there is nothing to shrink; `cargo outside run` names runs that fail"
+                );
+                2
+            }
+        },
+    })
+}

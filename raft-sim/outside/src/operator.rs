@@ -1,0 +1,189 @@
+//! The operator does one task after the other. It repeats a call whose outcome it does not know, and gives up one that is refused.
+
+use raft_sim_world::subject::{Reply, Request};
+
+use crate::machine::Machine;
+use crate::plan::Work;
+use crate::world::World;
+use crate::{SECOND, machines_of, names};
+
+/// How long a voter is back before the next one is stopped, beside the time for what it lacks.
+const SETTLING: u64 = 12 * SECOND;
+
+pub(crate) struct Operator {
+    /// The voters after the last call that is done.
+    pub(crate) voters: u16,
+    pub(crate) caller: usize,
+    pub(crate) change: Option<Change>,
+    /// When it last did something.
+    pub(crate) acted: u64,
+    next_task: usize,
+    restarts: Option<Restarts>,
+}
+
+/// A change of the voters that has not ended.
+#[derive(Clone, Copy)]
+pub(crate) struct Change {
+    pub(crate) leaving: Option<usize>,
+    pub(crate) newcomer: Option<usize>,
+    /// The open call, and when it began.
+    pub(crate) call: Option<(u64, u64)>,
+    /// An earlier call may have had an effect.
+    is_uncertain: bool,
+}
+
+impl Change {
+    pub(crate) fn voters_after(&self, before: u16) -> u16 {
+        before & !self.leaving.map_or(0, |at| 1 << at) | self.newcomer.map_or(0, |at| 1 << at)
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Restarts {
+    left: u16,
+    down: u64,
+    /// The last one that was stopped, and when.
+    last: Option<(usize, u64)>,
+}
+
+impl Operator {
+    pub(crate) fn new(voters: u16) -> Operator {
+        Operator { voters, caller: 0, change: None, acted: 0, next_task: 0, restarts: None }
+    }
+}
+
+impl World<'_> {
+    pub(crate) fn operate(&mut self) {
+        if let Some(change) = self.operator.change {
+            self.call_again(change);
+        } else if let Some(restarts) = self.operator.restarts {
+            self.restart_next(restarts);
+        } else if let Some(task) =
+            self.plan.tasks.get(self.operator.next_task).filter(|task| task.at_ms * 1_000 <= self.now)
+        {
+            self.operator.next_task += 1;
+            self.operator.acted = self.now;
+            self.begin_task(task.what);
+        }
+    }
+
+    fn begin_task(&mut self, work: Work) {
+        let voters = self.operator.voters;
+        let voter = |target| {
+            Some(self.find(target))
+                .filter(|at| voters >> at & 1 == 1)
+                .unwrap_or(voters.trailing_zeros() as usize)
+        };
+        let free = (1..).find(|name| machines_of(voters).all(|at| self.machines[at].name != *name));
+        let (leaving, name) = match work {
+            Work::Add => (None, free),
+            Work::Remove(_) if voters.count_ones() == 1 => return,
+            Work::Remove(target) => (Some(voter(target)), None),
+            Work::Replace(target) => (Some(voter(target)), free),
+            Work::ReplaceInPlace(target) => (Some(voter(target)), Some(self.machines[voter(target)].name)),
+            Work::HandOver(to) => return self.hand_over(to.map(voter)),
+            Work::RestartAll(ms) => {
+                self.operator.restarts = Some(Restarts { left: voters, down: ms * 1_000, last: None });
+                return;
+            }
+        };
+        let newcomer = name.map(|name| {
+            self.machines.push(Machine::new(name, voters));
+            self.health.note_newcomer(self.machines.len() - 1);
+            self.machines.len() - 1
+        });
+        let change = Change { leaving, newcomer, call: None, is_uncertain: false };
+        self.note(format!("the operator wants the voters {}", names(change.voters_after(voters))));
+        self.operator.change = Some(change);
+        self.availability.note_change(self.now, self.health.struck, voters);
+    }
+
+    fn hand_over(&mut self, to: Option<usize>) {
+        let Some(leader) = self.judge.leader() else { return };
+        self.count("handovers asked for");
+        self.note(format!(
+            "the operator asks n{} to hand over to {}",
+            leader + 1,
+            to.map_or("any voter".to_owned(), |to| names(1 << to))
+        ));
+        self.request(leader, to.map_or(Request::HandOver, |to| Request::Transfer { to: to as u64 + 1 }));
+    }
+
+    /// Calls at a voter whose machine is sound, unless a call is open.
+    fn call_again(&mut self, change: Change) {
+        let sound: Vec<usize> = machines_of(self.operator.voters)
+            .filter(|at| self.health.is_sound_since(*at, self.now))
+            .collect();
+        if change.call.is_some() || sound.is_empty() {
+            return;
+        }
+        let (id, caller) = (self.clients.next_id(), self.choices.pick(self.chance, &sound));
+        (self.operator.caller, self.operator.change) =
+            (caller, Some(Change { call: Some((id, self.now)), ..change }));
+        self.note(format!("the operator calls n{}", caller + 1));
+        let [leaving, newcomer] = [change.leaving, change.newcomer].map(|it| it.map(|at| at as u64 + 1));
+        self.request(caller, Request::Amend { id, leaving, newcomer });
+    }
+
+    /// Returns whether the reply is to the operator.
+    pub(crate) fn end_call(&mut self, id: u64, reply: &Reply) -> bool {
+        let Some(change) =
+            self.operator.change.filter(|change| change.call.is_some_and(|(open, _)| open == id))
+        else {
+            return false;
+        };
+        let is_done = matches!(reply, Reply::Done(_));
+        let name = if is_done {
+            "calls done"
+        } else if *reply == Reply::Refused {
+            "calls refused"
+        } else {
+            "calls with an unknown outcome"
+        };
+        self.count(name);
+        self.note(format!("the call ends: {}", name.trim_start_matches("calls ")));
+        self.judge_call(reply);
+        self.operator.acted = self.now;
+        if !is_done && (change.is_uncertain || *reply != Reply::Refused) {
+            self.operator.change = Some(Change { call: None, is_uncertain: true, ..change });
+            return true;
+        }
+        self.operator.change = None;
+        if is_done {
+            self.operator.voters = change.voters_after(self.operator.voters);
+            change.newcomer.inspect(|newcomer| self.health.note_joined(*newcomer, self.now));
+            self.note_health();
+        }
+        true
+    }
+
+    /// The process of a machine has ended.
+    pub(crate) fn lose_call(&mut self, machine: usize) {
+        if let Some((id, _)) =
+            self.operator.change.and_then(|change| change.call).filter(|_| self.operator.caller == machine)
+        {
+            self.end_call(id, &Reply::Unknown);
+        }
+    }
+
+    fn restart_next(&mut self, Restarts { left, down, last }: Restarts) {
+        if let Some((machine, stopped)) = last {
+            self.machines[machine].is_off = self.now < stopped + down;
+            // One that has a fault is not waited for.
+            let settled = self.now.saturating_sub(SETTLING);
+            let is_sound = self.health.is_sound_since(machine, self.now);
+            if settled < stopped + down || (is_sound && !self.health.is_healthy_since(machine, settled)) {
+                return;
+            }
+        }
+        let next = machines_of(left).next();
+        self.operator.restarts =
+            next.map(|next| Restarts { left: left & !(1 << next), down, last: Some((next, self.now)) });
+        if let Some(next) = next {
+            self.count("restarts by the operator");
+            self.note(format!("the operator restarts n{}", next + 1));
+            (self.machines[next].is_off, self.health.struck) = (true, self.now);
+            self.kill(next);
+        }
+    }
+}

@@ -1,0 +1,294 @@
+//! All that a run starts from. It is a file of JSON that people can edit.
+
+use serde::{Deserialize, Serialize};
+
+/// The most machines of a run, with those that the operator adds.
+pub(crate) const MACHINES_MAX: usize = 15;
+
+/// A run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Plan {
+    /// Decides all that the plan leaves to chance.
+    pub seed: u64,
+    /// The founders.
+    pub voters: u8,
+    /// How long it lasts.
+    pub seconds: u64,
+    /// Otherwise the seed draws priorities, and the subject's settings.
+    pub has_default_settings: bool,
+    /// What is between the machines.
+    pub network: Network,
+    /// What each machine has.
+    pub hardware: Hardware,
+    /// What clients ask for.
+    pub load: Load,
+    /// What goes wrong.
+    pub faults: Vec<Fault>,
+    /// What the operator does, one after the other.
+    pub tasks: Vec<Task>,
+}
+
+/// Each machine has one line for all that it sends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Network {
+    /// The rate of a line.
+    pub bytes_per_second: u64,
+    /// A datagram that would wait longer for the line is dropped.
+    pub queue_ms: u64,
+    /// One way.
+    pub latency_us: u64,
+    /// The share of the datagrams that is lost by chance.
+    pub loss_ppm: u32,
+    /// Each pair has a stream, which loses nothing and keeps the order. Its sender buffers 4 MiB.
+    pub is_stream: bool,
+}
+
+/// The disk and the state machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Hardware {
+    /// The rate of the disk. Operations that run side by side share it.
+    pub disk_bytes_per_second: u64,
+    /// The usual time of a sync.
+    pub sync_us: u64,
+    /// The time of a command or a query in the state machine.
+    pub command_us: u64,
+    /// The size of the state.
+    pub state_bytes: u64,
+    /// The rate at which the state machine takes a state in.
+    pub install_bytes_per_second: u64,
+    /// The state is in a store, and not in memory.
+    pub is_on_disk: bool,
+}
+
+/// Requests come at all voters, whether or not earlier ones were answered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Load {
+    /// Short commands in the first seconds, after which all take a snapshot. So the cluster has a past that no log holds.
+    pub past: u64,
+    /// The steady load.
+    pub steady: Requests,
+    /// More load for a while.
+    pub surges: Vec<Surge>,
+}
+
+/// A stream of requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Requests {
+    /// On average.
+    pub per_second: u64,
+    /// The share of reads.
+    pub reads_percent: u64,
+    /// The length of a command.
+    pub bytes: u64,
+}
+
+/// A burst, or a time of overload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Surge {
+    /// Its beginning.
+    pub at_ms: u64,
+    /// Its length.
+    pub for_ms: u64,
+    /// Its requests.
+    pub requests: Requests,
+    /// Who gets them; all voters without this.
+    pub target: Option<Target>,
+    /// Commands get one try, and no client.
+    pub is_once: bool,
+}
+
+/// A machine, by what it is at that moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Target {
+    /// The one that leads; without one, the first voter.
+    Leader,
+    /// The voter at this place among those that do not lead.
+    Follower(u8),
+    /// The last one that was set up.
+    Newest,
+    /// The one that has the operator's call, or had the last one.
+    Caller,
+}
+
+/// Something that goes wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Fault {
+    /// Its beginning.
+    pub at_ms: u64,
+    /// Its length; for ever without this.
+    pub for_ms: Option<u64>,
+    /// Where.
+    pub target: Target,
+    /// What.
+    pub what: Trouble,
+}
+
+/// The kinds of fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub enum Trouble {
+    /// The process is killed, and stays down.
+    Kill,
+    /// The same, and the disk loses what was not synced.
+    PowerLoss,
+    /// The process stands still.
+    Pause,
+    /// Other files take all of the disk but so many bytes.
+    DiskFull(u64),
+    /// The disk takes so many times as long.
+    DiskSlow(u64),
+    /// No operation of the disk ends.
+    DiskHung,
+    /// The state machine or its store takes so many times as long.
+    StoreSlow(u64),
+    /// No call of it returns.
+    StoreHung,
+    /// These links lose everything.
+    Cut(Links),
+    /// They work for so many milliseconds, then lose everything for so many, and so on.
+    Flap(Links, u64, u64),
+    /// They take so many milliseconds more.
+    Delay(Links, u64),
+}
+
+/// Some links, each in one direction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Links {
+    /// All to and from the target.
+    All,
+    /// All to it.
+    In,
+    /// All from it.
+    Out,
+    /// Those between it and the other voter at this place.
+    With(u8),
+    /// That from it to such a voter.
+    To(u8),
+    /// A quarter of all links in the cluster, drawn from this number.
+    Graph(u32),
+}
+
+/// A piece of the operator's work. It begins at its time, or after the one before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Task {
+    /// Its earliest beginning.
+    pub at_ms: u64,
+    /// What.
+    pub what: Work,
+}
+
+/// The kinds of task. A new machine takes the lowest number that no voter has, unless it takes that of the one that it replaces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Work {
+    /// Adds a voter.
+    Add,
+    /// Removes one, unless it is the last.
+    Remove(Target),
+    /// Replaces one.
+    Replace(Target),
+    /// Replaces one by a machine with its number.
+    ReplaceInPlace(Target),
+    /// Asks the leader to hand over: to this voter, or to whom it likes.
+    HandOver(Option<Target>),
+    /// Stops each voter for so many milliseconds, and waits until it is healthy again.
+    RestartAll(u64),
+}
+
+impl Plan {
+    /// Reads a plan from its file.
+    ///
+    /// # Errors
+    /// What is wrong, and where.
+    pub fn from_json(text: &str) -> Result<Plan, String> {
+        let plan: Plan =
+            serde_json::from_str(text).map_err(|error| error.to_string())?;
+        plan.check().map(|()| plan)
+    }
+
+    /// Its file: one line for each part, fault and task.
+    #[must_use]
+    pub fn to_json(&self) -> String {
+        fn line(value: &impl Serialize) -> String {
+            serde_json::to_string(value).expect("a plan has only numbers, names and lists")
+        }
+        fn list(items: &[impl Serialize]) -> String {
+            items.iter().map(|item| format!("\n    {}", line(item))).collect::<Vec<_>>().join(",")
+        }
+        let Plan { seed, voters, seconds, has_default_settings, .. } = self;
+        let (network, hardware, load) = (line(&self.network), line(&self.hardware), line(&self.load));
+        let (faults, tasks) = (list(&self.faults), list(&self.tasks));
+        format!(
+            "{{\n  \"seed\": {seed}, \"voters\": {voters}, \"seconds\": {seconds}, \"has_default_settings\": {has_default_settings},\n  \
+             \"network\": {network},\n  \"hardware\": {hardware},\n  \"load\": {load},\n  \
+             \"faults\": [{faults}],\n  \"tasks\": [{tasks}]\n}}"
+        )
+    }
+
+    fn check(&self) -> Result<(), String> {
+        const DAY_MS: u64 = 86_400_000;
+        let Plan { network, hardware, load, .. } = self;
+        let mut ranges = vec![
+            ("voters", self.voters.into(), 1, 7),
+            ("seconds", self.seconds, 1, 3_600),
+            ("the number of tasks", self.tasks.len() as u64, 0, MACHINES_MAX as u64 - 7),
+            ("bytes_per_second", network.bytes_per_second, 1_000, 1 << 40),
+            ("queue_ms", network.queue_ms, 0, DAY_MS),
+            ("latency_us", network.latency_us, 0, 60_000_000),
+            ("loss_ppm", network.loss_ppm.into(), 0, 1_000_000),
+            ("disk_bytes_per_second", hardware.disk_bytes_per_second, 1_000, 1 << 40),
+            ("install_bytes_per_second", hardware.install_bytes_per_second, 1_000, 1 << 40),
+            ("sync_us", hardware.sync_us, 0, 60_000_000),
+            ("command_us", hardware.command_us, 1, 60_000_000),
+            ("state_bytes", hardware.state_bytes, 0, 4 << 30),
+            ("past", load.past, 0, 100_000),
+        ];
+        for requests in load.surges.iter().map(|surge| &surge.requests).chain([&load.steady]) {
+            ranges.push(("per_second", requests.per_second, 1, 1_000_000));
+            ranges.extend([
+                ("reads_percent", requests.reads_percent, 0, 100),
+                ("bytes", requests.bytes, 0, 1_000_000),
+            ]);
+        }
+        let mut times: Vec<u64> = load.surges.iter().flat_map(|surge| [surge.at_ms, surge.for_ms]).collect();
+        for Fault { at_ms, for_ms, what, .. } in &self.faults {
+            times.extend([*at_ms, for_ms.unwrap_or(0)]);
+            match *what {
+                Trouble::DiskSlow(factor) | Trouble::StoreSlow(factor) => {
+                    ranges.push(("a factor", factor, 1, 100_000))
+                }
+                Trouble::Flap(_, up, down) => {
+                    ranges.extend([up, down].map(|ms| ("each time of a flap", ms, 1, DAY_MS)))
+                }
+                Trouble::Delay(_, ms) => times.push(ms),
+                Trouble::Kill
+                | Trouble::PowerLoss
+                | Trouble::Pause
+                | Trouble::DiskFull(_)
+                | Trouble::DiskHung
+                | Trouble::StoreHung
+                | Trouble::Cut(_) => {}
+            }
+        }
+        for Task { at_ms, what } in &self.tasks {
+            times.extend([*at_ms, if let Work::RestartAll(ms) = what { *ms } else { 0 }]);
+        }
+        ranges.extend(times.into_iter().map(|ms| ("a time in milliseconds", ms, 0, DAY_MS)));
+        match ranges.into_iter().find(|(_, value, low, high)| !(low..=high).contains(&value)) {
+            Some((name, value, low, high)) => {
+                Err(format!("{name} is {value}; give a number from {low} to {high}"))
+            }
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,306 @@
+//! The node that raft-net ships, as a subject. This file is to the simulated machine what raft-net is to a real one: it decides nothing.
+
+mod jobs;
+mod state;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use raft_core::journal::{DiskOp, JournalConfig, OnDamage, Recovery, initialise};
+use raft_core::message::{Envelope, Message};
+use raft_core::replica::erased::{AnyAnswer, AnyApplier, AnyCommand, AnyQuery, AnyResponse, Erased};
+use raft_core::replica::recording::Recorder;
+use raft_core::replica::{ActionOf, Outcome, ReplicaAction, ReplicaConfig, Ticket};
+use raft_core::wire::{Encoder, WireConfig};
+use raft_core::{
+    ClusterId, Configuration, Epoch, Identity, Incarnation, Instant, Member, MemberSet, NodeId, RoleName,
+};
+use raft_node::{
+    Action, Amendment, COMMAND_BYTES_MAX, Call, ClientId, Contact, Limits, Node, Readings, Record,
+    SEGMENT_BYTES, Space, Unamended, Unanswered, patience,
+};
+use raft_sim_world::subject::{DiskFailed, Fact, Io, Parts, Reply, Request, Subject};
+use raft_sim_world::trace::{Facts, Role};
+
+use self::jobs::Jobs;
+use self::state::{Ask, State, Told};
+
+/// This file says that a directory is initialised.
+const READY: &str = "ready";
+
+/// Starts the process of a machine.
+///
+/// # Errors
+/// The disk has no room, or the node refuses it.
+pub fn start<'s>(io: &mut Io<'_>) -> Result<Box<dyn Subject + 's>, Box<dyn Error>> {
+    Ok(Box::new(WholeNode::start(io)?))
+}
+
+struct WholeNode {
+    node: Node,
+    applier: AnyApplier,
+    encoder: Encoder,
+    /// The members that the transport exchanges payloads with.
+    peers: BTreeSet<Member>,
+    jobs: Jobs,
+    /// The ids of the open requests.
+    calls: BTreeMap<Call, u64>,
+    tickets: BTreeMap<Ticket, u64>,
+}
+
+fn parts<'a>(io: &'a mut Io<'_>) -> &'a mut dyn Parts {
+    io.parts().expect("the whole node runs in the world of lasting faults")
+}
+
+/// The incarnation of a member is the number of its machine.
+fn member(io: &mut Io<'_>, machine: u64) -> Member {
+    Member { id: NodeId(parts(io).name_of(machine)), incarnation: Incarnation(machine) }
+}
+
+fn contact(machine: u64) -> Contact {
+    Contact {
+        key: format!("key{machine}"),
+        address: SocketAddr::from(([10, 0, 0, machine as u8], 7_001)),
+        note: String::new(),
+    }
+}
+
+impl WholeNode {
+    fn start(io: &mut Io<'_>) -> Result<WholeNode, Box<dyn Error>> {
+        let (id, founders) = (io.id(), io.founders());
+        if io.disk().read(READY).is_none() {
+            let identity = Identity { cluster: ClusterId(1), epoch: Epoch(0), member: member(io, id) };
+            let voters = Configuration::of_voters(founders.iter().map(|founder| member(io, *founder)));
+            io.perform(&initialise(
+                identity,
+                &if founders.contains(&id) { voters } else { Configuration::default() },
+            ))?;
+            io.perform(&[DiskOp::Create { file: READY.into(), bytes: 0 }])?;
+        }
+        io.perform(&[DiskOp::SyncDirectory])?;
+        let journal = JournalConfig { segment_bytes: SEGMENT_BYTES, ..JournalConfig::default() };
+        let recovery = Recovery::start(journal, io.disk(), OnDamage::Abstain)?;
+        io.perform(recovery.ops())?;
+        let (journal, disk) = recovery.finish();
+        let (term, vote) = (disk.hard_state().term.0, disk.hard_state().vote.map(|vote| vote.incarnation.0));
+        io.report(Fact::Recovered { term, vote, last: disk.last().index.0 });
+
+        let raft = raft_core::Config {
+            command_bytes_max: COMMAND_BYTES_MAX,
+            priority: io.priority(),
+            quiescence: io.setting("quiescence", &[false, true]),
+            lease_drift_ppm: io.setting("lease_drift_ppm", &[None, Some(1_000)]),
+            ..raft_core::Config::default()
+        };
+        let (now, settings) =
+            (Instant(io.now()), ReplicaConfig { raft: raft.clone(), ..ReplicaConfig::default() });
+        let (replica, applier) = State::of(parts(io)).detach(settings, journal, disk, now, io.random())?;
+        // The first byte of a datagram names its sender.
+        let wire =
+            WireConfig { datagram_bytes_max: parts(io).datagram_bytes_max() - 1, ..WireConfig::default() };
+        let known = parts(io).acquaintances().into_iter().map(|machine| {
+            let Contact { key, address, .. } = contact(machine);
+            Record { member: member(io, machine), key, address: Some(address) }
+        });
+        let config = raft_node::Config {
+            founding: (known.collect(), Epoch(0)),
+            raft,
+            wire: wire.clone(),
+            payload_bytes_max: wire.datagram_bytes_max,
+            seal_bytes: 1,
+            segment_bytes: SEGMENT_BYTES,
+            limits: Limits::default(),
+            contact: contact(id),
+            read_key: |key| Ok(key.to_owned()),
+            addresses: BTreeMap::new(),
+        };
+        let (node, peers) = Node::new(config, Recorder::new(replica), now);
+        let (peers, encoder) = (peers.iter().map(|peer| peer.member).collect(), Encoder::new(wire));
+        let (jobs, calls, tickets) = Default::default();
+        let mut whole = WholeNode { node, applier, encoder, peers, jobs, calls, tickets };
+        whole.report_state(io);
+        whole.report_members(io);
+        whole.go_on(io);
+        Ok(whole)
+    }
+
+    /// Ends a round: the timers, then all actions, then the next work.
+    fn go_on(&mut self, io: &mut Io<'_>) {
+        let now = Instant(io.now());
+        let readings = Readings { space: space(io), operations: &self.jobs.operations() };
+        self.node.tick(now, readings, &|_| true);
+        while let Some(action) = self.node.poll_action(now) {
+            self.perform(io, action);
+        }
+        if self.node.replica().stopped().is_some() {
+            io.exit();
+        }
+        self.begin_work(io);
+        io.set_timer(self.node.next_tick().0);
+    }
+
+    fn perform(&mut self, io: &mut Io<'_>, action: Action) {
+        let unanswered = |it| if it == Unanswered::Unknown { Reply::Unknown } else { Reply::Refused };
+        let note = Facts { name: "Note", ..Facts::default() };
+        let (call, reply) = match action {
+            Action::Replica(action) => return self.perform_for_replica(io, action),
+            Action::Send(to, payload) => return send(io, &self.peers, to, &payload, note),
+            Action::SendToAll(payload) => {
+                return self.peers.iter().for_each(|to| send(io, &self.peers, *to, &payload, note));
+            }
+            Action::SetPeers(table) => {
+                self.peers = table.iter().map(|peer| peer.member).collect();
+                return self.report_members(io);
+            }
+            Action::Scrub(job) => return self.scrub(io, &job),
+            Action::Notice(_) | Action::Changed(..) => return,
+            Action::Applied(call, result) => (call, result.map_or_else(unanswered, done)),
+            Action::Answered(call, result) => (call, result.map_or_else(unanswered, answered)),
+            Action::Amended(call, Ok(())) => (call, Reply::Done(Vec::new())),
+            Action::Amended(call, Err(Unamended::TimedOut | Unamended::Stopped)) => (call, Reply::Unknown),
+            Action::Amended(call, Err(_)) => (call, Reply::Refused),
+        };
+        io.reply(self.calls.remove(&call).expect("each call ends once"), reply);
+    }
+
+    fn perform_for_replica(&mut self, io: &mut Io<'_>, action: ActionOf<Erased>) {
+        match action {
+            ReplicaAction::Send(envelope) => self.send_message(io, &envelope),
+            ReplicaAction::Disk(batch) => self.write_batch(io, batch.ops),
+            ReplicaAction::Receive(job) => self.receive(io, job.ops),
+            ReplicaAction::TakeSnapshot(job) => self.write_snapshot(io, &job),
+            ReplicaAction::Load(job) => self.load(io, &job),
+            ReplicaAction::Reply(ticket, outcome) => {
+                let is_certain = matches!(outcome, Outcome::Refused(_) | Outcome::Lost);
+                let failure = if is_certain { Reply::Refused } else { Reply::Unknown };
+                let reply = if let Outcome::Done(response) = outcome { done(response) } else { failure };
+                io.reply(self.tickets.remove(&ticket).expect("each ticket ends once"), reply);
+            }
+            ReplicaAction::RoleChanged(change) => {
+                let role = match change.role {
+                    RoleName::Follower => Role::Follower,
+                    RoleName::PreCandidate => Role::PreCandidate,
+                    RoleName::Candidate => Role::Candidate,
+                    RoleName::Leader => Role::Leader,
+                };
+                io.report(Fact::Role { role, term: change.term.0 });
+            }
+            ReplicaAction::RestoreSnapshot(_) | ReplicaAction::ChangeEnded(..) => {
+                unreachable!("the applier restores, and the node ends the changes")
+            }
+        }
+    }
+
+    /// Sends a message, and reports what it promises.
+    fn send_message(&mut self, io: &mut Io<'_>, envelope: &Envelope) {
+        let (to, message, term) = (envelope.to, &envelope.message, envelope.message.term().0);
+        if let Message::AppendAcknowledgement(answer) = message {
+            io.report(Fact::Acknowledged { term, through: answer.matched.0 });
+        } else if let Message::RequestVote(_) = message {
+            io.report(Fact::Voted { term, candidate: io.id() });
+        } else if matches!(message, Message::VoteAnswer(answer) if answer.decision.is_granted()) {
+            io.report(Fact::Voted { term, candidate: to.incarnation.0 });
+        }
+        let about = Facts::of(message);
+        let sent = self.encoder.encode(envelope, &mut |payload| send(io, &self.peers, to, payload, about));
+        sent.expect("the settings leave room for each message");
+    }
+
+    fn report_members(&self, io: &mut Io<'_>) {
+        let Configuration { voters, outgoing, learners, .. } = self.node.replica().raft().configuration();
+        let machines = |set: &MemberSet| set.iter().map(|member| member.incarnation.0).collect::<Vec<_>>();
+        io.report(Fact::Members {
+            voters: &machines(voters),
+            outgoing: &machines(outgoing),
+            learners: &machines(learners),
+        });
+    }
+
+    /// The state is that of a store or a snapshot.
+    fn report_state(&self, io: &mut Io<'_>) {
+        let index = self.applier.applied();
+        io.report(Fact::Restored {
+            index: index.0,
+            term: self.node.replica().raft().id_at(index).map_or(0, |id| id.term.0),
+        });
+    }
+}
+
+fn space(io: &mut Io<'_>) -> Space {
+    let free = parts(io).free_bytes();
+    if free == u64::MAX {
+        return Space::UNKNOWN;
+    }
+    let snapshots = io
+        .disk()
+        .names()
+        .filter(|name| name.starts_with("snapshot-"))
+        .filter_map(|name| io.disk().read(name));
+    Space { free, without_snapshots: free + snapshots.map(|bytes| bytes.len() as u64).sum::<u64>() }
+}
+
+fn send(io: &mut Io<'_>, peers: &BTreeSet<Member>, to: Member, payload: &[u8], about: Facts) {
+    if peers.contains(&to) {
+        io.send(to.incarnation.0, &[&[io.id() as u8], payload].concat(), about);
+    }
+}
+
+fn done(response: AnyResponse) -> Reply {
+    Reply::Done(response.open())
+}
+
+fn answered(answer: AnyAnswer) -> Reply {
+    Reply::Done(answer.open::<Told>().answer)
+}
+
+impl Subject for WholeNode {
+    fn handle_datagram(&mut self, io: &mut Io<'_>, bytes: &[u8]) {
+        let from = member(io, bytes[0].into());
+        if self.peers.contains(&from) {
+            self.node.handle_payload(Instant(io.now()), from, None, &bytes[1..]);
+            self.go_on(io);
+        }
+    }
+
+    fn handle_timer(&mut self, io: &mut Io<'_>) {
+        self.go_on(io);
+    }
+
+    #[allow(clippy::wildcard_enum_match_arm, reason = "this world sends no other requests")]
+    fn handle_request(&mut self, io: &mut Io<'_>, request: Request) {
+        let (now, node) = (Instant(io.now()), &mut self.node);
+        let limit = patience(raft_core::Span(io.election_timeout()));
+        let command = |bytes| AnyCommand::new::<State>(Bytes::from(bytes));
+        match request {
+            Request::Command { id, bytes } => {
+                _ = self.calls.insert(node.call_command(now, ClientId(0), command(bytes), limit), id)
+            }
+            Request::Query { id, bytes } => {
+                self.calls.insert(node.call_query(now, AnyQuery::new::<State>(Ask::Get(bytes)), limit), id);
+            }
+            Request::Once { id, bytes } => match node.propose(now, None, &command(bytes)) {
+                Ok(ticket) => _ = self.tickets.insert(ticket, id),
+                Err(_) => io.reply(id, Reply::Refused),
+            },
+            Request::Amend { id, leaving, newcomer } => {
+                let leaving = leaving.map(|machine| member(io, machine).id);
+                let newcomer = newcomer.map(|machine| (member(io, machine), contact(machine).to_string()));
+                self.calls.insert(node.amend(now, Amendment { leaving, newcomer }), id);
+            }
+            Request::Transfer { to } => {
+                _ = node.replica_mut().transfer_leadership(now, Some(member(io, to).id))
+            }
+            Request::HandOver => _ = node.replica_mut().transfer_leadership(now, None),
+            Request::Snapshot => node.replica_mut().take_snapshot(),
+            _ => {}
+        }
+        self.go_on(io);
+    }
+
+    fn handle_disk(&mut self, io: &mut Io<'_>, job: u64, result: Result<(), DiskFailed>) {
+        self.end_job(io, job, result.is_ok());
+        self.go_on(io);
+    }
+}

@@ -1,0 +1,158 @@
+//! What the threads of a real node do. A job is worked out when it begins, and the node learns of it when its time is over.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
+
+use raft_core::Instant;
+use raft_core::journal::{Directory, DiskOp, ReadBytes, ScrubJob, Scrubbed, WrittenSnapshot};
+use raft_core::replica::erased::{AnyImage, AnyQuery, Erased};
+use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob, Worked};
+use raft_node::{Limits, SEGMENT_BYTES, has_room_for_snapshot};
+use raft_sim_world::subject::{Fact, Io};
+
+use super::state::{Ask, News, State, Told};
+use super::{WholeNode, parts};
+
+/// A work ends after so many microseconds.
+const SLICE: u64 = 10_000;
+
+/// By the number of what is under way.
+#[derive(Default)]
+pub(super) struct Jobs(BTreeMap<u64, Job>);
+
+enum Job {
+    /// With the operations that are left, and how many are done.
+    Writes(Purpose, VecDeque<DiskOp>, usize),
+    Load(Box<LoadOutcome>),
+    Scrub(Scrubbed),
+    Work(Box<Worked<Erased>>, News, bool),
+}
+
+enum Purpose {
+    Batch,
+    Receive,
+    /// With the name and the length of its file.
+    Snapshot(Box<WrittenSnapshot>, String, u64),
+    /// The file of a snapshot of so many bytes is removed, since it has found no room.
+    PutOff(u64),
+}
+
+impl Jobs {
+    /// For the watchdog: the oldest operation of each thread on the data directory.
+    pub(super) fn operations(&self) -> [Option<u64>; 4] {
+        let mut threads = [None; 4];
+        for (number, job) in self.0.iter().rev() {
+            match job {
+                Job::Writes(Purpose::Batch, ..) => threads[0] = Some(*number),
+                Job::Writes(Purpose::Receive, ..) => threads[1] = Some(*number),
+                Job::Writes(Purpose::Snapshot(..) | Purpose::PutOff(_), ..) => threads[2] = Some(*number),
+                Job::Load(_) | Job::Scrub(_) => threads[3] = Some(*number),
+                Job::Work(..) => {}
+            }
+        }
+        threads
+    }
+}
+
+/// Runs a job that reads. Returns its result, and how many bytes it has read.
+fn reading<T>(io: &Io<'_>, job: impl FnOnce(&mut ReadBytes<'_>) -> T) -> (T, u64) {
+    let mut sum = 0;
+    let result = job(&mut |file, offset, bytes| {
+        Directory::read(io.disk(), file, offset, bytes).inspect(|read| sum += read.len() as u64)
+    });
+    (result, sum)
+}
+
+impl WholeNode {
+    pub(super) fn write_batch(&mut self, io: &mut Io<'_>, ops: Vec<DiskOp>) {
+        self.write_next(io, Purpose::Batch, ops.into(), 0);
+    }
+
+    pub(super) fn receive(&mut self, io: &mut Io<'_>, ops: Vec<DiskOp>) {
+        self.write_next(io, Purpose::Receive, ops.into(), 0);
+    }
+
+    pub(super) fn write_snapshot(&mut self, io: &mut Io<'_>, job: &SnapshotJob<AnyImage>) {
+        let mut ops = VecDeque::new();
+        let written = job.write::<Infallible>(&mut |op| {
+            ops.push_back(op);
+            Ok(())
+        });
+        let (Ok(written), Some(DiskOp::Create { file, bytes })) = (written, ops.front().cloned()) else {
+            io.exit()
+        };
+        if has_room_for_snapshot(
+            bytes,
+            parts(io).free_bytes(),
+            Limits::default().reserve_bytes,
+            SEGMENT_BYTES,
+        ) {
+            self.write_next(io, Purpose::Snapshot(Box::new(written), file, bytes), ops, 0);
+        } else {
+            self.write_next(io, Purpose::PutOff(bytes), VecDeque::new(), 0);
+        }
+    }
+
+    fn write_next(&mut self, io: &mut Io<'_>, purpose: Purpose, mut ops: VecDeque<DiskOp>, done: usize) {
+        let number = io.submit(ops.pop_front().into_iter().collect());
+        self.jobs.0.insert(number, Job::Writes(purpose, ops, done));
+    }
+
+    pub(super) fn load(&mut self, io: &mut Io<'_>, job: &LoadJob) {
+        let (outcome, bytes) = reading(io, |read| job.run(read));
+        self.jobs.0.insert(parts(io).read(bytes), Job::Load(Box::new(outcome)));
+    }
+
+    pub(super) fn scrub(&mut self, io: &mut Io<'_>, job: &ScrubJob) {
+        let (scrubbed, bytes) = reading(io, |read| job.run(read));
+        self.jobs.0.insert(parts(io).read(bytes), Job::Scrub(scrubbed));
+    }
+
+    pub(super) fn begin_work(&mut self, io: &mut Io<'_>) {
+        let Some(work) = self.node.replica_mut().poll_work() else { return };
+        let (is_restore, each, mut commands) = (work.is_restore(), parts(io).command_time(), 1);
+        let mut is_time_up = || {
+            let is_up = commands * each >= SLICE;
+            commands += u64::from(!is_up);
+            is_up
+        };
+        let (worked, bytes) = reading(io, |read| self.applier.run(work, read, &mut is_time_up));
+        let told = self.applier.query(AnyQuery::new::<State>(Ask::News));
+        let news = told.map(|told| told.open::<Told>().news).unwrap_or_default();
+        self.jobs.0.insert(parts(io).work(commands, bytes), Job::Work(Box::new(worked), news, is_restore));
+    }
+
+    /// An operation fails only if it finds no room.
+    pub(super) fn end_job(&mut self, io: &mut Io<'_>, number: u64, is_done: bool) {
+        let (now, node) = (Instant(io.now()), &mut self.node);
+        match self.jobs.0.remove(&number).expect("each job ends once") {
+            Job::Writes(purpose, ops, done) if is_done && !ops.is_empty() => {
+                self.write_next(io, purpose, ops, done + 1)
+            }
+            Job::Writes(Purpose::Batch, ..) if is_done => node.handle_batch_done(now),
+            Job::Writes(Purpose::Batch, ..) => io.exit(),
+            Job::Writes(Purpose::Receive, ..) if is_done => node.replica_mut().handle_receive_done(now),
+            Job::Writes(Purpose::Receive, _, done) => node.replica_mut().handle_no_room(now, done),
+            Job::Writes(Purpose::Snapshot(written, ..), ..) if is_done => {
+                node.handle_snapshot_written(now, &written)
+            }
+            Job::Writes(Purpose::Snapshot(_, file, bytes), ..) => {
+                let removal = io.disk().read(&file).map(|_| DiskOp::Remove { file });
+                self.write_next(io, Purpose::PutOff(bytes), removal.into_iter().collect(), 0);
+            }
+            Job::Writes(Purpose::PutOff(bytes), ..) => node.handle_snapshot_put_off(now, bytes),
+            Job::Load(outcome) => node.replica_mut().handle_loaded(now, *outcome),
+            Job::Scrub(scrubbed) => node.handle_scrubbed(now, scrubbed, false, Some(parts(io).free_bytes())),
+            Job::Work(worked, News { applied, durable }, is_restore) => {
+                node.replica_mut().handle_worked(now, *worked);
+                durable.into_iter().for_each(|durable| *parts(io).store() = durable);
+                applied.iter().for_each(|(index, response)| {
+                    io.report(Fact::Applied { index: *index, content: response })
+                });
+                if is_restore {
+                    self.report_state(io);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! The state machine: the keys of any subject, and zeros that make its snapshots as long as the plan says. It is in memory, or in a
+//! store that has after a crash what it had at its last sync.
+
+use std::cell::RefCell;
+
+use bytes::Bytes;
+use raft_core::Index;
+use raft_core::replica::StateMachine;
+use raft_core::replica::erased::AnyMachine;
+use raft_core::replica::store::{DiskMachine, Mark, OnDisk, StoreError, Stored};
+use raft_core::snapshot::{Sink, Source, SourceError};
+use raft_sim_world::subject::{Parts, Store};
+
+static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
+
+#[derive(Default)]
+pub(super) struct State {
+    keys: Store,
+    zeros: u64,
+    stored: Stored,
+    news: RefCell<News>,
+}
+
+/// What has happened since the host last asked.
+#[derive(Default)]
+pub(super) struct News {
+    /// The index and the response of each command.
+    pub(super) applied: Vec<(u64, Vec<u8>)>,
+    /// What the store has synced.
+    pub(super) durable: Option<Vec<u8>>,
+}
+
+#[derive(Clone)]
+pub(super) enum Ask {
+    Get(Vec<u8>),
+    News,
+}
+
+#[derive(Default)]
+pub(super) struct Told {
+    pub(super) answer: Vec<u8>,
+    pub(super) news: News,
+}
+
+impl State {
+    pub(super) fn of(machine: &mut dyn Parts) -> AnyMachine {
+        let (zeros, is_on_disk) = machine.state();
+        if !is_on_disk {
+            return AnyMachine::new(State { zeros, ..State::default() });
+        }
+        let (keys, stored): (Vec<u8>, Stored) = postcard::from_bytes(machine.store()).unwrap_or_default();
+        let keys = Store::from_bytes(&keys).unwrap_or_default();
+        AnyMachine::new(OnDisk(Durable(State { keys, zeros, stored, ..State::default() })))
+    }
+}
+
+impl StateMachine for State {
+    type Command = Bytes;
+    type Response = Vec<u8>;
+    type Query = Ask;
+    type Answer = Told;
+    type Image = (Vec<u8>, u64);
+
+    fn apply(&mut self, index: Index, command: Bytes) -> Vec<u8> {
+        let response = self.keys.apply(index.0, &command);
+        self.news.get_mut().applied.push((index.0, response.clone()));
+        response
+    }
+
+    fn query(&self, ask: Ask) -> Told {
+        match ask {
+            Ask::Get(query) => Told { answer: self.keys.query(&query), ..Told::default() },
+            Ask::News => Told { news: self.news.take(), ..Told::default() },
+        }
+    }
+
+    fn freeze(&self) -> (Vec<u8>, u64) {
+        (self.keys.to_bytes(), self.zeros)
+    }
+
+    fn write((keys, zeros): &(Vec<u8>, u64), out: &mut dyn Sink) {
+        out.write(&(keys.len() as u64).to_le_bytes());
+        out.write(keys);
+        (0..*zeros)
+            .step_by(ZEROS.len())
+            .for_each(|at| out.write(&ZEROS[..ZEROS.len().min((zeros - at) as usize)]));
+    }
+
+    fn restore(input: &mut dyn Source) -> Result<State, SourceError> {
+        let (mut length, mut buffer) = ([0; 8], ZEROS.to_vec());
+        input.read(&mut length)?;
+        let mut keys = vec![0; u64::from_le_bytes(length) as usize];
+        input.read(&mut keys)?;
+        let keys =
+            Store::from_bytes(&keys).ok_or_else(|| SourceError { what: "these are no keys".into() })?;
+        let mut state = State { keys, ..State::default() };
+        while let read @ 1.. = input.read(&mut buffer)? {
+            state.zeros += read as u64;
+        }
+        Ok(state)
+    }
+
+    fn digest(&self) -> Option<u64> {
+        self.keys.digest()
+    }
+
+    fn snapshot_bytes(&self) -> Option<u64> {
+        Some(self.zeros)
+    }
+}
+
+struct Durable(State);
+
+impl DiskMachine for Durable {
+    type Command = Bytes;
+    type Response = Vec<u8>;
+    type Query = Ask;
+    type Answer = Told;
+    type View = (Vec<u8>, u64);
+
+    fn open(&mut self) -> Result<Stored, StoreError> {
+        Ok(self.0.stored.clone())
+    }
+
+    fn apply(&mut self, index: Index, command: Bytes) -> Result<Vec<u8>, StoreError> {
+        Ok(self.0.apply(index, command))
+    }
+
+    fn commit(&mut self, mark: &Mark) -> Result<(), StoreError> {
+        self.0.stored.add(mark);
+        Ok(())
+    }
+
+    fn sync(&mut self) -> Result<(), StoreError> {
+        let durable =
+            postcard::to_allocvec(&(self.0.keys.to_bytes(), &self.0.stored)).map_err(StoreError::new)?;
+        self.0.news.get_mut().durable = Some(durable);
+        Ok(())
+    }
+
+    fn query(&self, ask: Ask) -> Result<Told, StoreError> {
+        Ok(self.0.query(ask))
+    }
+
+    fn freeze(&self) -> Result<(Vec<u8>, u64), StoreError> {
+        Ok(self.0.freeze())
+    }
+
+    fn write(view: &(Vec<u8>, u64), out: &mut dyn Sink) -> Result<(), StoreError> {
+        State::write(view, out);
+        Ok(())
+    }
+
+    fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError> {
+        self.0 = State::restore(input)?;
+        self.commit(mark)?;
+        self.sync()
+    }
+
+    fn digest(&self) -> Option<u64> {
+        self.0.digest()
+    }
+}
