@@ -78,7 +78,7 @@ pub enum Message {
     TimeoutNow(TimeoutNow),
     /// The answer to a pre-vote of a server that was removed and does not know it.
     NotMember(NotMember),
-    /// A follower with a higher priority asks its leader for the leadership.
+    /// A follower with a higher priority asks its leader for the leadership. With priority 0 it says that it can't serve now.
     Claim(Claim),
     /// A member that has started asks what the receiver has heard of it: its disk may be an older copy.
     Recall(Recall),

@@ -1,5 +1,6 @@
 //! The state machine of one member: events in, actions out.
 
+mod absence;
 mod abstention;
 mod admit;
 mod advice;
@@ -14,6 +15,7 @@ mod durability;
 mod election;
 mod epoch;
 mod feature_level;
+mod fitness;
 mod follower;
 mod handover;
 mod idle;
@@ -195,6 +197,8 @@ impl Raft {
             last_at_round: Index(0),
             has_newer_log: false,
             is_disk_low: false,
+            lag: fitness::Lag::None,
+            copy_bytes: 0,
             uses_checkpoints: false,
             decay: decay::Decay::default(),
             is_quiet: false,

@@ -379,6 +379,9 @@ impl<S: StateMachine> Replica<S> {
             if let Some(batch) = self.journal.poll_batch() {
                 return Some(ReplicaAction::Disk(batch));
             }
+            if !self.raft.is_receiving() {
+                self.journal.drop_incoming();
+            }
             if let Some(job) = self.journal.poll_receive() {
                 if !job.ops.is_empty() {
                     return Some(ReplicaAction::Receive(job));
@@ -454,6 +457,9 @@ impl<S: StateMachine> Replica<S> {
         // The core gets the same readings, and counts time from them in the same way.
         self.now = self.now.plus(reading.since(self.reading));
         self.reading = reading;
+        if self.backlog.as_ref().is_some_and(|backlog| backlog.is_out) {
+            self.note_lag();
+        }
     }
 
     fn perform(&mut self, action: Action) {

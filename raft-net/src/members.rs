@@ -27,7 +27,8 @@ pub enum MemberError {
     LastVoter,
     /// Too few of the remaining voters answer, and the cluster would stand still.
     NoQuorum,
-    /// The newcomer did not catch up within `catch_up_timeout`, or too few voters answered in that time.
+    /// The newcomer did not catch up within `catch_up_timeout`, or too few of the voters that stay can serve: they are silent or behind, or
+    /// lack room.
     NotCaughtUp,
     /// Somebody called [`Node::cancel_change`].
     Cancelled,
@@ -55,7 +56,7 @@ impl fmt::Display for MemberError {
                 f.write_str("too few of the remaining voters answer; start them, or remove a dead voter first")
             }
             MemberError::NotCaughtUp => f.write_str(
-                "the newcomer did not catch up, or too few voters answered; check that it runs at its address, or raise catch_up_timeout",
+                "the newcomer did not catch up, or too few voters answered and kept up; check that all run at their addresses and have room, or raise catch_up_timeout",
             ),
             MemberError::Cancelled => f.write_str("the change was cancelled"),
             MemberError::FeatureLevel(needed) => {

@@ -42,13 +42,17 @@ impl Amendment {
         let others = |set: &MemberSet| -> Vec<Member> {
             set.iter().filter(|member| !leaves(*member) && Some(*member) != newcomer).collect()
         };
-        let (mut voters, learners) = (others(&present.voters), others(&present.learners));
+        let (mut voters, mut learners) = (others(&present.voters), others(&present.learners));
+        // A replacement that was interrupted has left its newcomer behind, with the number of a voter.
+        learners.retain(|learner| voters.iter().all(|voter| voter.id != learner.id));
         if let Some(newcomer) = newcomer {
             if let Some(other) = voters.iter().chain(&learners).find(|other| other.id == newcomer.id) {
                 return Err(Unamended::Taken(*other));
             }
             // After an earlier try, the newcomer may have the place already.
-            let has_place = present.voters.iter().any(|voter| leaves(voter) || voter == newcomer);
+            let has_place = present.voters.iter().any(|voter| leaves(voter) || voter == newcomer)
+                || (self.leaving == Some(newcomer.id)
+                    && present.learners.iter().any(|it| it.id == newcomer.id));
             if let Some(id) = self.leaving.filter(|_| !has_place) {
                 return Err(Unamended::NoSuchVoter(id));
             }
@@ -64,6 +68,8 @@ impl Amendment {
 
 #[cfg(test)]
 mod tests {
+    use alloc::vec;
+
     use raft_core::Incarnation;
 
     use super::*;
@@ -105,6 +111,16 @@ mod tests {
                     "{leaving:?} {newcomer:?} {stage:?}"
                 );
             }
+        }
+    }
+
+    #[test]
+    fn a_learner_that_an_interrupted_call_has_left_blocks_nothing() {
+        assert_eq!(amended((&[11, 21], &[22]), None, Some(41)), Ok([vec![11, 21, 41], vec![]]));
+        assert_eq!(amended((&[11, 21, 31], &[22]), Some(3), None), Ok([vec![11, 21], vec![]]));
+        assert_eq!(amended((&[11], &[41]), None, Some(42)), Err(Unamended::Taken(member(41))));
+        for left in [41, 42] {
+            assert_eq!(amended((&[11], &[left]), Some(4), Some(42)), Ok([vec![11, 42], vec![]]));
         }
     }
 

@@ -212,7 +212,8 @@ impl Peers {
         let of_log = texts.filter_map(|text| Contact::read(text, self.read_key).ok()).next_back();
         let record = self.known.iter().chain(self.told.values()).find(|record| record.member == member);
         let key = of_log.as_ref().map(|contact| &contact.key).or(record.map(|record| &record.key))?.clone();
-        let set = self.addresses.get(&member.id).copied();
+        // The address of this node's number is its own, and not that of the member that it replaces, or that replaces it.
+        let set = self.addresses.get(&member.id).copied().filter(|_| member.id != self.own.id);
         let all =
             [set, of_log.as_ref().map(|contact| contact.address), record.and_then(|record| record.address)];
         let mut all = all.into_iter().flatten();

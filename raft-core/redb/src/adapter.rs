@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_core::Index;
 use raft_core::replica::store::{DiskMachine, Mark, StoreError, Stored};
@@ -24,6 +25,8 @@ pub struct Redb<T> {
     transactions: RefCell<Transactions>,
     time: Time,
     wake_at: Option<Time>,
+    /// The length of its file, if the adapter has opened that.
+    length: Option<Arc<AtomicU64>>,
 }
 
 /// The state of a [`Redb`] at one moment. While it lives, redb reuses no page that is freed, so the file grows.
@@ -40,7 +43,11 @@ impl<T: RedbMachine> Redb<T> {
     #[must_use]
     pub fn new(database: Database, machine: T) -> Redb<T> {
         let transactions = RefCell::new(Transactions::new(database, Catalog::of::<T>()));
-        Redb { machine, transactions, time: Time::default(), wake_at: None }
+        Redb { machine, transactions, time: Time::default(), wake_at: None, length: None }
+    }
+
+    pub(crate) fn of_opened((database, length): crate::backend::Opened, machine: T) -> Redb<T> {
+        Redb { length: Some(length), ..Redb::new(database, machine) }
     }
 }
 
@@ -112,6 +119,10 @@ impl<T: RedbMachine> DiskMachine for Redb<T> {
     /// After an error there is no digest, and the next call of another method returns that error.
     fn digest(&self) -> Option<u64> {
         self.transactions.borrow_mut().look(|state| self.machine.digest(state)).ok().flatten()
+    }
+
+    fn state_bytes(&self) -> Option<u64> {
+        self.length.as_ref().map(|length| length.load(Ordering::Relaxed))
     }
 
     fn frees_room(command: &T::Command) -> bool {

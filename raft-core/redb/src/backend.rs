@@ -6,6 +6,7 @@
 use std::io::{self, ErrorKind};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_core::replica::store::StoreError;
 use redb::{Builder, Database, StorageBackend};
@@ -32,11 +33,14 @@ impl<T: RedbMachine> Redb<T> {
         backend: impl StorageBackend,
         machine: T,
     ) -> Result<Redb<T>, StoreError> {
-        Ok(Redb::new(open(builder, Arc::new(backend))?, machine))
+        Ok(Redb::of_opened(open(builder, Arc::new(backend))?, machine))
     }
 }
 
-pub(crate) fn open(builder: &Builder, file: Arc<dyn StorageBackend>) -> Result<Database, StoreError> {
+/// A database, and the length that its file has at any time.
+pub(crate) type Opened = (Database, Arc<AtomicU64>);
+
+pub(crate) fn open(builder: &Builder, file: Arc<dyn StorageBackend>) -> Result<Opened, StoreError> {
     let length = file.len()?;
     if length > 0 {
         let claimed = claimed_length(&*file, length)?;
@@ -52,7 +56,8 @@ pub(crate) fn open(builder: &Builder, file: Arc<dyn StorageBackend>) -> Result<D
         // The last process may have ended between a growth and its sync, and redb is about to write this length into the header.
         file.sync_data(false)?;
     }
-    without_panic(|| Ok(builder.create_with_backend(SyncedGrowth(file))?))
+    let length = Arc::new(AtomicU64::new(length));
+    without_panic(|| Ok((builder.create_with_backend(SyncedGrowth(file, Arc::clone(&length)))?, length)))
 }
 
 /// The length of the file, as its header has it.
@@ -97,7 +102,7 @@ fn damaged(how: impl std::fmt::Display) -> StoreError {
 
 /// A file whose new length is durable before redb can note it.
 #[derive(Debug)]
-struct SyncedGrowth(Arc<dyn StorageBackend>);
+struct SyncedGrowth(Arc<dyn StorageBackend>, Arc<AtomicU64>);
 
 impl StorageBackend for SyncedGrowth {
     fn len(&self) -> io::Result<u64> {
@@ -109,6 +114,7 @@ impl StorageBackend for SyncedGrowth {
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
+        self.1.store(length, Ordering::Relaxed);
         let grows = length > self.0.len()?;
         self.0.set_len(length)?;
         if grows { self.0.sync_data(false) } else { Ok(()) }

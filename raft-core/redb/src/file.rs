@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use raft_core::replica::store::StoreError;
 use redb::backends::FileBackend;
-use redb::{Builder, Database, StorageBackend};
+use redb::{Builder, StorageBackend};
 
 use crate::adapter::Redb;
 use crate::backend;
@@ -47,11 +47,11 @@ impl<T: RedbMachine> Redb<T> {
         let database = open_or_create(&builder, path).map_err(|error| {
             StoreError::new(format_args!("can't open the store {}: {error}", path.display()))
         })?;
-        Ok(Redb::new(database, machine))
+        Ok(Redb::of_opened(database, machine))
     }
 }
 
-fn open_or_create(builder: &Builder, path: &Path) -> Result<Database, StoreError> {
+fn open_or_create(builder: &Builder, path: &Path) -> Result<backend::Opened, StoreError> {
     let database = if path.try_exists()? { open(builder, path)? } else { create(builder, path)? };
     // Also for a file that exists: the process that renamed it may have ended before this sync.
     if cfg!(unix) {
@@ -61,7 +61,7 @@ fn open_or_create(builder: &Builder, path: &Path) -> Result<Database, StoreError
     Ok(database)
 }
 
-fn open(builder: &Builder, path: &Path) -> Result<Database, StoreError> {
+fn open(builder: &Builder, path: &Path) -> Result<backend::Opened, StoreError> {
     let locked = lock(File::options().read(true).write(true).open(path))?;
     if locked.len()? == 0 {
         return Err(StoreError::new("the file is empty; remove it to begin with a new store"));
@@ -70,7 +70,7 @@ fn open(builder: &Builder, path: &Path) -> Result<Database, StoreError> {
 }
 
 /// redb refuses a file whose creation was interrupted. So the file gets its name only after redb has synced it.
-fn create(builder: &Builder, path: &Path) -> Result<Database, StoreError> {
+fn create(builder: &Builder, path: &Path) -> Result<backend::Opened, StoreError> {
     let mut unfinished = path.as_os_str().to_owned();
     unfinished.push(".new");
     let mut options = File::options();

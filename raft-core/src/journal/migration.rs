@@ -150,7 +150,7 @@ pub(super) fn copy_log(found: &mut Found, entries: &[Entry], base: Base, config:
         let mut bytes = 0;
         let fits = |entry: &&Entry| {
             bytes += entry.size();
-            bytes <= BATCH_BYTES
+            bytes <= BATCH_BYTES.min(config.batch_bytes_max)
         };
         let (batch, after) = rest.split_at(rest.iter().take_while(fits).count().max(1));
         let (offset, mut payload) = (HEADER_BYTES + batches.len(), Vec::new());

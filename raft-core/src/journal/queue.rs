@@ -269,6 +269,11 @@ impl Journal {
         }
     }
 
+    /// The core receives no snapshot.
+    pub(crate) fn drop_incoming(&mut self) {
+        self.snapshots.drop_incoming();
+    }
+
     /// The next job on incoming snapshots, unless one is under way, there is none, or the journal is poisoned.
     #[must_use]
     pub fn poll_receive(&mut self) -> Option<ReceiveJob> {

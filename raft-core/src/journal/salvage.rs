@@ -278,7 +278,7 @@ fn write_checkpoint(
 
 /// Reads all intact batches that count. Segments that an earlier attempt has left unfinished are removed: they may be what fills the disk.
 fn read_remains(found: &mut Found, directory: &dyn Directory) -> Result<Remains, RestoreError> {
-    let (mut batches, mut unfinished) = (Vec::new(), Vec::new());
+    let (mut batches, mut unfinished, mut unproven) = (Vec::new(), Vec::new(), Vec::new());
     // From the end: later segments supersede the segments above `through`, and the batches from `below` on.
     let (mut through, mut below) = (u64::MAX, u64::MAX);
     for (number, segment) in found.segments.iter().rev() {
@@ -288,6 +288,11 @@ fn read_remains(found: &mut Found, directory: &dyn Directory) -> Result<Remains,
         } else if *number <= through {
             let place = Place { identity_digest: identity_digest(found.identity), segment: *number };
             let mut intact = intact_batches(directory, place)?;
+            // It may be a copy of the segment before it that was never finished, so it supersedes nothing.
+            if is_unnamed && segment.header().is_none() && found.hard_state.mark.segment > 0 {
+                unproven.splice(..0, intact);
+                continue;
+            }
             intact.retain(|(batch, _)| *batch < below);
             below = intact.first().map_or(below, |(batch, _)| *batch);
             batches.extend(intact.into_iter().rev());
@@ -302,6 +307,11 @@ fn read_remains(found: &mut Found, directory: &dyn Directory) -> Result<Remains,
     }
     let mut remains = Remains::default();
     batches.into_iter().rev().for_each(|(number, records)| remains.take_batch(number, records));
+    for (number, records) in unproven {
+        if number > remains.last_batch {
+            remains.take_batch(number, records);
+        }
+    }
     Ok(remains)
 }
 

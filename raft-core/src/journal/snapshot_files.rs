@@ -66,6 +66,15 @@ impl SnapshotFiles {
         self.has_news = true;
     }
 
+    /// Removes the file of a snapshot that has not arrived in full, if there is one.
+    pub(super) fn drop_incoming(&mut self) {
+        // The job under way may fail to create the file.
+        if let Some(unfinished) = self.incoming.take_if(|_| self.under_way.is_none()) {
+            self.has_news = false;
+            self.remove(unfinished.serial);
+        }
+    }
+
     /// Removes a file that nothing will ever name, and the operations on it that are still pending.
     pub(super) fn remove(&mut self, serial: u64) {
         let file = snapshot::file_name(serial);

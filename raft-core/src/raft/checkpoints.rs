@@ -34,12 +34,12 @@ impl Raft {
         self.node.evict();
     }
 
-    /// Whether a follower needs the current snapshot, although it may be silent. A checkpoint would cost another copy of the state,
+    /// Whether a follower needs the current snapshot, although it may be silent for up to `catch_up_timeout`. A checkpoint would cost another copy of the state,
     /// and all that the follower has received.
     pub(crate) fn is_snapshot_awaited(&self) -> bool {
         let (Role::Leader(leader), node) = (&self.role, &self.node) else { return false };
         let receives = |peer: &Progress| match peer.mode {
-            Mode::Snapshot(_) => true,
+            Mode::Snapshot(_) => node.now.since(peer.heard) < node.config.catch_up_timeout,
             // A follower that has restarted is probed, and then goes on with its transfer.
             Mode::Probe { .. } => peer.matched < node.log.base().index && !is_silent(node, peer),
             Mode::Pipeline(_) => false,
@@ -68,11 +68,15 @@ impl Node {
             && !self.applying.is_replaced()
     }
 
-    /// How long the log after a pinned snapshot may grow. After a copy of a state on disk, it may be as long as the copy.
+    /// How long the log after a pinned snapshot may grow. With a state on disk, it may be as long as the last copy: a follower needs the
+    /// log after that copy also when a checkpoint has replaced it.
     pub(super) fn pinned_bytes_max(&self) -> u64 {
-        let copy =
-            self.snapshot.as_ref().filter(|_| self.uses_checkpoints).map_or(0, |snapshot| snapshot.length);
-        self.config.pinned_bytes_max.max(copy)
+        self.config.pinned_bytes_max.max(self.last_copy_bytes())
+    }
+
+    pub(super) fn last_copy_bytes(&self) -> u64 {
+        let copy = self.snapshot.as_ref().filter(|snapshot| self.uses_checkpoints && snapshot.length > 0);
+        copy.map_or(self.copy_bytes, |copy| copy.length)
     }
 
     fn lacks_entries_for(&self, peer: &Progress) -> bool {

@@ -65,6 +65,8 @@ pub(crate) struct Durability {
     completions: u64,
     /// How long the disk worked on the writes that it finished last.
     last_took: Span,
+    /// The longest such time. It fades with each further one.
+    longest_took: Span,
     /// The write that carries the latest hard state.
     hard_state_write: WriteNumber,
     /// The write that carries the latest change of the term.
@@ -91,6 +93,7 @@ impl Durability {
             durable: WriteNumber(0),
             completions: 0,
             last_took: Span(0),
+            longest_took: Span(0),
             hard_state_write: WriteNumber(0),
             term_write: WriteNumber(0),
             hard_state_changed: false,
@@ -244,6 +247,11 @@ impl Durability {
         self.last_took
     }
 
+    /// The longest such time among the last few thousand.
+    pub(crate) fn longest_took(&self) -> Span {
+        self.longest_took
+    }
+
     /// Whether there is anything to write.
     pub(crate) fn is_dirty(&self, log: &Log) -> bool {
         self.hard_state_changed
@@ -298,6 +306,7 @@ impl Durability {
         self.durable = done.number;
         self.completions += 1;
         self.last_took = self.no_progress_since().map_or(Span(0), |since| now.since(since));
+        self.longest_took = self.last_took.max(Span(self.longest_took.0 - self.longest_took.0 / 4_096));
         while self.unsynced.front().is_some_and(|write| write.number <= done.number) {
             let Some(write) = self.unsynced.pop_front() else { break };
             self.unsynced_bytes -= write.bytes;

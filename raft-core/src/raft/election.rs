@@ -74,6 +74,9 @@ impl Raft {
         let follower = self.role.expect_follower();
         follower.leader = Some(from);
         follower.election_deadline = self.node.random_deadline();
+        if self.node.is_unfit() {
+            follower.report_unfit(&self.node);
+        }
         Ok((&mut self.node, follower))
     }
 

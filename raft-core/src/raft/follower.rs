@@ -45,6 +45,9 @@ pub(super) struct Follower {
     pub(super) snapshot_asked: Round,
     /// For a node with a priority: when it next asks for the leadership, and whether it does so now.
     pub(super) claim: (Instant, bool),
+    /// When it may next say that it is unfit, and whether it does so now: see `fitness.rs`.
+    pub(super) report_at: Instant,
+    pub(super) is_report_owed: bool,
 }
 
 /// The content of a rejection.
@@ -82,6 +85,8 @@ impl Follower {
             chunk_answer_owed: None,
             snapshot_asked: Round(0),
             claim: (Instant(0), false),
+            report_at: Instant(0),
+            is_report_owed: false,
         }
     }
 
@@ -215,6 +220,7 @@ impl Follower {
         self.chunk_answer_owed.is_some()
             || node.reads.len() > 0
             || self.claim.1
+            || self.is_report_owed
             || node.applying.is_damaged()
             || self.snapshot_asked > Round(0)
             || node.abstaining.is_some()

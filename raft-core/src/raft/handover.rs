@@ -5,10 +5,11 @@
 //! cluster its leader. So after it has asked, the leader waits for more than a round trip.
 //!
 //! A leader also hands over when it was removed, when a voter with a higher priority asks for the leadership, when its disk stands
-//! still while those of the others get on, and when its state machine is damaged.
+//! still while those of the others get on, and when its state machine is damaged or far behind. `fitness.rs` says to whom.
 
 use serde::{Deserialize, Serialize};
 
+use super::fitness::Lag;
 use super::follower::Follower;
 use super::leader::Leader;
 use super::progress::Progress;
@@ -46,19 +47,23 @@ pub(super) struct Handover {
     is_last: bool,
     /// The reason is the leader's disk. Once the disk gets on, the successor is not asked again.
     is_for_disk: bool,
+    /// Nobody has named the successor. Until it is asked, a better one may take its place.
+    is_own_choice: bool,
 }
 
 impl Raft {
-    /// Hands the leadership over to a voter, or to the voter with the longest log. Meanwhile this node takes no proposals: for an
+    /// Hands the leadership over to a voter, or to the best one: it can serve, and has the longest log. Meanwhile this node takes no proposals: for an
     /// election timeout and a round trip, or a little longer if the successor has only just caught up. The end is an
     /// [`Action::RoleChanged`](crate::Action::RoleChanged), or nothing if the transfer fails. Another call replaces the successor.
     ///
     /// # Errors
     /// [`Refused::NotLeader`], [`Refused::Stopped`], or [`Refused::NoSuccessor`] if the server is no other voter, was not heard within an
-    /// election timeout, or waits for the repair of its disk or of its state machine.
+    /// election timeout, or waits for the repair of its disk or of its state machine. Also if this node can serve and the server can't: it
+    /// installs a snapshot, its state machine is behind, or its disk is low.
     pub fn transfer_leadership(&mut self, now: Instant, to: Option<NodeId>) -> Result<(), Refused> {
         let (node, leader) = self.expect_leader(now)?;
-        let mut next = leader.plan_handover(node, to).ok_or(Refused::NoSuccessor)?;
+        let is_no_worse = |next: &Handover| node.is_unfit() || leader.is_fit(node, next.to);
+        let mut next = leader.plan_handover(node, to).filter(is_no_worse).ok_or(Refused::NoSuccessor)?;
         // Another request does not put off the end of a leader that gives up, or was removed.
         if let Some(end) = leader.leaves_at(node) {
             (next.is_last, next.deadline) = (true, end);
@@ -120,10 +125,38 @@ impl Leader {
                 && self.is_heard(node, *member)
         };
         let voters = node.configuration().voters.iter().filter(is_wanted);
-        let to = voters.max_by_key(|member| self.peer(*member).map(|peer| peer.matched))?;
+        let rank = |member: &Member| {
+            (
+                self.is_fit(node, *member),
+                self.has_answered(node, *member),
+                self.peer(*member).map(|peer| peer.matched),
+            )
+        };
+        let (is_own_choice, to) = (to.is_none(), voters.max_by_key(rank)?);
         let deadline = node.now.plus(node.config.election_timeout);
         let held_until = deadline.plus(self.distance(node, to));
-        Some(Handover { to, deadline, held_until, asked: None, is_last: false, is_for_disk: false })
+        Some(Handover {
+            to,
+            deadline,
+            held_until,
+            asked: None,
+            is_last: false,
+            is_for_disk: false,
+            is_own_choice,
+        })
+    }
+
+    /// A leader that is new or was quiet learns only now who answers.
+    pub(super) fn choose_again(&mut self, node: &Node) {
+        let Some(handover) = self.handover.filter(|it| it.is_own_choice && it.asked.is_none()) else {
+            return;
+        };
+        let standing = |member| (self.is_fit(node, member), self.has_answered(node, member));
+        if let Some(best) =
+            self.plan_handover(node, None).filter(|best| standing(best.to) > standing(handover.to))
+        {
+            self.handover = Some(Handover { to: best.to, ..handover });
+        }
     }
 
     /// The round trip to a successor. One that is further away than an election timeout is not worth waiting for.
@@ -167,6 +200,20 @@ impl Leader {
         }
     }
 
+    /// Hands over if the state machine is far behind, and that of a voter is not.
+    pub(super) fn hand_over_if_behind(&mut self, node: &Node) {
+        if node.lag != Lag::Far || self.handover.is_some() || node.now < self.yield_at {
+            return;
+        }
+        // One that lacks the entry at which this node stands may be as slow, and not know it yet.
+        let next = node.commit.min(node.applying.applied.next());
+        let is_better = |to| self.is_fit(node, to) && self.peer(to).is_some_and(|peer| peer.matched >= next);
+        self.handover = self.plan_handover(node, None).filter(|handover| is_better(handover.to));
+        if self.handover.is_some() {
+            self.yield_at = node.now.plus(Span(RELIEF_TIMEOUTS * node.config.election_timeout.0));
+        }
+    }
+
     /// Whether a majority without this node has made durable what this node's disk has not. Otherwise the next leader would be no better
     /// off, or could not be elected: all disks are slow, or this node's vote is needed.
     fn is_outpaced(&self, node: &Node) -> bool {
@@ -176,6 +223,9 @@ impl Leader {
     /// A voter with a higher priority gets the leadership if it has all committed entries. One that is too far away for an election
     /// does not: each of its claims would leave the cluster without a leader for a while.
     pub(super) fn handle_claim(&mut self, node: &Node, from: Sender, m: &Claim) {
+        if m.priority == 0 {
+            return self.note_unfit(node, from.member);
+        }
         let is_voter = node.configuration().voters.contains(from.member);
         let has_all = self.peer(from.member).is_some_and(|peer| peer.matched >= node.commit);
         let is_free = self.handover.is_none() && self.change.is_none();
@@ -250,7 +300,8 @@ impl Leader {
         let is_asked = asked.is_some_and(|asked| {
             node.now < asked.plus(node.config.retransmit_after) || answered > held_until
         });
-        let is_behind = self.peer(to).is_none_or(|peer| peer.matched < node.log.last().index);
+        let is_behind = self.peer(to).is_none_or(|peer| peer.matched < node.log.last().index)
+            || (handover.is_own_choice && !self.has_answered(node, to));
         if is_asked || is_behind || (is_for_disk && !self.is_stalled(node)) {
             return None;
         }
@@ -274,7 +325,7 @@ impl Follower {
         if self.claim_due(node).is_some_and(|due| due <= node.now) {
             let is_first = self.claim.0 == Instant(0);
             let wait = (CLAIM_TIMEOUTS * node.config.election_timeout.0) << node.leaderships_lost;
-            let is_ready = node.may_campaign() && self.confirmed >= self.leader_commit;
+            let is_ready = node.may_campaign() && !node.is_unfit() && self.confirmed >= self.leader_commit;
             self.claim = (node.now.plus(Span(wait)), !is_first && is_ready);
         }
     }
@@ -282,7 +333,8 @@ impl Follower {
     pub(super) fn poll_claim(&mut self, node: &Node) -> Option<(Member, Message)> {
         let leader = self.leader?.member;
         let claims = core::mem::take(&mut self.claim.1);
-        let (term, priority) = (node.hard_state.term, u16::from(node.config.priority));
-        claims.then_some((leader, Message::Claim(Claim { term, priority })))
+        let reports = !claims && core::mem::take(&mut self.is_report_owed);
+        let (term, priority) = (node.hard_state.term, if claims { node.config.priority.into() } else { 0 });
+        (claims || reports).then_some((leader, Message::Claim(Claim { term, priority })))
     }
 }

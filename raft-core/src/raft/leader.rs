@@ -54,10 +54,16 @@ pub(super) struct Leader {
     pub(super) relief_due: Instant,
     /// How often it has looked for one.
     pub(super) reliefs: u8,
+    /// When it may look for one because its state machine is far behind. The followers first need time to say how they are.
+    pub(super) yield_at: Instant,
+    /// It was unfit at its last heartbeat. Between two of them, that makes no step due.
+    pub(super) is_unfit: bool,
     /// The first round since this node was elected or woke. Answers to earlier ones may be of any age.
     pub(super) awake_from: Round,
     /// A follower that had not caught up when the last snapshot replaced what it needs.
     pub(super) overtaken: Option<Member>,
+    /// Bytes of the entries before the current snapshot that are kept for followers: see `absence.rs`.
+    pub(super) kept_bytes: u64,
     /// The last voter that asked for the leadership with a higher priority.
     pub(super) claimant: Option<Member>,
     /// The second copy of the last message, if it is sent twice: see `doubling.rs`.
@@ -93,8 +99,11 @@ impl Leader {
             requesters: Vec::new(),
             relief_due: node.now,
             reliefs: 0,
+            is_unfit: node.is_unfit(),
+            yield_at: node.now.plus(round_trip).plus(node.config.election_timeout),
             awake_from: Round(1),
             overtaken: None,
+            kept_bytes: 0,
             claimant: None,
             second_copy: None,
         };
@@ -287,6 +296,8 @@ impl Leader {
             }
             self.begin_round(node);
             self.drop_removed_peers(node);
+            self.is_unfit = node.is_unfit();
+            self.hand_over_if_behind(node);
         }
         self.take_next_steps(node);
         self.drop_silent_requesters(node);
@@ -308,6 +319,7 @@ impl Leader {
             return;
         }
         self.expire_handover(node);
+        self.choose_again(node);
         self.hand_over_if_unfit(node);
         self.advance_membership(node);
     }
@@ -383,9 +395,11 @@ impl Leader {
 impl Node {
     /// How long the disk may finish no write before it counts as stalled: an election timeout, or [`LONGEST_BATCH`] times the
     /// duration of its last write, if that is longer. A disk may take a little longer than an election timeout. Then each leader
-    /// would step down before its first entry is durable, and the next leader's disk would be no better.
+    /// would step down before its first entry is durable, and the next leader's disk would be no better. It is also twice the longest
+    /// write of late: disks that all stall now and then would otherwise pass the leadership round for ever.
     pub(super) fn disk_timeout(&self) -> Span {
         let timeout = self.config.election_timeout.0;
-        Span((LONGEST_BATCH * self.durability.last_took().0).clamp(timeout, DISK_TIMEOUTS_MAX * timeout))
+        let usual = (LONGEST_BATCH * self.durability.last_took().0).max(2 * self.durability.longest_took().0);
+        Span(usual.clamp(timeout, DISK_TIMEOUTS_MAX * timeout))
     }
 }

@@ -24,7 +24,7 @@ use crate::entry::Payload;
 use crate::error::{MembershipRefused, Refused};
 use crate::membership::{Configuration, MemberSet, Target};
 use crate::message::{Message, NotMember, PreVote, VoteDecision};
-use crate::types::{ChangeId, FeatureLevel, Index, Instant, LogId, Member, Round, Span};
+use crate::types::{ChangeId, FeatureLevel, Index, Instant, LogId, Member, Round};
 
 /// A change that this leader accepted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -35,8 +35,10 @@ pub(super) struct Change {
     feature_level: FeatureLevel,
     /// The configuration before the change, to which a change returns if it is given up.
     before: Configuration,
-    /// New voters that catch up.
-    newcomers: Vec<Newcomer>,
+    /// The other voters of the target.
+    voters: Vec<Voter>,
+    /// Since when only voters that stay hold the change back.
+    held_since: Option<Instant>,
     /// When the change is given up, unless it has reached its joint configuration.
     deadline: Instant,
     /// A majority must answer this round before the change is done. It matters if there is nothing to commit: another leader may
@@ -46,14 +48,14 @@ pub(super) struct Change {
     given_up: Option<ChangeOutcome>,
 }
 
-/// A future voter that receives the log in rounds (thesis §4.2.1). A round ends when the newcomer has the entries that the log had
-/// when the round began.
+/// A voter of the target, new or not, which receives the log in rounds (thesis §4.2.1). A round ends when the voter has the entries
+/// that the log had when the round began.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Newcomer {
+struct Voter {
     member: Member,
     through: Index,
     began: Instant,
-    /// The last round took less than an election timeout beside its round trip, so the newcomer soon has all entries.
+    /// The last round took less than an election timeout beside its round trip, and so has this one so far.
     is_ready: bool,
 }
 
@@ -81,7 +83,8 @@ impl Raft {
     ///
     /// New voters first receive the log as learners, for [`catch_up_timeout`](crate::Config::catch_up_timeout) at most. The change
     /// ends in exactly one [`Action::ChangeEnded`]. A leader that is not among the new voters completes the change, and then hands
-    /// its leadership over. The voters change only once those of the target that answer could elect a leader.
+    /// its leadership over. The voters change only once those of the target that answer could elect a leader, and a majority of them
+    /// keeps up with the log and can serve. If voters that stay prevent that for `proposal_timeout`, the change ends as `TimedOut`.
     ///
     /// A quiet leader has heard nobody lately, and refuses to take voters away. The call wakes the cluster: repeat it.
     ///
@@ -191,7 +194,7 @@ impl Leader {
         let (before, deadline) = (node.configuration().clone(), node.now.plus(node.config.catch_up_timeout));
         node.changes += 1;
         let id = ChangeId(node.changes);
-        let (newcomers, given_up) = (Vec::new(), None);
+        let (voters, held_since, given_up) = (Vec::new(), None, None);
         let mut round = Round(0);
         if (Configuration { feature_level, ..target.configuration(&before) }) == before {
             self.begin_round(node);
@@ -202,7 +205,8 @@ impl Leader {
             target,
             feature_level,
             before,
-            newcomers,
+            voters,
+            held_since,
             deadline,
             round,
             given_up,
@@ -257,7 +261,7 @@ impl Leader {
 
     /// Whether a member has answered this leader within an election timeout of real time. For [`Leader::is_heard`], the time of a
     /// quiet leader stands still, and a new one has heard everybody.
-    fn has_answered(&self, node: &Node, member: Member) -> bool {
+    pub(super) fn has_answered(&self, node: &Node, member: Member) -> bool {
         self.is_heard(node, member) && self.has_round(node, member, self.awake_from)
     }
 
@@ -310,11 +314,16 @@ impl Leader {
         let change = self.change.as_deref().filter(|change| change.given_up.is_none())?;
         let is_waiting =
             self.handover.is_none() && node.is_configuration_committed() && change.round == Round(0);
-        (is_waiting && node.configuration().voters == change.before.voters).then_some(change.deadline)
+        (is_waiting && node.configuration().voters == change.before.voters).then(|| change.ends_at(node))
     }
 }
 
 impl Change {
+    fn ends_at(&self, node: &Node) -> Instant {
+        self.held_since
+            .map_or(self.deadline, |since| since.plus(node.config.proposal_timeout).min(self.deadline))
+    }
+
     /// The next step from the present configuration, which is committed and not joint.
     fn next_step(&mut self, node: &Node, leader: &Leader) -> Step {
         let present = node.configuration();
@@ -325,9 +334,15 @@ impl Change {
             return if is_confirmed { Step::End(ChangeOutcome::Done) } else { Step::Wait };
         }
         if present.voters == target.voters {
-            return Step::Append(target);
+            // A leader that was quiet has judged by what it heard before its sleep.
+            let raises = target.feature_level > present.feature_level;
+            return match present.members().find(|member| raises && !leader.has_answered(node, *member)) {
+                None => Step::Append(target),
+                Some(member) if leader.is_heard(node, member) && node.now < self.deadline => Step::Wait,
+                Some(_) => Step::End(ChangeOutcome::TimedOut),
+            };
         }
-        if self.given_up.is_none() && self.deadline <= node.now {
+        if self.given_up.is_none() && self.ends_at(node) <= node.now {
             self.given_up = Some(ChangeOutcome::TimedOut);
         }
         if let Some(outcome) = self.given_up {
@@ -337,39 +352,54 @@ impl Change {
         if !target.voters.iter().all(|member| present.names(member)) {
             return Step::Append(self.target.with_newcomers(present));
         }
-        let can_go_on = self.target.is_forced || target.elects(|member| leader.vote_of(node, member));
-        if self.have_caught_up(node, leader) && can_go_on {
+        self.follow_rounds(node, leader);
+        let keeps_up = |member| self.voters.iter().all(|voter| voter.member != member || voter.is_ready);
+        // If the cluster is overloaded, or all disks are low, a change makes nothing worse.
+        let is_fit = |member| leader.is_fit(node, member) && leader.has_answered(node, member);
+        let is_choosy = !self.target.is_forced && present.is_quorum(is_fit);
+        let serves = |member| keeps_up(member) && (!is_choosy || is_fit(member));
+        let have_newcomers_come =
+            target.voters.iter().all(|member| present.voters.contains(member) || serves(member));
+        let could_elect = self.target.is_forced || target.elects(|member| leader.vote_of(node, member));
+        let can_commit = self.target.is_forced || target.is_quorum(serves);
+        self.held_since = (have_newcomers_come && could_elect).then(|| self.held_since.unwrap_or(node.now));
+        if have_newcomers_come && could_elect && can_commit {
             Step::Append(self.target.joint(present))
         } else {
             Step::Wait
         }
     }
 
-    /// Whether all new voters have caught up. Begins their next rounds.
-    fn have_caught_up(&mut self, node: &Node, leader: &Leader) -> bool {
+    /// Ends the rounds that are over, and begins the next ones. The first round of a voter that stays ends with what is committed.
+    fn follow_rounds(&mut self, node: &Node, leader: &Leader) {
         let last = node.log.last().index;
-        let mut all = true;
-        for member in
-            self.target.voters.iter().filter(|member| !node.configuration().voters.contains(*member))
-        {
-            let place = self.newcomers.iter().position(|newcomer| newcomer.member == member);
-            let place = place.unwrap_or_else(|| {
-                let newcomer = Newcomer { member, through: last, began: node.now, is_ready: false };
-                self.newcomers.push(newcomer);
-                self.newcomers.len() - 1
-            });
-            let newcomer = &mut self.newcomers[place];
-            let matched = leader.peer(member).map_or(Index(0), |peer| peer.matched);
-            if !newcomer.is_ready && matched >= newcomer.through {
-                // A next round without entries would take no time.
-                let link = leader.peer(member).map_or(Span(0), |peer| peer.round_trip.link());
-                let due = newcomer.began.plus(node.config.election_timeout).plus(link);
-                newcomer.is_ready = matched >= last || node.now < due;
-                (newcomer.through, newcomer.began) = (last, node.now);
-            }
-            all &= newcomer.is_ready;
+        if self.voters.is_empty() {
+            let others = self.target.voters.iter().filter(|member| *member != node.identity.member);
+            let through =
+                |member| if node.configuration().voters.contains(member) { node.commit } else { last };
+            self.voters.extend(others.map(|member| Voter {
+                member,
+                through: through(member),
+                began: node.now,
+                is_ready: false,
+            }));
         }
-        all
+        for voter in &mut self.voters {
+            let Some(peer) = leader.peer(voter.member) else { continue };
+            let is_quick =
+                node.now < voter.began.plus(node.config.election_timeout).plus(peer.round_trip.link());
+            if peer.matched >= voter.through {
+                // A next round without entries would take no time.
+                *voter = Voter {
+                    through: last,
+                    began: node.now,
+                    is_ready: is_quick || peer.matched >= last,
+                    ..*voter
+                };
+            } else {
+                voter.is_ready &= is_quick;
+            }
+        }
     }
 }
 

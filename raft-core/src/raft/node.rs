@@ -103,6 +103,9 @@ pub(super) struct Node {
     pub(super) has_newer_log: bool,
     /// The host keeps the rest of the disk in reserve.
     pub(super) is_disk_low: bool,
+    pub(super) lag: super::fitness::Lag,
+    /// The length of a copy of the state on disk: as the store estimates it, or that of the last one.
+    pub(super) copy_bytes: u64,
     /// The cluster is idle, and this node waits for nothing: see `quiescence.rs`.
     pub(super) is_quiet: bool,
     /// The host wanted something since this node last woke the others.

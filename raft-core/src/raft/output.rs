@@ -84,6 +84,7 @@ impl Raft {
 
     #[inline(never)]
     fn poll_snapshot_work(&mut self) -> Option<Action> {
+        self.node.drop_needless_transfer();
         if self.node.next_output <= Output::Receive
             && let Some(receive) = self.node.poll_receive()
         {

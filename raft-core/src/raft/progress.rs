@@ -83,6 +83,8 @@ pub(crate) struct Progress {
     pub(crate) commit_told: Index,
     /// When the peer last answered; before its first answer, when the term started.
     pub(crate) heard: Instant,
+    /// It has said that it is unfit, and that counts until then.
+    pub(crate) unfit_until: Instant,
     /// When the match index last grew.
     pub(crate) advanced: Option<Instant>,
     /// The peer abstains until it has acknowledged this index: see `abstention.rs`.
@@ -114,6 +116,7 @@ impl Progress {
             feature_level: FeatureLevel::default(),
             commit_told: Index(0),
             heard: now,
+            unfit_until: Instant(0),
             advanced: None,
             repaired_at: Index(0),
             is_starting: false,

@@ -144,6 +144,13 @@ impl Node {
         self.receiving = self.receiving.take().filter(|receiving| receiving.snapshot.last.index > through);
     }
 
+    /// Ends a transfer whose entries have come from the log of another leader, and are committed.
+    pub(super) fn drop_needless_transfer(&mut self) {
+        if !self.applying.is_damaged() {
+            self.end_transfer(self.commit);
+        }
+    }
+
     /// Takes the new bytes of a piece, and the buffered pieces that follow it.
     fn take_chunk(&mut self, m: SnapshotChunk) {
         let is_other = |receiving: &Receiving| !receiving.snapshot.same_content(&m.snapshot);
@@ -234,6 +241,7 @@ impl Follower {
         if !node.knows_level_of(&m.snapshot.configuration) {
             return Ok(());
         }
+        self.report_unfit(node);
         node.take_chunk(m);
         self.advance_receiving(node, from)
     }

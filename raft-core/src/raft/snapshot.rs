@@ -29,8 +29,12 @@ impl Raft {
         self.check_offer(&snapshot).map_err(Refused::Snapshot)?;
         // Only a copy gets past a pin, and it cuts nothing.
         let kept = self.is_snapshot_pinned().then_some(self.node.log.base().index);
+        let before = self.node.applying.bytes_since_snapshot;
         self.node.applying.bytes_since_snapshot = self.unsnapshotted_bytes_after(snapshot.last.index);
+        let covered = before.saturating_sub(self.node.applying.bytes_since_snapshot);
+        let absent = self.keep_for_absent(snapshot.last.index, covered);
         let needed = kept.or_else(|| self.note_replacement());
+        let needed = needed.into_iter().chain(absent).min();
         let is_same = snapshot.last == self.snapshot_last() && !self.node.has_checkpoint();
         if let Role::Leader(leader) = &mut self.role
             && (self.node.is_checkpoint(&snapshot) || is_same)
@@ -92,6 +96,10 @@ impl Raft {
         self.node.applying.bytes_since_snapshot
     }
 
+    pub(crate) fn is_receiving(&self) -> bool {
+        self.node.receiving.is_some()
+    }
+
     pub(crate) fn last_index(&self) -> Index {
         self.node.log.last().index
     }
@@ -148,6 +156,7 @@ impl Node {
         self.decay.note_compacted(through.index);
         let covered = self.configurations.partition_point(|(index, _)| *index <= through.index);
         self.configurations.drain(..covered.saturating_sub(1));
+        self.copy_bytes = self.last_copy_bytes();
         self.snapshot = Some(Box::new(snapshot));
     }
 }

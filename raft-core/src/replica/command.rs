@@ -26,7 +26,7 @@ pub struct Origin {
 /// A command of the replica. Append-only: the position of a variant is its number on disk and on the wire. A new meaning
 /// needs a new variant, and a node stops at a variant that it does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Logged<'a>", bound(deserialize = "'de: 'a"))]
+#[serde(from = "Logged<'a>")]
 pub enum ReplicaCommand<'a> {
     /// Opens a session, whose number is the index of this entry.
     Open {

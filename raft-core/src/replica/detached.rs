@@ -310,6 +310,7 @@ impl<S: StateMachine> Replica<S> {
     /// The applier has caught up, or the past tells nothing of its pace.
     fn note_rest(&mut self) {
         self.backlog.iter_mut().for_each(|backlog| backlog.busy = None);
+        self.note_lag();
     }
 
     /// Counts applied entries. The older half of a long busy time is forgotten, so the pace is that of the last seconds.
@@ -326,12 +327,18 @@ impl<S: StateMachine> Replica<S> {
     /// About how long a new command would wait for the state machine, at its present pace; at least as long as the present work has
     /// taken. It is zero until the state machine has had no rest for an eighth of `proposal_timeout`, so that a short stall refuses nothing.
     ///
-    /// Above half of `proposal_timeout`, commands are refused with [`Limit::Proposals`].
+    /// Above half of `proposal_timeout`, commands are refused with [`Limit::Proposals`]; while a query waits for the state machine, also
+    /// above two thirds of `read_timeout`.
     #[must_use]
     pub fn apply_wait(&self) -> Span {
+        self.wait_after(Span(self.wait_max().0 / 4))
+    }
+
+    /// The same, but zero only until the state machine has had no rest for so long.
+    fn wait_after(&self, least: Span) -> Span {
         let Some(Backlog { busy: Some(busy), .. }) = &self.backlog else { return Span(0) };
         let took = self.now.since(busy.since).0;
-        if took < self.wait_max().0 / 4 {
+        if took < least.0 {
             return Span(0);
         }
         let waiting = self.raft.last_index().0.saturating_sub(self.applied.0);
@@ -339,8 +346,18 @@ impl<S: StateMachine> Replica<S> {
         Span(by_pace).max(self.now.since(busy.work_began))
     }
 
+    /// Tells the core how far behind the state machine is.
+    pub(super) fn note_lag(&mut self) {
+        let busy = self.backlog.as_ref().and_then(|backlog| backlog.busy.as_ref());
+        let busy = busy.map_or(Span(0), |busy| self.now.since(busy.since));
+        self.raft.note_lag(self.wait_after(Span(self.wait_max().0 / 16)), busy);
+    }
+
     /// Back-pressure: whether the state machine keeps up.
     pub(super) fn check_pace(&self) -> Result<(), Refused> {
-        if self.apply_wait() > self.wait_max() { Err(Refused::Busy(Limit::Proposals)) } else { Ok(()) }
+        // Queries wait behind the same commands, and their time is shorter.
+        let for_queries = self.tickets.has_ready().then_some(Span(self.config.raft.read_timeout.0 / 3 * 2));
+        let most = for_queries.map_or(self.wait_max(), |most| most.min(self.wait_max()));
+        if self.apply_wait() > most { Err(Refused::Busy(Limit::Proposals)) } else { Ok(()) }
     }
 }

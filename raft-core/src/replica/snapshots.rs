@@ -194,6 +194,9 @@ impl<S: StateMachine> Replica<S> {
             self.refused =
                 (bytes > self.config.raft.snapshot_bytes_max).then_some(TooLong { bytes, again_at });
         }
+        if let Some(estimate) = self.glance.snapshot_bytes.filter(|_| self.raft.uses_checkpoints()) {
+            self.raft.note_state_bytes(estimate);
+        }
         // Refused if a newer snapshot came from the leader meanwhile, or if a follower still needs the current one.
         if self.raft.offer_snapshot(now, written.meta().clone()).is_ok() {
             self.journal.handle_snapshot_written(written);

@@ -80,6 +80,11 @@ pub trait DiskMachine {
     fn frees_room(_command: &Self::Command) -> bool {
         false
     }
+    /// About how many bytes [`write`](DiskMachine::write) would write now, if that is cheap to tell. Above 64 MiB, a leader keeps up to as
+    /// many bytes of log for a follower that is away, which then needs no copy.
+    fn state_bytes(&self) -> Option<u64> {
+        None
+    }
     /// See [`StateMachine::time`].
     fn time(&self) -> Option<Time> {
         None
@@ -180,6 +185,10 @@ impl<M: DiskMachine> StateMachine for OnDisk<M> {
 
     fn frees_room(command: &M::Command) -> bool {
         M::frees_room(command)
+    }
+
+    fn snapshot_bytes(&self) -> Option<u64> {
+        self.0.state_bytes()
     }
 
     fn time(&self) -> Option<Time> {

@@ -353,6 +353,11 @@ impl<Q> Tickets<Q> {
         self.accepted.range(range).map(|(_, ticket)| *ticket).collect()
     }
 
+    /// Whether a query has its read index, and waits for the state.
+    pub(super) fn has_ready(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
     /// The read's index is known. From now on the query waits until the state is applied through it.
     pub(super) fn make_ready(&mut self, read: ReadId, index: Index, basis: ReadBasis) {
         let Some(ticket) = self.by_read(read) else { return };

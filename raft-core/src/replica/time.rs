@@ -158,7 +158,10 @@ impl<S: StateMachine> Replica<S> {
         if self.is_damaged || !self.has_applied_all_commands() {
             return None;
         }
-        let due = self.stamps.applied_at.plus(wait).max(self.stamps.rests_until);
+        // The state has the time of the last stamp. A leader knows when it made that, however long it has waited to be applied.
+        let own = self.stamps.own.filter(|(term, _)| self.raft.is_leader() && *term == self.raft.term());
+        let due =
+            own.map_or(self.stamps.applied_at, |(_, made)| made).plus(wait).max(self.stamps.rests_until);
         if self.raft.is_leader() {
             return Some(due);
         }

@@ -72,6 +72,11 @@ impl Availability {
         self.before_changes.retain(|_| struck + CALM <= now);
     }
 
+    /// A machine that kept up at the time of a change need not keep up with this.
+    pub(crate) fn note_more_load(&mut self) {
+        self.before_changes.clear();
+    }
+
     /// Whether the load has been below half since then. Clients repeat the requests of an overload for ten seconds.
     fn is_light_since(&self, since: u64) -> bool {
         self.overloaded.is_none_or(|at| at + CALM <= since)
@@ -89,10 +94,21 @@ impl World<'_> {
         };
         let (voters, change) = (self.operator.voters, self.operator.change);
         let after = change.map_or(voters, |change| change.voters_after(voters));
-        // A change that would end the service must wait. Nobody can know that of a fault to come, nor of a link between two others.
-        let is_known = |(_, began): &&(u16, u64)| self.health.struck < *began && self.health.are_linked_since(after, self.now);
-        let earlier = self.availability.before_changes.iter().rev().take_while(is_known).map(|(before, _)| [*before; 2]);
-        let mut found = [[voters, after]].into_iter().chain(earlier).map(|sets| self.health.majorities(healthy(sets[0]), &sets, since));
+        // A change that would end the service must wait. Nobody can know that of a fault or a load to come, nor of a link between two others.
+        let is_known = |(_, began): &&(u16, u64)| {
+            self.health.struck < *began && self.health.are_linked_since(after, self.now)
+        };
+        let earlier = self
+            .availability
+            .before_changes
+            .iter()
+            .rev()
+            .take_while(is_known)
+            .map(|(before, _)| [*before; 2]);
+        let mut found = [[voters, after]]
+            .into_iter()
+            .chain(earlier)
+            .map(|sets| self.health.majorities(healthy(sets[0]), &sets, since));
         found.find(|majorities| !majorities.is_empty()).unwrap_or_default()
     }
 

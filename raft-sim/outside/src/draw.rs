@@ -24,7 +24,8 @@ impl Plan {
         let mut choices = Choices::seeded(seed);
         let stream = choices.stream("plan", 0, 0);
         let draw = &mut Draw::new(&mut choices, stream);
-        let (voters, network) = (pick(draw, &[3, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 5, 4, 2, 1]), network(draw));
+        let (voters, network) =
+            (pick(draw, &[3, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 5, 4, 2, 1]), network(draw));
         let hardware = hardware(draw, &network);
         let tasks = tasks(draw);
         let faults = faults(draw, voters, &tasks);
@@ -119,7 +120,10 @@ fn surge(draw: &mut Draw<'_>, plan: &Plan) -> Surge {
 
 fn target(draw: &mut Draw<'_>) -> Target {
     let follower = Target::Follower(draw.below(4) as u8);
-    pick(draw, &[Target::Leader, Target::Leader, Target::Leader, follower, follower, follower, Target::Newest])
+    pick(
+        draw,
+        &[Target::Leader, Target::Leader, Target::Leader, follower, follower, follower, Target::Newest],
+    )
 }
 
 fn tasks(draw: &mut Draw<'_>) -> Vec<Task> {

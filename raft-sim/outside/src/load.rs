@@ -86,6 +86,9 @@ impl World<'_> {
         if self.now >= (at_ms + for_ms) * 1_000 {
             return;
         }
+        if self.now == at_ms * 1_000 {
+            self.availability.note_more_load();
+        }
         let pause = 1 + self.choices.below(stream, 2 * SECOND / requests.per_second);
         self.plan_event(self.now + pause, Event::Asks(number));
         let [place, key, kind] = [self.operator.voters.count_ones().into(), KEYS, 100]

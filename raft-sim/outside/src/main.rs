@@ -68,7 +68,9 @@ fn range(text: &str) -> Result<Range<u64>, String> {
 fn plan(text: &str) -> Result<Plan, String> {
     text.parse().map(Plan::of_seed).or_else(|_| {
         let file = raft_sim_world::text_file::read(text.as_ref());
-        Plan::from_json(&file.map_err(|error| format!("it is no seed, and no file that can be read: {error}"))?)
+        Plan::from_json(
+            &file.map_err(|error| format!("it is no seed, and no file that can be read: {error}"))?,
+        )
     })
 }
 

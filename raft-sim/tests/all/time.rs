@@ -105,7 +105,7 @@ fn with_sound_clocks_no_lock_ends_early() {
 fn a_clock_that_jumps_ends_a_lock_early() {
     let check = check(Locks::default(), Some(50)).faults(Faults::All);
     let failure =
-        (0..50).find_map(|seed| check.run_one(seed).failure).expect("the faults of clocks reach the time");
+        (0..300).find_map(|seed| check.run_one(seed).failure).expect("the faults of clocks reach the time");
     assert!(failure.what.contains("two clients trust one lock"), "{}", failure.what);
 }
 

@@ -1,7 +1,8 @@
 //! Carries changes of single members to the leader, and its answers back.
 //!
 //! The caller asks again and again, each time the leader of that moment. A leader takes a question only in the term that it names, and
-//! remembers how the last calls have ended. So a copy that arrives after its call has its answer changes nothing.
+//! remembers how the last calls have ended. The question has another number in each term, and only the answer to the newest one ends the
+//! call. So a copy that arrives after its call has its answer changes nothing.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::format;
@@ -71,8 +72,8 @@ pub(super) struct Amendments {
 
 struct Asking {
     amendment: Amendment,
-    /// Whom it has asked last.
-    asked: Option<Member>,
+    /// Whom it has asked last, in which term, and under which number.
+    asked: Option<(Member, Term, u64)>,
     ask_at: Instant,
     /// When a leader last worked on it.
     heard: Instant,
@@ -124,12 +125,16 @@ impl Node {
             return self.note_progress(now, call, Progress::Done(raft.status().commit));
         }
         let Some(leader) = raft.leader() else { return };
-        asking.asked = Some(leader);
+        if asking.asked.is_none_or(|(_, asked_in, _)| asked_in != term) {
+            self.calls += 1;
+            asking.asked = Some((leader, term, self.calls));
+        }
+        let number = asking.asked.map_or(0, |(.., number)| number);
         if leader != own && !self.has_further_notes() {
             let error = Unamended::FeatureLevel(FeatureLevel::DURABLE_COMMITS);
             return self.note_progress(now, call, Progress::Failed(error));
         }
-        let question = Note::Question { boot, number: call.0, term, amendment };
+        let question = Note::Question { boot, number, term, amendment };
         let payload_bytes = 1 + question.encode().len();
         if leader != own && payload_bytes > self.payload_bytes_max {
             let bytes = payload_bytes + self.seal_bytes;
@@ -142,10 +147,10 @@ impl Node {
     }
 
     fn handle_answer(&mut self, now: Instant, from: Member, number: u64, progress: Progress) {
-        let Some(asking) = self.amendments.asking.get(&Call(number)) else { return };
-        // What an earlier leader refuses, the present one may have taken.
-        if asking.asked == Some(from) || matches!(progress, Progress::Done(_)) {
-            self.note_progress(now, Call(number), progress);
+        let is_asked =
+            |asking: &Asking| asking.asked.is_some_and(|(whom, _, asked)| (whom, asked) == (from, number));
+        if let Some((&call, _)) = self.amendments.asking.iter().find(|(_, asking)| is_asked(asking)) {
+            self.note_progress(now, call, progress);
         }
     }
 

@@ -130,3 +130,23 @@ fn an_answer_wakes_a_leader_only_if_its_sender_has_restarted() {
         assert_eq!(cluster.raft(1).is_quiet(), is_quiet);
     }
 }
+
+#[test]
+fn a_quiet_leader_raises_the_feature_level_only_when_all_have_answered() {
+    use crate::types::FeatureLevel;
+    for (is_down, reached) in [(false, FeatureLevel::LATEST), (true, FeatureLevel(1))] {
+        let mut cluster = quiet(steady());
+        let now = cluster.now;
+        cluster.raft(1).change_feature_level(now, FeatureLevel(1)).expect("it may be lowered");
+        cluster.run(Span::from_millis(500));
+        assert!(cluster.raft(1).is_quiet());
+        if is_down {
+            cluster.cut_off(3);
+        }
+        cluster.now = cluster.now.plus(HOUR);
+        let now = cluster.now;
+        cluster.raft(1).change_feature_level(now, FeatureLevel::LATEST).expect("it has heard all");
+        cluster.run(Span::from_millis(500));
+        assert_eq!(cluster.raft(1).feature_level(), reached);
+    }
+}

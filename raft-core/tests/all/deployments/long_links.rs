@@ -107,7 +107,8 @@ fn a_voter_is_added_while_clients_write() {
         cluster.change_voters(1, &[1, 2, 3, 4]).unwrap();
         let took_ms = write_until(&mut cluster, |cluster| !cluster.changes.is_empty());
         assert_eq!(cluster.changes, [ChangeOutcome::Done]);
-        assert!(took_ms < 100 + 30 * round_trip_ms, "{took_ms} ms");
+        // After its snapshot, the newcomer counts as unfit for an election timeout.
+        assert!(took_ms < 400 + 30 * round_trip_ms, "{took_ms} ms");
         assert!(writes_done(&cluster) + 2 * round_trip_ms >= took_ms);
         assert_eq!(cluster.processes[&4].restores, 1);
     }

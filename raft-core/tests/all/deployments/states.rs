@@ -144,3 +144,24 @@ fn a_wrong_state_stops_when_those_who_differ_become_a_majority() {
     cluster.run(100);
     assert!(matches!(cluster.at(3).stopped(), Some(StopReason::Differs { .. })));
 }
+
+#[test]
+fn the_file_of_a_snapshot_goes_when_its_entries_have_come_from_another_leader() {
+    let mut cluster = Deployment::led(3, 20, ReplicaConfig::default());
+    cluster.crash(3);
+    cluster.propose(1, Command::Pad(16 << 10));
+    (0..1_100).for_each(|_| _ = cluster.propose(1, filler(1)));
+    cluster.run(2_000);
+    cluster.at(1).take_snapshot();
+    cluster.run(100);
+    cluster.start(3);
+    let snapshots =
+        |cluster: &Deployment| cluster.disks[&3].keys().filter(|name| name.starts_with("snapshot-")).count();
+    cluster.run_until(|cluster| snapshots(cluster) == 1);
+    cluster.crash(1);
+    cluster.run(5_000);
+    assert_eq!(
+        (cluster.read(3), cluster.processes[&3].restores, snapshots(&cluster)),
+        (vec!["a".to_owned()], 0, 0)
+    );
+}

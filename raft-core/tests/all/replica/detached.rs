@@ -160,7 +160,8 @@ fn a_retry_that_waits_behind_its_first_try_is_applied_once() {
 #[test]
 fn commands_are_refused_while_they_would_wait_too_long_and_no_longer() {
     let (mut world, leader, follower) = led(World::new(3));
-    (world.slow_machines, world.steps) = (vec![leader], 0);
+    // If a follower kept up, it would get the leadership.
+    (world.slow_machines, world.steps) = (vec![1, 2, 3], 0);
     let tickets = add(&mut world, leader, 80);
     // Each command takes 100 ms, so 50 of them are half of `proposal_timeout`.
     let apply = |world: &mut World, commands| {
@@ -438,5 +439,19 @@ fn long_every_answer_is_right_whatever_happens_during_works() {
         });
         let sums: Vec<_> = sums.collect();
         assert!(done.len() > 10 && done.iter().all(|done| sums.contains(done)), "seed {seed}: {done:?}");
+    }
+}
+
+#[test]
+fn a_leader_whose_state_machine_alone_hangs_hands_over_to_a_voter_that_keeps_up() {
+    for slow in [0, 1] {
+        let (mut world, leader, _) = led(World::new(3));
+        let mut others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
+        world.slow_machines = vec![leader, others.remove(slow)];
+        add(&mut world, leader, 1);
+        world.pass(Span::from_millis(1_500));
+        assert!(world.at(leader).raft().is_leader());
+        world.pass(Span::from_millis(200));
+        assert_eq!(world.at(leader).status().leader, Some(member(others[0])));
     }
 }

@@ -160,4 +160,8 @@ impl DiskMachine for Durable {
     fn digest(&self) -> Option<u64> {
         self.0.digest()
     }
+
+    fn state_bytes(&self) -> Option<u64> {
+        self.0.snapshot_bytes()
+    }
 }

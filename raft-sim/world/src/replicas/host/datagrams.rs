@@ -196,6 +196,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             // The operator could not reach it to raise the limit.
             Violation::SnapshotTooLarge { .. }
                 if self.cluster.has_raised_limit && self.scene().reachable() >> node & 1 == 0 => {}
+            // A node whose log is damaged starts from any snapshot that is whole, also from one that it had refused as too long.
+            Violation::SnapshotTooLarge { .. }
+                if self.snapshot_limit().is_some()
+                    && self.cluster.nodes.iter().any(|one| one.has_lost_log) => {}
             Violation::Stranger(_)
             | Violation::MalformedSnapshot(_)
             | Violation::SnapshotDigest(_)

@@ -29,6 +29,13 @@ pub(crate) const PATIENCE_TIMEOUTS: u64 = 4;
 /// After this many quarters of that time, a leader may hand over.
 const STALL_QUARTERS: u64 = 3;
 
+/// Whether a detached applier has a work, or lacks committed entries.
+fn is_applying(scene: Scene<'_>, node: usize) -> bool {
+    let Some(running) = scene.cluster.nodes[node].running() else { return false };
+    let is_behind = || scene.view(node).is_some_and(|view| view.applied < view.commit);
+    running.work.is_some() || (running.replica.is_detached() && is_behind())
+}
+
 /// How long a leader waits for its disk, if the batch before took this long.
 fn patience(took: u64, timeout: u64) -> u64 {
     (BATCHES * took).clamp(timeout, PATIENCE_TIMEOUTS * timeout)
@@ -95,6 +102,8 @@ pub(crate) struct Office {
     pub(crate) is_excused: bool,
     /// More time has passed than the leader counted: it was quiet, or its clock was set back.
     hides_time: bool,
+    /// Its applier had something to do at one of its ticks.
+    was_applying: bool,
 }
 
 impl Office {
@@ -200,7 +209,7 @@ pub(crate) struct Offices {
     batches: ByNode<Batches>,
     /// The last term in which it accepted a transfer.
     handed_over_in: ByNode<Option<Term>>,
-    /// How often a leader gave way because its disk made no progress.
+    /// How often a leader gave way because its disk or its state machine made no progress.
     stalls: u64,
 }
 
@@ -255,7 +264,7 @@ impl Offices {
     }
 
     /// A leader asks its successor to campaign. If nobody asked the leader for that, and the successor has no higher priority, its state
-    /// must be damaged, or its disk must have stood still for [`STALL_QUARTERS`] of its patience.
+    /// must be damaged or have kept it waiting, or its disk must have stood still for [`STALL_QUARTERS`] of its patience.
     fn check_reason(
         &mut self,
         scene: Scene<'_>,
@@ -287,6 +296,10 @@ impl Offices {
         if scene.is_removed(node) || office.is_excused || handovers.under_way(node).is_some() {
             return Ok(());
         }
+        if office.was_applying || is_applying(scene, node) {
+            self.stalls += 1;
+            return Ok(());
+        }
         if let Some(to) = preferred {
             return if running.lost_time { Ok(()) } else { check_preferred(scene, node, to) };
         }
@@ -304,6 +317,7 @@ impl Offices {
         let timeout = scene.cluster.nodes[node].election_timeout;
         let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
         let Some(office) = self.nodes[node].as_mut() else { return Ok(()) };
+        office.was_applying |= is_applying(scene, node);
         // A quiet leader is ticked if a query waits for its state machine. Its time stands still.
         if office.is_excused || office.hides_time || running.is_quiet {
             return Ok(());
@@ -349,6 +363,7 @@ impl Offices {
                 told: None,
                 is_excused: false,
                 hides_time: false,
+                was_applying: false,
             };
             self.nodes[node] = Some(before.filter(|office| office.term == change.term).unwrap_or(fresh));
             return Ok(());
@@ -393,7 +408,7 @@ impl Offices {
         self.nodes[node].as_ref()
     }
 
-    /// How often a leader gave way because its disk made no progress.
+    /// How often a leader gave way because its disk or its state machine made no progress.
     pub(crate) fn stalls(&self) -> u64 {
         self.stalls
     }

@@ -1,0 +1,289 @@
+//! The world of lasting faults: its plans, its faults, and each clause of its rule.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use raft_sim_outside::plan::{Fault, Requests, Surge, Target, Task, Trouble, Work};
+use raft_sim_outside::{KNOWN_DEFECTS, Plan, Report, known_defect, run, shrink, whole_node};
+use raft_sim_world::subject::{DiskFailed, Io, Reply, Request, Subject};
+
+const SECOND: u64 = 1_000_000;
+
+fn short_or_full<T>(short: T, full: T) -> T {
+    if std::env::var_os("RAFT_TESTS").is_some() { full } else { short }
+}
+
+fn read(file: &Path) -> Plan {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans").join(file);
+    Plan::from_json(&fs::read_to_string(file).expect("the plan is there")).expect("it can be read")
+}
+
+/// Three voters on a fast network, with ten requests a second, and without faults.
+fn plain() -> Plan {
+    Plan { faults: Vec::new(), ..read("mended/leader-with-a-hung-store.json".as_ref()) }
+}
+
+fn run_node(plan: &Plan) -> Report {
+    run(plan, &whole_node::start, 0..0)
+}
+
+fn failure(report: &Report) -> String {
+    report.failure.as_ref().map_or(String::new(), |it| format!("{}: {}", it.oracle, it.what))
+}
+
+fn count(report: &Report, what: &str) -> u64 {
+    report.counts.get(what).copied().unwrap_or(0)
+}
+
+#[test]
+fn what_failed_once_does_not_fail_again() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans/mended");
+    let files: Vec<_> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    assert!(files.len() >= 9);
+    for file in files {
+        let report = run_node(&read(&file));
+        assert_eq!(failure(&report), "", "{}", file.display());
+        assert!(count(&report, "requests judged: each must be done") > 50, "{}", file.display());
+    }
+}
+
+#[test]
+fn each_known_defect_has_a_plan_that_shows_it_and_is_on_the_page_of_limits() {
+    let page =
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/limits.md")).unwrap();
+    for defect in KNOWN_DEFECTS {
+        let plan = read(format!("known/{}.json", defect.name).as_ref());
+        assert_eq!(known_defect(&plan, &run_node(&plan), &whole_node::start), Some(defect.name));
+        assert!(page.contains(&format!("`{}`", defect.name)), "{}", defect.name);
+    }
+}
+
+#[test]
+fn long_the_first_seeds_pass_or_have_a_known_defect() {
+    for seed in 0..short_or_full(2, 30) {
+        let plan = Plan::of_seed(seed);
+        let report = run_node(&plan);
+        let is_known = known_defect(&plan, &report, &whole_node::start).is_some();
+        assert!(report.failure.is_none() || is_known, "seed {seed}: {}", failure(&report));
+    }
+}
+
+#[test]
+fn a_plan_is_one_run_and_survives_its_file() {
+    assert!((0..500).map(Plan::of_seed).all(|plan| Plan::from_json(&plan.to_json()) == Ok(plan)));
+    let [one, again, other] = [1, 1, 2].map(|seed| run_node(&Plan { seed, ..plain() }).fingerprint);
+    assert!(one == again && one != other);
+}
+
+/// Clients write at three fifths of the line, so the log that follows the copy is longer than `pinned_bytes_max`.
+#[test]
+fn long_a_member_joins_under_load_with_one_copy() {
+    let mut plan =
+        Plan { voters: 1, seconds: short_or_full(30, 85), tasks: vec![task(10, Work::Add)], ..plain() };
+    let size = short_or_full(1, 10);
+    (plan.hardware.state_bytes, plan.hardware.is_on_disk) = (size * 3_000_000 * size, true);
+    (plan.network.bytes_per_second, plan.network.is_stream, plan.load.past) = (size * 1_200_000, true, 1_200);
+    plan.load.steady = Requests { per_second: size * 18, reads_percent: 0, bytes: 40_000 };
+    let report = run_node(&plan);
+    assert_eq!(
+        [count(&report, "calls done"), count(&report, "states installed")],
+        [1, 1],
+        "{:#?}",
+        report.story
+    );
+}
+
+fn task(second: u64, what: Work) -> Task {
+    Task { at_ms: second * 1_000, what }
+}
+
+/// Each fault strikes the only voter, and so shows in what its clients get.
+#[test]
+fn each_fault_of_a_machine_strikes() {
+    let done = |faults: Vec<Fault>| {
+        count(&run_node(&Plan { voters: 1, seconds: 20, faults, ..plain() }), "requests done")
+    };
+    let (all, slow) = (done(Vec::new()), 100_000);
+    for what in [
+        Trouble::Kill,
+        Trouble::PowerLoss,
+        Trouble::Pause,
+        Trouble::DiskFull(0),
+        Trouble::DiskSlow(slow),
+        Trouble::DiskHung,
+        Trouble::StoreSlow(slow),
+        Trouble::StoreHung,
+    ] {
+        let left = done(vec![Fault { at_ms: 2_000, for_ms: None, target: Target::Leader, what }]);
+        assert!(left < all * 2 / 3, "{what:?}: {left} of {all}");
+    }
+}
+
+#[test]
+fn each_fault_of_the_leaders_links_costs_it_the_leadership() {
+    use raft_sim_outside::plan::Links::{All, In, Out};
+    for what in
+        [Trouble::Cut(In), Trouble::Cut(Out), Trouble::Flap(All, 1_000, 1_000), Trouble::Delay(All, 1_000)]
+    {
+        let faults = vec![Fault { at_ms: 12_000, for_ms: None, target: Target::Leader, what }];
+        let report = run_node(&Plan { faults, ..plain() });
+        assert!(report.failure.is_none() && count(&report, "leaders") > 1, "{what:?}: {:#?}", report.story);
+    }
+}
+
+/// Takes a request in the place of the node, or hands it on.
+type Flaw = fn(&mut Io<'_>, Request) -> Option<Request>;
+/// The time until which a payload is held back, by the present time and its bytes.
+type Hold = fn(u64, &[u8]) -> Option<u64>;
+
+struct Flawed {
+    node: Box<dyn Subject>,
+    flaw: Flaw,
+    hold: Hold,
+    held: BTreeSet<(u64, Vec<u8>)>,
+}
+
+/// The clocks of the machines are whole thousands of seconds apart.
+fn time(io: &Io<'_>) -> u64 {
+    io.now() % (1_000 * SECOND)
+}
+
+impl Subject for Flawed {
+    fn handle_datagram(&mut self, io: &mut Io<'_>, bytes: &[u8]) {
+        self.held.insert(((self.hold)(time(io), bytes).unwrap_or(0), bytes.to_vec()));
+        while self.held.first().is_some_and(|(until, _)| *until <= time(io)) {
+            self.held.pop_first().inspect(|(_, bytes)| self.node.handle_datagram(io, bytes));
+        }
+    }
+
+    fn handle_timer(&mut self, io: &mut Io<'_>) {
+        self.node.handle_timer(io);
+    }
+
+    fn handle_request(&mut self, io: &mut Io<'_>, request: Request) {
+        (self.flaw)(io, request).into_iter().for_each(|request| self.node.handle_request(io, request));
+    }
+
+    fn handle_disk(&mut self, io: &mut Io<'_>, job: u64, result: Result<(), DiskFailed>) {
+        self.node.handle_disk(io, job, result);
+    }
+}
+
+type Started = Result<Box<dyn Subject>, Box<dyn std::error::Error>>;
+
+fn flawed(flaw: Flaw, hold: Hold) -> impl Fn(&mut Io<'_>) -> Started {
+    move |io| Ok(Box::new(Flawed { node: whole_node::start(io)?, flaw, hold, held: BTreeSet::new() }))
+}
+
+fn reply(io: &mut Io<'_>, id: u64, reply: Reply) -> Option<Request> {
+    io.reply(id, reply);
+    None
+}
+
+fn refuses_at_one_member(io: &mut Io<'_>, request: Request) -> Option<Request> {
+    if let (2, Request::Command { id, .. }) = (io.id(), &request) {
+        reply(io, *id, Reply::Refused)
+    } else {
+        Some(request)
+    }
+}
+
+#[test]
+#[allow(clippy::wildcard_enum_match_arm, reason = "each flaw is of one kind of request")]
+fn each_clause_of_the_rule_fires() {
+    let with_task = Plan { tasks: vec![task(14, Work::Remove(Target::Follower(0)))], ..plain() };
+    let surging = |is_once| {
+        let mut plan = plain();
+        let requests = Requests { per_second: 100, reads_percent: 50, bytes: 20 };
+        plan.hardware.command_us = if is_once { 10 } else { 9_000 };
+        plan.load.surges.push(Surge { at_ms: 0, for_ms: 40_000, requests, target: None, is_once });
+        plan
+    };
+    let cases: [(&str, Plan, Flaw); 9] = [
+        ("n2 has not done a write", plain(), refuses_at_one_member),
+        ("no read was done", surging(false), |io, request| match request {
+            Request::Query { id, .. } => reply(io, id, Reply::Refused),
+            other => Some(other),
+        }),
+        ("neither done nor refused", surging(true), |io, request| match request {
+            Request::Once { id, .. } => reply(io, id, Reply::Unknown),
+            other => Some(other),
+        }),
+        ("has not ended within", with_task.clone(), |_, request| {
+            Some(request).filter(|it| !matches!(it, Request::Amend { .. }))
+        }),
+        ("is possible, and is refused", with_task.clone(), |io, request| match request {
+            Request::Amend { id, .. } => reply(io, id, Reply::Refused),
+            other => Some(other),
+        }),
+        ("all calls have ended with the voters", with_task, |io, request| match request {
+            Request::Amend { id, .. } => reply(io, id, Reply::Done(Vec::new())),
+            other => Some(other),
+        }),
+        ("the term has grown", surging(true), |io, request| match request {
+            Request::Once { id, .. } => reply(io, id, Reply::Refused).or(Some(Request::HandOver)),
+            other => Some(other),
+        }),
+        ("ends itself", plain(), |io, request| if time(io) > 5 * SECOND { io.exit() } else { Some(request) }),
+        ("linearizability", plain(), |io, request| match request {
+            Request::Query { id, .. } if io.id() == 2 => reply(io, id, Reply::Done(vec![0, 0])),
+            other => Some(other),
+        }),
+    ];
+    for (told, plan, flaw) in cases {
+        let found = failure(&run(&plan, &flawed(flaw, |_, _| None), 0..0));
+        assert!(found.contains(told), "expected {told:?}, found {found:?}");
+    }
+}
+
+#[test]
+fn a_failure_is_shrunk_and_is_no_known_defect() {
+    let start = flawed(refuses_at_one_member, |_, _| None);
+    let mut plan = Plan { seconds: 100, voters: 5, tasks: vec![task(5, Work::HandOver(None))], ..plain() };
+    plan.network.latency_us = 5_000;
+    assert_eq!(known_defect(&plan, &run(&plan, &start, 0..0), &start), None);
+    let small = shrink(&plan, &start).expect("it fails");
+    assert_eq!(Plan { seconds: plain().seconds, ..small }, plain());
+}
+
+/// The leader makes the change and stands still. Its answers are late, and the questions to the next leader are later still: they
+/// arrive when a new machine has the number of the removed one.
+#[test]
+fn a_call_that_has_ended_changes_nothing_later() {
+    let hold: Hold = |now, bytes| match bytes[1..].strip_prefix(b"\xFFamend ")? {
+        [0, ..] => (14_600_000..17_500_000).contains(&now).then_some(27 * SECOND),
+        _ => Some(now + 3 * SECOND),
+    };
+    let faults =
+        vec![Fault { at_ms: 14_500, for_ms: Some(2_000), target: Target::Leader, what: Trouble::Pause }];
+    let tasks = vec![task(14, Work::Remove(Target::Follower(0))), task(14, Work::Add)];
+    for seed in 0..4 {
+        let plan = Plan { seed, voters: 5, faults: faults.clone(), tasks: tasks.clone(), ..plain() };
+        let report = run(&plan, &flawed(|_, request| Some(request), hold), 0..0);
+        assert_eq!((failure(&report).as_str(), count(&report, "calls done")), ("", 2), "{:#?}", report.story);
+    }
+}
+
+#[test]
+fn the_program_tells_a_failure_and_refuses_wrong_input() {
+    let outside = |arguments: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_raft-sim-outside"));
+        let output = command.current_dir(env!("CARGO_MANIFEST_DIR")).args(arguments).output().unwrap();
+        (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    };
+    for (arguments, code, told) in [
+        (&["replay", "plans/known/flow-control.json"][..], 5, "must serve: n1 n2 n3"),
+        (&["replay", "plans/mended/leader-with-a-hung-store.json", "--messages", "0..900"], 0, "PreVote"),
+        (&["replay", "Cargo.toml"], 2, "line 1"),
+        (&["replay", "gone.json"], 2, "it is no seed, and no file"),
+        (&["run", "--seeds", "3..3"], 2, "give a range"),
+        (&["shrink", "plans/mended/leader-with-a-hung-store.json"], 2, "this run passes"),
+    ] {
+        let (found, text) = outside(arguments);
+        assert!(found == Some(code) && text.contains(told), "{arguments:?}: {found:?} {text}");
+    }
+    let many = plain().to_json().replace("\"voters\": 3", "\"voters\": 99");
+    assert_eq!(Plan::from_json(&many), Err("voters is 99; give a number from 1 to 7".to_owned()));
+}
