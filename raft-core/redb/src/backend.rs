@@ -18,6 +18,9 @@ const MAGIC: &[u8] = b"redb\x1a\x0a\xa9\x0d\x0a";
 const PAGE_BYTES: u64 = 4_096;
 /// The check of a short file takes memory for the length that its header claims. No file grows by more in one transaction.
 const MISSING_BYTES_MAX: u64 = 1 << 40;
+/// The file is synced after so many written bytes. Otherwise the sync at the end of an installation would write gigabytes at once, and
+/// the log on the same disk would wait for it.
+const UNSYNCED_BYTES_MAX: u64 = 16 << 20;
 const CHECK_CACHE_BYTES: usize = 16 << 20;
 
 impl<T: RedbMachine> Redb<T> {
@@ -57,7 +60,8 @@ pub(crate) fn open(builder: &Builder, file: Arc<dyn StorageBackend>) -> Result<O
         file.sync_data(false)?;
     }
     let length = Arc::new(AtomicU64::new(length));
-    without_panic(|| Ok((builder.create_with_backend(SyncedGrowth(file, Arc::clone(&length)))?, length)))
+    let file = Synced { file, length: Arc::clone(&length), unsynced: AtomicU64::new(0) };
+    without_panic(|| Ok((builder.create_with_backend(file)?, length)))
 }
 
 /// The length of the file, as its header has it.
@@ -100,32 +104,39 @@ fn damaged(how: impl std::fmt::Display) -> StoreError {
     ))
 }
 
-/// A file whose new length is durable before redb can note it.
+/// A file whose new length is durable before redb can note it, and of which little is ever unsynced.
 #[derive(Debug)]
-struct SyncedGrowth(Arc<dyn StorageBackend>, Arc<AtomicU64>);
+struct Synced {
+    file: Arc<dyn StorageBackend>,
+    length: Arc<AtomicU64>,
+    unsynced: AtomicU64,
+}
 
-impl StorageBackend for SyncedGrowth {
+impl StorageBackend for Synced {
     fn len(&self) -> io::Result<u64> {
-        self.0.len()
+        self.file.len()
     }
 
     fn read(&self, offset: u64, count: usize) -> io::Result<Vec<u8>> {
-        self.0.read(offset, count)
+        self.file.read(offset, count)
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
-        self.1.store(length, Ordering::Relaxed);
-        let grows = length > self.0.len()?;
-        self.0.set_len(length)?;
-        if grows { self.0.sync_data(false) } else { Ok(()) }
+        self.length.store(length, Ordering::Relaxed);
+        let grows = length > self.file.len()?;
+        self.file.set_len(length)?;
+        if grows { self.sync_data(false) } else { Ok(()) }
     }
 
     fn sync_data(&self, is_eventual: bool) -> io::Result<()> {
-        self.0.sync_data(is_eventual)
+        self.unsynced.store(0, Ordering::Relaxed);
+        self.file.sync_data(is_eventual)
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.0.write(offset, bytes)
+        self.file.write(offset, bytes)?;
+        let before = self.unsynced.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        if before >= UNSYNCED_BYTES_MAX { self.sync_data(false) } else { Ok(()) }
     }
 }
 

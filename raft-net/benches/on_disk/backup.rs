@@ -69,7 +69,7 @@ pub(crate) fn measure(mebibytes: u64) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn copy(file: &Path) -> std::io::Result<Duration> {
+pub(crate) fn copy(file: &Path) -> std::io::Result<Duration> {
     let (began, copy) = (Instant::now(), file.with_extension("copy"));
     fs::copy(file, &copy)?;
     File::open(&copy)?.sync_all()?;

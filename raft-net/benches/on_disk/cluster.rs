@@ -24,6 +24,8 @@ const RESTARTS: usize = 9;
 const WRITES_BEFORE_KILL: u64 = 2_048;
 /// They span about 16 checkpoints.
 const STEADY_WRITES: u64 = 65_536;
+/// Each longer pause during a join is printed.
+const TOLD_PAUSE: Duration = Duration::from_millis(250);
 /// More than any one order writes.
 const STAMPS_PER_ORDER: u64 = 1 << 32;
 
@@ -117,8 +119,22 @@ impl Cluster<'_> {
         let acknowledged = self.members[&1].take_acknowledged();
         let during = acknowledged.iter().map(|(_, at)| *at).filter(|at| (began..ended).contains(at));
         let moments: Vec<_> = [began].into_iter().chain(during).chain([ended]).collect();
+        for pair in moments.windows(2).filter(|pair| pair[1] - pair[0] > TOLD_PAUSE) {
+            eprintln!("writes pause from {:.1?} for {:.0?}", pair[0] - began, pair[1] - pair[0]);
+        }
         let pause = moments.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default();
         Joined { after: ended - began, writes: moments.len() - 2, pause }
+    }
+
+    /// Shuts a member down while another one takes writes, starts it after a while, and waits until it answers a query.
+    pub(crate) fn restart_under_load(&mut self, id: u64, down: Duration) {
+        let writer = 1 + id % 3;
+        self.begin_load(writer);
+        self.take(id).shut_down();
+        thread::sleep(down);
+        self.start(id);
+        self.ask(id, "stamp 0");
+        self.ask(writer, "rest");
     }
 
     /// Kills one, two or all members at a random moment under load, and starts them again. Returns how many writes were acknowledged.

@@ -3,10 +3,12 @@
 //! `cargo bench -p raft-net --bench on_disk -- [SMALL_MIB LARGE_MIB]`; the default is 40 and 4096. The files go to `TMPDIR`, which must
 //! be on a disk. `docs/measurements.md` has the method.
 //!
-//! With `-- backup [MIB]`, it measures a backup under load and its restore instead; the default is 1024.
+//! With `-- backup [MIB]`, it measures a backup under load and its restore instead; the default is 1024. With `-- join [MIB]`, it measures
+//! joins and a rolling restart under load.
 
 mod backup;
 mod cluster;
+mod join;
 mod member;
 mod process;
 mod rows;
@@ -28,10 +30,11 @@ fn main() -> ExitCode {
         [first, rest @ ..] if ["member", "restore", "recover"].contains(&first.as_str()) => {
             member::run(first, rest)
         }
-        [first, rest @ ..] if first == "backup" => {
+        [first, rest @ ..] if first == "backup" || first == "join" => {
+            let measure = if first == "join" { join::measure } else { backup::measure };
             match rest.first().map_or(Some(1_024), |text| size(text)) {
-                Some(mebibytes) => check_room(mebibytes).and_then(|()| backup::measure(mebibytes)),
-                None => Err(format!("{rest:?} is no size in MiB; try: backup 1024").into()),
+                Some(mebibytes) => check_room(mebibytes).and_then(|()| measure(mebibytes)),
+                None => Err(format!("{rest:?} is no size in MiB; try: {first} 1024").into()),
             }
         }
         [] => compare(40, 4_096),
