@@ -14,6 +14,8 @@ mod failed;
 mod history;
 mod hunt;
 mod kit;
+#[cfg(feature = "outside")]
+mod lasting;
 mod leaks;
 mod order;
 mod panics;
@@ -47,6 +49,8 @@ use raft_sim_world::workload::{AnswerOf, AskOf};
 
 pub use clients::{Clients, Drawn, Mixed, Operation};
 pub use hunt::Hunt;
+#[cfg(feature = "outside")]
+pub use lasting::{Hardship, Lasting, LastingFailure};
 pub use summary::Summary;
 
 use kit::{Kit, Rules, specification};

@@ -17,6 +17,7 @@ pub struct Call(pub(crate) u64);
 
 /// Work for the host. Each action may be performed the moment it is seen.
 #[must_use]
+#[allow(clippy::large_enum_variant, reason = "most actions are the large one")]
 pub enum Action {
     /// As for a detached replica. A `Reply` is of a ticket that the host was given, and there is no `ChangeEnded`.
     Replica(ActionOf<Erased>),

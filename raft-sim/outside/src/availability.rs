@@ -105,11 +105,13 @@ impl World<'_> {
             .rev()
             .take_while(is_known)
             .map(|(before, _)| [*before; 2]);
-        let mut found = [[voters, after]]
-            .into_iter()
-            .chain(earlier)
-            .map(|sets| self.health.majorities(healthy(sets[0]), &sets, since));
-        found.find(|majorities| !majorities.is_empty()).unwrap_or_default()
+        let of = |sets: [u16; 2]| self.health.majorities(healthy(sets[0]), &sets, since);
+        let joint = of([voters, after]);
+        if joint.is_empty() {
+            return earlier.map(of).find(|majorities| !majorities.is_empty()).unwrap_or_default();
+        }
+        // A change may rule out the majority that the subject has chosen. The next one gets its ten seconds.
+        if change.is_some_and(|change| since < change.began) { of([voters; 2]) } else { joint }
     }
 
     /// A machine has failed a client in a way that it must not, if it is in one of these majorities.
@@ -173,6 +175,11 @@ impl World<'_> {
         while let Some(entry) = self.availability.young.first_entry().filter(|entry| entry.get().0.at <= from)
         {
             let (Asked { at, machine, is_write, is_once }, is_served) = entry.remove();
+            // A client of a bare subject can't repeat what it has given to a leader that then fails.
+            if self.plan.is_bare && at < self.health.changed.max(self.operator.acted) + CALM {
+                self.count("requests not judged: something has changed, and their client can't repeat them");
+                continue;
+            }
             let is_owed = serving.iter().any(|set| set >> machine & 1 == 1);
             self.count(match (is_owed, is_light) {
                 (true, true) => "requests judged: each must be done",

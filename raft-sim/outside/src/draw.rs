@@ -12,6 +12,8 @@ use crate::{SECOND, time_for};
 const MB: u64 = 1_000_000;
 /// The most bytes that the steady load writes in a run, and that a surge does.
 const WRITTEN_MAX: u64 = 400 * MB;
+/// In an eighth of the seeds, a real byte stands for so many.
+const WEIGHT: u64 = 16;
 /// The first faults and tasks come after this time.
 const QUIET_MS: u64 = 14_000;
 /// And the last ones within so much more.
@@ -24,29 +26,52 @@ impl Plan {
         let mut choices = Choices::seeded(seed);
         let stream = choices.stream("plan", 0, 0);
         let draw = &mut Draw::new(&mut choices, stream);
-        let (voters, network) =
+        let (voters, mut network) =
             (pick(draw, &[3, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 5, 4, 2, 1]), network(draw));
-        let hardware = hardware(draw, &network);
-        let tasks = tasks(draw);
+        let mut hardware = hardware(draw, &network);
+        let mut tasks = tasks(draw);
         let faults = faults(draw, voters, &tasks);
+        let byte_weight = if seed % 16 >= 14 { WEIGHT } else { 1 };
+        if byte_weight > 1 {
+            make_large(draw, &mut network, &mut hardware, &mut tasks);
+        }
         let rates =
             [network.bytes_per_second / 2, hardware.disk_bytes_per_second, hardware.install_bytes_per_second];
         let copy: u64 = rates.map(|rate| time_for(hardware.state_bytes, rate)).iter().sum();
         let restarts = tasks.iter().any(|task| matches!(task.what, Work::RestartAll(_)));
-        let seconds =
-            (QUIET_MS + BUSY_MS) / 1_000 + 30 + (2 * copy / SECOND).min(400) + u64::from(restarts) * 30;
+        let seconds = (QUIET_MS + BUSY_MS) / 1_000
+            + 30
+            + (2 * copy / SECOND).min(if byte_weight > 1 { 700 } else { 400 })
+            + u64::from(restarts) * 30;
         let load = Load {
-            past: pick(draw, &[0, 1_200, 1_200]),
+            // A large state that a log holds too is never copied.
+            past: pick(draw, &[if byte_weight > 1 { 1_200 } else { 0 }, 1_200, 1_200]),
             steady: Requests { per_second: 1, reads_percent: 0, bytes: 0 },
             surges: Vec::new(),
         };
         let has_default_settings = seed.is_multiple_of(2);
-        let mut plan =
-            Plan { seed, voters, seconds, has_default_settings, network, hardware, load, faults, tasks };
+        let mut plan = Plan {
+            seed,
+            voters,
+            seconds,
+            has_default_settings,
+            is_bare: false,
+            byte_weight,
+            network,
+            hardware,
+            load,
+            faults,
+            tasks,
+        };
         plan.load.steady = steady(draw, &plan);
         plan.load.surges = (0..pick(draw, &[0, 0, 0, 1, 1, 2])).map(|_| surge(draw, &plan)).collect();
         plan
     }
+}
+
+/// The cost of a request of so many bytes of the plan.
+pub(crate) fn cost_in(plan: &Plan, bytes: u64) -> u64 {
+    cost(&plan.in_real_bytes(), bytes.div_ceil(plan.byte_weight))
 }
 
 fn pick<T: Copy>(draw: &mut Draw<'_>, items: &[T]) -> T {
@@ -94,11 +119,27 @@ fn hardware(draw: &mut Draw<'_>, network: &Network) -> Hardware {
     }
 }
 
+/// A state of gigabytes on disk, machines on which its copy takes up to five minutes, and a task that may need one.
+fn make_large(draw: &mut Draw<'_>, network: &mut Network, hardware: &mut Hardware, tasks: &mut Vec<Task>) {
+    network.bytes_per_second = network.bytes_per_second.min(draw.log_uniform(60 * MB, 500 * MB)).max(60 * MB);
+    (hardware.is_on_disk, hardware.state_bytes) = (true, draw.log_uniform(1_100 * MB, 4 << 30));
+    hardware.install_bytes_per_second = hardware.install_bytes_per_second.max(40 * MB);
+    let (whom, down_ms) = (target(draw), draw.log_uniform(2_000, 20_000));
+    let what = pick(draw, &[Work::Add, Work::Replace(whom), Work::RestartAll(down_ms)]);
+    tasks.truncate(1);
+    tasks.insert(0, Task { at_ms: QUIET_MS, what });
+}
+
 /// Up to two fifths of what the cluster could take.
 fn steady(draw: &mut Draw<'_>, plan: &Plan) -> Requests {
-    let bytes = pick(draw, &[20, 20, 200, 200, 2_000, 20_000, 100_000]);
-    let by_capacity = SECOND * 2 / 5 / cost(plan, bytes);
-    let per_second = draw.log_uniform(8, 200).min(by_capacity).min(WRITTEN_MAX / plan.seconds / bytes).max(1);
+    let lengths = [20, 20, 200, 200, 2_000, 20_000, 100_000, 100_000, 400_000];
+    let bytes = pick(draw, if plan.byte_weight > 1 { &lengths[4..] } else { &lengths[..7] });
+    let by_capacity = SECOND * 2 / 5 / cost_in(plan, bytes);
+    let per_second = draw
+        .log_uniform(8, 200)
+        .min(by_capacity)
+        .min(WRITTEN_MAX * plan.byte_weight / plan.seconds / bytes)
+        .max(1);
     Requests { per_second, reads_percent: pick(draw, &[10, 30, 50, 90]), bytes }
 }
 
@@ -113,7 +154,7 @@ fn surge(draw: &mut Draw<'_>, plan: &Plan) -> Surge {
         return Surge { at_ms, for_ms: 10, requests, target: Some(target(draw)), is_once };
     }
     let for_ms = draw.between(5_000, 15_000);
-    let above = draw.between(12, 40) * SECOND / 10 / cost(plan, bytes);
+    let above = draw.between(12, 40) * SECOND / 10 / cost_in(plan, bytes);
     let per_second = above.min(WRITTEN_MAX / 2 / bytes * 1_000 / for_ms).clamp(1, 2_000);
     Surge { at_ms, for_ms, requests: Requests { per_second, reads_percent, bytes }, target: None, is_once }
 }

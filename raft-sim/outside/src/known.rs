@@ -1,10 +1,10 @@
 //! Defects that are not mended yet. They narrow nothing: a run that has one fails, and a hunt counts it apart.
 //!
-//! A failure is put down to a defect if the same plan passes without the circumstance that the defect needs.
+//! A failure is put down to a defect if the same plan passes without any one of the circumstances that the defect needs.
 
 use raft_sim_world::subject::Start;
 
-use crate::plan::{Network, Plan};
+use crate::plan::{Links, Network, Plan, Trouble, Work};
 use crate::world::{Report, run};
 
 /// A defect that `docs/limits.md` lists.
@@ -12,36 +12,37 @@ use crate::world::{Report, run};
 pub struct KnownDefect {
     /// Its name there. `plans/known/` has a plan of this name that shows it.
     pub name: &'static str,
-    /// Takes its circumstance out of a plan.
-    remove: fn(&mut Plan),
+    /// Each takes one of its circumstances out of a plan.
+    needs: &'static [fn(&mut Plan)],
 }
 
-/// All of them.
-pub const KNOWN_DEFECTS: &[KnownDefect] = &[KnownDefect {
-    name: "flow-control",
-    remove: |plan| plan.network = Network { is_stream: plan.network.is_stream, ..Network::FAST },
-}];
+/// All of them, the narrowest first.
+pub const KNOWN_DEFECTS: &[KnownDefect] = &[
+    KnownDefect { name: "out-of-reach", needs: &[without_single_cuts, without_departures] },
+    KnownDefect { name: "flow-control", needs: &[on_a_fast_network] },
+];
+
+fn without_single_cuts(plan: &mut Plan) {
+    let is_single = |what| matches!(what, Trouble::Cut(Links::With(_) | Links::To(_) | Links::Graph(_)));
+    plan.faults.retain(|fault| !is_single(fault.what));
+}
+
+fn without_departures(plan: &mut Plan) {
+    plan.tasks.retain(|task| matches!(task.what, Work::Add | Work::HandOver(_) | Work::RestartAll(_)));
+}
+
+fn on_a_fast_network(plan: &mut Plan) {
+    plan.network = Network { is_stream: plan.network.is_stream, ..Network::FAST };
+}
 
 /// The known defect that explains the failure of a plan. Only a failure of `availability` can have one.
 #[must_use]
 pub fn known_defect(plan: &Plan, report: &Report, start: &Start<'_>) -> Option<&'static str> {
     report.failure.as_ref().filter(|failure| failure.oracle == "availability")?;
-    let mut all = plan.clone();
-    let passes = |other: &Plan| other != plan && run(other, start, 0..0).failure.is_none();
-    let mut alone = KNOWN_DEFECTS.iter().filter(|defect| {
-        let mut without = plan.clone();
-        (defect.remove)(&mut without);
-        passes(&without)
-    });
-    if let Some(defect) = alone.next() {
-        return Some(defect.name);
-    }
-    // A plan may have several.
-    let mut needed = KNOWN_DEFECTS.iter().filter(|defect| {
-        let before = all.clone();
-        (defect.remove)(&mut all);
-        all != before
-    });
-    let (first, others) = (needed.next()?, needed.count());
-    (others > 0 && passes(&all)).then_some(first.name)
+    let explains = |defect: &&KnownDefect| {
+        let mut others = vec![plan.clone(); defect.needs.len()];
+        others.iter_mut().zip(defect.needs).for_each(|(other, take_out)| take_out(other));
+        !others.contains(plan) && others.iter().all(|other| run(other, start, 0..0).failure.is_none())
+    };
+    KNOWN_DEFECTS.iter().find(explains).map(|defect| defect.name)
 }

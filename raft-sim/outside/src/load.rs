@@ -22,20 +22,33 @@ const MESSAGE_BYTES: u64 = 400;
 
 pub(crate) struct Clients {
     streams: Vec<(Surge, Stream)>,
-    /// By id: the machine, the operation, and whether it is a write.
-    open: BTreeMap<u64, (usize, OperationId, bool)>,
+    /// By the id of the present try.
+    pub(crate) open: BTreeMap<u64, Open>,
     last_id: u64,
     history: KvHistory,
 }
 
+pub(crate) struct Open {
+    /// The id of the first try.
+    pub(crate) first: u64,
+    pub(crate) since: u64,
+    pub(crate) machine: usize,
+    pub(crate) operation: OperationId,
+    pub(crate) is_write: bool,
+    /// For another try, if the world makes them.
+    pub(crate) request: Option<Request>,
+}
+
 /// For how many microseconds a request of so many bytes keeps the busiest part of the cluster busy: the leader's line, a disk or a state
-/// machine. The operator may add a member.
+/// machine. The operator may add a member. A bare subject may sync three times for each request.
 pub(crate) fn cost(plan: &Plan, bytes: u64) -> u64 {
     let line = time_for(
         (bytes + bytes / 8 + MESSAGE_BYTES) * (u64::from(plan.voters) + 1),
         plan.network.bytes_per_second,
     );
-    line.max(time_for(bytes, plan.hardware.disk_bytes_per_second)).max(plan.hardware.command_us)
+    line.max(time_for(bytes, plan.hardware.disk_bytes_per_second))
+        .max(plan.hardware.command_us)
+        .max(u64::from(plan.is_bare) * 3 * plan.hardware.sync_us)
 }
 
 impl Clients {
@@ -112,7 +125,10 @@ impl World<'_> {
         };
         let operation =
             self.clients.history.invoke_next(ProcessId(id), operation).expect("each request has a process");
-        self.clients.open.insert(id, (machine, operation, is_write));
+        let again = self.plan.is_bare.then(|| request.clone());
+        self.clients
+            .open
+            .insert(id, Open { first: id, since: self.now, machine, operation, is_write, request: again });
         let cost = cost(self.plan, if is_write { requests.bytes } else { 0 });
         self.availability.note_request(
             id,
@@ -123,7 +139,12 @@ impl World<'_> {
     }
 
     pub(crate) fn end_request(&mut self, id: u64, reply: &Reply) {
-        let Some((machine, operation, is_write)) = self.clients.open.remove(&id) else { return };
+        if *reply == Reply::Refused && self.try_again(id) {
+            return;
+        }
+        let Some(Open { first: id, machine, operation, is_write, .. }) = self.clients.open.remove(&id) else {
+            return;
+        };
         let history = &mut self.clients.history;
         let (noted, name) = if let Reply::Done(bytes) = reply {
             let Some(answer) = answer_of(bytes, is_write, id) else {
@@ -147,7 +168,7 @@ impl World<'_> {
     /// The process of a machine has ended.
     pub(crate) fn lose_requests(&mut self, machine: usize) {
         let lost: Vec<u64> =
-            self.clients.open.iter().filter(|(_, open)| open.0 == machine).map(|(id, _)| *id).collect();
+            self.clients.open.iter().filter(|(_, open)| open.machine == machine).map(|(id, _)| *id).collect();
         lost.into_iter().for_each(|id| self.end_request(id, &Reply::Unknown));
     }
 }

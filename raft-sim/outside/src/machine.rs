@@ -35,8 +35,11 @@ pub(crate) struct Machine {
     pub(crate) timer_at: Option<u64>,
     pub(crate) jobs: BTreeMap<u64, Job>,
     last_job: u64,
-    /// The calls that wait for the end of a fault.
-    pub(crate) held: Vec<Call>,
+    /// The job that the process waits for.
+    awaited: Option<u64>,
+    awaited_until: u64,
+    /// The calls that wait for that job, or for the end of a fault.
+    pub(crate) held: VecDeque<Call>,
 }
 
 /// What the present faults do to a machine.
@@ -73,10 +76,17 @@ impl Machine {
         self.condition.disk_bytes.map_or(u64::MAX, |bytes| bytes.saturating_sub(self.used_bytes()))
     }
 
-    /// Whether a call must wait for the end of a fault.
+    /// Whether the process waits for its disk.
+    pub(crate) fn waits(&self) -> bool {
+        self.awaited.is_some_and(|awaited| self.jobs.contains_key(&awaited))
+    }
+
+    /// Whether a call must wait.
     pub(crate) fn holds(&self, call: &Call) -> bool {
-        let job = if let Call::Job(job) = call { self.jobs.get(job) } else { None };
+        let number = if let Call::Job(job) = call { Some(*job) } else { None };
+        let job = number.and_then(|job| self.jobs.get(&job));
         self.condition.is_paused
+            || (self.waits() && number != self.awaited)
             || job.is_some_and(|job| match job {
                 Job::Disk(_) => self.condition.is_disk_hung,
                 Job::Work => self.condition.is_store_hung,
@@ -128,6 +138,9 @@ impl Port<'_, '_> {
     /// The time of a job's operation is over. Returns the result of the job, if it ends with that.
     pub(crate) fn continue_job(&mut self, number: u64) -> Option<Result<(), DiskFailed>> {
         let Job::Disk(mut ops) = self.machine().jobs.remove(&number)? else { return Some(Ok(())) };
+        if self.machine().awaited == Some(number) {
+            return None;
+        }
         let result = ops.pop_front().map_or(Ok(()), |op| self.complete(&op));
         if result.is_err() || ops.is_empty() {
             return Some(result);
@@ -260,8 +273,17 @@ impl subject::Machine for Port<'_, '_> {
         }
     }
 
-    /// Only a start does this, and that waits for a disk that hangs.
+    /// The whole node does this only at its start, which takes no time, and waits for a disk that hangs.
     fn perform(&mut self, ops: &[DiskOp]) -> Result<(), DiskFailed> {
+        if self.world.plan.is_bare && !ops.is_empty() {
+            let (now, takes) = (self.world.now, ops.iter().map(|op| self.op_time(Some(op))).sum::<u64>());
+            let machine = self.machine();
+            // Of several waits in one call, the last one counts, and ends after all of them.
+            let earlier = machine.awaited.and_then(|number| machine.jobs.remove(&number));
+            machine.awaited_until = takes + if earlier.is_some() { machine.awaited_until } else { now };
+            let takes = machine.awaited_until - now;
+            self.machine().awaited = Some(self.begin(Job::Disk(VecDeque::new()), takes));
+        }
         ops.iter().try_for_each(|op| self.complete(op))
     }
 
@@ -288,6 +310,10 @@ impl Parts for Port<'_, '_> {
         machines_of(self.world.machines[self.at].acquaintances).map(|machine| machine as u64 + 1).collect()
     }
 
+    fn byte_weight(&self) -> u64 {
+        self.world.plan.byte_weight
+    }
+
     fn datagram_bytes_max(&self) -> usize {
         self.world.network.datagram_bytes_max()
     }
@@ -312,7 +338,7 @@ impl Parts for Port<'_, '_> {
     fn work(&mut self, commands: u64, bytes: u64) -> u64 {
         if bytes > 0 {
             self.world.count("states installed");
-            self.world.note(format!("n{} installs {bytes} bytes", self.at + 1));
+            self.world.note(format!("n{} installs {} bytes", self.at + 1, bytes * self.byte_weight()));
         }
         let install = time_for(bytes, self.world.plan.hardware.install_bytes_per_second);
         let factor = self.machine().condition.store_factor.unwrap_or(1);

@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::ops::Range;
 use std::process::ExitCode;
-use std::sync::Mutex;
-use std::sync::mpsc;
 
 use clap::{Parser, Subcommand};
 use raft_sim_outside::whole_node::start;
-use raft_sim_outside::{KNOWN_DEFECTS, Plan, Report, known_defect, run, shrink};
+use raft_sim_outside::{KNOWN_DEFECTS, Plan, Report, known_defect, run, run_seeds, shrink};
 
 /// Runs the whole node under faults that last, and demands that a healthy majority serves.
 ///
@@ -86,33 +84,24 @@ fn code(report: &Report) -> u8 {
     report.failure.as_ref().map_or(0, |failure| failure.kind.exit_code())
 }
 
-#[allow(clippy::disallowed_methods, reason = "each run has one thread")]
 fn hunt(seeds: Range<u64>, details: bool) -> u8 {
-    let (left, (sender, results)) = (Mutex::new(seeds.clone()), mpsc::channel());
     let (mut counts, mut known, mut failed) =
         (BTreeMap::<&str, u64>::new(), BTreeMap::<&str, u64>::new(), BTreeMap::new());
-    std::thread::scope(|scope| {
-        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
-            let (left, sender) = (&left, sender.clone());
-            scope.spawn(move || {
-                while let Some(seed) = left.lock().ok().and_then(|mut left| left.next()) {
-                    let plan = Plan::of_seed(seed);
-                    let report = run(&plan, &start, 0..0);
-                    _ = sender.send((seed, known_defect(&plan, &report, &start), report));
-                }
-            });
+    let run_seed = |seed| {
+        let plan = Plan::of_seed(seed);
+        let report = run(&plan, &start, 0..0);
+        (known_defect(&plan, &report, &start), report)
+    };
+    run_seeds(seeds.clone(), &run_seed, &mut |seed, (defect, report)| {
+        report.counts.iter().for_each(|(what, count)| *counts.entry(what).or_default() += count);
+        if let Some(name) = defect {
+            *known.entry(name).or_default() += 1;
+            details.then(|| out!("seed {seed} has the known defect {name} {}", verdict(&report)));
+        } else if report.failure.is_some() {
+            out!("seed {seed} fails {}", verdict(&report));
+            failed.insert(seed, code(&report));
         }
-        drop(sender);
-        for (seed, defect, report) in results {
-            report.counts.iter().for_each(|(what, count)| *counts.entry(what).or_default() += count);
-            if let Some(name) = defect {
-                *known.entry(name).or_default() += 1;
-                details.then(|| out!("seed {seed} has the known defect {name} {}", verdict(&report)));
-            } else if report.failure.is_some() {
-                out!("seed {seed} fails {}", verdict(&report));
-                failed.insert(seed, code(&report));
-            }
-        }
+        true
     });
     for (what, count) in counts.iter().filter(|(what, _)| details || what.contains("judged")) {
         out!("{count:>12}  {what}");

@@ -25,6 +25,7 @@ pub(crate) enum Effect {
 
 pub(crate) struct Network {
     plan: plan::Network,
+    buffer_bytes: u64,
     chance: Stream,
     /// By sender and receiver: when what was sent has left. The datagrams of a sender share one line, which is at its own place.
     busy_until: [[u64; MACHINES_MAX]; MACHINES_MAX],
@@ -35,10 +36,11 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    pub(crate) fn new(plan: plan::Network, choices: &mut Choices) -> Network {
+    pub(crate) fn new(plan: &plan::Plan, choices: &mut Choices) -> Network {
         let none = [[0; MACHINES_MAX]; MACHINES_MAX];
         Network {
-            plan,
+            plan: plan.network,
+            buffer_bytes: BUFFER_BYTES / plan.byte_weight,
             chance: choices.stream("net", 0, 0),
             busy_until: none,
             arrives: none,
@@ -70,7 +72,7 @@ impl Network {
         let others =
             (0..MACHINES_MAX).filter(|other| is_stream && *other != to && line[*other] > now).count() as u64;
         let (until, queue) = if is_stream {
-            (&mut line[to], time_for(BUFFER_BYTES * (1 + others), bytes_per_second))
+            (&mut line[to], time_for(self.buffer_bytes * (1 + others), bytes_per_second))
         } else {
             (&mut line[from], queue_ms * 1_000)
         };

@@ -3,7 +3,7 @@
 use raft_sim_world::subject::{Reply, Request};
 
 use crate::machine::Machine;
-use crate::plan::Work;
+use crate::plan::{Target, Work};
 use crate::world::World;
 use crate::{SECOND, machines_of, names};
 
@@ -26,6 +26,7 @@ pub(crate) struct Operator {
 pub(crate) struct Change {
     pub(crate) leaving: Option<usize>,
     pub(crate) newcomer: Option<usize>,
+    pub(crate) began: u64,
     /// The open call, and when it began.
     pub(crate) call: Option<(u64, u64)>,
     /// An earlier call may have had an effect.
@@ -56,6 +57,9 @@ impl World<'_> {
     pub(crate) fn operate(&mut self) {
         if let Some(change) = self.operator.change {
             self.call_again(change);
+            if self.plan.is_bare {
+                self.urge_change();
+            }
         } else if let Some(restarts) = self.operator.restarts {
             self.restart_next(restarts);
         } else if let Some(task) =
@@ -92,7 +96,7 @@ impl World<'_> {
             self.health.note_newcomer(self.machines.len() - 1);
             self.machines.len() - 1
         });
-        let change = Change { leaving, newcomer, call: None, is_uncertain: false };
+        let change = Change { leaving, newcomer, began: self.now, call: None, is_uncertain: false };
         self.note(format!("the operator wants the voters {}", names(change.voters_after(voters))));
         self.operator.change = Some(change);
         self.availability.note_change(self.now, self.health.struck, voters);
@@ -100,6 +104,7 @@ impl World<'_> {
 
     fn hand_over(&mut self, to: Option<usize>) {
         let Some(leader) = self.judge.leader() else { return };
+        let to = to.or(self.plan.is_bare.then(|| self.find(Target::Follower(0))));
         self.count("handovers asked for");
         self.note(format!(
             "the operator asks n{} to hand over to {}",
@@ -122,7 +127,9 @@ impl World<'_> {
             (caller, Some(Change { call: Some((id, self.now)), ..change }));
         self.note(format!("the operator calls n{}", caller + 1));
         let [leaving, newcomer] = [change.leaving, change.newcomer].map(|it| it.map(|at| at as u64 + 1));
-        self.request(caller, Request::Amend { id, leaving, newcomer });
+        if !self.plan.is_bare {
+            self.request(caller, Request::Amend { id, leaving, newcomer });
+        }
     }
 
     /// Returns whether the reply is to the operator.

@@ -17,6 +17,13 @@ pub struct Plan {
     pub seconds: u64,
     /// Otherwise the seed draws priorities, and the subject's settings.
     pub has_default_settings: bool,
+    /// The subject has no clients of its own, and only its leader takes changes. So the world carries a refused request to the leader.
+    #[serde(default)]
+    pub is_bare: bool,
+    /// So many bytes of the plan are one real byte, and the node's limits of bytes shrink alike. That makes large states cheap. Short
+    /// messages weigh so many times too much.
+    #[serde(default = "one")]
+    pub byte_weight: u64,
     /// What is between the machines.
     pub network: Network,
     /// What each machine has.
@@ -27,6 +34,10 @@ pub struct Plan {
     pub faults: Vec<Fault>,
     /// What the operator does, one after the other.
     pub tasks: Vec<Task>,
+}
+
+fn one() -> u64 {
+    1
 }
 
 /// Each machine has one line for all that it sends.
@@ -224,14 +235,37 @@ impl Plan {
         fn list(items: &[impl Serialize]) -> String {
             items.iter().map(|item| format!("\n    {}", line(item))).collect::<Vec<_>>().join(",")
         }
-        let Plan { seed, voters, seconds, has_default_settings, .. } = self;
+        let Plan { seed, voters, seconds, has_default_settings, is_bare, byte_weight, .. } = self;
         let (network, hardware, load) = (line(&self.network), line(&self.hardware), line(&self.load));
         let (faults, tasks) = (list(&self.faults), list(&self.tasks));
         format!(
             "{{\n  \"seed\": {seed}, \"voters\": {voters}, \"seconds\": {seconds}, \"has_default_settings\": {has_default_settings},\n  \
+             \"is_bare\": {is_bare}, \"byte_weight\": {byte_weight},\n  \
              \"network\": {network},\n  \"hardware\": {hardware},\n  \"load\": {load},\n  \
              \"faults\": [{faults}],\n  \"tasks\": [{tasks}]\n}}"
         )
+    }
+
+    /// The same with real bytes.
+    pub(crate) fn in_real_bytes(&self) -> Plan {
+        let mut real = self.clone();
+        let Plan { network, hardware, load, faults, .. } = &mut real;
+        let Hardware { disk_bytes_per_second, install_bytes_per_second, state_bytes, .. } = hardware;
+        let spares = faults.iter_mut().filter_map(|fault| {
+            if let Trouble::DiskFull(spare) = &mut fault.what { Some(spare) } else { None }
+        });
+        [
+            &mut network.bytes_per_second,
+            disk_bytes_per_second,
+            install_bytes_per_second,
+            state_bytes,
+            &mut load.steady.bytes,
+        ]
+        .into_iter()
+        .chain(load.surges.iter_mut().map(|surge| &mut surge.requests.bytes))
+        .chain(spares)
+        .for_each(|bytes| *bytes = bytes.div_ceil(self.byte_weight));
+        real
     }
 
     fn check(&self) -> Result<(), String> {
@@ -249,7 +283,8 @@ impl Plan {
             ("install_bytes_per_second", hardware.install_bytes_per_second, 1_000, 1 << 40),
             ("sync_us", hardware.sync_us, 0, 60_000_000),
             ("command_us", hardware.command_us, 1, 60_000_000),
-            ("state_bytes", hardware.state_bytes, 0, 4 << 30),
+            ("byte_weight", self.byte_weight, 1, 16),
+            ("state_bytes", hardware.state_bytes, 0, self.byte_weight.clamp(1, 16) << 32),
             ("past", load.past, 0, 100_000),
         ];
         for requests in load.surges.iter().map(|surge| &surge.requests).chain([&load.steady]) {

@@ -1,6 +1,7 @@
 //! The node that raft-net ships, as a subject. This file is to the simulated machine what raft-net is to a real one: it decides nothing.
 
 mod jobs;
+mod settings;
 mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,23 +9,24 @@ use std::error::Error;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use raft_core::journal::{DiskOp, JournalConfig, OnDamage, Recovery, initialise};
+use raft_core::journal::{DiskOp, OnDamage, Recovery, initialise};
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::{AnyAnswer, AnyApplier, AnyCommand, AnyQuery, AnyResponse, Erased};
 use raft_core::replica::recording::Recorder;
-use raft_core::replica::{ActionOf, Outcome, ReplicaAction, ReplicaConfig, Ticket};
+use raft_core::replica::{ActionOf, Outcome, ReplicaAction, Ticket};
 use raft_core::wire::{Encoder, WireConfig};
 use raft_core::{
     ClusterId, Configuration, Epoch, Identity, Incarnation, Instant, Member, MemberSet, NodeId, RoleName,
 };
 use raft_node::{
-    Action, Amendment, COMMAND_BYTES_MAX, Call, ClientId, Contact, Limits, Node, Readings, Record,
-    SEGMENT_BYTES, Space, Unamended, Unanswered, patience,
+    Action, Amendment, Call, ClientId, Contact, Node, Readings, Record, Space, Unamended, Unanswered,
+    patience,
 };
 use raft_sim_world::subject::{DiskFailed, Fact, Io, Parts, Reply, Request, Subject};
 use raft_sim_world::trace::{Facts, Role};
 
 use self::jobs::Jobs;
+use self::settings::Settings;
 use self::state::{Ask, State, Told};
 
 /// This file says that a directory is initialised.
@@ -48,6 +50,8 @@ struct WholeNode {
     /// The ids of the open requests.
     calls: BTreeMap<Call, u64>,
     tickets: BTreeMap<Ticket, u64>,
+    segment_bytes: u64,
+    reserve_bytes: u64,
 }
 
 fn parts<'a>(io: &'a mut Io<'_>) -> &'a mut dyn Parts {
@@ -80,22 +84,15 @@ impl WholeNode {
             io.perform(&[DiskOp::Create { file: READY.into(), bytes: 0 }])?;
         }
         io.perform(&[DiskOp::SyncDirectory])?;
-        let journal = JournalConfig { segment_bytes: SEGMENT_BYTES, ..JournalConfig::default() };
+        let Settings { replica: settings, journal, limits } = Settings::of(io);
+        let (segment_bytes, reserve_bytes) = (journal.segment_bytes, limits.reserve_bytes);
         let recovery = Recovery::start(journal, io.disk(), OnDamage::Abstain)?;
         io.perform(recovery.ops())?;
         let (journal, disk) = recovery.finish();
         let (term, vote) = (disk.hard_state().term.0, disk.hard_state().vote.map(|vote| vote.incarnation.0));
         io.report(Fact::Recovered { term, vote, last: disk.last().index.0 });
 
-        let raft = raft_core::Config {
-            command_bytes_max: COMMAND_BYTES_MAX,
-            priority: io.priority(),
-            quiescence: io.setting("quiescence", &[false, true]),
-            lease_drift_ppm: io.setting("lease_drift_ppm", &[None, Some(1_000)]),
-            ..raft_core::Config::default()
-        };
-        let (now, settings) =
-            (Instant(io.now()), ReplicaConfig { raft: raft.clone(), ..ReplicaConfig::default() });
+        let (now, raft) = (Instant(io.now()), settings.raft.clone());
         let (replica, applier) = State::of(parts(io)).detach(settings, journal, disk, now, io.random())?;
         // The first byte of a datagram names its sender.
         let wire =
@@ -110,8 +107,8 @@ impl WholeNode {
             wire: wire.clone(),
             payload_bytes_max: wire.datagram_bytes_max,
             seal_bytes: 1,
-            segment_bytes: SEGMENT_BYTES,
-            limits: Limits::default(),
+            segment_bytes,
+            limits,
             contact: contact(id),
             read_key: |key| Ok(key.to_owned()),
             addresses: BTreeMap::new(),
@@ -119,7 +116,8 @@ impl WholeNode {
         let (node, peers) = Node::new(config, Recorder::new(replica), now);
         let (peers, encoder) = (peers.iter().map(|peer| peer.member).collect(), Encoder::new(wire));
         let (jobs, calls, tickets) = Default::default();
-        let mut whole = WholeNode { node, applier, encoder, peers, jobs, calls, tickets };
+        let mut whole =
+            WholeNode { node, applier, encoder, peers, jobs, calls, tickets, segment_bytes, reserve_bytes };
         whole.report_state(io);
         whole.report_members(io);
         whole.go_on(io);

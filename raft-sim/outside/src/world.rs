@@ -113,6 +113,7 @@ pub(crate) struct World<'p> {
 
 /// Runs a plan. The story has the messages that are sent in the time `shown`, in microseconds.
 pub fn run(plan: &Plan, start: &Start<'_>, shown: Range<u64>) -> Report {
+    let plan = &plan.in_real_bytes();
     let mut run = Run { world: World::new(plan, shown), start, processes: Default::default() };
     let (mut events, mut looked) = (0, 0);
     while let Some(Planned((at, _), event)) =
@@ -155,7 +156,16 @@ impl Run<'_, '_> {
         let world = &mut self.world;
         match event {
             Event::Call(at, generation, call) if world.machines[at].generation == generation => {
-                self.call(at, call)
+                let waited = world.machines[at].waits();
+                self.call(at, call);
+                // A process that has waited for its disk takes what has come meanwhile, until it waits again.
+                for _ in 0..if waited { self.world.machines[at].held.len() } else { 0 } {
+                    let machine = &mut self.world.machines[at];
+                    let Some(next) = (!machine.waits()).then(|| machine.held.pop_front()).flatten() else {
+                        break;
+                    };
+                    self.call(at, next);
+                }
             }
             Event::Call(..) => {}
             Event::Arrives(at, bytes) if world.machines[at].held.len() < HELD_MAX => {
@@ -202,7 +212,7 @@ impl Run<'_, '_> {
             return;
         }
         if machine.holds(&call) {
-            return machine.held.push(call);
+            return machine.held.push_back(call);
         }
         if matches!(call, Call::Timer) {
             // An earlier event may have replaced this one.
@@ -255,7 +265,7 @@ impl<'p> World<'p> {
             plan,
             now: 0,
             chance: choices.stream("machines", 0, 0),
-            network: Network::new(plan.network, &mut choices),
+            network: Network::new(plan, &mut choices),
             machines: machines_of(founders).map(|at| Machine::new(at as u64 + 1, founders)).collect(),
             faults: Vec::new(),
             clients: Clients::new(plan, &mut choices),

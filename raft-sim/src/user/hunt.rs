@@ -151,6 +151,13 @@ impl<'s> Hunt<'s> {
         self.run_seeds(settings::seeds(&self.seeds)).1
     }
 
+    /// The same subject and seeds, under faults that last. It needs the feature `outside`.
+    #[cfg(feature = "outside")]
+    #[must_use]
+    pub fn lasting(self) -> super::Lasting<'s> {
+        super::Lasting::new(self.start, self.capabilities, self.seeds, self.wishes.voters)
+    }
+
     /// What a seed means for this subject.
     #[must_use]
     pub fn plan(&self, seed: u64) -> Plan {

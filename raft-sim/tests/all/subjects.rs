@@ -6,7 +6,7 @@ use raft_sim::counts::Effect;
 use raft_sim::failure::FailureKind;
 use raft_sim::story::Story;
 use raft_sim::subject::{Capabilities, Fact, Io, Reply, Request, Store, Subject, Wal};
-use raft_sim::{Hunt, Plan};
+use raft_sim::{Hardship, Hunt, Plan};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {
@@ -166,4 +166,28 @@ fn a_capability_without_its_facts_proves_nothing() {
     });
     let hunt = hunt.nodes(1).events(1_000).faults(raft_sim::Faults::None);
     assert_eq!(hunt.replay(&hunt.plan(0)).failure.unwrap().kind, FailureKind::Gate);
+}
+
+#[test]
+fn a_careful_subject_passes_under_faults_that_last() {
+    hunt(Mistake::None).seeds(0..12).lasting().run();
+}
+
+#[test]
+fn mistakes_are_found_under_faults_that_last() {
+    for (mistake, rule) in [
+        (Mistake::DropsSomeQueries, "availability"),
+        (Mistake::SkipsSync, "linearizability"),
+        (Mistake::Panics, "panic"),
+        (Mistake::RepliesAnything, "outcome"),
+        (Mistake::RefusesToStart, "recovery-refused"),
+    ] {
+        let lasting = hunt(mistake).lasting().without(Hardship::Overload);
+        let found = lasting.first_failure().unwrap_or_else(|| panic!("{mistake:?} is not found"));
+        assert_eq!(found.rule, rule, "{mistake:?}: {found}");
+        let again = lasting.replay(&found.plan).unwrap().unwrap();
+        assert_eq!((again.what, again.story), (found.what, found.story));
+        assert!(hunt(Mistake::None).lasting().replay(&found.plan).unwrap().is_none(), "{mistake:?}");
+    }
+    assert!(hunt(Mistake::None).lasting().replay("{").unwrap_err().contains("line 1"));
 }

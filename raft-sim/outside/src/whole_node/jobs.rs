@@ -7,7 +7,7 @@ use raft_core::Instant;
 use raft_core::journal::{Directory, DiskOp, ReadBytes, ScrubJob, Scrubbed, WrittenSnapshot};
 use raft_core::replica::erased::{AnyImage, AnyQuery, Erased};
 use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob, Worked};
-use raft_node::{Limits, SEGMENT_BYTES, has_room_for_snapshot};
+use raft_node::has_room_for_snapshot;
 use raft_sim_world::subject::{Fact, Io};
 
 use super::state::{Ask, News, State, Told};
@@ -81,12 +81,7 @@ impl WholeNode {
         let (Ok(written), Some(DiskOp::Create { file, bytes })) = (written, ops.front().cloned()) else {
             io.exit()
         };
-        if has_room_for_snapshot(
-            bytes,
-            parts(io).free_bytes(),
-            Limits::default().reserve_bytes,
-            SEGMENT_BYTES,
-        ) {
+        if has_room_for_snapshot(bytes, parts(io).free_bytes(), self.reserve_bytes, self.segment_bytes) {
             self.write_next(io, Purpose::Snapshot(Box::new(written), file, bytes), ops, 0);
         } else {
             self.write_next(io, Purpose::PutOff(bytes), VecDeque::new(), 0);

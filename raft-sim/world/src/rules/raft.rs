@@ -88,6 +88,12 @@ impl Judge {
         self.1.leader()
     }
 
+    /// The voters of a node as bits, unless they are joint.
+    #[must_use]
+    pub fn final_voters(&self, node: usize) -> Option<u16> {
+        self.1.nodes[node].members.filter(|members| members.outgoing == 0).map(|members| members.voters)
+    }
+
     /// The term of a node, its applied index, and its voters of both halves as bits.
     #[must_use]
     pub fn standing(&self, node: usize) -> (u64, u64, Option<u16>) {

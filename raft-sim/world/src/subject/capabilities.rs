@@ -64,6 +64,13 @@ impl Capabilities {
         Capabilities { messages: names.to_vec(), ..self }
     }
 
+    /// Whether the operator may change the members, hand over, and ask for snapshots.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_operator(&self) -> [bool; 3] {
+        [self.changes_members, self.transfers, self.snapshots]
+    }
+
     /// Whether the operator must know the leader, and the members.
     pub(super) fn needs(&self) -> (bool, bool) {
         (self.transfers || self.changes_members, self.changes_members)

@@ -46,6 +46,8 @@ pub trait Parts {
     fn name_of(&self, machine: u64) -> u64;
     /// The voters at the time when this machine was set up.
     fn acquaintances(&self) -> Vec<u64>;
+    /// Each real byte stands for so many. A process divides its limits of bytes by this.
+    fn byte_weight(&self) -> u64;
     /// The longest datagram that the network carries.
     fn datagram_bytes_max(&self) -> usize;
     /// The room on the disk.
