@@ -12,6 +12,8 @@ mod calls;
 mod clients;
 mod failed;
 mod history;
+#[cfg(feature = "outside")]
+mod hosted;
 mod hunt;
 mod kit;
 #[cfg(feature = "outside")]

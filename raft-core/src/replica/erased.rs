@@ -146,6 +146,10 @@ impl AnyApplier {
         self.0.applied()
     }
 
+    pub fn state_mut(&mut self) -> &mut dyn Any {
+        self.0.state_mut()
+    }
+
     pub(super) fn see(&self, look: Look) -> Seen<AnyImage> {
         self.0.see(look)
     }
@@ -163,6 +167,7 @@ trait Applies: Send {
     fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError>;
     fn sync(&mut self) -> Result<(), StoreError>;
     fn applied(&self) -> Index;
+    fn state_mut(&mut self) -> &mut dyn Any;
     fn see(&self, look: Look) -> Seen<AnyImage>;
 }
 
@@ -200,6 +205,10 @@ where
 
     fn applied(&self) -> Index {
         Applier::applied(self)
+    }
+
+    fn state_mut(&mut self) -> &mut dyn Any {
+        &mut self.state
     }
 
     fn see(&self, look: Look) -> Seen<AnyImage> {

@@ -1,10 +1,8 @@
-//! A *bare* subject is one that runs under `Hunt`: it has no clients of its own, and only its leader takes changes. This file fits a plan
-//! to it, and does for it what the whole node does itself.
+//! A *bare* subject is one that runs under `Hunt`: it has no clients of its own, and only its leader takes changes. The world does for it what
+//! the whole node does itself.
 
-use raft_sim_world::subject::{Capabilities, Reply, Request};
+use raft_sim_world::subject::{Reply, Request};
 
-use crate::draw::cost_in;
-use crate::plan::{Links, Network, Plan, Trouble, Work};
 use crate::world::{Call, World};
 use crate::{SECOND, machines_of};
 
@@ -12,60 +10,6 @@ use crate::{SECOND, machines_of};
 const AGAIN_AFTER: u64 = SECOND / 50;
 /// And for so long.
 const PATIENCE: u64 = 5 * SECOND;
-
-/// A kind of trouble that many Rafts do not claim to bear. Without all of them, machines still die, stand still and are cut off, for a while
-/// or for ever.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Hardship {
-    /// Links that are cut one by one or in one direction, that flap, or that are late.
-    BadLinks,
-    /// Disks that are full, slow or hung.
-    BadDisks,
-    /// Networks with a low rate, a distance or a lasting loss.
-    SlowNetworks,
-    /// Bursts, and more requests than the cluster can take.
-    Overload,
-}
-
-impl Plan {
-    /// The plan of a seed for a bare subject. It has no state beside its keys, and its commands are short.
-    #[must_use]
-    pub fn for_subject(seed: u64, can: &Capabilities, voters: Option<u8>, without: &[Hardship]) -> Plan {
-        let (has, [changes, transfers, snapshots]) = (|it| !without.contains(&it), can.of_operator());
-        let mut plan = Plan { is_bare: true, byte_weight: 1, seconds: 100, ..Plan::of_seed(seed) };
-        (plan.voters, plan.hardware.state_bytes) = (voters.unwrap_or(plan.voters), 0);
-        if !has(Hardship::SlowNetworks) {
-            plan.network = Network { is_stream: plan.network.is_stream, ..Network::FAST };
-        }
-        plan.faults.retain(|fault| match fault.what {
-            Trouble::Kill | Trouble::PowerLoss | Trouble::Pause | Trouble::Cut(Links::All) => true,
-            Trouble::Cut(_) | Trouble::Flap(..) | Trouble::Delay(..) => has(Hardship::BadLinks),
-            Trouble::DiskFull(_) | Trouble::DiskSlow(_) | Trouble::DiskHung => has(Hardship::BadDisks),
-            Trouble::StoreSlow(_) | Trouble::StoreHung => false,
-        });
-        plan.tasks.retain(|task| match task.what {
-            Work::Add | Work::Remove(_) | Work::Replace(_) | Work::ReplaceInPlace(_) => {
-                changes && voters.is_none()
-            }
-            Work::HandOver(_) => transfers,
-            Work::RestartAll(_) => true,
-        });
-        let capacity = (SECOND / cost_in(&plan, COMMAND_BYTES)).min(200);
-        let load = &mut plan.load;
-        load.past = if snapshots { load.past.min(capacity / 2) } else { 0 };
-        load.steady.per_second = load.steady.per_second.min(capacity / 4).max(1);
-        load.surges.retain(|_| has(Hardship::Overload));
-        load.surges.iter_mut().for_each(|surge| surge.is_once = false);
-        for requests in load.surges.iter_mut().map(|surge| &mut surge.requests).chain([&mut load.steady]) {
-            requests.bytes = requests.bytes.min(COMMAND_BYTES);
-        }
-        plan
-    }
-}
-
-/// The longest command.
-const COMMAND_BYTES: u64 = 200;
 
 impl World<'_> {
     /// A request was refused. Returns whether its client tries it again: at the leader, or at any voter if none is known.

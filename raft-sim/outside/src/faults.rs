@@ -74,6 +74,7 @@ impl World<'_> {
             self.kill(machine);
         }
         if what == Trouble::PowerLoss {
+            self.machines[machine].has_lost_power = true;
             self.machines[machine].disk.power_loss(&mut || self.choices.below(self.chance, 2) == 1);
         }
     }

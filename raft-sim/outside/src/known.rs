@@ -2,10 +2,8 @@
 //!
 //! A failure is put down to a defect if the same plan passes without any one of the circumstances that the defect needs.
 
-use raft_sim_world::subject::Start;
-
 use crate::plan::{Links, Network, Plan, Trouble, Work};
-use crate::world::{Report, run};
+use crate::world::{Report, Runner};
 
 /// A defect that `docs/limits.md` lists.
 #[derive(Clone, Copy, Debug)]
@@ -37,12 +35,12 @@ fn on_a_fast_network(plan: &mut Plan) {
 
 /// The known defect that explains the failure of a plan. Only a failure of `availability` can have one.
 #[must_use]
-pub fn known_defect(plan: &Plan, report: &Report, start: &Start<'_>) -> Option<&'static str> {
+pub fn known_defect(plan: &Plan, report: &Report, run: &Runner<'_>) -> Option<&'static str> {
     report.failure.as_ref().filter(|failure| failure.oracle == "availability")?;
     let explains = |defect: &&KnownDefect| {
         let mut others = vec![plan.clone(); defect.needs.len()];
         others.iter_mut().zip(defect.needs).for_each(|(other, take_out)| take_out(other));
-        !others.contains(plan) && others.iter().all(|other| run(other, start, 0..0).failure.is_none())
+        !others.contains(plan) && others.iter().all(|other| run(other).failure.is_none())
     };
     KNOWN_DEFECTS.iter().find(explains).map(|defect| defect.name)
 }

@@ -1,12 +1,9 @@
-//! The requests of clients, and their history.
+//! When and where clients ask. [`Operations`] say what.
 
 use std::collections::BTreeMap;
 
-use raft_check::kv::{Answer, KvHistory, KvModel, Operation};
-use raft_check::{Budget, OperationId, ProcessId, Verdict};
 use raft_sim_oracles::failure::{Breach, FailureKind};
-use raft_sim_world::choices::{Choices, Stream};
-use raft_sim_world::kv::{Command, Key, Query, Response, Versioned};
+use raft_sim_world::choices::{Choices, Draw, Stream};
 use raft_sim_world::subject::{Reply, Request};
 
 use crate::availability::Asked;
@@ -20,12 +17,36 @@ const PAST_MS: u64 = 6_000;
 /// What a request costs on the way to one member beside its bytes: itself, the news of its commit, and its answer.
 const MESSAGE_BYTES: u64 = 400;
 
-pub(crate) struct Clients {
+/// What clients ask, and whether the answers are right. Times are in microseconds.
+pub trait Operations {
+    /// The next request: whether it is a write, and its bytes. None if no client is free.
+    fn ask(&mut self, now: u64, id: u64, wish: Wish, draw: &mut Draw<'_>) -> Option<(bool, Vec<u8>)>;
+
+    /// That request ends.
+    ///
+    /// # Errors
+    /// The reply can't be one to it.
+    fn end(&mut self, now: u64, id: u64, reply: &Reply) -> Result<(), String>;
+
+    /// The failure of the run, given the one that has ended it.
+    fn verdict(&mut self, failure: Option<Breach>) -> Option<Breach>;
+}
+
+/// What the plan would ask for.
+#[derive(Clone, Copy, Debug)]
+pub struct Wish {
+    pub(crate) key: u64,
+    pub(crate) is_write: bool,
+    pub(crate) bytes: u64,
+}
+
+pub(crate) struct Clients<'p> {
+    pub(crate) operations: &'p mut dyn Operations,
+    chance: Stream,
     streams: Vec<(Surge, Stream)>,
     /// By the id of the present try.
     pub(crate) open: BTreeMap<u64, Open>,
     last_id: u64,
-    history: KvHistory,
 }
 
 pub(crate) struct Open {
@@ -33,7 +54,6 @@ pub(crate) struct Open {
     pub(crate) first: u64,
     pub(crate) since: u64,
     pub(crate) machine: usize,
-    pub(crate) operation: OperationId,
     pub(crate) is_write: bool,
     /// For another try, if the world makes them.
     pub(crate) request: Option<Request>,
@@ -51,8 +71,8 @@ pub(crate) fn cost(plan: &Plan, bytes: u64) -> u64 {
         .max(u64::from(plan.is_bare) * 3 * plan.hardware.sync_us)
 }
 
-impl Clients {
-    pub(crate) fn new(plan: &Plan, choices: &mut Choices) -> Clients {
+impl<'p> Clients<'p> {
+    pub(crate) fn new(plan: &Plan, operations: &'p mut dyn Operations, choices: &mut Choices) -> Clients<'p> {
         let whole = |at_ms, for_ms, requests| Surge { at_ms, for_ms, requests, target: None, is_once: false };
         let past =
             Requests { per_second: (plan.load.past * 1_000).div_ceil(PAST_MS), reads_percent: 0, bytes: 0 };
@@ -63,23 +83,18 @@ impl Clients {
         let all = first.iter().chain(&plan.load.surges);
         let streams =
             all.map(|surge| (*surge, choices.stream("load", surge.at_ms, surge.requests.bytes))).collect();
-        Clients { streams, open: BTreeMap::new(), last_id: 0, history: KvHistory::new() }
+        Clients {
+            operations,
+            chance: choices.stream("operations", 0, 0),
+            streams,
+            open: BTreeMap::new(),
+            last_id: 0,
+        }
     }
 
     pub(crate) fn next_id(&mut self) -> u64 {
         self.last_id += 1;
         self.last_id
-    }
-
-    pub(crate) fn check_history(&self) -> Result<(), Breach> {
-        let (kind, what) = match raft_check::check(KvModel::new(), &self.history, Budget::default()).verdict {
-            Verdict::Linearizable { .. } => return Ok(()),
-            Verdict::Violation(counterexample) => (FailureKind::Linearizability, counterexample.to_string()),
-            Verdict::Unknown { partition, .. } => {
-                (FailureKind::Undecided, format!("the history of {partition} is too hard"))
-            }
-        };
-        Err(Breach::new(kind, "linearizability", what))
     }
 }
 
@@ -109,27 +124,20 @@ impl World<'_> {
         let machine =
             target.map(|target| self.find(target)).or(machines_of(self.operator.voters).nth(place as usize));
         let Some(machine) = machine.filter(|machine| self.machines[*machine].is_running) else { return };
-        let (id, is_write) = (self.clients.next_id(), kind >= requests.reads_percent);
-        let (operation, request) = if is_write {
-            let mut bytes = encode(&Command::Put { key: Key(key as u32), value: id as i64 });
-            bytes.resize(bytes.len().max(requests.bytes as usize), 0);
+        let wish = Wish { key, is_write: kind >= requests.reads_percent, bytes: requests.bytes };
+        let (id, draw) = (self.clients.next_id(), &mut Draw::new(&mut self.choices, self.clients.chance));
+        let Some((is_write, bytes)) = self.clients.operations.ask(self.now, id, wish, draw) else { return };
+        let length = if is_write { bytes.len() as u64 } else { 0 };
+        let request = if is_write {
             self.health.written.commands += 1;
-            self.health.written.bytes += bytes.len() as u64 + MESSAGE_BYTES / 4;
-            let request = if is_once { Request::Once { id, bytes } } else { Request::Command { id, bytes } };
-            (Operation::put(key.to_string(), id.to_string()), request)
+            self.health.written.bytes += length + MESSAGE_BYTES / 4;
+            if is_once { Request::Once { id, bytes } } else { Request::Command { id, bytes } }
         } else {
-            (
-                Operation::get(key.to_string()),
-                Request::Query { id, bytes: encode(&Query::Get { key: Key(key as u32) }) },
-            )
+            Request::Query { id, bytes }
         };
-        let operation =
-            self.clients.history.invoke_next(ProcessId(id), operation).expect("each request has a process");
         let again = self.plan.is_bare.then(|| request.clone());
-        self.clients
-            .open
-            .insert(id, Open { first: id, since: self.now, machine, operation, is_write, request: again });
-        let cost = cost(self.plan, if is_write { requests.bytes } else { 0 });
+        self.clients.open.insert(id, Open { first: id, since: self.now, machine, is_write, request: again });
+        let cost = cost(self.plan, length);
         self.availability.note_request(
             id,
             Asked { at: self.now, machine, is_write, is_once: is_once && is_write },
@@ -142,25 +150,23 @@ impl World<'_> {
         if *reply == Reply::Refused && self.try_again(id) {
             return;
         }
-        let Some(Open { first: id, machine, operation, is_write, .. }) = self.clients.open.remove(&id) else {
+        let Some(Open { first: id, machine, is_write, .. }) = self.clients.open.remove(&id) else {
             return;
         };
-        let history = &mut self.clients.history;
-        let (noted, name) = if let Reply::Done(bytes) = reply {
-            let Some(answer) = answer_of(bytes, is_write, id) else {
-                let what = format!(
-                    "n{} replies with bytes that the store did not return for this request",
-                    machine + 1
-                );
-                return self.fail(Breach::new(FailureKind::Invariant, "outcome", what));
-            };
-            (history.ok_next(operation, answer), "requests done")
+        if let Err(why) = self.clients.operations.end(self.now, id, reply) {
+            return self.fail(Breach::new(
+                FailureKind::Invariant,
+                "outcome",
+                format!("n{} {why}", machine + 1),
+            ));
+        }
+        let name = if matches!(reply, Reply::Done(_)) {
+            "requests done"
         } else if *reply == Reply::Refused {
-            (history.fail(operation), "requests refused")
+            "requests refused"
         } else {
-            (history.unknown(operation), "requests with an unknown outcome")
+            "requests with an unknown outcome"
         };
-        noted.expect("each request ends once");
         self.count(name);
         self.judge_reply(id, is_write, reply);
     }
@@ -171,17 +177,4 @@ impl World<'_> {
             self.clients.open.iter().filter(|(_, open)| open.machine == machine).map(|(id, _)| *id).collect();
         lost.into_iter().for_each(|id| self.end_request(id, &Reply::Unknown));
     }
-}
-
-fn encode(value: &impl serde::Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("numbers can be encoded")
-}
-
-fn answer_of(bytes: &[u8], is_write: bool, id: u64) -> Option<Answer> {
-    if is_write {
-        let Response::Changed(held) = postcard::from_bytes(bytes).ok()? else { return None };
-        return (held.value == Some(id as i64)).then(Answer::done);
-    }
-    let held: Versioned = postcard::from_bytes(bytes).ok()?;
-    Some(Answer::got(held.value.map(|value| value.to_string()).as_deref()))
 }

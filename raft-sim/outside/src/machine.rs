@@ -28,6 +28,8 @@ pub(crate) struct Machine {
     /// The operator has stopped it.
     pub(crate) is_off: bool,
     pub(crate) is_running: bool,
+    /// No process has asked for it yet.
+    pub(crate) has_lost_power: bool,
     /// Counts the processes that have ended. Events for an old one are void.
     pub(crate) generation: u32,
     pub(crate) timer: Option<u64>,
@@ -316,6 +318,10 @@ impl Parts for Port<'_, '_> {
 
     fn datagram_bytes_max(&self) -> usize {
         self.world.network.datagram_bytes_max()
+    }
+
+    fn take_power_loss(&mut self) -> bool {
+        std::mem::take(&mut self.machine().has_lost_power)
     }
 
     fn free_bytes(&self) -> u64 {

@@ -72,6 +72,10 @@ fn plan(text: &str) -> Result<Plan, String> {
     })
 }
 
+fn run_node(plan: &Plan) -> Report {
+    run(plan, &start, 0..0)
+}
+
 fn verdict(report: &Report) -> String {
     let at = format!("{}.{} s", report.ended / 1_000_000, report.ended / 100_000 % 10);
     report
@@ -89,8 +93,8 @@ fn hunt(seeds: Range<u64>, details: bool) -> u8 {
         (BTreeMap::<&str, u64>::new(), BTreeMap::<&str, u64>::new(), BTreeMap::new());
     let run_seed = |seed| {
         let plan = Plan::of_seed(seed);
-        let report = run(&plan, &start, 0..0);
-        (known_defect(&plan, &report, &start), report)
+        let report = run_node(&plan);
+        (known_defect(&plan, &report, &run_node), report)
     };
     run_seeds(seeds.clone(), &run_seed, &mut |seed, (defect, report)| {
         report.counts.iter().for_each(|(what, count)| *counts.entry(what).or_default() += count);
@@ -136,7 +140,7 @@ fn main() -> ExitCode {
             out!("{}", Plan::of_seed(seed).to_json());
             0
         }
-        Command::Shrink { run: plan } => match shrink(&plan, &start) {
+        Command::Shrink { run: plan } => match shrink(&plan, &run_node) {
             Some(small) => {
                 out!("{}", small.to_json());
                 0

@@ -1,10 +1,8 @@
 //! Makes a failing plan small.
 
-use raft_sim_world::subject::Start;
-
 use crate::SECOND;
 use crate::plan::{Network, Plan, Requests};
-use crate::world::run;
+use crate::world::Runner;
 
 /// Ways to make a plan plainer. They come after those that take a fault, a task or a surge away.
 const PLAINER: &[fn(&mut Plan)] = &[
@@ -26,13 +24,13 @@ const PLAINER: &[fn(&mut Plan)] = &[
 
 /// The plainest plan that still breaks the same rule; none if this one breaks none.
 #[must_use]
-pub fn shrink(plan: &Plan, start: &Start<'_>) -> Option<Plan> {
-    let first = run(plan, start, 0..0);
+pub fn shrink(plan: &Plan, run: &Runner<'_>) -> Option<Plan> {
+    let first = run(plan);
     let (rule, mut best, mut ended) = (first.failure?.oracle, plan.clone(), first.ended);
     let mut attempt = |best: &mut Plan, change: &dyn Fn(&mut Plan)| {
         let mut other = best.clone();
         change(&mut other);
-        let report = (other != *best).then(|| run(&other, start, 0..0));
+        let report = (other != *best).then(|| run(&other));
         if let Some(report) =
             report.filter(|report| report.failure.as_ref().is_some_and(|it| it.oracle == rule))
         {

@@ -1,6 +1,7 @@
 //! The node that raft-net ships, as a subject. This file is to the simulated machine what raft-net is to a real one: it decides nothing.
 
 mod jobs;
+mod service;
 mod settings;
 mod state;
 
@@ -8,10 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::net::SocketAddr;
 
-use bytes::Bytes;
 use raft_core::journal::{DiskOp, OnDamage, Recovery, initialise};
 use raft_core::message::{Envelope, Message};
-use raft_core::replica::erased::{AnyAnswer, AnyApplier, AnyCommand, AnyQuery, AnyResponse, Erased};
+use raft_core::replica::erased::{AnyApplier, Erased};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{ActionOf, Outcome, ReplicaAction, Ticket};
 use raft_core::wire::{Encoder, WireConfig};
@@ -26,8 +26,9 @@ use raft_sim_world::subject::{DiskFailed, Fact, Io, Parts, Reply, Request, Subje
 use raft_sim_world::trace::{Facts, Role};
 
 use self::jobs::Jobs;
+pub use self::service::{Detach, Detached, News, Service};
 use self::settings::Settings;
-use self::state::{Ask, State, Told};
+use self::state::OfKeys;
 
 /// This file says that a directory is initialised.
 const READY: &str = "ready";
@@ -37,10 +38,22 @@ const READY: &str = "ready";
 /// # Errors
 /// The disk has no room, or the node refuses it.
 pub fn start<'s>(io: &mut Io<'_>) -> Result<Box<dyn Subject + 's>, Box<dyn Error>> {
-    Ok(Box::new(WholeNode::start(io)?))
+    start_with(io, &OfKeys)
 }
 
-struct WholeNode {
+/// The same with another state machine.
+///
+/// # Errors
+/// As there.
+pub fn start_with<'s>(
+    io: &mut Io<'_>,
+    service: &'s dyn Service,
+) -> Result<Box<dyn Subject + 's>, Box<dyn Error>> {
+    Ok(Box::new(WholeNode::start(io, service)?))
+}
+
+struct WholeNode<'s> {
+    service: &'s dyn Service,
     node: Node,
     applier: AnyApplier,
     encoder: Encoder,
@@ -71,8 +84,8 @@ fn contact(machine: u64) -> Contact {
     }
 }
 
-impl WholeNode {
-    fn start(io: &mut Io<'_>) -> Result<WholeNode, Box<dyn Error>> {
+impl<'s> WholeNode<'s> {
+    fn start(io: &mut Io<'_>, service: &'s dyn Service) -> Result<WholeNode<'s>, Box<dyn Error>> {
         let (id, founders) = (io.id(), io.founders());
         if io.disk().read(READY).is_none() {
             let identity = Identity { cluster: ClusterId(1), epoch: Epoch(0), member: member(io, id) };
@@ -93,7 +106,9 @@ impl WholeNode {
         io.report(Fact::Recovered { term, vote, last: disk.last().index.0 });
 
         let (now, raft) = (Instant(io.now()), settings.raft.clone());
-        let (replica, applier) = State::of(parts(io)).detach(settings, journal, disk, now, io.random())?;
+        let seed = io.random();
+        let (replica, applier) =
+            service.open(io, Box::new(move |machine| machine.detach(settings, journal, disk, now, seed)))?;
         // The first byte of a datagram names its sender.
         let wire =
             WireConfig { datagram_bytes_max: parts(io).datagram_bytes_max() - 1, ..WireConfig::default() };
@@ -116,8 +131,18 @@ impl WholeNode {
         let (node, peers) = Node::new(config, Recorder::new(replica), now);
         let (peers, encoder) = (peers.iter().map(|peer| peer.member).collect(), Encoder::new(wire));
         let (jobs, calls, tickets) = Default::default();
-        let mut whole =
-            WholeNode { node, applier, encoder, peers, jobs, calls, tickets, segment_bytes, reserve_bytes };
+        let mut whole = WholeNode {
+            service,
+            node,
+            applier,
+            encoder,
+            peers,
+            jobs,
+            calls,
+            tickets,
+            segment_bytes,
+            reserve_bytes,
+        };
         whole.report_state(io);
         whole.report_members(io);
         whole.go_on(io);
@@ -141,6 +166,7 @@ impl WholeNode {
 
     fn perform(&mut self, io: &mut Io<'_>, action: Action) {
         let unanswered = |it| if it == Unanswered::Unknown { Reply::Unknown } else { Reply::Refused };
+        let service = self.service;
         let note = Facts { name: "Note", ..Facts::default() };
         let (call, reply) = match action {
             Action::Replica(action) => return self.perform_for_replica(io, action),
@@ -154,8 +180,12 @@ impl WholeNode {
             }
             Action::Scrub(job) => return self.scrub(io, &job),
             Action::Notice(_) | Action::Changed(..) => return,
-            Action::Applied(call, result) => (call, result.map_or_else(unanswered, done)),
-            Action::Answered(call, result) => (call, result.map_or_else(unanswered, answered)),
+            Action::Applied(call, result) => {
+                (call, result.map_or_else(unanswered, |it| Reply::Done(service.response(it))))
+            }
+            Action::Answered(call, result) => {
+                (call, result.map_or_else(unanswered, |it| Reply::Done(service.answer(it))))
+            }
             Action::Amended(call, Ok(())) => (call, Reply::Done(Vec::new())),
             Action::Amended(call, Err(Unamended::TimedOut | Unamended::Stopped)) => (call, Reply::Unknown),
             Action::Amended(call, Err(_)) => (call, Reply::Refused),
@@ -173,7 +203,11 @@ impl WholeNode {
             ReplicaAction::Reply(ticket, outcome) => {
                 let is_certain = matches!(outcome, Outcome::Refused(_) | Outcome::Lost);
                 let failure = if is_certain { Reply::Refused } else { Reply::Unknown };
-                let reply = if let Outcome::Done(response) = outcome { done(response) } else { failure };
+                let reply = if let Outcome::Done(response) = outcome {
+                    Reply::Done(self.service.response(response))
+                } else {
+                    failure
+                };
                 io.reply(self.tickets.remove(&ticket).expect("each ticket ends once"), reply);
             }
             ReplicaAction::RoleChanged(change) => {
@@ -245,15 +279,7 @@ fn send(io: &mut Io<'_>, peers: &BTreeSet<Member>, to: Member, payload: &[u8], a
     }
 }
 
-fn done(response: AnyResponse) -> Reply {
-    Reply::Done(response.open())
-}
-
-fn answered(answer: AnyAnswer) -> Reply {
-    Reply::Done(answer.open::<Told>().answer)
-}
-
-impl Subject for WholeNode {
+impl Subject for WholeNode<'_> {
     fn handle_datagram(&mut self, io: &mut Io<'_>, bytes: &[u8]) {
         let from = member(io, bytes[0].into());
         if self.peers.contains(&from) {
@@ -270,13 +296,13 @@ impl Subject for WholeNode {
     fn handle_request(&mut self, io: &mut Io<'_>, request: Request) {
         let (now, node) = (Instant(io.now()), &mut self.node);
         let limit = patience(raft_core::Span(io.election_timeout()));
-        let command = |bytes| AnyCommand::new::<State>(Bytes::from(bytes));
+        let command = |bytes| self.service.command(bytes);
         match request {
             Request::Command { id, bytes } => {
                 _ = self.calls.insert(node.call_command(now, ClientId(0), command(bytes), limit), id)
             }
             Request::Query { id, bytes } => {
-                self.calls.insert(node.call_query(now, AnyQuery::new::<State>(Ask::Get(bytes)), limit), id);
+                self.calls.insert(node.call_query(now, self.service.query(bytes), limit), id);
             }
             Request::Once { id, bytes } => match node.propose(now, None, &command(bytes)) {
                 Ok(ticket) => _ = self.tickets.insert(ticket, id),

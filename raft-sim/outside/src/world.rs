@@ -2,18 +2,20 @@
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BinaryHeap};
+use std::error::Error;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
 use raft_sim_world::choices::{Choices, Stream};
-use raft_sim_world::subject::{Io, Judge, Request, Start, Subject};
+use raft_sim_world::subject::{Io, Judge, Request, Subject};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::availability::Availability;
 use crate::faults::Struck;
 use crate::health::Health;
-use crate::load::Clients;
+use crate::keys::Keys;
+use crate::load::{Clients, Operations};
 use crate::machine::{Exit, Machine, Port};
 use crate::network::Network;
 use crate::operator::Operator;
@@ -95,7 +97,7 @@ pub(crate) struct World<'p> {
     pub(crate) network: Network,
     pub(crate) machines: Vec<Machine>,
     pub(crate) faults: Vec<Struck>,
-    pub(crate) clients: Clients,
+    pub(crate) clients: Clients<'p>,
     pub(crate) operator: Operator,
     pub(crate) health: Health,
     pub(crate) availability: Availability,
@@ -111,10 +113,25 @@ pub(crate) struct World<'p> {
     report: Report,
 }
 
-/// Runs a plan. The story has the messages that are sent in the time `shown`, in microseconds.
+/// Runs any plan with one subject.
+pub type Runner<'s> = dyn Fn(&Plan) -> Report + Sync + 's;
+
+type Start<'s> = dyn Fn(&mut Io<'_>) -> Result<Box<dyn Subject + 's>, Box<dyn Error>> + 's;
+
+/// Runs a plan, with clients that put and get keys. The story has the messages that are sent in the time `shown`, in microseconds.
 pub fn run(plan: &Plan, start: &Start<'_>, shown: Range<u64>) -> Report {
+    run_with(plan, start, &mut Keys::default(), shown)
+}
+
+/// The same with other operations.
+pub fn run_with(
+    plan: &Plan,
+    start: &Start<'_>,
+    operations: &mut dyn Operations,
+    shown: Range<u64>,
+) -> Report {
     let plan = &plan.in_real_bytes();
-    let mut run = Run { world: World::new(plan, shown), start, processes: Default::default() };
+    let mut run = Run { world: World::new(plan, operations, shown), start, processes: Default::default() };
     let (mut events, mut looked) = (0, 0);
     while let Some(Planned((at, _), event)) =
         run.world.queue.pop().filter(|next| next.0.0 <= plan.seconds * SECOND)
@@ -137,9 +154,7 @@ pub fn run(plan: &Plan, start: &Start<'_>, shown: Range<u64>) -> Report {
         }
     }
     let Run { mut world, .. } = run;
-    if let Err(breach) = world.clients.check_history() {
-        world.report.failure = Some(breach);
-    }
+    world.report.failure = world.clients.operations.verdict(world.report.failure.take());
     world.report.counts.insert("events", events);
     Report { ended: world.now, ..world.report }
 }
@@ -259,7 +274,7 @@ impl Run<'_, '_> {
 }
 
 impl<'p> World<'p> {
-    fn new(plan: &'p Plan, shown: Range<u64>) -> World<'p> {
+    fn new(plan: &'p Plan, operations: &'p mut dyn Operations, shown: Range<u64>) -> World<'p> {
         let (mut choices, founders) = (Choices::seeded(plan.seed), (1 << plan.voters) - 1);
         let mut world = World {
             plan,
@@ -268,7 +283,7 @@ impl<'p> World<'p> {
             network: Network::new(plan, &mut choices),
             machines: machines_of(founders).map(|at| Machine::new(at as u64 + 1, founders)).collect(),
             faults: Vec::new(),
-            clients: Clients::new(plan, &mut choices),
+            clients: Clients::new(plan, operations, &mut choices),
             operator: Operator::new(founders),
             health: Health::default(),
             availability: Availability::default(),

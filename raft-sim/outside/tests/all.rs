@@ -55,7 +55,7 @@ fn each_known_defect_has_a_plan_that_shows_it_and_is_on_the_page_of_limits() {
         fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/limits.md")).unwrap();
     for defect in KNOWN_DEFECTS {
         let plan = read(format!("known/{}.json", defect.name).as_ref());
-        assert_eq!(known_defect(&plan, &run_node(&plan), &whole_node::start), Some(defect.name));
+        assert_eq!(known_defect(&plan, &run_node(&plan), &run_node), Some(defect.name));
         assert!(page.contains(&format!("`{}`", defect.name)), "{}", defect.name);
     }
 }
@@ -65,7 +65,7 @@ fn long_the_first_seeds_pass_or_have_a_known_defect() {
     for seed in 0..short_or_full(2, 30) {
         let plan = Plan::of_seed(seed);
         let report = run_node(&plan);
-        let is_known = known_defect(&plan, &report, &whole_node::start).is_some();
+        let is_known = known_defect(&plan, &report, &run_node).is_some();
         assert!(report.failure.is_none() || is_known, "seed {seed}: {}", failure(&report));
     }
 }
@@ -243,8 +243,9 @@ fn a_failure_is_shrunk_and_is_no_known_defect() {
     let start = flawed(refuses_at_one_member, |_, _| None);
     let mut plan = Plan { seconds: 100, voters: 5, tasks: vec![task(5, Work::HandOver(None))], ..plain() };
     plan.network.latency_us = 5_000;
-    assert_eq!(known_defect(&plan, &run(&plan, &start, 0..0), &start), None);
-    let small = shrink(&plan, &start).expect("it fails");
+    let run = |plan: &Plan| run(plan, &start, 0..0);
+    assert_eq!(known_defect(&plan, &run(&plan), &run), None);
+    let small = shrink(&plan, &run).expect("it fails");
     assert_eq!(Plan { seconds: plain().seconds, ..small }, plain());
 }
 

@@ -18,7 +18,13 @@ const OPERATIONS: u64 = 200;
 const LONGER: u64 = 8;
 
 /// The scale of the worlds for this state machine: see `swarm/scale.rs`.
-pub(super) fn scale_for<S: Machine, C: Clients<S>>(mut machine: S, mut clients: C) -> u64 {
+pub(super) fn scale_for<S: Machine, C: Clients<S>>(machine: S, clients: C) -> u64 {
+    let (longest, state) = rehearse(machine, clients);
+    scale_of(longest, state)
+}
+
+/// The length of the longest command or response, and that of the state at the end of a run.
+pub(super) fn rehearse<S: Machine, C: Clients<S>>(mut machine: S, mut clients: C) -> (u64, u64) {
     let mut choices = Choices::seeded(0);
     let stream = choices.stream("rehearsal", 0, 0);
     let mut draw = Draw::new(&mut choices, stream);
@@ -42,9 +48,9 @@ pub(super) fn scale_for<S: Machine, C: Clients<S>>(mut machine: S, mut clients: 
         clients.ended(0, &Operation::<S> { process: ProcessId(0), operation: ask, call, outcome });
     }
     let after = snapshot_of(&machine).len() as u64;
-    scale_of(longest, before + LONGER * after.saturating_sub(before))
+    (longest, before + LONGER * after.saturating_sub(before))
 }
 
-fn length(value: &impl Serialize) -> u64 {
+pub(super) fn length(value: &impl Serialize) -> u64 {
     postcard::to_extend(value, Vec::new()).map_or(0, |bytes| bytes.len() as u64)
 }

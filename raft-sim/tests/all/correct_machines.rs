@@ -200,6 +200,11 @@ fn long_redb_with_time_wake_ups_and_versions_passes() {
     in_redb().seeds(0..short_or_full(1, 10)).run();
 }
 
+#[test]
+fn long_time_and_wake_ups_pass_under_faults_that_last() {
+    in_memory(Kind::Woken).seeds(0..short_or_full(2, 20)).lasting().run();
+}
+
 fn message_of(check: impl FnOnce()) -> String {
     let panic = catch_unwind(AssertUnwindSafe(check)).expect_err("it fails");
     let message = *panic.downcast::<String>().expect("a message");

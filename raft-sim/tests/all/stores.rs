@@ -217,6 +217,16 @@ fn each_flaw_of_a_store_is_caught() {
 }
 
 #[test]
+fn long_only_a_careful_store_passes_under_faults_that_last() {
+    check(Flaw::None).seeds(0..short_or_full(1, 20)).lasting().run();
+    if short_or_full(false, true) {
+        let found =
+            check(Flaw::NoSync).nodes(1).seeds(0..100).lasting().first_failure().expect("it is wrong");
+        assert!(found.story.iter().any(|line| line.contains("PowerLoss")), "{found}");
+    }
+}
+
+#[test]
 fn an_invariant_sees_the_state_of_a_store() {
     let check =
         check(Flaw::None).invariant("empty", |stores| stores.iter().all(|store| store.sums.is_empty()));

@@ -260,3 +260,29 @@ fn a_command_that_cant_be_encoded_is_named_and_only_its_test_replays_it() {
         crate::program::raft_sim(&["replay", &folder.write("copy.json", text)]).assert_refused(&[again]);
     }
 }
+
+#[test]
+fn long_wrong_machines_are_caught_under_faults_that_last() {
+    let all = [
+        (Flaw::DividesByZero, "panic"),
+        (Flaw::TossesACoin, "deterministic-apply"),
+        (Flaw::ForgetsTheCount, "snapshot-restores-state"),
+        (Flaw::SharesMemory, "separate-states"),
+    ];
+    for (flaw, rule) in &all[..short_or_full(1, all.len())] {
+        let found = sum::check(*flaw, add_or_ask).lasting().first_failure().expect(rule);
+        assert_eq!(found.rule, *rule, "{found}");
+    }
+}
+
+#[test]
+fn the_rules_of_the_user_hold_under_faults_that_last() {
+    let check = || bank(Customers::Curious).seeds(0..1);
+    let rule = |check: Check<_, _>| check.lasting().first_failure().map(|found| found.rule);
+    assert_eq!(rule(check()), None);
+    let poor = check().invariant("nobody has more", |banks| banks.iter().all(|bank| is_poor(bank)));
+    assert_eq!(rule(poor.clone()).as_deref(), Some("nobody has more"));
+    assert_eq!(rule(poor.without_rule("nobody has more")), None);
+    let unanswered = check().specification((), |(), _, answer| answer.is_none());
+    assert_eq!(rule(unanswered).as_deref(), Some("specification"));
+}

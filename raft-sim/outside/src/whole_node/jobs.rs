@@ -5,13 +5,12 @@ use std::convert::Infallible;
 
 use raft_core::Instant;
 use raft_core::journal::{Directory, DiskOp, ReadBytes, ScrubJob, Scrubbed, WrittenSnapshot};
-use raft_core::replica::erased::{AnyImage, AnyQuery, Erased};
+use raft_core::replica::erased::{AnyImage, Erased};
 use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob, Worked};
 use raft_node::has_room_for_snapshot;
 use raft_sim_world::subject::{Fact, Io};
 
-use super::state::{Ask, News, State, Told};
-use super::{WholeNode, parts};
+use super::{News, WholeNode, parts};
 
 /// A work ends after so many microseconds.
 const SLICE: u64 = 10_000;
@@ -63,7 +62,7 @@ fn reading<T>(io: &Io<'_>, job: impl FnOnce(&mut ReadBytes<'_>) -> T) -> (T, u64
     (result, sum)
 }
 
-impl WholeNode {
+impl WholeNode<'_> {
     pub(super) fn write_batch(&mut self, io: &mut Io<'_>, ops: Vec<DiskOp>) {
         self.write_next(io, Purpose::Batch, ops.into(), 0);
     }
@@ -112,8 +111,7 @@ impl WholeNode {
             is_up
         };
         let (worked, bytes) = reading(io, |read| self.applier.run(work, read, &mut is_time_up));
-        let told = self.applier.query(AnyQuery::new::<State>(Ask::News));
-        let news = told.map(|told| told.open::<Told>().news).unwrap_or_default();
+        let news = self.service.news(io.id(), self.applier.state_mut());
         self.jobs.0.insert(parts(io).work(commands, bytes), Job::Work(Box::new(worked), news, is_restore));
     }
 

@@ -1,49 +1,63 @@
 //! The state machine: the keys of any subject, and zeros that make its snapshots as long as the plan says. It is in memory, or in a
 //! store that has after a crash what it had at its last sync.
 
-use std::cell::RefCell;
+use std::any::Any;
+use std::mem::take;
 
 use bytes::Bytes;
 use raft_core::Index;
 use raft_core::replica::StateMachine;
-use raft_core::replica::erased::AnyMachine;
+use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyMachine, AnyQuery, AnyResponse};
 use raft_core::replica::store::{DiskMachine, Mark, OnDisk, StoreError, Stored};
 use raft_core::snapshot::{Sink, Source, SourceError};
-use raft_sim_world::subject::{Parts, Store};
+use raft_sim_world::subject::{Io, Parts, Store};
+
+use super::{Detach, Detached, News, Service, parts};
 
 static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
 
 #[derive(Default)]
-pub(super) struct State {
+struct State {
     keys: Store,
     zeros: u64,
     stored: Stored,
-    news: RefCell<News>,
+    news: News,
 }
 
-/// What has happened since the host last asked.
-#[derive(Default)]
-pub(super) struct News {
-    /// The index and the response of each command.
-    pub(super) applied: Vec<(u64, Vec<u8>)>,
-    /// What the store has synced.
-    pub(super) durable: Option<Vec<u8>>,
-}
+/// The service with this state machine.
+pub(super) struct OfKeys;
 
-#[derive(Clone)]
-pub(super) enum Ask {
-    Get(Vec<u8>),
-    News,
-}
+impl Service for OfKeys {
+    fn open(&self, io: &mut Io<'_>, detach: Detach<'_>) -> Detached {
+        detach(State::of(parts(io)))
+    }
 
-#[derive(Default)]
-pub(super) struct Told {
-    pub(super) answer: Vec<u8>,
-    pub(super) news: News,
+    fn command(&self, bytes: Vec<u8>) -> AnyCommand {
+        AnyCommand::new::<State>(Bytes::from(bytes))
+    }
+
+    fn query(&self, bytes: Vec<u8>) -> AnyQuery {
+        AnyQuery::new::<State>(bytes)
+    }
+
+    fn response(&self, response: AnyResponse) -> Vec<u8> {
+        response.open()
+    }
+
+    fn answer(&self, answer: AnyAnswer) -> Vec<u8> {
+        answer.open()
+    }
+
+    fn news(&self, _: u64, state: &mut dyn Any) -> News {
+        if let Some(OnDisk(Durable(state))) = state.downcast_mut() {
+            return take(&mut state.news);
+        }
+        take(&mut state.downcast_mut::<State>().expect("it is in memory, or in a store").news)
+    }
 }
 
 impl State {
-    pub(super) fn of(machine: &mut dyn Parts) -> AnyMachine {
+    fn of(machine: &mut dyn Parts) -> AnyMachine {
         let (zeros, is_on_disk) = machine.state();
         if !is_on_disk {
             return AnyMachine::new(State { zeros, ..State::default() });
@@ -57,21 +71,18 @@ impl State {
 impl StateMachine for State {
     type Command = Bytes;
     type Response = Vec<u8>;
-    type Query = Ask;
-    type Answer = Told;
+    type Query = Vec<u8>;
+    type Answer = Vec<u8>;
     type Image = (Vec<u8>, u64);
 
     fn apply(&mut self, index: Index, command: Bytes) -> Vec<u8> {
         let response = self.keys.apply(index.0, &command);
-        self.news.get_mut().applied.push((index.0, response.clone()));
+        self.news.applied.push((index.0, response.clone()));
         response
     }
 
-    fn query(&self, ask: Ask) -> Told {
-        match ask {
-            Ask::Get(query) => Told { answer: self.keys.query(&query), ..Told::default() },
-            Ask::News => Told { news: self.news.take(), ..Told::default() },
-        }
+    fn query(&self, query: Vec<u8>) -> Vec<u8> {
+        self.keys.query(&query)
     }
 
     fn freeze(&self) -> (Vec<u8>, u64) {
@@ -114,8 +125,8 @@ struct Durable(State);
 impl DiskMachine for Durable {
     type Command = Bytes;
     type Response = Vec<u8>;
-    type Query = Ask;
-    type Answer = Told;
+    type Query = Vec<u8>;
+    type Answer = Vec<u8>;
     type View = (Vec<u8>, u64);
 
     fn open(&mut self) -> Result<Stored, StoreError> {
@@ -134,12 +145,12 @@ impl DiskMachine for Durable {
     fn sync(&mut self) -> Result<(), StoreError> {
         let durable =
             postcard::to_allocvec(&(self.0.keys.to_bytes(), &self.0.stored)).map_err(StoreError::new)?;
-        self.0.news.get_mut().durable = Some(durable);
+        self.0.news.durable = Some(durable);
         Ok(())
     }
 
-    fn query(&self, ask: Ask) -> Result<Told, StoreError> {
-        Ok(self.0.query(ask))
+    fn query(&self, query: Vec<u8>) -> Result<Vec<u8>, StoreError> {
+        Ok(self.0.query(query))
     }
 
     fn freeze(&self) -> Result<(Vec<u8>, u64), StoreError> {

@@ -190,6 +190,15 @@ impl Disk {
         Disk(Arc::new(Mutex::new(State { files, fuse, ..State::default() })))
     }
 
+    /// Ends the process, and returns the disk of the next one. With `survives`, the power fails between the two.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_next_process(&self, survives: Option<&mut dyn FnMut() -> bool>) -> Disk {
+        let mut files = self.end();
+        survives.into_iter().for_each(|survives| _ = lose_power(&mut files, None, survives));
+        Disk::of_process(files, None)
+    }
+
     /// No fault strikes any more.
     pub(crate) fn heal(&self) {
         let mut state = self.state();

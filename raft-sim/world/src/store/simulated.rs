@@ -35,7 +35,8 @@ pub struct View<V>(V);
 
 impl Disk {
     /// A store that opens during this call is on this disk.
-    pub(crate) fn lend<T>(&self, start: impl FnOnce() -> T) -> T {
+    #[doc(hidden)]
+    pub fn lend<T>(&self, start: impl FnOnce() -> T) -> T {
         STARTING.set(Some(self.clone()));
         let started = start();
         STARTING.take();

@@ -50,6 +50,8 @@ pub trait Parts {
     fn byte_weight(&self) -> u64;
     /// The longest datagram that the network carries.
     fn datagram_bytes_max(&self) -> usize;
+    /// Whether the power has failed since this was last asked.
+    fn take_power_loss(&mut self) -> bool;
     /// The room on the disk.
     fn free_bytes(&self) -> u64;
     /// Begins a job that reads so many bytes from the disk.

@@ -1,0 +1,87 @@
+//! The plans of users' subjects and state machines. Their states and commands are as long as they make them.
+
+use raft_sim_world::subject::Capabilities;
+
+use crate::SECOND;
+use crate::draw::cost_in;
+use crate::plan::{Links, Network, Plan, Trouble, Work};
+
+/// The longest command of a bare subject.
+const COMMAND_BYTES: u64 = 200;
+
+/// A kind of trouble that many Rafts do not claim to bear. Without all of them, machines still die, stand still and are cut off, for a while
+/// or for ever.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Hardship {
+    /// Links that are cut one by one or in one direction, that flap, or that are late.
+    BadLinks,
+    /// Disks that are full, slow or hung; state machines that are slow or hung.
+    BadDisks,
+    /// Networks with a low rate, a distance or a lasting loss.
+    SlowNetworks,
+    /// Bursts, and more requests than the cluster can take.
+    Overload,
+    /// Changes of the voters. Each one that is possible must be made.
+    Changes,
+}
+
+impl Plan {
+    /// The plan of a seed for a bare subject.
+    #[must_use]
+    pub fn for_subject(seed: u64, can: &Capabilities, voters: Option<u8>, without: &[Hardship]) -> Plan {
+        let [changes, transfers, snapshots] = can.of_operator();
+        let mut plan = Plan { is_bare: true, ..Plan::fitted(seed, voters, without) };
+        plan.faults.retain(|fault| !matches!(fault.what, Trouble::StoreSlow(_) | Trouble::StoreHung));
+        plan.tasks.retain(|task| !is_change(task.what) || (changes && voters.is_none()));
+        plan.tasks.retain(|task| !matches!(task.what, Work::HandOver(_)) || transfers);
+        let capacity = (SECOND / cost_in(&plan, COMMAND_BYTES)).min(200);
+        let load = &mut plan.load;
+        load.past = if snapshots { load.past.min(capacity / 2) } else { 0 };
+        load.steady.per_second = load.steady.per_second.min(capacity / 4).max(1);
+        load.surges.iter_mut().for_each(|surge| surge.is_once = false);
+        for requests in load.surges.iter_mut().map(|surge| &mut surge.requests).chain([&mut load.steady]) {
+            requests.bytes = requests.bytes.min(COMMAND_BYTES);
+        }
+        plan
+    }
+
+    /// The plan of a seed for the whole node with a user's state machine, whose state grows to about so many bytes.
+    #[must_use]
+    pub fn for_machine(seed: u64, state: (u64, bool), voters: Option<u8>, without: &[Hardship]) -> Plan {
+        let mut plan = Plan::fitted(seed, voters, without);
+        (plan.hardware.state_bytes, plan.hardware.is_on_disk) = state;
+        // Each operation is judged by the user's own code, which may copy the state for it. Half of the past may be queries.
+        let load = &mut plan.load;
+        (load.past, load.steady.per_second) = (2 * load.past, load.steady.per_second.min(10));
+        for surge in &mut load.surges {
+            surge.requests.per_second = surge.requests.per_second.min(500_000 / surge.for_ms);
+        }
+        plan
+    }
+
+    fn fitted(seed: u64, voters: Option<u8>, without: &[Hardship]) -> Plan {
+        let has = |hardship| !without.contains(&hardship);
+        let mut plan = Plan { byte_weight: 1, seconds: 100, ..Plan::of_seed(seed) };
+        (plan.voters, plan.hardware.state_bytes) = (voters.unwrap_or(plan.voters), 0);
+        if !has(Hardship::SlowNetworks) {
+            plan.network = Network { is_stream: plan.network.is_stream, ..Network::FAST };
+        }
+        plan.load.surges.retain(|_| has(Hardship::Overload));
+        plan.tasks.retain(|task| !is_change(task.what) || has(Hardship::Changes));
+        plan.faults.retain(|fault| match fault.what {
+            Trouble::Kill | Trouble::PowerLoss | Trouble::Pause | Trouble::Cut(Links::All) => true,
+            Trouble::Cut(_) | Trouble::Flap(..) | Trouble::Delay(..) => has(Hardship::BadLinks),
+            Trouble::DiskFull(_)
+            | Trouble::DiskSlow(_)
+            | Trouble::DiskHung
+            | Trouble::StoreSlow(_)
+            | Trouble::StoreHung => has(Hardship::BadDisks),
+        });
+        plan
+    }
+}
+
+fn is_change(work: Work) -> bool {
+    !matches!(work, Work::HandOver(_) | Work::RestartAll(_))
+}
