@@ -457,7 +457,7 @@ impl<S: StateMachine> Replica<S> {
         // The core gets the same readings, and counts time from them in the same way.
         self.now = self.now.plus(reading.since(self.reading));
         self.reading = reading;
-        if self.backlog.as_ref().is_some_and(|backlog| backlog.is_out) {
+        if self.backlog.as_ref().is_some_and(|backlog| backlog.is_out || backlog.first_commit.is_none()) {
             self.note_lag();
         }
     }

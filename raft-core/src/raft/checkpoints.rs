@@ -34,11 +34,12 @@ impl Raft {
         self.node.evict();
     }
 
-    /// Whether a follower needs the current snapshot, although it may be silent for up to `catch_up_timeout`. A checkpoint would cost another copy of the state,
-    /// and all that the follower has received.
+    /// Whether a follower needs the current snapshot, although it may be silent for up to `catch_up_timeout` while the disk has room. A checkpoint
+    /// would cost another copy of the state, and all that the follower has received.
     pub(crate) fn is_snapshot_awaited(&self) -> bool {
         let (Role::Leader(leader), node) = (&self.role, &self.node) else { return false };
         let receives = |peer: &Progress| match peer.mode {
+            Mode::Snapshot(_) if node.is_disk_low => !is_silent(node, peer),
             Mode::Snapshot(_) => node.now.since(peer.heard) < node.config.catch_up_timeout,
             // A follower that has restarted is probed, and then goes on with its transfer.
             Mode::Probe { .. } => peer.matched < node.log.base().index && !is_silent(node, peer),

@@ -1,20 +1,22 @@
 //! Who can serve. A long log is not enough to lead, or to be needed for each commit: the member must also apply it, and have room.
 //!
-//! A member is *unfit* while it receives or restores a snapshot, while its state machine is behind, and while its disk is low. It tells
-//! its leader so by a [`Claim`](crate::message::Claim) of priority 0, again and again. Earlier versions send none, and ignore it.
+//! A member is *unfit* while it receives or restores a snapshot, while its state machine is behind, and while its disk is low. A learner is
+//! unfit until it has applied what was committed when it first heard a leader. It tells its leader so by a [`Claim`] of priority 0, again and again. Earlier versions send none, and ignore it.
 //!
 //! | the leader | goes by it so |
 //! |---|---|
-//! | hands over | to a fit voter. To an unfit one only if it must go, or is unfit itself |
-//! | changes the voters | once the newcomers and a majority of the target are fit, unless no majority is fit now |
+//! | hands over | to a fit voter. To an unfit one only if it must go, or its own state machine is behind |
+//! | changes the voters | once the newcomers are fit, and a majority of the target if one is now. It leaves a fit voter, if it removes one or itself |
 //! | is far behind itself | it hands over, if a voter is fit. So a command that takes long everywhere costs no leader |
 
 use serde::{Deserialize, Serialize};
 
 use super::follower::Follower;
 use super::leader::Leader;
+use super::role::Role;
 use super::{Node, Raft};
-use crate::types::{Member, Span};
+use crate::message::{Claim, Message};
+use crate::types::{Index, Member, Span};
 
 /// How well the state machine keeps up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -23,24 +25,36 @@ pub(super) enum Lag {
     None,
     /// A new command would wait for the 32nd part of `proposal_timeout`.
     Behind,
-    /// It would wait for an eighth, and an election timeout more. That has been so for long enough that a follower which is as slow has
-    /// said so.
+    /// It would wait for an eighth and an election timeout, and the state machine has had no rest for as long. A follower that is as slow
+    /// has said so by then.
     Far,
 }
 
 impl Raft {
-    /// A new command would wait for the state machine for so long, and that has had no rest for so long.
-    pub(crate) fn note_lag(&mut self, wait: Span, busy: Span) {
+    /// A new command would wait for the state machine for so long, and that has had no rest for so long. One that `is_new` has no pace yet.
+    pub(crate) fn note_lag(&mut self, wait: Span, busy: Span, is_new: bool) {
         let (timeout, node) = (self.node.config.proposal_timeout.0, &mut self.node);
-        let is_past =
-            |span: Span, part: u64| span.0 > (timeout / part).saturating_add(node.config.election_timeout.0);
-        node.lag = if is_past(wait, 8) && is_past(busy, 32) {
+        node.lag = if wait.min(busy).0 > (timeout / 8).saturating_add(node.config.election_timeout.0) {
             Lag::Far
-        } else if wait.0 > timeout / 32 {
+        } else if is_new || wait.0 > timeout / 32 {
             Lag::Behind
         } else {
             Lag::None
         };
+    }
+
+    /// What the leader has committed, as far as this node knows.
+    pub(crate) fn leader_commit(&self) -> Index {
+        if let Role::Follower(follower) = &self.role { follower.leader_commit } else { self.node.commit }
+    }
+
+    /// Whether this node leads and its state machine is behind, while another voter keeps up with the same commands.
+    pub(crate) fn is_outrun(&self) -> bool {
+        let (Role::Leader(leader), node) = (&self.role, &self.node) else { return false };
+        let keeps_up = |voter| {
+            voter != node.identity.member && leader.is_fit(node, voter) && leader.is_heard(node, voter)
+        };
+        node.lag != Lag::None && node.configuration().voters.iter().any(keeps_up)
     }
 }
 
@@ -59,6 +73,13 @@ impl Follower {
             (self.report_at, self.is_report_owed) =
                 (node.now.plus(Span(node.config.heartbeat_interval.0 / 2)), true);
         }
+    }
+
+    /// The report leaves before the answer on which the leader may act.
+    #[inline]
+    pub(super) fn poll_report(&mut self, node: &Node) -> Option<(Member, Message)> {
+        let leader = self.leader.filter(|_| core::mem::take(&mut self.is_report_owed))?.member;
+        Some((leader, Message::Claim(Claim { term: node.hard_state.term, priority: 0 })))
     }
 }
 

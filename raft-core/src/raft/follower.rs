@@ -220,7 +220,6 @@ impl Follower {
         self.chunk_answer_owed.is_some()
             || node.reads.len() > 0
             || self.claim.1
-            || self.is_report_owed
             || node.applying.is_damaged()
             || self.snapshot_asked > Round(0)
             || node.abstaining.is_some()

@@ -49,6 +49,8 @@ pub(super) struct Handover {
     is_for_disk: bool,
     /// Nobody has named the successor. Until it is asked, a better one may take its place.
     is_own_choice: bool,
+    /// A successor that has become unfit meanwhile is not asked.
+    needs_fit: bool,
 }
 
 impl Raft {
@@ -58,31 +60,33 @@ impl Raft {
     ///
     /// # Errors
     /// [`Refused::NotLeader`], [`Refused::Stopped`], or [`Refused::NoSuccessor`] if the server is no other voter, was not heard within an
-    /// election timeout, or waits for the repair of its disk or of its state machine. Also if this node can serve and the server can't: it
-    /// installs a snapshot, its state machine is behind, or its disk is low.
+    /// election timeout, or waits for the repair of its disk or of its state machine. Also if this node's state machine keeps up
+    /// and the server can't serve: it installs a snapshot, its state machine is behind, or its disk is low.
     pub fn transfer_leadership(&mut self, now: Instant, to: Option<NodeId>) -> Result<(), Refused> {
+        self.begin_handover(now, to, false)
+    }
+
+    fn begin_handover(&mut self, now: Instant, to: Option<NodeId>, is_last: bool) -> Result<(), Refused> {
         let (node, leader) = self.expect_leader(now)?;
-        let is_no_worse = |next: &Handover| node.is_unfit() || leader.is_fit(node, next.to);
-        let mut next = leader.plan_handover(node, to).filter(is_no_worse).ok_or(Refused::NoSuccessor)?;
         // Another request does not put off the end of a leader that gives up, or was removed.
-        if let Some(end) = leader.leaves_at(node) {
-            (next.is_last, next.deadline) = (true, end);
-        }
-        leader.handover = Some(next);
+        let end = leader.leaves_at(node);
+        let is_last = is_last || end.is_some();
+        let needs_fit =
+            !is_last && node.lag == Lag::None && !node.applying.is_replaced() && !node.applying.is_damaged();
+        let next = leader.plan_handover(node, to).filter(|next| !needs_fit || leader.is_fit(node, next.to));
+        let next = next.ok_or(Refused::NoSuccessor)?;
+        leader.handover =
+            Some(Handover { is_last, needs_fit, deadline: end.unwrap_or(next.deadline), ..next });
         Ok(())
     }
 
     /// Gives the leadership up: like [`transfer_leadership`](Raft::transfer_leadership) to the best successor, but this node follows
-    /// after an election timeout even if the successor was not elected.
+    /// after an election timeout even if the successor was not elected. It also goes if no other voter can serve.
     ///
     /// # Errors
     /// See [`transfer_leadership`](Raft::transfer_leadership).
     pub fn step_down(&mut self, now: Instant) -> Result<(), Refused> {
-        self.transfer_leadership(now, None)?;
-        if let Role::Leader(Leader { handover: Some(handover), .. }) = &mut self.role {
-            handover.is_last = true;
-        }
-        Ok(())
+        self.begin_handover(now, None, true)
     }
 
     /// The host knows that this leader is gone: its connection was refused, or its machine was removed. A follower of it then votes at
@@ -143,6 +147,7 @@ impl Leader {
             is_last: false,
             is_for_disk: false,
             is_own_choice,
+            needs_fit: false,
         })
     }
 
@@ -208,7 +213,8 @@ impl Leader {
         // One that lacks the entry at which this node stands may be as slow, and not know it yet.
         let next = node.commit.min(node.applying.applied.next());
         let is_better = |to| self.is_fit(node, to) && self.peer(to).is_some_and(|peer| peer.matched >= next);
-        self.handover = self.plan_handover(node, None).filter(|handover| is_better(handover.to));
+        let planned = self.plan_handover(node, None).filter(|handover| is_better(handover.to));
+        self.handover = planned.map(|handover| Handover { needs_fit: true, ..handover });
         if self.handover.is_some() {
             self.yield_at = node.now.plus(Span(RELIEF_TIMEOUTS * node.config.election_timeout.0));
         }
@@ -301,7 +307,8 @@ impl Leader {
             node.now < asked.plus(node.config.retransmit_after) || answered > held_until
         });
         let is_behind = self.peer(to).is_none_or(|peer| peer.matched < node.log.last().index)
-            || (handover.is_own_choice && !self.has_answered(node, to));
+            || ((handover.is_own_choice || handover.needs_fit) && !self.has_answered(node, to))
+            || (handover.needs_fit && asked.is_none() && !self.is_fit(node, to));
         if is_asked || is_behind || (is_for_disk && !self.is_stalled(node)) {
             return None;
         }
@@ -332,9 +339,7 @@ impl Follower {
 
     pub(super) fn poll_claim(&mut self, node: &Node) -> Option<(Member, Message)> {
         let leader = self.leader?.member;
-        let claims = core::mem::take(&mut self.claim.1);
-        let reports = !claims && core::mem::take(&mut self.is_report_owed);
-        let (term, priority) = (node.hard_state.term, if claims { node.config.priority.into() } else { 0 });
-        (claims || reports).then_some((leader, Message::Claim(Claim { term, priority })))
+        let claim = Claim { term: node.hard_state.term, priority: node.config.priority.into() };
+        core::mem::take(&mut self.claim.1).then_some((leader, Message::Claim(claim)))
     }
 }

@@ -354,14 +354,20 @@ impl Change {
         }
         self.follow_rounds(node, leader);
         let keeps_up = |member| self.voters.iter().all(|voter| voter.member != member || voter.is_ready);
-        // If the cluster is overloaded, or all disks are low, a change makes nothing worse.
         let is_fit = |member| leader.is_fit(node, member) && leader.has_answered(node, member);
-        let is_choosy = !self.target.is_forced && present.is_quorum(is_fit);
-        let serves = |member| keeps_up(member) && (!is_choosy || is_fit(member));
+        let serves = |member| keeps_up(member) && (self.target.is_forced || is_fit(member));
         let have_newcomers_come =
             target.voters.iter().all(|member| present.voters.contains(member) || serves(member));
+        // Without a fit majority, a cluster serves through its last fit voter, or through its leader.
+        let is_spare =
+            |voter| target.voters.contains(voter) || (voter != node.identity.member && !is_fit(voter));
+        let is_no_worse = || {
+            !present.is_quorum(is_fit)
+                && target.is_quorum(keeps_up)
+                && (target.voters.iter().any(is_fit) || present.voters.iter().all(is_spare))
+        };
         let could_elect = self.target.is_forced || target.elects(|member| leader.vote_of(node, member));
-        let can_commit = self.target.is_forced || target.is_quorum(serves);
+        let can_commit = self.target.is_forced || target.is_quorum(serves) || is_no_worse();
         self.held_since = (have_newcomers_come && could_elect).then(|| self.held_since.unwrap_or(node.now));
         if have_newcomers_come && could_elect && can_commit {
             Step::Append(self.target.joint(present))

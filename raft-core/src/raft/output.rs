@@ -57,6 +57,7 @@ impl Raft {
                     Due::Append(peer, want) => return leader.send_append(node, peer, want),
                     Due::Other => return self.poll_send(),
                 },
+                Role::Follower(follower) if follower.is_report_owed => return self.poll_send(),
                 Role::Follower(follower) => match follower.due_answer(node) {
                     Some((leader, answer)) => return follower.send_answer(node, leader, answer),
                     None if follower.may_send_more(node) => return self.poll_send(),
@@ -142,6 +143,9 @@ impl Raft {
         let question = match &mut self.role {
             Role::Leader(leader) => leader.poll_message(node),
             Role::Follower(follower) => {
+                if let Some((leader, report)) = follower.poll_report(node) {
+                    return node.send(leader, Boot(0), report);
+                }
                 if let Some((leader, answer)) = follower.due_answer(node) {
                     return follower.send_answer(node, leader, answer);
                 }

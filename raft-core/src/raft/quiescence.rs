@@ -111,8 +111,10 @@ impl Leader {
     /// Whether neither this leader nor any other member has anything to do or to learn.
     fn is_idle(&self, node: &Node) -> bool {
         let last = node.log.last().index;
-        let has_all =
-            |(member, peer): &(Member, Progress)| peer.matched == last && self.is_heard(node, *member);
+        // Nobody would learn that an unfit member can serve again.
+        let has_all = |(member, peer): &(Member, Progress)| {
+            peer.matched == last && self.is_heard(node, *member) && self.is_fit(node, *member)
+        };
         node.config.quiescence
             && node.feature_level() >= FeatureLevel::QUIESCENCE
             && node.is_settled()
@@ -137,7 +139,7 @@ impl Follower {
         self.handle_heartbeat(node, m);
         let has_all = self.confirmed >= m.commit && node.log.last().index == m.commit;
         // Who has a priority asks for the leadership again and again. In its sleep it could not.
-        let may_sleep = node.config.quiescence && node.config.priority == 0;
+        let may_sleep = node.config.quiescence && node.config.priority == 0 && !node.is_unfit();
         node.is_quiet = node.is_quiet || (is_new && has_all && may_sleep && node.is_settled());
     }
 }

@@ -19,11 +19,14 @@ use super::{Outcome, Replica, ReplicaConfig, RestoreJob, StateMachine, StopReaso
 use crate::entry::Entry;
 use crate::error::{Limit, Refused, RestoreError};
 use crate::journal::Journal;
-use crate::types::{Instant, LogId, Span};
+use crate::types::{Index, Instant, LogId, Span};
 use crate::write::Restored;
 
 /// The most entries in one work, and the most queries.
 const WORK_MAX: usize = 1_024;
+/// A leader that is behind its followers gives entries so many times the time of its queries. Else it would have to hand over, and the
+/// queries would follow.
+const ENTRIES_SHARE: u64 = 15;
 
 /// Why a detached replica does not start.
 #[derive(Debug)]
@@ -65,6 +68,10 @@ pub(super) struct Backlog {
     asked: usize,
     /// The entries of the last work left too little time for its queries.
     is_turn_of_queries: bool,
+    /// See [`ENTRIES_SHARE`].
+    queries_again: Instant,
+    /// The first commit index that a leader has told this process.
+    pub(super) first_commit: Option<Index>,
 }
 
 /// A time in which the applier has had no rest.
@@ -167,6 +174,7 @@ impl<S: StateMachine> Replica<S> {
         open: impl FnOnce(&mut TakeStore<'_>) -> Result<Glance, Misfit>,
     ) -> Result<(), DetachError> {
         self.backlog = Some(Backlog::default());
+        self.note_lag();
         let glance = open(&mut |stored| self.take_store(stored));
         self.glance = glance.map_err(DetachError::Misfit)?;
         Ok(())
@@ -198,8 +206,10 @@ impl<S: StateMachine> Replica<S> {
             backlog.unsynced = 0;
             return Some(due.map_or(Task::Sync, |due| Task::Freeze(Box::new(due))));
         }
-        if backlog.is_turn_of_queries && !self.is_damaged {
-            let queries = self.tickets.copy_ready(self.applied, WORK_MAX);
+        let young = self.now.plus(Span(self.config.raft.read_timeout.0 / 2));
+        let is_put_off = || self.now < backlog.queries_again && self.raft.is_outrun();
+        if backlog.is_turn_of_queries && !self.is_damaged && !is_put_off() {
+            let queries = self.tickets.copy_ready(self.applied, young, WORK_MAX);
             if !queries.is_empty() {
                 return Some(Task::Apply { entries: Vec::new(), queries });
             }
@@ -211,7 +221,8 @@ impl<S: StateMachine> Replica<S> {
             return Some(Task::Restore(job));
         }
         let reaches = entries.last().map_or(self.applied, |entry| entry.index);
-        let queries = if self.is_damaged { Vec::new() } else { self.tickets.copy_ready(reaches, WORK_MAX) };
+        let queries =
+            if self.is_damaged { Vec::new() } else { self.tickets.copy_ready(reaches, young, WORK_MAX) };
         (!entries.is_empty() || !queries.is_empty()).then_some(Task::Apply { entries, queries })
     }
 
@@ -265,6 +276,10 @@ impl<S: StateMachine> Replica<S> {
         let has_entries = !entries.is_empty();
         if let Some(backlog) = &mut self.backlog {
             backlog.is_turn_of_queries = has_entries && answers.len() < backlog.asked;
+            if let Some(busy) = backlog.busy.filter(|_| !has_entries) {
+                let pause = self.now.since(busy.work_began).0.saturating_mul(ENTRIES_SHARE);
+                backlog.queries_again = self.now.plus(Span(pause));
+            }
         }
         for mut applied in entries {
             let next = self.backlog.as_mut().and_then(Backlog::pop);
@@ -348,9 +363,13 @@ impl<S: StateMachine> Replica<S> {
 
     /// Tells the core how far behind the state machine is.
     pub(super) fn note_lag(&mut self) {
-        let busy = self.backlog.as_ref().and_then(|backlog| backlog.busy.as_ref());
-        let busy = busy.map_or(Span(0), |busy| self.now.since(busy.since));
-        self.raft.note_lag(self.wait_after(Span(self.wait_max().0 / 16)), busy);
+        let (Some(backlog), raft) = (&mut self.backlog, &self.raft) else { return };
+        let busy = backlog.busy.map_or(Span(0), |busy| self.now.since(busy.since));
+        backlog.first_commit =
+            backlog.first_commit.or(Some(raft.leader_commit()).filter(|it| *it > Index(0)));
+        let is_new = backlog.first_commit.is_none_or(|first| self.applied < first)
+            && !raft.configuration().is_voter(raft.identity().member);
+        self.raft.note_lag(self.wait_after(Span(self.wait_max().0 / 16)), busy, is_new);
     }
 
     /// Back-pressure: whether the state machine keeps up.

@@ -379,11 +379,16 @@ impl<Q> Tickets<Q> {
     }
 
     /// Copies of the first queries whose index is at most `applied`. They stay open, and their timers run on.
-    pub(super) fn copy_ready(&self, applied: Index, most: usize) -> Vec<(Index, Ticket, Q)>
+    ///
+    /// Those whose time lasts until `young` come first. Under an overload, the oldest one would expire while it is answered, and so would each after it.
+    pub(super) fn copy_ready(&self, applied: Index, young: Instant, most: usize) -> Vec<(Index, Ticket, Q)>
     where
         Q: Clone,
     {
-        let ready = self.ready.iter().take_while(|(index, _)| *index <= applied).take(most);
+        let ready = || self.ready.range(..=(applied, Ticket(u64::MAX)));
+        let is_old =
+            |(_, ticket): &&(Index, Ticket)| self.open.get(ticket).and_then(Waiting::timer) < Some(young);
+        let ready = ready().skip_while(is_old).chain(ready().take_while(is_old)).take(most);
         let copy = |(index, ticket): &(Index, Ticket)| match self.open.get(ticket)? {
             Waiting::Ready { query, .. } => Some((*index, *ticket, query.clone())),
             Waiting::Logged(_) | Waiting::Forwarded(_) | Waiting::Reading { .. } => None,

@@ -19,6 +19,8 @@ const CALM: u64 = 10 * SECOND;
 const BOUND: u64 = 5 * SECOND;
 /// The load is above half of the capacity while a cluster of half the speed would be so far behind.
 const BACKLOG_MAX: u64 = 2 * SECOND;
+/// So many writes at voters that are drawn at random reach each of them.
+const WRITES_FOR_ALL: u64 = 50;
 /// The most terms in a time in which nothing changes.
 const TERMS_MAX: u64 = 4;
 
@@ -46,6 +48,8 @@ pub(crate) struct Availability {
     failed: [Option<u64>; MACHINES_MAX],
     /// The voters before each change, and its beginning. A change soon after a fault empties this.
     before_changes: Vec<(u16, u64)>,
+    /// When a write was last done, and how many have come since.
+    last_write: (u64, u64),
     /// Since when the open change is possible.
     possible_since: Option<u64>,
     /// The last term with a leader at the beginning of the present time without a change.
@@ -63,6 +67,7 @@ impl Availability {
             (self.backlog_until, self.overloaded) = (asked.at + BACKLOG_MAX, Some(asked.at));
         }
         self.young.insert(id, (asked, false));
+        self.last_write.1 += u64::from(asked.is_write);
         self.tries.extend(asked.is_once.then_some((id, asked)));
         self.waiting[usize::from(asked.is_write)][asked.machine].get_or_insert(asked.at);
     }
@@ -140,6 +145,7 @@ impl World<'_> {
         }
         if is_done {
             own.waiting[usize::from(is_write)] = Default::default();
+            own.last_write = if is_write { (self.now, 0) } else { own.last_write };
         }
         let Some(Asked { at, machine, .. }) = own.tries.remove(&id) else { return };
         // A single try can't outlive the failure of another machine, or a change of the leader.
@@ -164,6 +170,7 @@ impl World<'_> {
     pub(crate) fn judge_availability(&mut self) {
         self.judge_requests();
         self.judge_change();
+        self.judge_service();
         self.judge_calm();
     }
 
@@ -247,6 +254,21 @@ impl World<'_> {
                     seconds(needs)
                 ),
             );
+        }
+    }
+
+    /// A cluster that took writes until a change takes them after it too, whether or not a majority was healthy, and whoever has left.
+    fn judge_service(&mut self) {
+        let ((done, since), changes) = (self.availability.last_write, &self.availability.before_changes);
+        let is_cause = |(before, began): &(u16, u64)| {
+            self.health.struck < *began
+                && *began <= done + 2 * SECOND
+                && done <= self.operator.acted + SECOND
+                && self.health.are_linked_since(before | self.operator.voters, self.now)
+        };
+        if since >= WRITES_FOR_ALL && done + 2 * BOUND <= self.now && changes.iter().any(is_cause) {
+            let what = format!("a change has ended the service: no write was done since {}", seconds(done));
+            self.fail(Breach::new(FailureKind::Liveness, "availability", what));
         }
     }
 

@@ -133,6 +133,9 @@ fn main() -> ExitCode {
                 messages.map_or(0..0, |ms| ms.start.saturating_mul(1_000)..ms.end.saturating_mul(1_000));
             let report = run(&plan, &start, shown);
             report.story.iter().for_each(|line| out!("{line}"));
+            let [done, refused, unknown] = ["done", "refused", "with an unknown outcome"]
+                .map(|how| report.counts.get(&*format!("requests {how}")).unwrap_or(&0));
+            out!("requests: {done} done, {refused} refused, {unknown} with an unknown outcome");
             out!("{}\nfingerprint {:016x}", verdict(&report), report.fingerprint);
             code(&report)
         }

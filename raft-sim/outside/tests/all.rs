@@ -41,11 +41,13 @@ fn count(report: &Report, what: &str) -> u64 {
 fn what_failed_once_does_not_fail_again() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans/mended");
     let files: Vec<_> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
-    assert!(files.len() >= 9);
+    assert!(files.len() >= 13);
     for file in files {
         let report = run_node(&read(&file));
         assert_eq!(failure(&report), "", "{}", file.display());
-        assert!(count(&report, "requests judged: each must be done") > 50, "{}", file.display());
+        let judged = ["each must be done", "under overload"]
+            .map(|how| count(&report, &format!("requests judged: {how}")));
+        assert!(judged[0] + judged[1] > 50, "{}", file.display());
     }
 }
 
@@ -90,6 +92,54 @@ fn long_a_member_joins_under_load_with_one_copy() {
     assert_eq!(
         [count(&report, "calls done"), count(&report, "states installed")],
         [1, 1],
+        "{:#?}",
+        report.story
+    );
+}
+
+#[test]
+fn a_short_stall_of_the_leaders_store_costs_no_leadership() {
+    let stall = Fault { at_ms: 3_000, for_ms: Some(1_200), target: Target::Leader, what: Trouble::StoreHung };
+    let mut plan = Plan { seconds: 8, faults: vec![stall], ..plain() };
+    (plan.load.steady.per_second, plan.hardware.command_us) = (500, 1_000);
+    assert_eq!(count(&run_node(&plan), "leaders"), 1);
+}
+
+/// The only voter is unfit itself, by a burst of writes.
+#[test]
+fn a_newcomer_that_installs_its_state_replaces_no_voter() {
+    let mut plan =
+        Plan { voters: 1, seconds: 20, tasks: vec![task(11, Work::Replace(Target::Leader))], ..plain() };
+    (plan.hardware.state_bytes, plan.hardware.install_bytes_per_second) = (2_000_000, 100_000);
+    (plan.hardware.command_us, plan.load.past) = (2_000, 1_500);
+    let requests = Requests { per_second: 700, reads_percent: 0, bytes: 20 };
+    plan.load.surges.push(Surge { at_ms: 9_000, for_ms: 4_000, requests, target: None, is_once: false });
+    let report = run_node(&plan);
+    assert_eq!(
+        [count(&report, "states installed"), count(&report, "calls done")],
+        [1, 0],
+        "{:#?}",
+        report.story
+    );
+}
+
+/// The log behind the copy would fill the disk of the only voter.
+#[test]
+fn a_copy_for_a_dead_newcomer_is_given_up_when_room_runs_out() {
+    let mut plan =
+        Plan { voters: 1, seconds: 90, byte_weight: 16, tasks: vec![task(10, Work::Add)], ..plain() };
+    (plan.hardware.state_bytes, plan.hardware.is_on_disk, plan.load.past) = (200_000_000, true, 1_500);
+    plan.network.bytes_per_second = 100_000_000;
+    plan.load.steady = Requests { per_second: 50, reads_percent: 0, bytes: 40_000 };
+    let fault = |at_ms, target, what| Fault { at_ms, for_ms: None, target, what };
+    plan.faults = vec![
+        fault(11_500, Target::Newest, Trouble::Kill),
+        fault(12_000, Target::Leader, Trouble::DiskFull(300_000_000)),
+    ];
+    let report = run_node(&plan);
+    assert_eq!(
+        [count(&report, "states installed"), count(&report, "requests refused")],
+        [0, 0],
         "{:#?}",
         report.story
     );
@@ -236,6 +286,25 @@ fn each_clause_of_the_rule_fires() {
         let found = failure(&run(&plan, &flawed(flaw, |_, _| None), 0..0));
         assert!(found.contains(told), "expected {told:?}, found {found:?}");
     }
+}
+
+/// The only voter is replaced, so no machine of the majority from before is left to blame.
+#[test]
+fn a_change_that_ends_the_service_breaks_the_rule() {
+    let start = flawed(
+        |io, request| {
+            if let (2, Request::Command { id, .. }) = (io.id(), &request) {
+                reply(io, *id, Reply::Unknown)
+            } else {
+                Some(request)
+            }
+        },
+        |_, _| None,
+    );
+    let mut plan = Plan { voters: 1, tasks: vec![task(14, Work::Replace(Target::Leader))], ..plain() };
+    plan.load.steady.per_second = 20;
+    let found = failure(&run(&plan, &start, 0..0));
+    assert!(found.contains("a change has ended the service"), "{found}");
 }
 
 #[test]

@@ -1,0 +1,25 @@
+//! raft-rs 0.7.0 under faults that last. `docs/availability.md` describes the results.
+
+use raft_sim::Hardship::{BadDisks, BadLinks, Changes, Overload, SlowNetworks};
+use subject_raft_rs::{Feature, Variant, Version};
+
+#[test]
+fn it_serves_while_machines_are_lost_and_members_change() {
+    let variant = Variant::quiet(Version::V0_7).with(Feature::ChangesWithoutPreVote);
+    let lasting = variant.hunt().seeds(0..40).lasting();
+    lasting.without(BadDisks).without(BadLinks).without(Overload).without(SlowNetworks).run();
+}
+
+#[test]
+fn a_leader_that_writes_in_the_background_stays_when_its_disk_hangs() {
+    let variant = Variant::quiet(Version::V0_7);
+    let lasting = variant.hunt().seeds(0..100).lasting();
+    let lasting = lasting.without(BadLinks).without(Changes).without(Overload).without(SlowNetworks);
+    let found = lasting.first_failure().expect("a seed fails");
+    println!("{found}");
+    let story = found.story.join("\n");
+    assert!(
+        found.rule == "availability" && story.contains("async writes = true") && story.contains("Disk"),
+        "{found}"
+    );
+}
