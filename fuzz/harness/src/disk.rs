@@ -20,6 +20,25 @@ pub struct Model {
     pub base: LogId,
     /// The log, from its first entry on.
     pub log: Vec<Entry>,
+    written: Written,
+}
+
+/// Each entry that was appended, with the one before it. Old segments may still have it. It makes no two disks differ.
+#[derive(Clone, Default)]
+struct Written(Vec<(LogId, Entry)>);
+
+impl PartialEq for Written {
+    fn eq(&self, _: &Written) -> bool {
+        true
+    }
+}
+
+impl Eq for Written {}
+
+impl std::fmt::Debug for Written {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} entries", self.0.len())
+    }
 }
 
 impl Model {
@@ -29,7 +48,10 @@ impl Model {
         if let Some(from) = write.truncate_from {
             self.log.retain(|entry| entry.index < from);
         }
-        self.log.extend(write.append.iter().cloned());
+        for entry in write.append.iter() {
+            self.written.0.push((self.last(), entry.clone()));
+            self.log.push(entry.clone());
+        }
         if let Some(snapshot) = &write.install {
             self.log.clear();
             self.base = snapshot.last;
@@ -59,14 +81,23 @@ impl Model {
         (&self.snapshot, self.base, &self.log) == (&other.snapshot, other.base, &other.log)
     }
 
-    /// Whether the other log begins right after its snapshot, and this one has that place and the same entries after it. A snapshot that
+    /// Whether this log begins right after its snapshot, and one of the others got each of its entries after the same one. A snapshot that
     /// was received and not yet installed has no entries.
     #[must_use]
-    pub fn has_rest(&self, other: &Model) -> bool {
-        let covered = other.snapshot.as_ref().map_or(LogId::default(), |snapshot| snapshot.last);
-        let has_place = self.id_at(covered.index) == Some(covered);
-        covered == other.base
-            && other.log.iter().all(|entry| has_place && self.entry(entry.index) == Some(entry))
+    pub fn is_pieced_from<'m>(&self, others: &(impl Iterator<Item = &'m Model> + Clone)) -> bool {
+        let covered = self.snapshot.as_ref().map_or(LogId::default(), |snapshot| snapshot.last);
+        let places = [covered].into_iter().chain(self.log.iter().map(Entry::id));
+        let was_written = |link| others.clone().any(|other| other.written.0.contains(&link));
+        covered == self.base && places.zip(self.log.iter().cloned()).all(was_written)
+    }
+
+    /// Whether this disk abstains with the term and the vote of another one. A snapshot of a later term raises the term: no vote was
+    /// given in that.
+    #[must_use]
+    pub fn abstains_after(&self, other: &Model) -> bool {
+        let raised = HardState { term: self.last().term, vote: None, abstaining: true };
+        let kept = HardState { abstaining: true, ..other.hard_state };
+        self.hard_state == kept || (self.hard_state == raised && raised.term > kept.term)
     }
 
     /// Whether there is neither a log nor a snapshot.
@@ -101,6 +132,7 @@ impl Model {
             snapshot: restored.snapshot().cloned(),
             base: restored.base(),
             log: restored.entries().to_vec(),
+            written: Written::default(),
         }
     }
 }

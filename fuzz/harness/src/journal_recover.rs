@@ -13,8 +13,8 @@ mod snapshots;
 
 use std::collections::VecDeque;
 
+use raft_core::Persist;
 use raft_core::journal::{DiskOp, Files, Journal, JournalConfig, OnDamage, Recovery};
-use raft_core::{HardState, Persist};
 
 use super::disk::{Model, after_next_batch, perform_all, perform_torn};
 use damage::{Damage, EDIT_BYTES};
@@ -132,10 +132,11 @@ fn recover(mut files: Files, on_damage: OnDamage, damage: &Damage, expected: &Ex
 fn check(found: &Model, is_cut: bool, expected: &Expected) {
     let Expected { legal, past } = expected;
     let cut = || {
-        let of_one = |model: &Model| found.hard_state == HardState { abstaining: true, ..model.hard_state };
+        let of_one = |model: &Model| found.abstains_after(model);
         // A snapshot that is needed and is damaged takes with it all that was built on it: that is the empty disk, the
         // first.
-        let is_past = past.iter().chain(legal).any(|model| model.same_log(found) || model.has_rest(found));
+        let mut all = past.iter().chain(legal);
+        let is_past = found.is_pieced_from(&all) || all.any(|model| model.same_log(found));
         legal.iter().any(of_one) && is_past
     };
     let holds = if is_cut { cut() } else { legal.contains(found) };

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use raft_core::journal::{Files, Journal, JournalConfig, OnDamage, Recovery, initialise};
 use raft_core::message::{Envelope, Message, SnapshotChunk};
 use raft_core::{
-    Action, Boot, ChangeId, Config, Configuration, Durable, FeatureLevel, HardState, Identity, Index,
-    Instant, Limit, Member, NodeId, Persist, Raft, Refused, Restored, Span, Target, Term, Write, wire,
+    Action, Boot, ChangeId, Config, Configuration, Durable, FeatureLevel, Identity, Index, Instant, Limit,
+    Member, NodeId, Persist, Raft, Refused, Restored, Span, Target, Term, Write, wire,
 };
 
 use super::super::disk::{Model, after_next_batch, perform_all};
@@ -439,6 +439,8 @@ impl Host {
         let is_cut = recovery.report().damaged_at.is_some() || first.report().damaged_at.is_some();
         let (journal, restored) = recovery.finish();
         self.check_recovered(&Model::of(&restored), &legal, is_cut);
+        // Old segments may keep the entries of a torn batch.
+        self.past.extend(legal);
         self.restart(journal, restored);
         true
     }
@@ -447,12 +449,11 @@ impl Host {
         let whole = |model: &Model| model == found;
         // The log ends where the damage is, so it is as it was before that batch; what was overwritten may be back. No
         // harm is done: the node abstains, and acknowledges only what a leader confirms.
-        let same_hard_state =
-            |model: &Model| found.hard_state == HardState { abstaining: true, ..model.hard_state };
+        let same_hard_state = |model: &Model| found.abstains_after(model);
         // A snapshot that is needed and is damaged, or gone by now, is a hole from the beginning.
         let is_past = || {
-            self.past.iter().chain(legal).any(|model| model.same_log(found) || model.has_rest(found))
-                || found.is_bare()
+            let mut all = self.past.iter().chain(legal);
+            found.is_pieced_from(&all) || all.any(|model| model.same_log(found)) || found.is_bare()
         };
         let cut = || legal.iter().any(same_hard_state) && is_past();
         let holds = legal.iter().any(whole) || (is_cut && cut());

@@ -11,7 +11,9 @@ use crate::trace::Facts;
 /// The machine of a process: its clock, its links, its disk, its clients, and the rules. Times are in microseconds.
 ///
 /// The process may be killed in any call that acts. Such a call does not return: it unwinds, as a panic does.
-pub struct Io<'a>(&'a mut dyn Machine);
+pub struct Io<'a> {
+    machine: &'a mut dyn Machine,
+}
 
 /// What a world implements to run a subject. The methods without a comment are those of [`Io`].
 #[doc(hidden)]
@@ -94,11 +96,11 @@ impl fmt::Debug for Io<'_> {
 #[doc(hidden)]
 impl<'a> Io<'a> {
     pub fn of(machine: &'a mut dyn Machine) -> Io<'a> {
-        Io(machine)
+        Io { machine }
     }
 
     pub fn parts(&mut self) -> Option<&mut dyn Parts> {
-        self.0.parts()
+        self.machine.parts()
     }
 }
 
@@ -107,36 +109,36 @@ impl Io<'_> {
     /// This node.
     #[must_use]
     pub fn id(&self) -> u64 {
-        self.0.id()
+        self.machine.id()
     }
 
     /// The voters with which the cluster begins. Any other node waits until it is added.
     #[must_use]
     pub fn founders(&self) -> Vec<u64> {
-        self.0.founders()
+        self.machine.founders()
     }
 
     /// The shortest time without a leader after which a node should campaign. Faults and bounds are measured in it.
     #[must_use]
     pub fn election_timeout(&self) -> u64 {
-        self.0.election_timeout()
+        self.machine.election_timeout()
     }
 
     /// The priority of this node in elections. In most runs, that of each node is 0.
     #[must_use]
     pub fn priority(&self) -> u8 {
-        self.0.priority()
+        self.machine.priority()
     }
 
     /// This machine's clock. It never goes back, and has an offset and a rate of its own.
     #[must_use]
     pub fn now(&self) -> u64 {
-        self.0.now()
+        self.machine.now()
     }
 
     /// The next random number of this process.
     pub fn random(&mut self) -> u64 {
-        self.0.random()
+        self.machine.random()
     }
 
     /// Chooses a setting by the seed: the same on each node and at each start. The page of a run shows it.
@@ -145,16 +147,16 @@ impl Io<'_> {
     /// If there is no value.
     pub fn setting<T: Copy + fmt::Debug>(&mut self, name: &str, values: &[T]) -> T {
         assert!(!values.is_empty(), "the setting {name} needs a value");
-        let drawn = self.0.settings_seed().map_or(0, |seed| xxh3_64_with_seed(name.as_bytes(), seed));
+        let drawn = self.machine.settings_seed().map_or(0, |seed| xxh3_64_with_seed(name.as_bytes(), seed));
         let value = values[(drawn % values.len() as u64) as usize];
-        self.0.note_setting(name, &value);
+        self.machine.note_setting(name, &value);
         value
     }
 
     /// The files of this machine. Reading takes no time, and never fails.
     #[must_use]
     pub fn disk(&self) -> &VirtualDisk {
-        self.0.disk()
+        self.machine.disk()
     }
 }
 
@@ -162,22 +164,22 @@ impl Io<'_> {
 impl Io<'_> {
     /// Asks for [`handle_timer`](super::Subject::handle_timer) when the clock shows this time, in place of an earlier such request.
     pub fn set_timer(&mut self, at: u64) {
-        self.0.set_timer(at);
+        self.machine.set_timer(at);
     }
 
-    /// Sends a datagram of any length. `about` is for the page of a run; its name is one of [`Capabilities::messages`].
+    /// Sends a datagram of any length. `about` is for the page of a run; its name is one of [`Capabilities::messages`](super::Capabilities::messages).
     pub fn send(&mut self, to: u64, bytes: &[u8], about: Facts) {
-        self.0.send(to, bytes, about);
+        self.machine.send(to, bytes, about);
     }
 
     /// Ends a command or a query. Nothing happens if this process has not got it, or has ended it before.
     pub fn reply(&mut self, id: u64, reply: Reply) {
-        self.0.reply(id, reply);
+        self.machine.reply(id, reply);
     }
 
     /// Tells the rules what has happened. A fact that breaks one ends the run.
     pub fn report(&mut self, fact: Fact<'_>) {
-        self.0.report(fact);
+        self.machine.report(fact);
     }
 
     /// Performs disk operations in their order, and waits for them. The process gets no call for as long as they take, but
@@ -188,17 +190,17 @@ impl Io<'_> {
     /// # Errors
     /// One has failed, and the later ones were left out.
     pub fn perform(&mut self, ops: &[DiskOp]) -> Result<(), DiskFailed> {
-        self.0.perform(ops)
+        self.machine.perform(ops)
     }
 
     /// Begins disk operations, as [`perform`](Io::perform) would on another thread. Returns the number with which
     /// [`handle_disk`](super::Subject::handle_disk) is called after the last one. Several jobs run side by side.
     pub fn submit(&mut self, ops: Vec<DiskOp>) -> u64 {
-        self.0.submit(ops)
+        self.machine.submit(ops)
     }
 
     /// Ends the process, as after a failed disk. It starts again after a while.
     pub fn exit(&mut self) -> ! {
-        self.0.exit()
+        self.machine.exit()
     }
 }
