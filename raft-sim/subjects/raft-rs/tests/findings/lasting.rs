@@ -11,12 +11,11 @@ fn it_serves_while_machines_are_lost_and_members_change() {
 }
 
 #[test]
-fn a_leader_that_writes_in_the_background_stays_when_its_disk_hangs() {
+fn a_leader_that_writes_in_the_background_stays_when_its_disk_is_slow() {
     let variant = Variant::quiet(Version::V0_7);
     let lasting = variant.hunt().seeds(0..100).lasting();
     let lasting = lasting.without(BadLinks).without(Changes).without(Overload).without(SlowNetworks);
     let found = lasting.first_failure().expect("a seed fails");
-    println!("{found}");
     let story = found.story.join("\n");
     assert!(
         found.rule == "availability" && story.contains("async writes = true") && story.contains("Disk"),
