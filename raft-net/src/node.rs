@@ -260,7 +260,7 @@ where
         self.handle.ask(|reply| Request::Record { reply }).await
     }
 
-    /// Hands the leadership over to a voter, or to the one that has the longest log. Returns when the handover has begun: the
+    /// Hands the leadership over to a voter, or to the best one that can serve. Returns when the handover has begun: the
     /// [status](Node::watch_status) tells who leads. If nobody leads after an election timeout and a round trip, this node goes on.
     ///
     /// # Errors

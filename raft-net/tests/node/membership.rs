@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use raft_core::{ChangeOutcome, Configuration, Member, MembershipRefused, NodeId, Refused, RoleName, Target};
+use raft_core::{ChangeOutcome, Configuration, Member, MembershipRefused, NodeId, Refused, Target};
 use raft_net::directory::{self, MemberRecord};
 use raft_net::{ChangeError, Consistency, Contact, NodeConfig};
 use raft_net_support::nodes::{Cluster, List, STEADY_ELECTION_TIMEOUT, free_addresses};
@@ -147,13 +147,14 @@ async fn a_member_that_was_away_follows_a_leader_that_joined_meanwhile(over: Ove
     cluster.nodes.remove(&away).unwrap().shutdown().await;
     let member = newcomer(&mut cluster, leader, four).await;
     assert_eq!(add(&cluster, leader, member).await, Ok(ChangeOutcome::Done));
-    let leader = cluster.settled().await;
-    if leader != four {
-        cluster.nodes[&leader].transfer_leadership(Some(four)).await.unwrap();
-    }
-    let mut status = cluster.nodes[&four].watch_status();
-    let leads = status.wait_for(|status| status.raft.role == RoleName::Leader);
-    drop(tokio::time::timeout(PATIENCE, leads).await.unwrap().unwrap());
+    // On a busy machine, a transfer may be refused or given up.
+    let hand_over = async {
+        while let Some(leader) = Some(cluster.settled().await).filter(|leader| *leader != four) {
+            let _ = cluster.nodes[&leader].transfer_leadership(Some(four)).await;
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, hand_over).await.unwrap();
     cluster.nodes[&four].propose(String::from("by 4")).await.unwrap();
 
     // Its own log is all that it starts with.

@@ -76,7 +76,8 @@ fn long_marks_of_rot_need_rot() {
                     | FaultKind::SetBack(_)
             )
         };
-        setup.faults.retain(|fault| !rots(&fault.what));
+        // The snapshot of a node that has stopped with a wrong state counts as damaged.
+        setup.faults.retain(|fault| !rots(&fault.what) && !matches!(fault.what, FaultKind::Diverge(..)));
     });
 }
 
