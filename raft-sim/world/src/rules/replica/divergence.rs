@@ -17,6 +17,8 @@ use crate::swarm::Noise;
 
 /// How many digests of a member are compared. The core remembers more.
 const COMPARED: usize = 16;
+/// No restart cures a node whose log is of another history. So a healed run ends after so many stops.
+const STOPS_MAX: u64 = 1_000;
 
 /// What a node with a wrong state has said about it, and what it has heard of the others.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +42,8 @@ pub(crate) struct Divergence {
     comparisons: ByNode<Comparisons>,
     /// By node: how many digests it had taken when the core was healed.
     digests_before: Vec<u64>,
+    /// How often a node has stopped since then.
+    stops: u64,
 }
 
 impl Divergence {
@@ -65,6 +69,13 @@ impl Divergence {
                 let what =
                     format!("n{} has the right state, and stops because others have a wrong one", node + 1);
                 return Err(Breach::new(FailureKind::Invariant, "divergence", what));
+            }
+            Fact::StoppedForDifference { node } if scene.env.is_healed() => {
+                self.stops += 1;
+                if self.stops > STOPS_MAX {
+                    let what = format!("n{} stops again and again, since its state differs", node + 1);
+                    return Err(Breach::new(FailureKind::Liveness, "liveness", what));
+                }
             }
             Fact::Healed => self.note_digests(scene),
             Fact::Finished => self.check_divergence(scene)?,
