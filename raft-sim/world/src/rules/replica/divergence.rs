@@ -65,16 +65,18 @@ impl Divergence {
             }
             Fact::Handled { node } => self.check_outvoted(scene, node)?,
             Fact::Restored { node } | Fact::Opened { node, .. } => self.note_new_state(scene, node),
-            Fact::StoppedForDifference { node } if !scene.differs(node) => {
-                let what =
-                    format!("n{} has the right state, and stops because others have a wrong one", node + 1);
-                return Err(Breach::new(FailureKind::Invariant, "divergence", what));
-            }
-            Fact::StoppedForDifference { node } if scene.env.is_healed() => {
-                self.stops += 1;
+            Fact::StoppedForDifference { node } => {
+                self.stops += u64::from(scene.env.is_healed());
                 if self.stops > STOPS_MAX {
                     let what = format!("n{} stops again and again, since its state differs", node + 1);
                     return Err(Breach::new(FailureKind::Liveness, "liveness", what));
+                }
+                if !scene.differs(node) {
+                    let what = format!(
+                        "n{} has the right state, and stops because others have a wrong one",
+                        node + 1
+                    );
+                    return Err(Breach::new(FailureKind::Invariant, "divergence", what));
                 }
             }
             Fact::Healed => self.note_digests(scene),
