@@ -12,6 +12,7 @@ use raft_core::snapshot::{Sink, Source};
 use redb::{Database, ReadTransaction, WriteTransaction};
 
 use crate::catalog::Catalog;
+use crate::copy::Staged;
 use crate::machine::RedbMachine;
 use crate::transactions::Transactions;
 use crate::{copy, head};
@@ -108,8 +109,13 @@ impl<T: RedbMachine> DiskMachine for Redb<T> {
     }
 
     fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError> {
-        (self.time, self.wake_at) = self.transactions.get_mut().replace(|state| {
-            let time = copy::read(&self.machine, state, input)?;
+        let transactions = self.transactions.get_mut();
+        let staged = copy::stage(transactions, T::TABLES, input)?;
+        (self.time, self.wake_at) = transactions.replace(|state| {
+            let time = match staged {
+                Staged::Copy(time) => time,
+                Staged::Nothing(mut input) => self.machine.import(state, &mut input)?,
+            };
             head::write(state, mark, time)?;
             Ok((time, finish(&self.machine, state)?))
         })?;

@@ -10,6 +10,7 @@ use redb::{MultimapTableHandle, ReadTransaction, ReadableTableMetadata, TableHan
 
 use crate::head::{self, PREFIX};
 use crate::machine::RedbMachine;
+use crate::staging;
 use crate::tables::{StateTable, Tables};
 
 pub(crate) struct Catalog {
@@ -101,9 +102,11 @@ impl Catalog {
     }
 }
 
+/// Without staged tables.
 pub(crate) fn names_in(state: &ReadTransaction) -> Result<Vec<String>, StoreError> {
     let mut names: Vec<_> = state.list_tables()?.map(|table| table.name().to_owned()).collect();
     names.extend(state.list_multimap_tables()?.map(|table| table.name().to_owned()));
+    names.retain(|name| !staging::is_staged(name));
     Ok(names)
 }
 
@@ -115,7 +118,7 @@ pub(crate) fn names_with_rows(state: &ReadTransaction) -> Result<Vec<String>, St
             names.push(table.name().to_owned());
         }
     }
-    for table in state.list_multimap_tables()? {
+    for table in state.list_multimap_tables()?.filter(|table| !table.name().starts_with(PREFIX)) {
         if !is_empty(&state.open_untyped_multimap_table(table.clone())?)? {
             names.push(table.name().to_owned());
         }

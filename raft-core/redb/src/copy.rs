@@ -16,9 +16,9 @@ use raft_core::snapshot::{Sink, Source, SourceError};
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::fields::{Fields, write_field};
-use crate::machine::RedbMachine;
 use crate::tables::StateTable;
-use crate::{catalog, head};
+use crate::transactions::Transactions;
+use crate::{catalog, head, staging};
 
 const MAGIC: [u8; 8] = *b"raftredb";
 const VERSION: u8 = 1;
@@ -60,16 +60,25 @@ pub(crate) fn write(
     Ok(())
 }
 
-/// Fills empty tables from a copy, or lets the machine import what is none. Returns the time of the state.
-pub(crate) fn read<T: RedbMachine>(
-    machine: &T,
-    state: &WriteTransaction,
-    input: &mut dyn Source,
-) -> Result<Time, StoreError> {
+/// What is left to do for an installation.
+pub(crate) enum Staged<'a> {
+    /// The whole copy is in staged tables. It has this time.
+    Copy(Time),
+    /// The input is no copy, and the machine must import it.
+    Nothing(Rewound<'a>),
+}
+
+/// Writes a copy to staged tables.
+pub(crate) fn stage<'a>(
+    transactions: &mut Transactions,
+    tables: &[&dyn StateTable],
+    input: &'a mut dyn Source,
+) -> Result<Staged<'a>, StoreError> {
+    transactions.begin_staging()?;
     let mut magic = [0; MAGIC.len()];
     let count = input.read(&mut magic)?;
     if magic != MAGIC {
-        return machine.import(state, &mut Rewound { taken: &magic[..count], rest: input });
+        return Ok(Staged::Nothing(Rewound { taken: magic[..count].to_vec(), rest: input }));
     }
     let mut fields = Fields::new(input, count as u64);
     let [version] = fields.array()?;
@@ -79,35 +88,63 @@ pub(crate) fn read<T: RedbMachine>(
         )));
     }
     let time = Time::from_micros(u64::from_le_bytes(fields.array()?));
-    read_tables(state, T::TABLES, &mut fields)?;
-    fields.finish()?;
-    Ok(time)
+    let mut reader = Reader { tag: fields.array::<1>()?[0], fields, tables, table: None };
+    while reader.tag != END {
+        transactions.stage(|state| reader.read_piece(state))?;
+    }
+    reader.fields.finish().map(|()| Staged::Copy(time))
 }
 
-fn read_tables(
-    state: &WriteTransaction,
-    tables: &[&dyn StateTable],
-    fields: &mut Fields<'_>,
-) -> Result<(), StoreError> {
-    let ([mut tag], mut wanted) = (fields.array()?, Vec::new());
-    while tag == TABLE {
-        fields.field(&mut wanted)?;
-        let Some(table) = tables.iter().find(|table| signature(**table).as_bytes() == wanted) else {
-            return Err(StoreError::new(format_args!(
-                "the copy has the table {:.200}, which is not in `RedbMachine::TABLES` with these types; run the sender's version",
-                String::from_utf8_lossy(&wanted)
-            )));
-        };
-        table.fill(state, &mut |key, value| {
-            [tag] = fields.array()?;
-            if tag == ROW {
-                fields.field(key)?;
-                fields.field(value)?;
+/// The place in a copy, between two transactions.
+struct Reader<'a> {
+    fields: Fields<'a>,
+    tables: &'a [&'a dyn StateTable],
+    /// The last one that has begun.
+    table: Option<&'a dyn StateTable>,
+    /// What comes next.
+    tag: u8,
+}
+
+impl Reader<'_> {
+    fn read_piece(&mut self, state: &WriteTransaction) -> Result<(), StoreError> {
+        let Reader { fields, tables, table, tag } = self;
+        let end = fields.offset() + staging::PIECE_BYTES;
+        while *tag != END && fields.offset() < end {
+            match (*tag, *table) {
+                (TABLE, _) => {
+                    *table = Some(read_signature(fields, tables)?);
+                    [*tag] = fields.array()?;
+                }
+                (ROW, Some(table)) => {
+                    table.fill(&staging::name_of(table.table_name()), state, &mut |key, value| {
+                        let has_row = *tag == ROW && fields.offset() < end;
+                        if has_row {
+                            fields.field(key)?;
+                            fields.field(value)?;
+                            [*tag] = fields.array()?;
+                        }
+                        Ok(has_row)
+                    })?
+                }
+                (tag, _) => return Err(fields.malformed(format_args!("the tag {tag} is not expected"))),
             }
-            Ok(tag == ROW)
-        })?;
+        }
+        Ok(())
     }
-    if tag == END { Ok(()) } else { Err(fields.malformed(format_args!("the tag {tag} is not expected"))) }
+}
+
+fn read_signature<'a>(
+    fields: &mut Fields<'_>,
+    tables: &[&'a dyn StateTable],
+) -> Result<&'a dyn StateTable, StoreError> {
+    let mut wanted = Vec::new();
+    fields.field(&mut wanted)?;
+    tables.iter().copied().find(|table| signature(*table).as_bytes() == wanted).ok_or_else(|| {
+        StoreError::new(format_args!(
+            "the copy has the table {:.200}, which is not in `RedbMachine::TABLES` with these types; run the sender's version",
+            String::from_utf8_lossy(&wanted)
+        ))
+    })
 }
 
 fn signature(table: &dyn StateTable) -> String {
@@ -115,8 +152,8 @@ fn signature(table: &dyn StateTable) -> String {
 }
 
 /// A source whose first bytes were read already.
-struct Rewound<'a> {
-    taken: &'a [u8],
+pub(crate) struct Rewound<'a> {
+    taken: Vec<u8>,
     rest: &'a mut dyn Source,
 }
 
@@ -124,7 +161,7 @@ impl Source for Rewound<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
         let (first, others) = buffer.split_at_mut(self.taken.len().min(buffer.len()));
         first.copy_from_slice(&self.taken[..first.len()]);
-        self.taken = &self.taken[first.len()..];
+        self.taken.drain(..first.len());
         Ok(first.len() + self.rest.read(others)?)
     }
 }

@@ -25,6 +25,10 @@ impl Fields<'_> {
         Fields { input, offset }
     }
 
+    pub(crate) fn offset(&self) -> u64 {
+        self.offset
+    }
+
     pub(crate) fn array<const BYTES: usize>(&mut self) -> Result<[u8; BYTES], StoreError> {
         let mut bytes = [0; BYTES];
         self.fill(&mut bytes)?;

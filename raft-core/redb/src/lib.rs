@@ -42,6 +42,7 @@ mod file;
 mod head;
 mod machine;
 mod moves;
+mod staging;
 mod tables;
 mod transactions;
 

@@ -48,7 +48,9 @@ impl Rows {
 
 fn fill(table: &dyn StateTable, state: &WriteTransaction, rows: Vec<Row>) -> Result<(), StoreError> {
     let mut rows = rows.into_iter();
-    table.fill(state, &mut |key, value| Ok(rows.next().map(|row| (*key, *value) = row).is_some()))
+    table.fill(table.table_name(), state, &mut |key, value| {
+        Ok(rows.next().map(|row| (*key, *value) = row).is_some())
+    })
 }
 
 /// The adapter can't see a deletion if the same call opens the table again. Then the assertion fails, and this names the cure.

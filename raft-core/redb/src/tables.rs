@@ -42,7 +42,13 @@ mod sealed {
         fn delete(&self, state: &WriteTransaction) -> Result<(), StoreError>;
         /// Gives all rows, in their order.
         fn scan(&self, state: &ReadTransaction, take: &mut TakeRow<'_>) -> Result<(), StoreError>;
-        fn fill(&self, state: &WriteTransaction, next: &mut NextRow<'_>) -> Result<(), StoreError>;
+        /// Adds rows to the table with these types and that name.
+        fn fill(
+            &self,
+            name: &str,
+            state: &WriteTransaction,
+            next: &mut NextRow<'_>,
+        ) -> Result<(), StoreError>;
         fn is_empty(&self, state: &WriteTransaction) -> Result<bool, StoreError>;
         fn rows(&self, state: &WriteTransaction) -> Result<Vec<Row>, StoreError>;
         /// Removes the rows of the first key.
@@ -77,8 +83,9 @@ impl<K: Key + 'static, V: Value + 'static> Erased for TableDefinition<'_, K, V> 
         Ok(())
     }
 
-    fn fill(&self, state: &WriteTransaction, next: &mut NextRow<'_>) -> Result<(), StoreError> {
-        let (mut table, mut key, mut value) = (state.open_table(*self)?, Vec::new(), Vec::new());
+    fn fill(&self, name: &str, state: &WriteTransaction, next: &mut NextRow<'_>) -> Result<(), StoreError> {
+        let mut table = state.open_table(TableDefinition::<K, V>::new(name))?;
+        let (mut key, mut value) = (Vec::new(), Vec::new());
         while next(&mut key, &mut value)? {
             table.insert(decode::<K>(&key, self)?, decode::<V>(&value, self)?)?;
         }
@@ -134,8 +141,9 @@ impl<K: Key + 'static, V: Key + 'static> Erased for MultimapTableDefinition<'_, 
         Ok(())
     }
 
-    fn fill(&self, state: &WriteTransaction, next: &mut NextRow<'_>) -> Result<(), StoreError> {
-        let (mut table, mut key, mut value) = (state.open_multimap_table(*self)?, Vec::new(), Vec::new());
+    fn fill(&self, name: &str, state: &WriteTransaction, next: &mut NextRow<'_>) -> Result<(), StoreError> {
+        let mut table = state.open_multimap_table(MultimapTableDefinition::<K, V>::new(name))?;
+        let (mut key, mut value) = (Vec::new(), Vec::new());
         while next(&mut key, &mut value)? {
             table.insert(decode::<K>(&key, self)?, decode::<V>(&value, self)?)?;
         }

@@ -12,8 +12,8 @@ use raft_core::replica::store::StoreError;
 use redb::{Database, Durability, ReadTransaction, WriteTransaction};
 
 use crate::catalog::Catalog;
-use crate::head;
 use crate::moves::{self, Rows};
+use crate::{head, staging};
 
 /// Only a durable commit lets redb reuse pages. Without a limit, queries between the batches would make the file grow.
 const UNSYNCED_COMMITS_MAX: u32 = 256;
@@ -131,19 +131,40 @@ impl Transactions {
         })
     }
 
-    /// Empties all tables and fills them, durably, in a transaction of its own. If `fill` fails, all batches are kept, and more may
-    /// follow.
+    /// Makes all batches durable, and checks that the database is the adapter's. No table is staged afterwards.
+    pub(crate) fn begin_staging(&mut self) -> Result<(), StoreError> {
+        self.sync()?;
+        (self.reader, self.writer) = (None, None); // The writer has only read.
+        let has_staged = self.or_fail(|this| {
+            let writer = this.begin_beside_staged()?;
+            staging::clear(&writer)
+        })?;
+        if has_staged { self.stage(|writer| staging::clear(writer).map(drop)) } else { Ok(()) }
+    }
+
+    /// Writes to staged tables, durably. If `fill` fails, more batches may follow.
+    pub(crate) fn stage<R>(
+        &mut self,
+        fill: impl FnOnce(&WriteTransaction) -> Result<R, StoreError>,
+    ) -> Result<R, StoreError> {
+        let mut writer = self.or_fail(|this| Ok(this.database.begin_write()?))?;
+        let result = fill(&writer)?;
+        writer.set_quick_repair(true);
+        self.or_fail(|_| Ok(writer.commit()?)).map(|()| result)
+    }
+
+    /// Replaces all tables by the staged ones, and lets `fill` add to them, durably, in a transaction of its own. If `fill` fails, all
+    /// batches are kept, and more may follow.
     pub(crate) fn replace<R>(
         &mut self,
         fill: impl FnOnce(&WriteTransaction) -> Result<R, StoreError>,
     ) -> Result<R, StoreError> {
-        self.or_fail(Transactions::publish)?;
-        self.writer = None; // It has only read.
-        let writer = self.or_fail(Transactions::take_writer)?;
+        let writer = self.or_fail(|this| this.begin_beside_staged())?;
         self.catalog.listed().iter().chain(head::TABLES).try_for_each(|table| {
             table.delete(&writer)?;
             table.create(&writer)
         })?;
+        staging::adopt(&writer)?;
         let result = fill(&writer)?;
         (self.has_moves, self.writer) = (self.catalog.restore(&writer)?, Some(writer));
         self.or_fail(Transactions::commit_durably)?;
@@ -197,8 +218,16 @@ impl Transactions {
         rows.write(&writer).map(|()| writer)
     }
 
-    /// Since this opens the tables, redb refuses savepoints to each command alike, and not only to those after the first.
     fn begin(&self) -> Result<WriteTransaction, StoreError> {
+        let writer = self.begin_beside_staged()?;
+        if self.unsynced_commits == 0 {
+            staging::clear(&writer)?;
+        }
+        Ok(writer)
+    }
+
+    /// Since this opens the tables, redb refuses savepoints to each command alike, and not only to those after the first.
+    fn begin_beside_staged(&self) -> Result<WriteTransaction, StoreError> {
         let writer = self.database.begin_write()?;
         if self.unsynced_commits == 0 {
             self.catalog.admit(&self.database.begin_read()?, &writer)?;

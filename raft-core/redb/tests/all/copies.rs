@@ -3,10 +3,11 @@
 use raft_core::Index;
 use raft_core::replica::store::{DiskMachine, Mark};
 use raft_core::snapshot::{Sink, Source, SourceError};
+use raft_redb::redb::{Builder, MultimapTableHandle, ReadableTableMetadata, TableHandle};
 use raft_redb::{Now, Redb, RedbMachine, StoreError, Time, View};
 
 use crate::disk::Disk;
-use crate::shelf::{Shelf, check_error, open, put};
+use crate::shelf::{NUMBERS, Shelf, check_error, open, put};
 
 /// Version 1: members of other releases send these bytes.
 const GOLDEN: &[u8] = b"raftredb\x01\x07\0\0\0\0\0\0\0\
@@ -137,4 +138,67 @@ fn a_copy_that_fails_or_is_malformed_leaves_the_old_state() {
     let (store, index) = open(&disk.after_power_cut());
     assert_eq!((index, store.time()), (2, Some(Time::default())));
     assert_eq!(store.query(()).unwrap(), "old,next,");
+}
+
+/// Gives a copy, and keeps what a power cut would leave of the receiver's disk after so many bytes.
+struct Watched<'a> {
+    rest: &'a [u8],
+    disk: &'a Disk,
+    cut_when_left: usize,
+    cut: Option<Disk>,
+}
+
+impl Source for Watched<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
+        if self.rest.len() <= self.cut_when_left {
+            self.cut.get_or_insert_with(|| self.disk.after_power_cut());
+        }
+        Ok(std::io::Read::read(&mut self.rest, buffer).unwrap())
+    }
+}
+
+fn tables(disk: &Disk) -> Vec<String> {
+    let database = disk.after_kill().database();
+    let state = database.begin_read().unwrap();
+    let multimaps = state.list_multimap_tables().unwrap().map(|table| table.name().to_owned());
+    state.list_tables().unwrap().map(|table| table.name().to_owned()).chain(multimaps).collect()
+}
+
+/// Each of the two tables has 10 MB, so a transaction ends in the second one.
+#[test]
+fn a_long_copy_is_written_in_pieces_that_count_only_at_its_end() {
+    let (mut sender, _) = open(&Disk::default());
+    (1..=200).for_each(|number| put(&mut sender, number.into(), number, &format!("{number:050000}")));
+    let copy = bytes_of::<Shelf>(&sender.freeze().unwrap());
+    let disk = Disk::default();
+    let (mut receiver, _) = open(&disk);
+    put(&mut receiver, 1, 999, "old");
+    let mut input = Watched { rest: &copy, disk: &disk, cut_when_left: 1 << 20, cut: None };
+    receiver.install(&mut input, &Mark::at(Index(50))).unwrap();
+    assert!(bytes_of::<Shelf>(&receiver.freeze().unwrap()) == copy);
+    let (mut database, whole) = (disk.after_power_cut().database(), tables(&disk));
+    assert_eq!(database.begin_read().unwrap().open_multimap_table(NUMBERS).unwrap().len().unwrap(), 200);
+    assert_eq!(whole, ["raft-redb/head", "raft-redb/notes", "titles", "numbers"]);
+    drop(receiver);
+    database = Builder::new().create_with_backend(disk.after_power_cut()).unwrap();
+    assert!(database.check_integrity().unwrap());
+
+    let cut = input.cut.unwrap();
+    assert!(tables(&cut).contains(&"raft-redb/staged/titles".to_owned()), "{:?}", tables(&cut));
+    let (mut again, _) = open(&cut.after_kill());
+    install(&mut again, GOLDEN, false).unwrap();
+    assert_eq!(bytes_of::<Shelf>(&again.freeze().unwrap()), GOLDEN, "no staged row gets into another copy");
+    let (mut store, index) = open(&cut);
+    assert_eq!((index, store.query(()).unwrap().as_str()), (1, "old,"));
+    store.sync().unwrap();
+    assert_eq!(tables(&cut), whole);
+}
+
+/// A restore installs into a store that was never opened.
+#[test]
+fn a_new_store_whose_installation_has_failed_is_still_new() {
+    let disk = Disk::default();
+    check_error(install(&mut Redb::new(disk.database(), Shelf), GOLDEN, true), "a wrong checksum");
+    let (store, index) = open(&disk.after_power_cut());
+    assert_eq!((index, store.query(()).unwrap().as_str()), (0, ""));
 }

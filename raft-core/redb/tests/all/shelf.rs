@@ -11,7 +11,7 @@ use crate::disk::Disk;
 
 pub(crate) const TITLES: TableDefinition<u16, &str> = TableDefinition::new("titles");
 pub(crate) const UNLISTED: TableDefinition<u8, u8> = TableDefinition::new("unlisted");
-const NUMBERS: MultimapTableDefinition<&str, u16> = MultimapTableDefinition::new("numbers");
+pub(crate) const NUMBERS: MultimapTableDefinition<&str, u16> = MultimapTableDefinition::new("numbers");
 const UNUSED: TableDefinition<u8, u8> = TableDefinition::new("unused");
 
 pub(crate) struct Shelf;
