@@ -182,7 +182,7 @@ impl Raft {
             applying: Applying::new(disk.snapshot.clone()),
             loads: Loads::default(),
             snapshot: disk.snapshot.map(Box::new),
-            receiving: None,
+            receiving: disk.resumed.map(|resumed| Box::new(receive::Receiving::resumed(*resumed))),
             transfers_restarted: 0,
             reading: now,
             set_backs: 0,

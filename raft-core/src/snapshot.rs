@@ -9,6 +9,7 @@ use bytes::Bytes;
 use postcard::ser_flavors::Flavor;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::Xxh3;
 
 use crate::membership::Configuration;
 use crate::types::LogId;
@@ -57,6 +58,35 @@ pub struct Received {
     /// The whole snapshot is written and synced, its file and its directory too.
     pub is_whole: bool,
 }
+
+/// The part of an incoming snapshot that a recovery has kept.
+#[derive(Clone)]
+pub(crate) struct Resumed {
+    pub(crate) snapshot: SnapshotMeta,
+    /// Above 0, and below the snapshot's length.
+    pub(crate) received: u64,
+    /// Of these bytes.
+    pub(crate) digest: Xxh3,
+}
+
+impl Resumed {
+    /// No other transfer of a boot has this number.
+    pub(crate) const TRANSFER: u64 = 0;
+}
+
+impl fmt::Debug for Resumed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {:?}", self.received, self.snapshot)
+    }
+}
+
+impl PartialEq for Resumed {
+    fn eq(&self, other: &Resumed) -> bool {
+        (&self.snapshot, self.received) == (&other.snapshot, other.received)
+    }
+}
+
+impl Eq for Resumed {}
 
 /// Discards the beginning of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::entry::{Entries, Entry};
 use crate::heard::{Knowledge, News};
 use crate::membership::Configuration;
-use crate::snapshot::{Discard, SnapshotMeta};
+use crate::snapshot::{Discard, Resumed, SnapshotMeta};
 use crate::types::{Boot, ClusterId, Epoch, Index, LogId, Member, Term};
 
 /// The term and the vote, which a node must not lose (Raft figure 2, "persistent state"). They are stored apart from the log.
@@ -135,6 +135,8 @@ pub struct Restored {
     pub(crate) entries: Vec<Entry>,
     /// What the node knew beyond its log.
     pub(crate) knowledge: Knowledge,
+    /// A snapshot whose transfer goes on.
+    pub(crate) resumed: Option<Box<Resumed>>,
 }
 
 impl Restored {
@@ -237,6 +239,7 @@ impl Restored {
             configurations,
             entries,
             knowledge: Knowledge::default(),
+            resumed: None,
         }
     }
 }

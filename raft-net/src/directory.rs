@@ -314,6 +314,9 @@ pub(crate) fn open(config: &NodeConfig, translate: Option<Translate>) -> Result<
     if let Err(error) = mend_copies(directory, own, &founding) {
         tracing::warn!(%error, "a second copy of a small file can't be written");
     }
+    if let Some((file, bytes)) = recovery.resumed() {
+        tracing::info!(file, bytes, "a part of a snapshot has arrived before this start; it is kept");
+    }
     let report = recovery.report().clone();
     let (journal, restored) = recovery.finish();
     Ok(Opened { files, reader, journal, restored, report, key, founding })

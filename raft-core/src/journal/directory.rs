@@ -29,6 +29,11 @@ pub trait Directory {
     fn read_borrowed(&self, file: &str, offset: u64, bytes: u64) -> Result<Cow<'_, [u8]>, ReadFailed> {
         self.read(file, offset, bytes).map(Cow::Owned)
     }
+    /// Whether the disk is known to have room for so many more bytes. Only then does a recovery keep a snapshot that has arrived
+    /// in part, so that its transfer goes on. That file may be what has filled the disk.
+    fn has_room(&self, _bytes: u64) -> bool {
+        false
+    }
 }
 
 /// Why bytes could not be read.

@@ -1,6 +1,7 @@
 //! Recovery: makes a log and a hard state from the bytes of a directory, both durable and safe to build on.
 
 use alloc::borrow::ToOwned;
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::String;
@@ -13,6 +14,7 @@ use super::queue::{Journal, LiveSegment, LogFiles, Position};
 use super::replay::{self, Damage, Segment, Tail};
 use super::sector::{SECTOR, identity_digest};
 use super::segment::{self, Base, HEADER_BYTES, HeaderState, Place, SegmentHeader};
+use super::snapshot::{Home, Incoming};
 use super::snapshot_files::SnapshotFiles;
 use super::{
     Directory, DiskOp, JournalConfig, OnDamage, RecoveryReport, Unfinished, epoch, migration, salvage,
@@ -20,6 +22,7 @@ use super::{
 };
 use crate::compat::Translate;
 use crate::error::RestoreError;
+use crate::snapshot::Resumed;
 use crate::types::{Boot, Epoch, LogId};
 use crate::write::{HardState, Identity, Restored};
 
@@ -39,7 +42,8 @@ use crate::write::{HardState, Identity, Restored};
 ///
 /// Until step 3 the superseded segments are untouched; after it they are not read. A torn batch is not copied, and so is cut off.
 ///
-/// Files that a crash or a full disk left unfinished are removed before all of that.
+/// Files that a crash or a full disk left unfinished are removed before all of that. If the disk [has
+/// room](Directory::has_room), a snapshot that has arrived in part stays.
 ///
 /// With damage and [`OnDamage::Abstain`], an abstaining hard state is written first. If a whole snapshot, or the entries after one,
 /// reach beyond the damage, the log begins anew with them; up to 256 MiB of it are in memory meanwhile.
@@ -52,6 +56,7 @@ pub struct Recovery {
     report: RecoveryReport,
     journal: Journal,
     restored: Restored,
+    resumed_file: Option<String>,
 }
 
 impl Recovery {
@@ -92,7 +97,8 @@ impl Recovery {
                 }
             }
         }
-        Recovery::of(config, found, None)
+        let resumed = find_transfer(&found, directory, &config);
+        Recovery::of(config, found, None, resumed)
     }
 
     /// The recovery before a forced bootstrap by [`found_anew`](super::found_anew). No damage of the log, its snapshots or the hard
@@ -125,7 +131,7 @@ impl Recovery {
             salvage::keep_what_is_whole(&mut found, directory, &config, store)?;
         }
         let found = migration::begin(found, directory, &config, translate)?;
-        Recovery::of(config, found, Some(Unfinished::Bootstrap))
+        Recovery::of(config, found, Some(Unfinished::Bootstrap), None)
     }
 
     /// The recovery of a new directory before [`restore`](crate::replica::restore) or [`begin_with`](crate::replica::begin_with),
@@ -141,17 +147,20 @@ impl Recovery {
                 "it is missing, so the directory may hold a member's data; restore into a new one".to_owned();
             return Err(RestoreError::Unsupported { file: Unfinished::Restore.file().to_owned(), what });
         }
-        Recovery::of(config, found, Some(Unfinished::Restore))
+        Recovery::of(config, found, Some(Unfinished::Restore), None)
     }
 
     fn of(
         config: JournalConfig,
         mut found: Found,
         work: Option<Unfinished>,
+        resumed: Option<(Incoming, Resumed)>,
     ) -> Result<Recovery, RestoreError> {
+        let (incoming, resumed) = resumed.unzip();
+        let resumed_file = incoming.as_ref().map(|incoming| snapshot::file_name(incoming.serial));
         let mut repairs = work.map_or(Vec::new(), Unfinished::begin);
         repairs.append(&mut found.repairs);
-        let mut plan = Plan::new(&found, repairs)?;
+        let mut plan = Plan::new(&found, repairs, incoming.as_ref().map(|incoming| incoming.serial))?;
         if let Some(damage) = &found.damage {
             // A salvage that is repeated must know which segments were in use.
             let is_salvage = work.is_some() || found.is_salvaged;
@@ -165,7 +174,7 @@ impl Recovery {
         let epoch = plan.keep_epoch();
 
         let Plan { ops, report, hard_state, .. } = plan;
-        let (log, files) = (&found.log, log_files(&found, &position));
+        let (log, files) = (&found.log, log_files(&found, &position, incoming));
         let ops = migration::finish(&found, ops);
         let knowledge = found.reading.log.knowledge().clone();
         let mut journal =
@@ -184,8 +193,9 @@ impl Recovery {
             configurations: found.log.configurations,
             entries: found.log.entries,
             knowledge,
+            resumed: resumed.map(Box::new),
         };
-        Ok(Recovery { ops, report, journal, restored })
+        Ok(Recovery { ops, report, journal, restored, resumed_file })
     }
 
     /// The operations to perform, in order, before [`finish`](Recovery::finish). A new recovery can follow a crash at any point.
@@ -209,6 +219,12 @@ impl Recovery {
     #[must_use]
     pub fn report(&self) -> &RecoveryReport {
         &self.report
+    }
+
+    /// The file of a snapshot whose transfer goes on, and how many bytes of its content are kept.
+    #[must_use]
+    pub fn resumed(&self) -> Option<(&str, u64)> {
+        self.resumed_file.as_deref().zip(self.restored.resumed.as_ref().map(|resumed| resumed.received))
     }
 
     /// Ends the recovery. Call it once every operation of [`ops`](Recovery::ops) has succeeded, and not before.
@@ -240,6 +256,25 @@ fn check_may_abstain(
     Ok(())
 }
 
+/// The newest snapshot that has arrived in part, if it can stay beside the fresh segment.
+fn find_transfer(
+    found: &Found,
+    directory: &dyn Directory,
+    config: &JournalConfig,
+) -> Option<(Incoming, Resumed)> {
+    let Found { names, identity, reading, damage, .. } = found;
+    let copied = reading.tail.as_ref().map_or(0, |tail| tail.batches.len() as u64);
+    if damage.is_some()
+        || reading.layout != Layout::Current
+        || !directory.has_room(2 * config.segment_bytes + copied)
+    {
+        return None;
+    }
+    let unnamed = serials(names).filter(|serial| !reading.log.has_named(*serial));
+    let resume = |serial| Incoming::resume(Home::new(*identity, serial), directory, base(found).last.index);
+    unnamed.filter_map(resume).max_by_key(|(incoming, _)| incoming.serial)
+}
+
 /// The operations that make a directory safe to build on, in the order of the steps in [`Recovery`].
 struct Plan<'a> {
     found: &'a Found,
@@ -247,13 +282,15 @@ struct Plan<'a> {
     report: RecoveryReport,
     /// The files that were removed to make room.
     removed: Vec<String>,
+    /// The serial of the snapshot whose transfer goes on.
+    resumed: Option<u64>,
     /// The newest record that the operations write.
     hard_state: HardStateRecord,
 }
 
 impl Plan<'_> {
     /// Begins with the repair of damaged copies.
-    fn new(found: &Found, repairs: Vec<DiskOp>) -> Result<Plan<'_>, RestoreError> {
+    fn new(found: &Found, repairs: Vec<DiskOp>, resumed: Option<u64>) -> Result<Plan<'_>, RestoreError> {
         let reading = &found.reading;
         let report = RecoveryReport {
             torn: u64::from(reading.is_torn),
@@ -263,7 +300,7 @@ impl Plan<'_> {
             ..RecoveryReport::default()
         };
         let hard_state = next_hard_state(found.hard_state, found.last())?;
-        Ok(Plan { found, ops: repairs, report, removed: Vec::new(), hard_state })
+        Ok(Plan { found, ops: repairs, report, removed: Vec::new(), resumed, hard_state })
     }
 
     /// Writes an abstaining hard state. It is durable before anything is cut: otherwise a crash in between would leave a shorter
@@ -285,8 +322,8 @@ impl Plan<'_> {
         }
         let void = segments.iter().filter(|(_, segment)| matches!(segment.state, HeaderState::Void));
         self.removed.extend(void.map(|(number, _)| segment::file_name(*number)));
-        self.removed
-            .extend(serials(names).filter(|serial| !reading.log.has_named(*serial)).map(snapshot::file_name));
+        let is_orphan = |serial: &u64| !reading.log.has_named(*serial) && Some(*serial) != self.resumed;
+        self.removed.extend(serials(names).filter(is_orphan).map(snapshot::file_name));
         self.ops.extend(self.removed.iter().map(|file| DiskOp::Remove { file: file.clone() }));
     }
 
@@ -380,15 +417,15 @@ impl Plan<'_> {
         newest
     }
 
-    /// Removes every segment but those that stay, and every snapshot but the current one.
+    /// Removes every segment but those that stay, and every snapshot but the current one and the incoming one.
     fn remove_superseded(&mut self) {
         let Found { names, segments, snapshot, .. } = self.found;
         let before = self.ops.len();
         for number in segments.keys().filter(|number| !staying(self.found).contains(number)) {
             self.remove(segment::file_name(*number));
         }
-        let current = snapshot.as_ref().map(|(file, _)| *file);
-        for serial in serials(names).filter(|serial| Some(*serial) != current) {
+        let kept = [snapshot.as_ref().map(|(file, _)| *file), self.resumed];
+        for serial in serials(names).filter(|serial| !kept.contains(&Some(*serial))) {
             self.report.orphans += 1;
             self.remove(snapshot::file_name(serial));
         }
@@ -433,7 +470,7 @@ fn base(found: &Found) -> Base {
 }
 
 /// The files with which the journal continues.
-fn log_files(found: &Found, position: &Position) -> LogFiles {
+fn log_files(found: &Found, position: &Position, incoming: Option<Incoming>) -> LogFiles {
     let Found { names, segments, reading, log, snapshot, .. } = found;
     let live = |number: &u64| segments.get(number).and_then(Segment::header).as_ref().map(LiveSegment::of);
     let mut live: VecDeque<LiveSegment> = staying(found).iter().filter_map(live).collect();
@@ -447,7 +484,7 @@ fn log_files(found: &Found, position: &Position) -> LogFiles {
     };
     live.push_back(LiveSegment { number: position.segment, first_index, first_batch });
     let last_serial = serials(names).max().unwrap_or(0).max(reading.log.base().file);
-    let mut snapshots = SnapshotFiles::new(last_serial);
+    let mut snapshots = SnapshotFiles::new(last_serial, incoming);
     if let Some((file, snapshot)) = snapshot {
         snapshots.complete.insert(*file, snapshot.clone());
     }

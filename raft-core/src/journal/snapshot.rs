@@ -2,6 +2,7 @@
 //!
 //! A file counts only once a record of the log, or the header of a segment, names it.
 
+mod incoming;
 mod reading;
 mod writing;
 
@@ -17,9 +18,9 @@ use super::sector::{FILE_NUMBER_MAX, SECTOR, VERSION, identity_digest, u32_at, u
 use crate::snapshot::SnapshotMeta;
 use crate::write::Identity;
 
+pub(super) use incoming::Incoming;
 pub use reading::{RestorePlan, SnapshotSource};
 pub(super) use reading::{Unread, check_blocks, read_content, verify};
-pub(super) use writing::Incoming;
 pub use writing::{SnapshotPlan, SnapshotWriteError, WrittenSnapshot};
 
 const MAGIC: &[u8; 8] = b"RAFTsnap";
@@ -83,8 +84,8 @@ impl Home {
         is_good.then_some(body)
     }
 
-    /// The first block; none if the configuration is too large for it.
-    fn head(self, snapshot: &SnapshotMeta) -> Option<Vec<u8>> {
+    /// The first block; none if the configuration is too large for it. A file that is whole has 0 `synced` blocks.
+    fn head(self, snapshot: &SnapshotMeta, synced: u64) -> Option<Vec<u8>> {
         let meta = postcard::to_allocvec(snapshot)
             .expect("a vector grows, and the type has only shapes that postcard knows");
         if HEAD_BYTES + meta.len() > BODY {
@@ -97,13 +98,16 @@ impl Home {
         body.extend_from_slice(&self.identity_digest.to_le_bytes());
         body.extend_from_slice(&self.serial.to_le_bytes());
         body.extend_from_slice(&meta);
+        if body.len() + 8 <= BODY {
+            body.extend_from_slice(&synced.to_le_bytes());
+        }
         let mut block = Vec::with_capacity(BLOCK);
         self.seal(0, &body, &mut block);
         Some(block)
     }
 
-    /// The metadata in the first block, if the block is intact and of this file.
-    fn read_head(self, block: &[u8], layout: Layout) -> Result<SnapshotMeta, Unread> {
+    /// The metadata in the first block and its number of synced blocks, if the block is intact and of this file.
+    fn read_head(self, block: &[u8], layout: Layout) -> Result<(SnapshotMeta, u64), Unread> {
         let damaged = || Unread::Damaged(0, String::from(reading::NOT_WRITTEN));
         let body = self.open(0, block).filter(|body| body.starts_with(MAGIC)).ok_or_else(damaged)?;
         let version = u32_at(body, 8);
@@ -113,8 +117,11 @@ impl Home {
         if (u64_at(body, 16), u64_at(body, 24)) != (self.identity_digest, self.serial) {
             return Err(damaged());
         }
-        let meta = body[HEAD_BYTES..].get(..u32_at(body, 12) as usize).ok_or_else(damaged)?;
-        layout.snapshot(meta).ok_or_else(|| Unread::Unknown(String::from("the format of its head")))
+        let (meta, rest) =
+            body[HEAD_BYTES..].split_at_checked(u32_at(body, 12) as usize).ok_or_else(damaged)?;
+        let meta =
+            layout.snapshot(meta).ok_or_else(|| Unread::Unknown(String::from("the format of its head")))?;
+        Ok((meta, rest.first_chunk().map_or(0, |synced| u64::from_le_bytes(*synced))))
     }
 }
 
@@ -142,7 +149,7 @@ mod tests {
             let mut configuration = Configuration::of_voters([member]);
             configuration.addresses.insert(member, "x".repeat(*address_bytes));
             let snapshot = SnapshotMeta { last: LogId::default(), configuration, length: 0, digest: 0 };
-            let head = Home { identity_digest: 1, serial: 1 }.head(&snapshot);
+            let head = Home { identity_digest: 1, serial: 1 }.head(&snapshot, 7);
             assert_eq!(head.is_some(), can_hold(&snapshot), "an address of {address_bytes} bytes");
             head.is_some()
         };

@@ -42,8 +42,8 @@ struct UnderWay {
 
 impl SnapshotFiles {
     /// The files of a directory whose highest serial is `last_serial`.
-    pub(super) fn new(last_serial: u64) -> SnapshotFiles {
-        SnapshotFiles { last_serial, ..SnapshotFiles::default() }
+    pub(super) fn new(last_serial: u64, incoming: Option<Incoming>) -> SnapshotFiles {
+        SnapshotFiles { last_serial, incoming, ..SnapshotFiles::default() }
     }
 
     pub(super) fn next_serial(&mut self) -> u64 {

@@ -6,5 +6,6 @@ mod disk;
 mod format;
 mod incoming;
 mod queue;
+mod resuming;
 mod salvage;
 mod snapshots;

@@ -1,6 +1,8 @@
 //! The follower's side of a snapshot transfer (Raft §7, InstallSnapshot). Pieces arrive in any order and are written in order, to
 //! a file that no other write waits for. The snapshot is installed once its digest is right and the disk has all of it.
 //!
+//! After a restart the node goes on with the part that the journal has kept: it answers the first piece with how much it has.
+//!
 //! A disk without room does not stop the node: the file is removed, the leader receives an answer, and the node accepts pieces
 //! again after an election timeout.
 
@@ -12,13 +14,13 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::follower::Follower;
-use super::{Node, Sender};
+use super::{Node, Raft, Sender};
 use crate::action::Action;
 use crate::config::Config;
 use crate::error::Violation;
 use crate::journal;
 use crate::message::{Reception, SnapshotChunk, SnapshotChunkAnswer};
-use crate::snapshot::{Chunk, Received, SnapshotMeta};
+use crate::snapshot::{Chunk, Received, Resumed, SnapshotMeta};
 use crate::types::{Index, Instant, LogId, Term};
 
 /// No log reaches this index: a snapshot with a higher one is malformed.
@@ -77,6 +79,12 @@ impl Receiving {
         }
     }
 
+    /// The leader may think that more has arrived, so it is asked to begin again.
+    pub(super) fn resumed(Resumed { snapshot, received, digest }: Resumed) -> Receiving {
+        let new = Receiving::new(snapshot, Resumed::TRANSFER, Term(0), true);
+        Receiving { received, written: received, digest, is_begun: true, ..new }
+    }
+
     #[cfg(test)]
     pub(crate) fn is_under_way(&self) -> bool {
         self.received > 0
@@ -125,6 +133,13 @@ impl Receiving {
                 return Some(bytes.slice(known..));
             }
         }
+    }
+}
+
+impl Raft {
+    /// Gives up a transfer from before the restart, unless a piece of it has come since.
+    pub(crate) fn drop_resumed_transfer(&mut self) {
+        self.node.receiving.take_if(|receiving| receiving.term == Term(0));
     }
 }
 

@@ -293,6 +293,10 @@ impl Directory for DataReader {
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
         self.bytes(file, offset, bytes)
     }
+
+    fn has_room(&self, bytes: u64) -> bool {
+        super::room::free_bytes(&self.path).is_some_and(|free| free >= bytes)
+    }
 }
 
 pub(super) fn read_failed(error: io::Error) -> ReadFailed {

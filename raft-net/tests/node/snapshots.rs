@@ -15,6 +15,7 @@ use rustix::fs::{CWD, FileType, Mode, mknodat};
 raft_net_support::over_each_transport!(
     a_member_that_was_away_gets_the_state_and_a_restart_keeps_it,
     a_member_without_room_for_a_snapshot_goes_on_and_gets_it_later,
+    a_transfer_goes_on_in_the_same_file_after_a_restart,
     a_disk_that_never_answers_for_an_incoming_snapshot_stops_the_node,
     a_disk_that_never_answers_a_read_stops_the_node,
     a_damaged_member_abstains_until_its_peers_have_repaired_it,
@@ -32,6 +33,7 @@ fn frugal(cluster: &Cluster, id: NodeId) -> NodeConfig {
     config.replica.snapshot_after_bytes = 16 << 10;
     config.replica.raft.trailing_entries = 8;
     config.replica.raft.cache_bytes_max = 8 << 10;
+    config.replica.raft.chunk_bytes_max = 8 << 10;
     config.disk.stop_after = STOP_AFTER;
     config
 }
@@ -135,6 +137,38 @@ async fn a_member_without_room_for_a_snapshot_goes_on_and_gets_it_later(over: Ov
     let installed = wait(&cluster.nodes[&away], "an install", |status| status.raft.applied.0 >= 205).await;
     assert!(installed.raft.snapshot.index.0 > 100, "it came as a snapshot: {:?}", installed.raft.snapshot);
     write(&cluster.nodes[&leader], 205, 1).await;
+    cluster.stop_all().await;
+}
+
+async fn a_transfer_goes_on_in_the_same_file_after_a_restart(over: Over) {
+    let (mut cluster, [_, away, _]) = one_away(over).await;
+    let (faults, path) = (cluster.faults[&away].clone(), cluster.directory(away));
+    let long_file = || {
+        let files = fs::read_dir(&path).unwrap().flatten();
+        let snapshots = files.filter(|file| file.file_name().to_string_lossy().starts_with("snapshot-"));
+        let mut opened = snapshots.filter_map(|file| fs::File::open(file.path()).ok());
+        opened.find(|file| file.metadata().unwrap().len() > 64 << 10)
+    };
+    let mut config = frugal(&cluster, away);
+    config.replica.raft.unsynced_bytes_max = 8 << 10;
+    config.replica.raft.reorder_bytes_max = 0;
+    faults.delay_syncs(Duration::from_millis(100));
+    let node = cluster.launch(config, List::default()).await.unwrap();
+    let begun = async {
+        while long_file().is_none() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), begun).await.expect("the transfer begins");
+    node.shutdown().await;
+    let file = long_file().unwrap();
+    let part = file.metadata().unwrap().len();
+
+    faults.delay_syncs(Duration::ZERO);
+    start_frugal(&mut cluster, away).await;
+    wait(&cluster.nodes[&away], "an install", |status| status.raft.applied.0 >= 205).await;
+    assert!(file.metadata().unwrap().len() > part, "it has stayed at {part} bytes");
+    assert_eq!(cluster.nodes[&away].query((), Consistency::Linearizable).await.unwrap().len(), 205);
     cluster.stop_all().await;
 }
 

@@ -65,6 +65,10 @@ impl Plan {
         };
         plan.load.steady = steady(draw, &plan);
         plan.load.surges = (0..pick(draw, &[0, 0, 0, 1, 1, 2])).map(|_| surge(draw, &plan)).collect();
+        if !plan.tasks.is_empty() && draw.below(4) == 0 {
+            let (place, ms) = (draw.below(plan.tasks.len() as u64) as usize, draw.log_uniform(200, 10_000));
+            plan.tasks.insert(place, Task { at_ms: plan.tasks[place].at_ms - ms, what: Work::AddInVain(ms) });
+        }
         plan
     }
 }

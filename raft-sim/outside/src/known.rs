@@ -26,7 +26,9 @@ fn without_single_cuts(plan: &mut Plan) {
 }
 
 fn without_departures(plan: &mut Plan) {
-    plan.tasks.retain(|task| matches!(task.what, Work::Add | Work::HandOver(_) | Work::RestartAll(_)));
+    plan.tasks.retain(|task| {
+        matches!(task.what, Work::Add | Work::AddInVain(_) | Work::HandOver(_) | Work::RestartAll(_))
+    });
 }
 
 fn on_a_fast_network(plan: &mut Plan) {

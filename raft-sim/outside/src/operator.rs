@@ -1,4 +1,5 @@
-//! The operator does one task after the other. It repeats a call whose outcome it does not know, and gives up one that is refused.
+//! The operator does one task after the other. It repeats a call whose outcome it does not know, and gives up one that is refused,
+//! or whose newcomer never starts.
 
 use raft_sim_world::subject::{Reply, Request};
 
@@ -19,6 +20,10 @@ pub(crate) struct Operator {
     pub(crate) acted: u64,
     next_task: usize,
     restarts: Option<Restarts>,
+    /// The machines that never start.
+    missing: u16,
+    /// The calls that it has left.
+    left: Vec<u64>,
 }
 
 /// A change of the voters that has not ended.
@@ -31,6 +36,8 @@ pub(crate) struct Change {
     pub(crate) call: Option<(u64, u64)>,
     /// An earlier call may have had an effect.
     is_uncertain: bool,
+    /// When the operator gives it up.
+    until: u64,
 }
 
 impl Change {
@@ -49,13 +56,24 @@ struct Restarts {
 
 impl Operator {
     pub(crate) fn new(voters: u16) -> Operator {
-        Operator { voters, caller: 0, change: None, acted: 0, next_task: 0, restarts: None }
+        Operator {
+            voters,
+            caller: 0,
+            change: None,
+            acted: 0,
+            next_task: 0,
+            restarts: None,
+            missing: 0,
+            left: Vec::new(),
+        }
     }
 }
 
 impl World<'_> {
     pub(crate) fn operate(&mut self) {
-        if let Some(change) = self.operator.change {
+        if let Some(change) = self.operator.change.take_if(|change| change.until <= self.now) {
+            self.give_up(change);
+        } else if let Some(change) = self.operator.change {
             self.call_again(change);
             if self.plan.is_bare {
                 self.urge_change();
@@ -78,9 +96,11 @@ impl World<'_> {
                 .filter(|at| voters >> at & 1 == 1)
                 .unwrap_or(voters.trailing_zeros() as usize)
         };
-        let free = (1..).find(|name| machines_of(voters).all(|at| self.machines[at].name != *name));
+        let free = (1..).find(|name| {
+            machines_of(voters | self.operator.missing).all(|at| self.machines[at].name != *name)
+        });
         let (leaving, name) = match work {
-            Work::Add => (None, free),
+            Work::Add | Work::AddInVain(_) => (None, free),
             Work::Remove(_) if voters.count_ones() == 1 => return,
             Work::Remove(target) => (Some(voter(target)), None),
             Work::Replace(target) => (Some(voter(target)), free),
@@ -96,10 +116,25 @@ impl World<'_> {
             self.health.note_newcomer(self.machines.len() - 1);
             self.machines.len() - 1
         });
-        let change = Change { leaving, newcomer, began: self.now, call: None, is_uncertain: false };
+        let mut change =
+            Change { leaving, newcomer, began: self.now, call: None, is_uncertain: false, until: u64::MAX };
+        if let (Work::AddInVain(ms), Some(missing)) = (work, newcomer) {
+            (self.machines[missing].is_off, change.until) = (true, self.now + ms * 1_000);
+            self.operator.missing |= 1 << missing;
+        }
         self.note(format!("the operator wants the voters {}", names(change.voters_after(voters))));
         self.operator.change = Some(change);
         self.availability.note_change(self.now, self.health.struck, voters);
+    }
+
+    fn give_up(&mut self, change: Change) {
+        self.count("calls given up");
+        self.note("the operator gives up".to_owned());
+        self.operator.acted = self.now;
+        if let Some((id, _)) = change.call {
+            self.operator.left.push(id);
+            self.request(self.operator.caller, Request::GiveUp { id });
+        }
     }
 
     fn hand_over(&mut self, to: Option<usize>) {
@@ -137,7 +172,7 @@ impl World<'_> {
         let Some(change) =
             self.operator.change.filter(|change| change.call.is_some_and(|(open, _)| open == id))
         else {
-            return false;
+            return self.operator.left.contains(&id);
         };
         let is_done = matches!(reply, Reply::Done(_));
         let name = if is_done {

@@ -204,6 +204,8 @@ pub struct Task {
 pub enum Work {
     /// Adds a voter.
     Add,
+    /// Calls to add a machine that never starts, and leaves after so many milliseconds. No later machine takes its number.
+    AddInVain(u64),
     /// Removes one, unless it is the last.
     Remove(Target),
     /// Replaces one.
@@ -315,7 +317,10 @@ impl Plan {
             }
         }
         for Task { at_ms, what } in &self.tasks {
-            times.extend([*at_ms, if let Work::RestartAll(ms) = what { *ms } else { 0 }]);
+            times.extend([
+                *at_ms,
+                if let Work::RestartAll(ms) | Work::AddInVain(ms) = what { *ms } else { 0 },
+            ]);
         }
         ranges.extend(times.into_iter().map(|ms| ("a time in milliseconds", ms, 0, DAY_MS)));
         match ranges.into_iter().find(|(_, value, low, high)| !(low..=high).contains(&value)) {

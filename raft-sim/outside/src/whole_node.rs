@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::net::SocketAddr;
 
-use raft_core::journal::{DiskOp, OnDamage, Recovery, initialise};
+use raft_core::journal::{Directory, DiskOp, OnDamage, ReadFailed, Recovery, initialise};
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::{AnyApplier, Erased};
 use raft_core::replica::recording::Recorder;
@@ -62,6 +62,7 @@ struct WholeNode<'s> {
     jobs: Jobs,
     /// The ids of the open requests.
     calls: BTreeMap<Call, u64>,
+    given_up: BTreeSet<u64>,
     tickets: BTreeMap<Ticket, u64>,
     segment_bytes: u64,
     reserve_bytes: u64,
@@ -99,7 +100,11 @@ impl<'s> WholeNode<'s> {
         io.perform(&[DiskOp::SyncDirectory])?;
         let Settings { replica: settings, journal, limits } = Settings::of(io);
         let (segment_bytes, reserve_bytes) = (journal.segment_bytes, limits.reserve_bytes);
-        let recovery = Recovery::start(journal, io.disk(), OnDamage::Abstain)?;
+        let recovery = Recovery::start(
+            journal,
+            &Measured { free: parts(io).free_bytes(), disk: io.disk() },
+            OnDamage::Abstain,
+        )?;
         io.perform(recovery.ops())?;
         let (journal, disk) = recovery.finish();
         let (term, vote) = (disk.hard_state().term.0, disk.hard_state().vote.map(|vote| vote.incarnation.0));
@@ -130,7 +135,7 @@ impl<'s> WholeNode<'s> {
         };
         let (node, peers) = Node::new(config, Recorder::new(replica), now);
         let (peers, encoder) = (peers.iter().map(|peer| peer.member).collect(), Encoder::new(wire));
-        let (jobs, calls, tickets) = Default::default();
+        let (jobs, calls, given_up, tickets) = Default::default();
         let mut whole = WholeNode {
             service,
             node,
@@ -139,6 +144,7 @@ impl<'s> WholeNode<'s> {
             peers,
             jobs,
             calls,
+            given_up,
             tickets,
             segment_bytes,
             reserve_bytes,
@@ -153,7 +159,8 @@ impl<'s> WholeNode<'s> {
     fn go_on(&mut self, io: &mut Io<'_>) {
         let now = Instant(io.now());
         let readings = Readings { space: space(io), operations: &self.jobs.operations() };
-        self.node.tick(now, readings, &|_| true);
+        self.node
+            .tick(now, readings, &|call| self.calls.get(&call).is_none_or(|id| !self.given_up.contains(id)));
         while let Some(action) = self.node.poll_action(now) {
             self.perform(io, action);
         }
@@ -260,6 +267,26 @@ impl<'s> WholeNode<'s> {
     }
 }
 
+/// A data directory that knows its room, as that of raft-net does.
+struct Measured<'a> {
+    disk: &'a dyn Directory,
+    free: u64,
+}
+
+impl Directory for Measured<'_> {
+    fn names(&self) -> Result<Vec<String>, ReadFailed> {
+        self.disk.names()
+    }
+
+    fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+        self.disk.read(file, offset, bytes)
+    }
+
+    fn has_room(&self, bytes: u64) -> bool {
+        bytes <= self.free
+    }
+}
+
 fn space(io: &mut Io<'_>) -> Space {
     let free = parts(io).free_bytes();
     if free == u64::MAX {
@@ -313,6 +340,7 @@ impl Subject for WholeNode<'_> {
                 let newcomer = newcomer.map(|machine| (member(io, machine), contact(machine).to_string()));
                 self.calls.insert(node.amend(now, Amendment { leaving, newcomer }), id);
             }
+            Request::GiveUp { id } => _ = self.given_up.insert(id),
             Request::Transfer { to } => {
                 _ = node.replica_mut().transfer_leadership(now, Some(member(io, to).id))
             }

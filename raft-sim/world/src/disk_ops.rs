@@ -49,12 +49,18 @@ pub(crate) struct Unreadable<'a> {
     /// How many more reads succeed.
     left: Cell<u64>,
     has_failed: Cell<bool>,
+    /// The free bytes that it admits to.
+    room: u64,
 }
 
 impl<'a> Unreadable<'a> {
     /// The first `reads` reads succeed.
     pub(crate) fn after(disk: &'a VirtualDisk, reads: u64) -> Unreadable<'a> {
-        Unreadable { disk, left: Cell::new(reads), has_failed: Cell::new(false) }
+        Unreadable { disk, left: Cell::new(reads), has_failed: Cell::new(false), room: 0 }
+    }
+
+    pub(crate) fn with_room(self, room: u64) -> Unreadable<'a> {
+        Unreadable { room, ..self }
     }
 
     /// Whether a read failed.
@@ -89,6 +95,10 @@ impl Directory for Unreadable<'_> {
     fn read_borrowed(&self, file: &str, offset: u64, bytes: u64) -> Result<Cow<'_, [u8]>, ReadFailed> {
         self.count()?;
         self.disk.read_borrowed(file, offset, bytes)
+    }
+
+    fn has_room(&self, bytes: u64) -> bool {
+        bytes <= self.room
     }
 }
 

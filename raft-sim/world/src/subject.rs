@@ -96,6 +96,9 @@ pub enum Request {
     /// To any member: one machine leaves the voters, one joins them, or both. It gets a reply without bytes.
     #[doc(hidden)]
     Amend { id: u64, leaving: Option<u64>, newcomer: Option<u64> },
+    /// The caller of this `Amend` has left.
+    #[doc(hidden)]
+    GiveUp { id: u64 },
     /// To a leader: hand the leadership over to a member of its own choice.
     #[doc(hidden)]
     HandOver,

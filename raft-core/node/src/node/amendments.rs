@@ -198,6 +198,7 @@ impl Node {
     }
 
     fn handle_question(&mut self, now: Instant, question: Question, term: Term, amendment: &Amendment) {
+        amendment.newcomer.iter().for_each(|(member, _)| self.changes.note_wanted(now, *member));
         if let Some((_, progress)) = self.amendments.taken.iter().find(|(taken, _)| *taken == question) {
             return self.answer(now, question, progress.clone());
         }
@@ -208,6 +209,7 @@ impl Node {
             return;
         }
         if !self.changes.is_empty() || !present.outgoing.is_empty() {
+            self.make_way(now);
             return self.answer(now, question, Progress::UnderWay);
         }
         let target = amendment.target(present);

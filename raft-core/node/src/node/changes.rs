@@ -1,11 +1,13 @@
 //! Changes of the members and of the feature level, at the leader.
+//!
+//! A change that is stuck holds no other back: if its newcomer is silent and its caller has left, it gives way to the next call.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use raft_core::{
-    ChangeId, ChangeOutcome, Configuration, FeatureLevel, Instant, MembershipRefused, NodeId, Refused, Span,
-    Target,
+    ChangeId, ChangeOutcome, Configuration, FeatureLevel, Instant, Member, MembershipRefused, NodeId,
+    Refused, Span, Target,
 };
 
 use super::Node;
@@ -37,8 +39,17 @@ struct Attempt {
 /// A change of the members or of the feature level under way.
 struct Change {
     /// The new voters.
-    newcomers: Vec<NodeId>,
+    newcomers: Vec<Member>,
     asker: Asker,
+    /// When a newcomer was last heard, or a caller last asked for one.
+    wanted: Instant,
+    gives_way: bool,
+}
+
+impl Change {
+    fn new(newcomers: Vec<Member>, asker: Asker, now: Instant) -> Change {
+        Change { newcomers, asker, wanted: now, gives_way: false }
+    }
 }
 
 /// Who waits for the end of a change.
@@ -58,6 +69,12 @@ impl Changes {
         self.begun.is_empty() && self.attempts.is_empty()
     }
 
+    /// A member is heard, or a caller asks to add it.
+    pub(super) fn note_wanted(&mut self, now: Instant, member: Member) {
+        let brings = |change: &&mut Change| change.newcomers.contains(&member);
+        self.begun.values_mut().filter(brings).for_each(|change| change.wanted = now);
+    }
+
     pub(super) fn next_tick(&self) -> Option<Instant> {
         self.attempts.iter().map(|attempt| attempt.until).min()
     }
@@ -75,9 +92,7 @@ impl Node {
     pub fn change_feature_level(&mut self, now: Instant, level: FeatureLevel) -> Call {
         let call = self.next_call();
         match self.replica.change_feature_level(now, level) {
-            Ok(id) => {
-                _ = self.changes.begun.insert(id, Change { newcomers: Vec::new(), asker: Asker::Host(call) })
-            }
+            Ok(id) => _ = self.changes.begun.insert(id, Change::new(Vec::new(), Asker::Host(call), now)),
             Err(refused) => self.tell(now, Asker::Host(call), Err(Unchanged::Refused(refused))),
         }
         call
@@ -88,8 +103,20 @@ impl Node {
     /// # Errors
     /// There is no such change, or it is too late.
     pub fn cancel_change(&mut self, now: Instant, newcomer: NodeId) -> Result<(), Refused> {
-        let change = self.changes.begun.iter().find(|(_, change)| change.newcomers.contains(&newcomer));
+        let change =
+            self.changes.begun.iter().find(|(_, change)| change.newcomers.iter().any(|it| it.id == newcomer));
         self.replica.cancel_change(now, change.map_or(ChangeId(0), |(id, _)| *id))
+    }
+
+    /// Another call waits. Gives up an amendment that nobody has wanted for a third of the time for which a caller waits.
+    pub(super) fn make_way(&mut self, now: Instant) {
+        for (id, change) in &mut self.changes.begun {
+            let is_left =
+                matches!(change.asker, Asker::Member(_)) && now.since(change.wanted).0 >= self.patience.0 / 3;
+            if is_left && !change.newcomers.is_empty() && !change.gives_way {
+                change.gives_way = self.replica.cancel_change(now, *id).is_ok();
+            }
+        }
     }
 
     /// Begins a change of the members. The asker is told at its end.
@@ -133,8 +160,7 @@ impl Node {
             Ok(id) => {
                 let Attempt { before, target, asker, .. } = attempt;
                 let newcomers = target.voters.iter().filter(|member| !before.voters.contains(*member));
-                let newcomers = newcomers.map(|member| member.id).collect();
-                self.changes.begun.insert(id, Change { newcomers, asker });
+                self.changes.begun.insert(id, Change::new(newcomers.collect(), asker, now));
             }
             Err(Refused::Membership(MembershipRefused::NoQuorum)) if may_wait => {
                 self.changes.attempts.push(attempt)
@@ -146,6 +172,8 @@ impl Node {
     pub(super) fn end_change(&mut self, now: Instant, id: ChangeId, outcome: ChangeOutcome) {
         self.notify(Notice::ChangeEnded(id, outcome));
         if let Some(change) = self.changes.begun.remove(&id) {
+            // A caller that was only cut off asks again, as it does a new leader.
+            let outcome = if change.gives_way { ChangeOutcome::LeaderChanged } else { outcome };
             self.tell(now, change.asker, Ok(outcome));
         }
     }

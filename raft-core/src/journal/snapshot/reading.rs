@@ -91,22 +91,27 @@ pub(in crate::journal) fn verify(
     directory: &dyn Directory,
     layout: Layout,
 ) -> Result<SnapshotMeta, Unread> {
-    let file = file_name(home.serial);
-    let read = |offset, bytes| directory.read_borrowed(&file, offset, bytes);
-    let head = read(0, BLOCK as u64).map_err(unread)?;
-    let snapshot = home.read_head(&head, layout)?;
-    let mut digest = Xxh3::new();
-    let mut offset = 0;
-    while offset < snapshot.length {
-        let length = (snapshot.length - offset).min((BLOCKS_AT_ONCE * BODY) as u64);
-        visit_content(home, offset, length, read, |part| digest.update(part))?;
-        offset += length;
-    }
-    if digest.digest() == snapshot.digest {
+    let head = directory.read_borrowed(&file_name(home.serial), 0, BLOCK as u64).map_err(unread)?;
+    let (snapshot, _) = home.read_head(&head, layout)?;
+    if digest_through(home, directory, snapshot.length)?.digest() == snapshot.digest {
         Ok(snapshot)
     } else {
         Err(Unread::Damaged(0, "the content is not what its digest says".to_string()))
     }
+}
+
+/// The digest of the content before `end`.
+pub(super) fn digest_through(home: Home, directory: &dyn Directory, end: u64) -> Result<Xxh3, Unread> {
+    let file = file_name(home.serial);
+    let read = |offset, bytes| directory.read_borrowed(&file, offset, bytes);
+    let mut digest = Xxh3::new();
+    let mut offset = 0;
+    while offset < end {
+        let length = (end - offset).min((BLOCKS_AT_ONCE * BODY) as u64);
+        visit_content(home, offset, length, read, |part| digest.update(part))?;
+        offset += length;
+    }
+    Ok(digest)
 }
 
 /// A plan to read the current snapshot back. It can run on any thread.

@@ -1,4 +1,4 @@
-//! Writes a snapshot's file, beside the batches: this node's own snapshot at once, an incoming one piece by piece.
+//! Writes the file of this node's own snapshot, beside the batches.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::{BLOCK, BLOCKS_AT_ONCE, BODY, Home, file_bytes, file_name};
 use crate::journal::DiskOp;
 use crate::membership::Configuration;
-use crate::snapshot::{Chunk, Sink, SnapshotMeta};
+use crate::snapshot::{Sink, SnapshotMeta};
 use crate::types::LogId;
 use crate::write::Identity;
 
@@ -87,13 +87,12 @@ impl SnapshotPlan {
         content(&mut measure);
         let (length, digest) = (measure.length, measure.digest.digest());
         let snapshot = SnapshotMeta { last, configuration: configuration.clone(), length, digest };
-        let Some(head) = self.home.head(&snapshot) else {
+        let Some(head) = self.home.head(&snapshot, 0) else {
             let what = String::from("the configuration is too large for the snapshot's first block");
             return Err(SnapshotWriteError::Content(what));
         };
         let file = file_name(self.home.serial);
-        let mut blocks =
-            Blocks { home: self.home, file: file.clone(), next: 1, body: Vec::new(), out: head, offset: 0 };
+        let mut blocks = Blocks::new(self.home, head);
         let mut failure = None;
         {
             let mut perform = |op| {
@@ -158,20 +157,30 @@ impl Sink for Writing<'_> {
 
 /// Turns content into blocks, and blocks into writes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Blocks {
-    home: Home,
-    file: String,
+pub(super) struct Blocks {
+    pub(super) home: Home,
+    pub(super) file: String,
     /// The number of the block that is being filled.
     next: u64,
     body: Vec<u8>,
     /// Whole blocks to be written at `offset`.
     out: Vec<u8>,
-    offset: u64,
+    pub(super) offset: u64,
 }
 
 impl Blocks {
+    pub(super) fn new(home: Home, head: Vec<u8>) -> Blocks {
+        Blocks { out: head, offset: 0, ..Blocks::after(home, 0) }
+    }
+
+    /// Goes on in a file that has its head, and so many blocks of content.
+    pub(super) fn after(home: Home, blocks: u64) -> Blocks {
+        let (file, next) = (file_name(home.serial), 1 + blocks);
+        Blocks { home, file, next, body: Vec::new(), out: Vec::new(), offset: next * BLOCK as u64 }
+    }
+
     /// Takes content. Returns writes once enough whole blocks are there.
-    fn push(&mut self, mut bytes: &[u8]) -> Vec<DiskOp> {
+    pub(super) fn push(&mut self, mut bytes: &[u8]) -> Vec<DiskOp> {
         let mut ops = Vec::new();
         while !bytes.is_empty() {
             let room = BODY - self.body.len();
@@ -194,7 +203,7 @@ impl Blocks {
         self.next += 1;
     }
 
-    fn flush(&mut self) -> Option<DiskOp> {
+    pub(super) fn flush(&mut self) -> Option<DiskOp> {
         let bytes = mem::take(&mut self.out);
         let offset = self.offset;
         self.offset += bytes.len() as u64;
@@ -202,65 +211,10 @@ impl Blocks {
     }
 
     /// Writes the rest.
-    fn finish(&mut self) -> Option<DiskOp> {
+    pub(super) fn finish(&mut self) -> Option<DiskOp> {
         if !self.body.is_empty() {
             self.seal();
         }
         self.flush()
-    }
-}
-
-/// An incoming snapshot. Its file grows piece by piece: a block's checksum proves that the block was written, so the file need
-/// not be filled with zeros before.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(in crate::journal) struct Incoming {
-    pub(in crate::journal) transfer: u64,
-    pub(in crate::journal) serial: u64,
-    pub(in crate::journal) snapshot: SnapshotMeta,
-    pub(in crate::journal) received: u64,
-    blocks: Blocks,
-}
-
-impl Incoming {
-    /// Creates the file.
-    pub(in crate::journal) fn new(
-        identity: Identity,
-        serial: u64,
-        first: &Chunk,
-        ops: &mut Vec<DiskOp>,
-    ) -> Incoming {
-        let (home, snapshot) = (Home::new(identity, serial), first.snapshot.clone());
-        let file = file_name(serial);
-        ops.push(DiskOp::Create { file: file.clone(), bytes: 0 });
-        let out = home.head(&snapshot).expect("the core refuses a message that names more than fits");
-        let blocks = Blocks { home, file, next: 1, body: Vec::new(), out, offset: 0 };
-        Incoming { transfer: first.transfer, serial, snapshot, received: 0, blocks }
-    }
-
-    /// Takes the next piece.
-    pub(in crate::journal) fn push(&mut self, offset: u64, bytes: &[u8], ops: &mut Vec<DiskOp>) {
-        assert_eq!(offset, self.received, "pieces come in order");
-        self.received += bytes.len() as u64;
-        assert!(self.received <= self.snapshot.length, "no piece reaches beyond its snapshot");
-        ops.extend(self.blocks.push(bytes));
-    }
-
-    /// Whether the whole snapshot has arrived.
-    pub(in crate::journal) fn is_whole(&self) -> bool {
-        self.received == self.snapshot.length
-    }
-
-    /// Writes and syncs the whole blocks that have arrived. If the snapshot is whole, this includes the last block, and the
-    /// directory is synced too.
-    pub(in crate::journal) fn sync(&mut self, ops: &mut Vec<DiskOp>) {
-        let rest = if self.is_whole() { self.blocks.finish() } else { self.blocks.flush() };
-        let is_written = rest.is_some() || !ops.is_empty();
-        ops.extend(rest);
-        if is_written {
-            ops.push(DiskOp::Sync { file: self.blocks.file.clone() });
-        }
-        if self.is_whole() {
-            ops.push(DiskOp::SyncDirectory);
-        }
     }
 }

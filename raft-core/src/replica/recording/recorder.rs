@@ -78,7 +78,8 @@ impl<S: StateMachine> Recorder<S> {
         Recorder { replica, recording: None, seen: None, is_looking: false }
     }
 
-    /// Begins a recording. Call it right after [`Replica::new`], or after a poll that found no action. `head.number` is set here.
+    /// Begins a recording. Call it right after [`Replica::new`], or after a poll that found no action. `head.number` is set here. A
+    /// snapshot that had arrived in part before the start is given up.
     ///
     /// # Panics
     /// If the replica is detached: call [`record_detached`](Recorder::record_detached).
@@ -87,6 +88,7 @@ impl<S: StateMachine> Recorder<S> {
             self.replica.applier.is_some() || self.seen.is_some(),
             "a detached replica needs `record_detached`"
         );
+        self.replica.raft.drop_resumed_transfer();
         let now = self.replica.reading;
         self.recording = Some(Recording {
             tape,

@@ -23,6 +23,7 @@ const SHARES: &[(Tally, Needs, u64)] = &[
     (Tally::WrongLeaders, |_| true, 17),
     (Tally::SnapshotsTooLong, |_| true, 10),
     (Tally::FullAtStart, |_| true, 328),
+    (Tally::Resumed, |_| true, 90),
     (Tally::SecondDamagedStates, |_| true, 342),
     (Tally::DamagedLeadersStopped, |_| true, 38),
     (Tally::WrongStatesCopied, |_| true, 134),

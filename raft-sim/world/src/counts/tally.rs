@@ -30,6 +30,7 @@ tallies! {
     WrongLeaders "wrong states of a leader that followers ask for",
     SnapshotsTooLong "snapshots longer than their limit",
     FullAtStart "starts that a full disk ended",
+    Resumed "starts that kept a part of a snapshot",
     SecondDamagedStates "states damaged while another one was",
     DamagedLeadersStopped "leaders that stopped because nobody could send them a state",
     WrongStatesCopied "wrong states that a snapshot brought back or spread",

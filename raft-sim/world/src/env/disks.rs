@@ -45,9 +45,17 @@ impl Env {
 
     /// By how many bytes a disk is too small to take so many more; 0 if it has room.
     pub(crate) fn shortfall(&self, node: usize, bytes: u64) -> u64 {
-        let Machine { disk, condition, capacity, .. } = &self.machines[node];
-        let room = if self.now < condition.full_until { condition.room.min(*capacity) } else { *capacity };
-        if bytes == 0 || room == u64::MAX { 0 } else { (disk.used() + bytes).saturating_sub(room) }
+        let (disk, size) = (&self.machines[node].disk, self.disk_size(node));
+        if bytes == 0 || size == u64::MAX { 0 } else { (disk.used() + bytes).saturating_sub(size) }
+    }
+
+    pub(crate) fn free_bytes(&self, node: usize) -> u64 {
+        self.disk_size(node).saturating_sub(self.machines[node].disk.used())
+    }
+
+    fn disk_size(&self, node: usize) -> u64 {
+        let Machine { condition, capacity, .. } = &self.machines[node];
+        if self.now < condition.full_until { condition.room.min(*capacity) } else { *capacity }
     }
 
     /// Only some of the sectors of a write reach the cache, in order. Returns whether these are some, and not all.

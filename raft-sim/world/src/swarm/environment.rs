@@ -117,6 +117,10 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     if origin == Origin::Fitted && !wishes.is_users {
         openings::draw(setup, &mut deployment, d);
     }
+    if origin == Origin::Defaults && !wishes.is_users {
+        let stream = d.stream("environment", 6, 0);
+        draw_long_transfers(setup, &mut deployment, &mut d.of(stream));
+    }
     let stream = d.stream("environment", 3, 0);
     draw_machines(setup, &mut deployment, &mut d.of(stream), origin, wishes);
     if !wishes.is_users {
@@ -230,6 +234,18 @@ fn draw_sizes(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) 
     if deployment.catch_up_bytes > 0 && setup.mode != Mode::Control && one_in(d, 8) {
         // A link that carries much less than a window.
         (setup.network.bytes_per_second, setup.network.queue_bytes) = (2_500_000, 64 << 10);
+    }
+}
+
+/// Most snapshots have less than a block of their file. Where transfers are interrupted, some have many, and are needed often.
+fn draw_long_transfers(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+    if setup.crash.transfer_ppm > 0 && deployment.catch_up_bytes + deployment.state_bytes == 0 {
+        let settings = &mut setup.settings;
+        deployment.state_bytes = d.between(48 << 10, 96 << 10);
+        (settings.chunk_bytes_max, settings.chunks_in_flight_max) =
+            (d.between(2 << 10, 4 << 10), d.between(1, 4));
+        (settings.snapshot_after_bytes, settings.trailing_entries) = (d.log_uniform(2 << 10, 16 << 10), 0);
+        setup.crash.transfer_ppm = d.between(20_000, 60_000) as u32;
     }
 }
 

@@ -225,8 +225,15 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return Ok(());
         }
         self.env.counts.add(Effect::CrashInTransfer);
-        let node = if self.env.choices.below(stream, 3) == 2 { from } else { to };
-        self.crash(node, Crash::Drawn)
+        match self.env.choices.below(stream, 3) {
+            // The receiver's next sync fails, and so it ends itself.
+            1 if self.env.deployment.state_bytes > 0 => {
+                self.env.machines[to].condition.sync_error = true;
+                Ok(())
+            }
+            2 => self.crash(from, Crash::Drawn),
+            _ => self.crash(to, Crash::Drawn),
+        }
     }
 
     /// A message reaches a node: until now, there was nothing to do. The host has performed all earlier actions.

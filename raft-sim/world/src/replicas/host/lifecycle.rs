@@ -1,7 +1,5 @@
 //! Processes start, recover, run and end.
 
-use std::collections::BTreeSet;
-
 use raft_core::journal::{OnDamage, Recovery, RecoveryReport};
 use raft_core::replica::DetachError;
 use raft_core::wire::{Decoder, Encoder};
@@ -89,7 +87,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.cluster.nodes[node].started = true;
         self.note_shortened(node);
         let reads = self.env.reads_left(node);
-        let files = Unreadable::after(&self.env.machines[node].disk, reads);
+        let files =
+            Unreadable::after(&self.env.machines[node].disk, reads).with_room(self.env.free_bytes(node));
         let config = self.env.setup.settings.journal();
         let recovery = match Recovery::start(config.clone(), &files, OnDamage::Refuse) {
             Ok(recovery) => recovery,
@@ -150,6 +149,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let process = std::mem::replace(&mut self.cluster.nodes[node].process, Process::Down);
         let Process::Recovering(recovery) = process else { return Ok(()) };
         let report = recovery.report().clone();
+        let resumed = recovery.resumed().map(|(file, _)| file.to_owned());
+        self.env.counts.tally_many(Tally::Resumed, resumed.is_some().into());
         let (journal, restored) = recovery.finish();
         // A crash may come between the mark of a node that noticed a rollback and its stop.
         if restored.hard_state().abstaining && self.cluster.nodes[node].repeats_boots {
@@ -230,7 +231,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             reserve_from: None,
             writing: None,
             receiving: None,
-            incoming: BTreeSet::new(),
+            incoming: resumed.into_iter().collect(),
             reads: Map::new(),
             last_read: 0,
             copied: (0, Index(0)),
