@@ -15,6 +15,7 @@ use simulator::Catch;
 use table::{Row, Table};
 
 mod catalogue;
+mod outside;
 mod simulator;
 mod table;
 
@@ -38,6 +39,9 @@ pub(crate) struct BugsArguments {
     /// Look for them with `explore` instead of seeds: for each bug that names a small world. With --shrink: with both, to compare
     #[arg(long)]
     explore: bool,
+    /// Look for them with `cargo outside` [default names: the bugs that only it can catch]
+    #[arg(long, conflicts_with_all = ["explore", "shrink", "table"])]
+    outside: bool,
     /// Make a failing run of each bug small, for so long at most: 90s, 10m
     #[arg(long, value_parser = parse_duration, value_name = "TIME")]
     shrink: Option<Duration>,
@@ -57,6 +61,11 @@ pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
         }
         return Ok(EXIT_OK);
     }
+    if arguments.names.is_empty() {
+        bugs.retain(|bug| outside::is_needed_for(bug) == arguments.outside);
+    } else if let Some(bug) = bugs.iter().find(|bug| outside::is_needed_for(bug) && !arguments.outside) {
+        return Err(format!("{} needs faults that last; add --outside", bug.name));
+    }
     let table = arguments.table.as_deref().map(Table::at).transpose()?;
     if arguments.explore {
         bugs.retain(|bug| bug.world.is_some());
@@ -69,10 +78,15 @@ pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
     for Bug { name, title, impossible, .. } in bugs.extract_if(.., |bug| bug.impossible.is_some()) {
         out!("{name} ({title}) is impossible: {}\n", impossible.unwrap_or_default());
     }
-    let workspace = Workspace::new("bugs")?;
+    let mut workspace = Workspace::new("bugs")?;
+    if arguments.outside {
+        workspace.package = "raft-sim-outside";
+    }
     let changes = bugs.iter().map(|bug| bug.change(&workspace)).collect::<Result<Vec<_>, String>>()?;
     let build = workspace.build(&changes)?;
-    let all_good = if arguments.explore && arguments.shrink.is_none() {
+    let all_good = if arguments.outside {
+        outside::hunt_all(build, &bugs)?
+    } else if arguments.explore && arguments.shrink.is_none() {
         explore_all(build, &bugs)?
     } else {
         hunt_all(build, &bugs, arguments, table.as_ref())?

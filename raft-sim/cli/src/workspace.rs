@@ -30,8 +30,8 @@ const SOURCES: [&str; 10] = [
     "raft-net",
     ".cargo",
 ];
-/// The file that gets the selector of the switches.
-const CRATE_ROOT: &str = "raft-core/src/lib.rs";
+/// The files that get the selector of the switches.
+const CRATE_ROOTS: [&str; 2] = ["raft-core/src/lib.rs", "raft-core/node/src/lib.rs"];
 
 /// A change of the source: the new texts of files, by their paths from the root.
 pub(super) type Change = BTreeMap<String, String>;
@@ -43,6 +43,8 @@ pub(super) struct Rejected(pub(super) String);
 pub(super) struct Workspace {
     root: PathBuf,
     folder: PathBuf,
+    /// The package whose program is the simulator.
+    pub(super) package: &'static str,
     _lock: Lock,
 }
 
@@ -79,7 +81,7 @@ impl Workspace {
                 folder.display()
             ));
         };
-        let workspace = Workspace { root: folder.join("clean"), folder, _lock: lock };
+        let workspace = Workspace { root: folder.join("clean"), folder, package: "raft-sim", _lock: lock };
         copy_sources(&source, &workspace.root, &Change::new())?;
         Ok(workspace)
     }
@@ -99,7 +101,7 @@ impl Workspace {
         let mut build = Build { workspace: self, changes, switches: BTreeMap::new() };
         for (number, change) in changes.iter().enumerate() {
             let fits = |(file, text): (&String, &String)| {
-                file.starts_with("raft-core/src/")
+                CRATE_ROOTS.iter().any(|root| file.starts_with(root.trim_end_matches("lib.rs")))
                     && self.read(file).is_ok_and(|original| switches::is_switchable(&original, text))
             };
             if change.iter().all(fits) {
@@ -122,7 +124,7 @@ impl Workspace {
     /// Builds the simulator with a change. Returns the program, or the errors of the compiler.
     fn build_simulator(&self, change: &Change) -> Result<Result<PathBuf, Vec<Value>>, String> {
         copy_sources(&self.root, &self.tree(), change)?;
-        Ok(match self.compile(&["build", "-p", "raft-sim"])? {
+        Ok(match self.compile(&["build", "-p", self.package])? {
             Ok(mut programs) => Ok(programs.pop().ok_or("cargo built no simulator")?),
             Err(errors) => Err(errors),
         })
@@ -184,7 +186,7 @@ impl<'a> Build<'a> {
 
     /// Builds with all switches that are left. Returns false if the compiler rejected some more of them.
     fn try_it(&mut self) -> Result<bool, String> {
-        let mut versions = BTreeMap::from([(CRATE_ROOT, BTreeMap::new())]);
+        let mut versions = BTreeMap::from(CRATE_ROOTS.map(|root| (root, BTreeMap::new())));
         for (number, _) in self.switches.iter().filter(|(_, built)| built.is_ok()) {
             for (file, text) in &self.changes[*number] {
                 versions.entry(file).or_default().insert(*number, text.as_str());
@@ -193,7 +195,7 @@ impl<'a> Build<'a> {
         let (mut files, mut all) = (BTreeMap::new(), Change::new());
         for (file, versions) in versions {
             let switched = Switched::join(&self.workspace.read(file)?, &versions);
-            let end = if file == CRATE_ROOT { switches::selector() } else { String::new() };
+            let end = if CRATE_ROOTS.contains(&file) { switches::selector() } else { String::new() };
             all.insert(file.to_owned(), switched.text.clone() + &end);
             files.insert(Path::new(file), switched);
         }

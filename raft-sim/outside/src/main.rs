@@ -29,6 +29,9 @@ enum Command {
         /// Print each run that has a known defect, and how often each thing has happened
         #[arg(long)]
         details: bool,
+        /// End at the first failure that is no known defect
+        #[arg(long)]
+        until_caught: bool,
     },
     /// Runs one seed or plan, and tells its story.
     Replay {
@@ -88,15 +91,16 @@ fn code(report: &Report) -> u8 {
     report.failure.as_ref().map_or(0, |failure| failure.kind.exit_code())
 }
 
-fn hunt(seeds: Range<u64>, details: bool) -> u8 {
+fn hunt(seeds: Range<u64>, details: bool, until_caught: bool) -> u8 {
     let (mut counts, mut known, mut failed) =
         (BTreeMap::<&str, u64>::new(), BTreeMap::<&str, u64>::new(), BTreeMap::new());
+    let mut all = 0;
     let run_seed = |seed| {
         let plan = Plan::of_seed(seed);
         let report = run_node(&plan);
         (known_defect(&plan, &report, &run_node), report)
     };
-    run_seeds(seeds.clone(), &run_seed, &mut |seed, (defect, report)| {
+    run_seeds(seeds, &run_seed, &mut |seed, (defect, report)| {
         report.counts.iter().for_each(|(what, count)| *counts.entry(what).or_default() += count);
         if let Some(name) = defect {
             *known.entry(name).or_default() += 1;
@@ -105,7 +109,8 @@ fn hunt(seeds: Range<u64>, details: bool) -> u8 {
             out!("seed {seed} fails {}", verdict(&report));
             failed.insert(seed, code(&report));
         }
-        true
+        all += 1;
+        failed.is_empty() || !until_caught
     });
     for (what, count) in counts.iter().filter(|(what, _)| details || what.contains("judged")) {
         out!("{count:>12}  {what}");
@@ -113,7 +118,7 @@ fn hunt(seeds: Range<u64>, details: bool) -> u8 {
     for defect in KNOWN_DEFECTS {
         out!("{:>12}  runs with the known defect {}", known.get(defect.name).unwrap_or(&0), defect.name);
     }
-    let (all, excused) = (seeds.end - seeds.start, known.values().sum::<u64>());
+    let excused: u64 = known.values().sum();
     out!(
         "{all} seeds: {} pass, {excused} have a known defect, {} fail",
         all - excused - failed.len() as u64,
@@ -127,7 +132,7 @@ fn hunt(seeds: Range<u64>, details: bool) -> u8 {
 
 fn main() -> ExitCode {
     ExitCode::from(match Arguments::parse().command {
-        Command::Run { seeds, details } => hunt(seeds, details),
+        Command::Run { seeds, details, until_caught } => hunt(seeds, details, until_caught),
         Command::Replay { run: plan, messages } => {
             let shown =
                 messages.map_or(0..0, |ms| ms.start.saturating_mul(1_000)..ms.end.saturating_mul(1_000));
