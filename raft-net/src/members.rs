@@ -100,7 +100,7 @@ where
     /// [`directory::prepare`](crate::directory::prepare): it receives the log before it votes. A learner becomes a voter.
     ///
     /// Any member takes this call. It passes it to the leader, and to the next one if the leader changes. Dropping the future does not end
-    /// a change that has begun. If its newcomer is silent too, that change gives way to the next call.
+    /// a change that has begun. It gives way to a later call if its newcomer is silent, or if that call removes the newcomer.
     ///
     /// The next leader does not know whether the last one has made the change, and makes it again. So do not begin the opposite change
     /// of a member while a call is open.

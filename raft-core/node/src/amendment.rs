@@ -8,7 +8,7 @@ use raft_core::{Configuration, FeatureLevel, Member, MemberSet, NodeId, Target};
 use serde::{Deserialize, Serialize};
 
 /// A change of one member. Its result does not depend on how often it is made, or on how far an earlier try has come.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Amendment {
     /// The number of the member that goes.
     pub leaving: Option<NodeId>,
@@ -58,10 +58,16 @@ impl Amendment {
             }
             voters.push(newcomer);
         }
-        // A member that is there keeps its contact, which may have a note.
-        let is_known = |member: &Member| present.addresses.contains_key(member);
+        // A member that is there keeps its contact, which may have a note. A learner may be left from a call with a wrong one.
+        let is_known = |(member, contact): &(Member, String)| {
+            let is_same = |known: &String| known.split(' ').take(2).eq(contact.split(' ').take(2));
+            present
+                .addresses
+                .get(member)
+                .is_some_and(|known| is_same(known) || present.voters.contains(*member))
+        };
         let addresses: BTreeMap<_, _> =
-            self.newcomer.clone().filter(|(new, _)| !is_known(new)).into_iter().collect();
+            self.newcomer.clone().filter(|new| !is_known(new)).into_iter().collect();
         Ok(Target { learners: learners.into_iter().collect(), addresses, ..Target::of_voters(voters) })
     }
 }
@@ -122,6 +128,18 @@ mod tests {
         for left in [41, 42] {
             assert_eq!(amended((&[11], &[left]), Some(4), Some(42)), Ok([vec![11, 42], vec![]]));
         }
+    }
+
+    #[test]
+    fn a_learner_keeps_its_note_and_loses_a_wrong_address() {
+        let (voters, learners) = ([member(11)].into_iter().collect(), [member(21)].into_iter().collect());
+        let addresses = [(member(21), String::from("key 192.0.2.1:1 note"))].into();
+        let present = Configuration { voters, learners, addresses, ..Configuration::default() };
+        let changed = ["key 192.0.2.1:1", "key 192.0.2.1:2"].map(|contact| {
+            let amendment = Amendment { leaving: None, newcomer: Some((member(21), String::from(contact))) };
+            amendment.target(&present).unwrap().addresses.len()
+        });
+        assert_eq!(changed, [0, 1]);
     }
 
     #[test]

@@ -71,6 +71,7 @@ impl<T: RedbMachine> DiskMachine for Redb<T> {
     const RESPONSES: Format<T::Response> = T::RESPONSES;
 
     fn open(&mut self) -> Result<Stored, StoreError> {
+        self.transactions.get_mut().drop_staged()?;
         self.transactions.get_mut().end_batch(|state| {
             let (stored, time) = head::open(state)?;
             (self.time, self.wake_at) = (time, finish(&self.machine, state)?);
@@ -110,15 +111,18 @@ impl<T: RedbMachine> DiskMachine for Redb<T> {
 
     fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError> {
         let transactions = self.transactions.get_mut();
-        let staged = copy::stage(transactions, T::TABLES, input)?;
-        (self.time, self.wake_at) = transactions.replace(|state| {
-            let time = match staged {
-                Staged::Copy(time) => time,
-                Staged::Nothing(mut input) => self.machine.import(state, &mut input)?,
-            };
-            head::write(state, mark, time)?;
-            Ok((time, finish(&self.machine, state)?))
-        })?;
+        let installed = copy::stage(transactions, T::TABLES, input).and_then(|staged| {
+            transactions.replace(|state| {
+                let time = match staged {
+                    Staged::Copy(time) => time,
+                    Staged::Nothing(mut input) => self.machine.import(state, &mut input)?,
+                };
+                head::write(state, mark, time)?;
+                Ok((time, finish(&self.machine, state)?))
+            })
+        });
+        // If this fails too, the next call returns its error.
+        (self.time, self.wake_at) = installed.inspect_err(|_| _ = transactions.drop_staged())?;
         Ok(())
     }
 

@@ -1,10 +1,13 @@
 //! The tables in which a copy is put together beside the old state.
 //!
 //! redb keeps a list of all pages that a transaction has written. So a copy is written in many transactions, under other names, and one
-//! last transaction renames its tables. Until then they count for nothing: whoever finds them deletes them.
+//! last transaction renames its tables. Until then they count for nothing: after a failure or a crash they are deleted.
 
 use raft_core::replica::store::StoreError;
-use redb::{MultimapTableDefinition, MultimapTableHandle, TableDefinition, TableHandle, WriteTransaction};
+use redb::{
+    MultimapTableDefinition, MultimapTableHandle, ReadTransaction, TableDefinition, TableHandle,
+    WriteTransaction,
+};
 
 const PREFIX: &str = "raft-redb/staged/";
 
@@ -20,16 +23,19 @@ pub(crate) fn is_staged(name: &str) -> bool {
     name.starts_with(PREFIX)
 }
 
-/// Returns whether there were any.
-pub(crate) fn clear(state: &WriteTransaction) -> Result<bool, StoreError> {
-    let mut has_staged = false;
+pub(crate) fn is_any(state: &ReadTransaction) -> Result<bool, StoreError> {
+    Ok(state.list_tables()?.any(|table| is_staged(table.name()))
+        || state.list_multimap_tables()?.any(|table| is_staged(table.name())))
+}
+
+pub(crate) fn clear(state: &WriteTransaction) -> Result<(), StoreError> {
     for table in state.list_tables()?.filter(|table| is_staged(table.name())) {
-        has_staged |= state.delete_table(table)?;
+        state.delete_table(table)?;
     }
     for table in state.list_multimap_tables()?.filter(|table| is_staged(table.name())) {
-        has_staged |= state.delete_multimap_table(table)?;
+        state.delete_multimap_table(table)?;
     }
-    Ok(has_staged)
+    Ok(())
 }
 
 /// Gives the staged tables their real names. The transaction has written to none of them, so the defects in `moves.rs` do not apply.

@@ -135,11 +135,21 @@ impl Transactions {
     pub(crate) fn begin_staging(&mut self) -> Result<(), StoreError> {
         self.sync()?;
         (self.reader, self.writer) = (None, None); // The writer has only read.
-        let has_staged = self.or_fail(|this| {
-            let writer = this.begin_beside_staged()?;
-            staging::clear(&writer)
-        })?;
-        if has_staged { self.stage(|writer| staging::clear(writer).map(drop)) } else { Ok(()) }
+        self.or_fail(|this| {
+            this.begin()?.abort()?;
+            if staging::is_any(&this.database.begin_read()?)? {
+                this.stage(staging::clear)?;
+                // redb reuses freed pages only after further commits.
+                (0..2).try_for_each(|_| this.stage(|_| Ok(())))?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Deletes what an installation has left.
+    pub(crate) fn drop_staged(&mut self) -> Result<(), StoreError> {
+        let has_staged = self.or_fail(|this| staging::is_any(&this.database.begin_read()?))?;
+        if has_staged { self.begin_staging() } else { Ok(()) }
     }
 
     /// Writes to staged tables, durably. If `fill` fails, more batches may follow.
@@ -159,7 +169,7 @@ impl Transactions {
         &mut self,
         fill: impl FnOnce(&WriteTransaction) -> Result<R, StoreError>,
     ) -> Result<R, StoreError> {
-        let writer = self.or_fail(|this| this.begin_beside_staged())?;
+        let writer = self.or_fail(|this| this.begin())?;
         self.catalog.listed().iter().chain(head::TABLES).try_for_each(|table| {
             table.delete(&writer)?;
             table.create(&writer)
@@ -218,16 +228,8 @@ impl Transactions {
         rows.write(&writer).map(|()| writer)
     }
 
-    fn begin(&self) -> Result<WriteTransaction, StoreError> {
-        let writer = self.begin_beside_staged()?;
-        if self.unsynced_commits == 0 {
-            staging::clear(&writer)?;
-        }
-        Ok(writer)
-    }
-
     /// Since this opens the tables, redb refuses savepoints to each command alike, and not only to those after the first.
-    fn begin_beside_staged(&self) -> Result<WriteTransaction, StoreError> {
+    fn begin(&self) -> Result<WriteTransaction, StoreError> {
         let writer = self.database.begin_write()?;
         if self.unsynced_commits == 0 {
             self.catalog.admit(&self.database.begin_read()?, &writer)?;

@@ -173,7 +173,11 @@ impl Recovery {
         plan.remove_superseded();
         let epoch = plan.keep_epoch();
 
-        let Plan { ops, report, hard_state, .. } = plan;
+        let Plan { mut ops, report, hard_state, .. } = plan;
+        if let Some([clear, set]) = incoming.as_ref().map(Incoming::clear_and_set_mark) {
+            ops.insert(0, clear);
+            ops.push(set);
+        }
         let (log, files) = (&found.log, log_files(&found, &position, incoming));
         let ops = migration::finish(&found, ops);
         let knowledge = found.reading.log.knowledge().clone();

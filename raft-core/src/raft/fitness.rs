@@ -7,7 +7,7 @@
 //! |---|---|
 //! | hands over | to a fit voter. To an unfit one only if it must go, or its own state machine is behind |
 //! | changes the voters | once the newcomers are fit, and a majority of the target if one is now. It leaves a fit voter, if it removes one or itself |
-//! | is far behind itself | it hands over, if a voter is fit. So a command that takes long everywhere costs no leader |
+//! | is far behind itself, or its disk is | it hands over, if a voter is fit. So a command that takes long everywhere costs no leader |
 
 use serde::{Deserialize, Serialize};
 
@@ -34,7 +34,7 @@ impl Raft {
     /// A new command would wait for the state machine for so long, and that has had no rest for so long. One that `is_new` has no pace yet.
     pub(crate) fn note_lag(&mut self, wait: Span, busy: Span, is_new: bool) {
         let (timeout, node) = (self.node.config.proposal_timeout.0, &mut self.node);
-        node.lag = if wait.min(busy).0 > (timeout / 8).saturating_add(node.config.election_timeout.0) {
+        node.lag = if wait.min(busy) > node.far() {
             Lag::Far
         } else if is_new || wait.0 > timeout / 32 {
             Lag::Behind
@@ -59,6 +59,11 @@ impl Raft {
 }
 
 impl Node {
+    /// A leader that is behind for so long hands over.
+    pub(super) fn far(&self) -> Span {
+        Span((self.config.proposal_timeout.0 / 8).saturating_add(self.config.election_timeout.0))
+    }
+
     #[inline(always)]
     pub(super) fn is_unfit(&self) -> bool {
         self.lag != Lag::None || self.is_disk_low || self.applying.is_replaced()

@@ -205,9 +205,12 @@ impl Leader {
         }
     }
 
-    /// Hands over if the state machine is far behind, and that of a voter is not.
+    /// Hands over if the state machine or the disk is far behind, and that of a voter is not.
     pub(super) fn hand_over_if_behind(&mut self, node: &Node) {
-        if node.lag != Lag::Far || self.handover.is_some() || node.now < self.yield_at {
+        self.trails_since = self.trails(node).then(|| self.trails_since.unwrap_or(node.now));
+        let is_far =
+            node.lag == Lag::Far || self.trails_since.is_some_and(|since| node.now.since(since) > node.far());
+        if !is_far || self.handover.is_some() || node.now < self.yield_at {
             return;
         }
         // One that lacks the entry at which this node stands may be as slow, and not know it yet.
@@ -218,6 +221,13 @@ impl Leader {
         if self.handover.is_some() {
             self.yield_at = node.now.plus(Span(RELIEF_TIMEOUTS * node.config.election_timeout.0));
         }
+    }
+
+    /// Whether a write has waited for an election timeout, while a majority without this node has most of what this disk lacks.
+    fn trails(&self, node: &Node) -> bool {
+        let middle = node.durability.log_durable().0.midpoint(node.log.last().index.0);
+        node.oldest_write().is_some_and(|age| age > node.config.election_timeout)
+            && self.agreed(node, Index(0)).0 > middle
     }
 
     /// Whether a majority without this node has made durable what this node's disk has not. Otherwise the next leader would be no better

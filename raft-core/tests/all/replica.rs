@@ -13,6 +13,7 @@ mod scrub;
 mod single;
 mod snapshots;
 mod time;
+mod whole_nodes;
 mod world;
 
 pub(crate) use world::Dice;

@@ -192,7 +192,7 @@ fn tasks(draw: &mut Draw<'_>) -> Vec<Task> {
     (0..pick(draw, &[0, 1, 1, 2, 3, 4])).map(|_| task(draw)).collect()
 }
 
-/// Some passing faults come right after the beginning of a task.
+/// Half of the lasting faults are ten seconds old at the first task. Some passing faults come right after the beginning of a task.
 fn faults(draw: &mut Draw<'_>, voters: u8, tasks: &[Task]) -> Vec<Fault> {
     let lasting = pick(draw, &[0, 1, 1, 1, 1 + u64::from(voters > 4)]);
     let mut faults: Vec<Fault> = (0..lasting + pick(draw, &[0, 0, 1, 2, 3]))
@@ -204,7 +204,7 @@ fn faults(draw: &mut Draw<'_>, voters: u8, tasks: &[Task]) -> Vec<Fault> {
                 what: trouble(draw),
             };
             if number < lasting {
-                fault.at_ms = pick(draw, &[fault.at_ms, fault.at_ms / 4]);
+                fault.at_ms = pick(draw, &[fault.at_ms, fault.at_ms / 14]);
             } else {
                 fault.for_ms = Some(draw.log_uniform(100, 20_000));
                 if !tasks.is_empty() && draw.below(2) == 0 {

@@ -68,6 +68,8 @@ pub(super) struct Amendments {
     done: BTreeMap<Call, (Index, Instant)>,
     /// The questions that this node has taken as the leader, oldest first.
     taken: VecDeque<(Question, Progress)>,
+    /// The last amendment that it has begun, and when anybody last asked for it.
+    begun: Option<(Amendment, Instant)>,
 }
 
 struct Asking {
@@ -80,6 +82,10 @@ struct Asking {
 }
 
 impl Amendments {
+    pub(super) fn wanted_at(&self) -> Instant {
+        self.begun.as_ref().map_or(Instant(0), |(_, wanted)| *wanted)
+    }
+
     pub(super) fn next_tick(&self) -> Option<Instant> {
         self.asking
             .values()
@@ -198,7 +204,9 @@ impl Node {
     }
 
     fn handle_question(&mut self, now: Instant, question: Question, term: Term, amendment: &Amendment) {
-        amendment.newcomer.iter().for_each(|(member, _)| self.changes.note_wanted(now, *member));
+        if let Some((_, wanted)) = self.amendments.begun.as_mut().filter(|(begun, _)| begun == amendment) {
+            *wanted = now;
+        }
         if let Some((_, progress)) = self.amendments.taken.iter().find(|(taken, _)| *taken == question) {
             return self.answer(now, question, progress.clone());
         }
@@ -209,7 +217,7 @@ impl Node {
             return;
         }
         if !self.changes.is_empty() || !present.outgoing.is_empty() {
-            self.make_way(now);
+            self.make_way(now, amendment.leaving);
             return self.answer(now, question, Progress::UnderWay);
         }
         let target = amendment.target(present);
@@ -217,6 +225,7 @@ impl Node {
             self.amendments.taken.pop_front();
         }
         self.amendments.taken.push_back((question, Progress::UnderWay));
+        self.amendments.begun = Some((amendment.clone(), now));
         match target {
             Ok(target) => self.begin_change(now, target, Asker::Member(question)),
             Err(error) => self.end_question(now, question, Some(Progress::Failed(error))),

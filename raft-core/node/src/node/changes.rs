@@ -1,6 +1,6 @@
 //! Changes of the members and of the feature level, at the leader.
 //!
-//! A change that is stuck holds no other back: if its newcomer is silent and its caller has left, it gives way to the next call.
+//! An amendment whose caller has left gives way to the next change, if its newcomer is silent too, or is to be removed.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -41,14 +41,14 @@ struct Change {
     /// The new voters.
     newcomers: Vec<Member>,
     asker: Asker,
-    /// When a newcomer was last heard, or a caller last asked for one.
-    wanted: Instant,
+    /// When a newcomer was last heard.
+    heard: Instant,
     gives_way: bool,
 }
 
 impl Change {
     fn new(newcomers: Vec<Member>, asker: Asker, now: Instant) -> Change {
-        Change { newcomers, asker, wanted: now, gives_way: false }
+        Change { newcomers, asker, heard: now, gives_way: false }
     }
 }
 
@@ -69,10 +69,9 @@ impl Changes {
         self.begun.is_empty() && self.attempts.is_empty()
     }
 
-    /// A member is heard, or a caller asks to add it.
-    pub(super) fn note_wanted(&mut self, now: Instant, member: Member) {
+    pub(super) fn note_heard(&mut self, now: Instant, member: Member) {
         let brings = |change: &&mut Change| change.newcomers.contains(&member);
-        self.begun.values_mut().filter(brings).for_each(|change| change.wanted = now);
+        self.begun.values_mut().filter(brings).for_each(|change| change.heard = now);
     }
 
     pub(super) fn next_tick(&self) -> Option<Instant> {
@@ -84,6 +83,7 @@ impl Node {
     /// Changes the members, if this node leads. Ends in [`Action::Changed`].
     pub fn change_membership(&mut self, now: Instant, target: Target) -> Call {
         let call = self.next_call();
+        self.make_way(now, None);
         self.begin_change(now, target, Asker::Host(call));
         call
     }
@@ -91,6 +91,7 @@ impl Node {
     /// Changes the feature level, if this node leads. Ends in [`Action::Changed`].
     pub fn change_feature_level(&mut self, now: Instant, level: FeatureLevel) -> Call {
         let call = self.next_call();
+        self.make_way(now, None);
         match self.replica.change_feature_level(now, level) {
             Ok(id) => _ = self.changes.begun.insert(id, Change::new(Vec::new(), Asker::Host(call), now)),
             Err(refused) => self.tell(now, Asker::Host(call), Err(Unchanged::Refused(refused))),
@@ -108,12 +109,13 @@ impl Node {
         self.replica.cancel_change(now, change.map_or(ChangeId(0), |(id, _)| *id))
     }
 
-    /// Another call waits. Gives up an amendment that nobody has wanted for a third of the time for which a caller waits.
-    pub(super) fn make_way(&mut self, now: Instant) {
+    /// Another change is wanted, which may remove a member. *Silent* is whoever was not heard for a third of a caller's patience.
+    pub(super) fn make_way(&mut self, now: Instant, leaving: Option<NodeId>) {
+        let is_silent = |heard: Instant| now.since(heard).0 >= self.patience.0 / 3;
         for (id, change) in &mut self.changes.begun {
-            let is_left =
-                matches!(change.asker, Asker::Member(_)) && now.since(change.wanted).0 >= self.patience.0 / 3;
-            if is_left && !change.newcomers.is_empty() && !change.gives_way {
+            let is_left = matches!(change.asker, Asker::Member(_)) && is_silent(self.amendments.wanted_at());
+            let is_in_vain = |newcomer: &Member| is_silent(change.heard) || leaving == Some(newcomer.id);
+            if is_left && !change.gives_way && change.newcomers.iter().any(is_in_vain) {
                 change.gives_way = self.replica.cancel_change(now, *id).is_ok();
             }
         }
@@ -172,8 +174,9 @@ impl Node {
     pub(super) fn end_change(&mut self, now: Instant, id: ChangeId, outcome: ChangeOutcome) {
         self.notify(Notice::ChangeEnded(id, outcome));
         if let Some(change) = self.changes.begun.remove(&id) {
-            // A caller that was only cut off asks again, as it does a new leader.
-            let outcome = if change.gives_way { ChangeOutcome::LeaderChanged } else { outcome };
+            // For a caller that was only cut off, the newcomer has not caught up.
+            let has_given_way = change.gives_way && outcome == ChangeOutcome::Cancelled;
+            let outcome = if has_given_way { ChangeOutcome::TimedOut } else { outcome };
             self.tell(now, change.asker, Ok(outcome));
         }
     }

@@ -63,7 +63,7 @@ impl Node {
 
     fn handle_message(&mut self, now: Instant, envelope: Envelope) -> Received {
         self.room.note_heard(now, envelope.from);
-        self.changes.note_wanted(now, envelope.from);
+        self.changes.note_heard(now, envelope.from);
         if !self.has_room_for(&envelope.message) {
             return Received { is_message: true, dropped: Some("no_room"), ..Received::default() };
         }

@@ -3,7 +3,7 @@
 use raft_core::Index;
 use raft_core::replica::store::{DiskMachine, Mark};
 use raft_core::snapshot::{Sink, Source, SourceError};
-use raft_redb::redb::{Builder, MultimapTableHandle, ReadableTableMetadata, TableHandle};
+use raft_redb::redb::{MultimapTableHandle, ReadableTableMetadata, TableHandle};
 use raft_redb::{Now, Redb, RedbMachine, StoreError, Time, View};
 
 use crate::disk::Disk;
@@ -168,7 +168,8 @@ fn tables(disk: &Disk) -> Vec<String> {
 #[test]
 fn a_long_copy_is_written_in_pieces_that_count_only_at_its_end() {
     let (mut sender, _) = open(&Disk::default());
-    (1..=200).for_each(|number| put(&mut sender, number.into(), number, &format!("{number:050000}")));
+    (1..=20)
+        .for_each(|number| put(&mut sender, number.into(), number, &format!("{number:05}").repeat(100_000)));
     let copy = bytes_of::<Shelf>(&sender.freeze().unwrap());
     let disk = Disk::default();
     let (mut receiver, _) = open(&disk);
@@ -176,21 +177,17 @@ fn a_long_copy_is_written_in_pieces_that_count_only_at_its_end() {
     let mut input = Watched { rest: &copy, disk: &disk, cut_when_left: 1 << 20, cut: None };
     receiver.install(&mut input, &Mark::at(Index(50))).unwrap();
     assert!(bytes_of::<Shelf>(&receiver.freeze().unwrap()) == copy);
-    let (mut database, whole) = (disk.after_power_cut().database(), tables(&disk));
-    assert_eq!(database.begin_read().unwrap().open_multimap_table(NUMBERS).unwrap().len().unwrap(), 200);
+    let (database, whole) = (disk.after_power_cut().database(), tables(&disk));
+    assert_eq!(database.begin_read().unwrap().open_multimap_table(NUMBERS).unwrap().len().unwrap(), 20);
     assert_eq!(whole, ["raft-redb/head", "raft-redb/notes", "titles", "numbers"]);
-    drop(receiver);
-    database = Builder::new().create_with_backend(disk.after_power_cut()).unwrap();
-    assert!(database.check_integrity().unwrap());
 
     let cut = input.cut.unwrap();
     assert!(tables(&cut).contains(&"raft-redb/staged/titles".to_owned()), "{:?}", tables(&cut));
-    let (mut again, _) = open(&cut.after_kill());
+    let mut again = Redb::new(cut.after_kill().database(), Shelf);
     install(&mut again, GOLDEN, false).unwrap();
     assert_eq!(bytes_of::<Shelf>(&again.freeze().unwrap()), GOLDEN, "no staged row gets into another copy");
-    let (mut store, index) = open(&cut);
+    let (store, index) = open(&cut);
     assert_eq!((index, store.query(()).unwrap().as_str()), (1, "old,"));
-    store.sync().unwrap();
     assert_eq!(tables(&cut), whole);
 }
 

@@ -7,4 +7,5 @@ mod disk;
 mod growth;
 mod opening;
 mod shelf;
+mod staged;
 mod tables;

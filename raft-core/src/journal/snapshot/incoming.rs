@@ -88,6 +88,16 @@ impl Incoming {
         ))
     }
 
+    /// A recovery clears the mark before it needs room, and sets it again at its end. So if it fails, the next one removes the file.
+    pub(in crate::journal) fn clear_and_set_mark(&self) -> [DiskOp; 2] {
+        [0, self.marked].map(|synced| self.write_head(synced))
+    }
+
+    fn write_head(&self, synced: u64) -> DiskOp {
+        let bytes = head(self.blocks.home, &self.snapshot, synced);
+        DiskOp::Write { file: self.blocks.file.clone(), offset: 0, bytes }
+    }
+
     /// Takes the next piece.
     pub(in crate::journal) fn push(&mut self, offset: u64, bytes: &[u8], ops: &mut Vec<DiskOp>) {
         assert_eq!(offset, self.received, "pieces come in order");
@@ -116,8 +126,7 @@ impl Incoming {
             self.marked = self.synced;
         }
         if self.marked != before {
-            let bytes = head(self.blocks.home, &self.snapshot, self.marked);
-            ops.push(DiskOp::Write { file: file.clone(), offset: 0, bytes });
+            ops.push(self.write_head(self.marked));
         }
         ops.push(DiskOp::Sync { file });
         if self.is_whole() || (before == 0 && self.marked > 0) {

@@ -109,6 +109,20 @@ fn a_transfer_goes_on_after_a_kill_a_failed_sync_or_a_power_loss_at_any_moment()
     }
 }
 
+/// A quota may refuse what the file system has room for.
+#[test]
+fn a_start_that_finds_no_room_after_all_leaves_the_part_for_the_next_one_to_remove() {
+    let (_, mut disk) = moments().into_iter().find(|(piece, _)| *piece == 6).expect("there are ten");
+    let recovery = Recovery::start(config(), &Roomy(&disk.cache), OnDamage::Refuse).expect("it is whole");
+    assert!(recovery.resumed().is_some());
+    recovery
+        .ops()
+        .iter()
+        .take_while(|op| !matches!(op, DiskOp::Create { .. }))
+        .for_each(|op| disk.perform(op));
+    assert_eq!(go_on(disk, Disk::default().fail_sync()), 0);
+}
+
 #[test]
 fn a_part_is_removed_if_it_is_damaged_or_the_disk_may_be_full() {
     let (_, mut disk) = moments().into_iter().find(|(piece, _)| *piece == 6).expect("there are ten");

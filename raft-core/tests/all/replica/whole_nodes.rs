@@ -1,0 +1,239 @@
+//! Calls that were left, among whole nodes. Payloads go by address, as they do in raft-net.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use raft_core::journal::{Directory, Files, JournalConfig, OnDamage, Recovery, initialise, perform};
+use raft_core::replica::erased::{AnyApplier, AnyMachine};
+use raft_core::replica::recording::Recorder;
+use raft_core::replica::{ReplicaAction, ReplicaConfig};
+use raft_core::wire::{Encoder, WireConfig};
+use raft_core::{Configuration, Epoch, Instant, NodeId, Target};
+use raft_node::{Action, Amendment, Call, Contact, Limits, Node, Peer, Readings, Record, Space};
+
+use super::world::{Counter, identity, member};
+
+fn contact(id: u64, port: u16) -> Contact {
+    Contact {
+        key: format!("key{id}"),
+        address: SocketAddr::from(([192, 0, 2, id as u8], port)),
+        note: String::new(),
+    }
+}
+
+fn add(id: u64, port: u16) -> Amendment {
+    Amendment { leaving: None, newcomer: Some((member(id), contact(id, port).to_string())) }
+}
+
+fn remove(id: u64) -> Amendment {
+    Amendment { leaving: Some(NodeId(id)), newcomer: None }
+}
+
+struct Machine {
+    node: Node,
+    applier: AnyApplier,
+    files: Files,
+    peers: Vec<Peer>,
+    left: BTreeSet<Call>,
+    ended: BTreeMap<Call, String>,
+    is_hung: bool,
+}
+
+#[derive(Default)]
+struct Cluster {
+    machines: BTreeMap<u64, Machine>,
+    now: u64,
+    /// From, to, and the bytes.
+    payloads: Vec<(u64, u64, Vec<u8>)>,
+    /// What this machine sends waits, as in a stream whose link is cut.
+    held: Option<u64>,
+}
+
+impl Cluster {
+    /// Three voters. Returns the leader, too.
+    fn new() -> (Cluster, u64) {
+        let mut cluster = Cluster::default();
+        (1..=3).for_each(|id| cluster.start(id));
+        cluster.pass(3_000);
+        let leader = (1..=3).find(|id| cluster.at(*id).node.replica().raft().is_leader()).unwrap();
+        (cluster, leader)
+    }
+
+    fn at(&mut self, id: u64) -> &mut Machine {
+        self.machines.get_mut(&id).unwrap()
+    }
+
+    fn start(&mut self, id: u64) {
+        let founding =
+            if id <= 3 { Configuration::of_voters((1..=3).map(member)) } else { Configuration::default() };
+        let mut files = Files::default();
+        perform(&mut files, &initialise(identity(id), &founding));
+        let journal = JournalConfig { segment_bytes: 1 << 20, ..JournalConfig::default() };
+        let recovery = Recovery::start(journal, &files, OnDamage::Refuse).unwrap();
+        perform(&mut files, recovery.ops());
+        let ((journal, disk), settings) = (recovery.finish(), ReplicaConfig::default());
+        let record = |id| Record {
+            member: member(id),
+            key: format!("key{id}"),
+            address: Some(contact(id, 1).address),
+        };
+        let config = raft_node::Config {
+            raft: settings.raft.clone(),
+            wire: WireConfig::default(),
+            payload_bytes_max: WireConfig::default().datagram_bytes_max,
+            seal_bytes: 0,
+            segment_bytes: 1 << 20,
+            limits: Limits::default(),
+            contact: contact(id, 1),
+            read_key: |key| Ok(key.to_owned()),
+            founding: ((1..=3).map(record).collect(), Epoch(0)),
+            addresses: BTreeMap::new(),
+        };
+        let now = Instant(self.now);
+        let (replica, applier) =
+            AnyMachine::new(Counter::default()).detach(settings, journal, disk, now, id).unwrap();
+        let (node, peers) = Node::new(config, Recorder::new(replica), now);
+        let (left, ended) = Default::default();
+        self.machines.insert(id, Machine { node, applier, files, peers, left, ended, is_hung: false });
+    }
+
+    fn pass(&mut self, ms: u64) {
+        for _ in 0..ms / 5 {
+            self.now += 5_000;
+            let now = Instant(self.now);
+            for (from, to, payload) in std::mem::take(&mut self.payloads) {
+                if self.held == Some(from) {
+                    self.payloads.push((from, to, payload));
+                } else if let Some(to) = self.machines.get_mut(&to)
+                    && to.peers.iter().any(|peer| peer.member == member(from))
+                {
+                    to.node.handle_payload(now, member(from), None, &payload);
+                }
+            }
+            for (id, machine) in &mut self.machines {
+                let Machine { node, applier, files, peers, left, ended, is_hung } = machine;
+                node.tick(now, Readings { space: Space::UNKNOWN, operations: &[] }, &|call| {
+                    !left.contains(&call)
+                });
+                while let Some(action) = node.poll_action(now) {
+                    let mut send = |to: u64, payload: &[u8]| {
+                        if peers.iter().any(|peer| peer.member == member(to) && peer.address.port() == 1) {
+                            self.payloads.push((*id, to, payload.to_vec()));
+                        }
+                    };
+                    match action {
+                        Action::Replica(ReplicaAction::Send(envelope)) => {
+                            let mut encoder = Encoder::new(WireConfig::default());
+                            encoder
+                                .encode(&envelope, &mut |payload| send(envelope.to.id.0, payload))
+                                .unwrap();
+                        }
+                        Action::Replica(ReplicaAction::Disk(batch)) => {
+                            perform(files, &batch.ops);
+                            node.handle_batch_done(now);
+                        }
+                        Action::Send(to, payload) => send(to.id.0, &payload),
+                        Action::SetPeers(table) => *peers = table,
+                        Action::Amended(call, result) => _ = ended.insert(call, format!("{result:?}")),
+                        Action::Changed(call, result) => _ = ended.insert(call, format!("{result:?}")),
+                        _ => {}
+                    }
+                }
+                if !*is_hung && let Some(work) = node.replica_mut().poll_work() {
+                    let read = &mut |file: &str, offset, bytes| files.read(file, offset, bytes);
+                    let worked = applier.run(work, read, &mut || false);
+                    node.replica_mut().handle_worked(now, worked);
+                }
+            }
+        }
+    }
+
+    fn call(&mut self, at: u64, amendment: Amendment) -> Call {
+        let now = Instant(self.now);
+        self.at(at).node.amend(now, amendment)
+    }
+
+    fn call_and_leave(&mut self, at: u64, amendment: Amendment) {
+        let call = self.call(at, amendment);
+        self.pass(1_000);
+        self.at(at).left.insert(call);
+    }
+
+    /// The result, and the seconds until it came.
+    fn wait(&mut self, at: u64, call: Call) -> (String, u64) {
+        let began = self.now;
+        while !self.at(at).ended.contains_key(&call) {
+            assert!(self.now < began + 100_000_000, "it never ends");
+            self.pass(100);
+        }
+        (self.at(at).ended[&call].clone(), (self.now - began) / 1_000_000)
+    }
+
+    fn voters(&mut self, at: u64) -> Vec<u64> {
+        self.at(at).node.replica().raft().configuration().voters.iter().map(|voter| voter.id.0).collect()
+    }
+}
+
+#[test]
+fn a_left_call_gives_way_to_one_for_another_newcomer() {
+    let (mut cluster, leader) = Cluster::new();
+    cluster.start(5);
+    cluster.call_and_leave(leader, add(4, 2));
+    let call = cluster.call(leader, add(5, 1));
+    let (result, seconds) = cluster.wait(leader, call);
+    assert!(result == "Ok(())" && seconds < 10, "{result} after {seconds} s");
+}
+
+#[test]
+fn a_left_call_with_a_wrong_port_gives_way_to_the_call_with_the_right_one() {
+    let (mut cluster, leader) = Cluster::new();
+    cluster.start(4);
+    cluster.call_and_leave(leader, add(4, 2));
+    cluster.pass(20_000);
+    let call = cluster.call(leader, add(4, 1));
+    let (result, seconds) = cluster.wait(leader, call);
+    assert!(result == "Ok(())" && seconds < 10, "{result} after {seconds} s");
+}
+
+#[test]
+fn a_left_call_gives_way_to_change_membership() {
+    let (mut cluster, leader) = Cluster::new();
+    cluster.call_and_leave(leader, add(4, 1));
+    cluster.pass(20_000);
+    let results = [(); 5].map(|()| {
+        let now = Instant(cluster.now);
+        let call = cluster.at(leader).node.change_membership(now, Target::of_voters((1..=3).map(member)));
+        cluster.pass(2_000);
+        cluster.wait(leader, call).0
+    });
+    assert!(results.contains(&"Ok(Done)".to_owned()), "{results:?}");
+}
+
+#[test]
+fn a_left_call_whose_newcomer_has_a_hung_state_machine_holds_no_removal_back() {
+    let (mut cluster, leader) = Cluster::new();
+    cluster.start(4);
+    cluster.at(4).is_hung = true;
+    cluster.call_and_leave(leader, add(4, 1));
+    cluster.pass(20_000);
+    assert_eq!(cluster.voters(leader), [1, 2, 3]);
+    let call = cluster.call(leader, remove(4));
+    let (result, seconds) = cluster.wait(leader, call);
+    assert!(result == "Ok(())" && seconds < 10, "{result} after {seconds} s");
+}
+
+#[test]
+fn a_call_that_has_ended_does_not_bring_back_a_member_that_was_removed_since() {
+    let (mut cluster, leader) = Cluster::new();
+    let caller = leader % 3 + 1;
+    let first = cluster.call(caller, add(4, 1));
+    cluster.pass(1_000);
+    cluster.held = Some(caller);
+    assert_eq!(cluster.wait(caller, first).0, "Err(TimedOut)");
+    let second = cluster.call(leader, remove(4));
+    assert_eq!(cluster.wait(leader, second).0, "Ok(())");
+    cluster.held = None;
+    cluster.start(4);
+    cluster.pass(5_000);
+    assert_eq!(cluster.voters(leader), [1, 2, 3]);
+}
