@@ -58,7 +58,8 @@ pub struct NodeConfig {
     pub on_damage: OnDamage,
     /// How many requests may wait for the event loop. Further callers wait for room.
     pub requests_max: usize,
-    /// Records all inputs of the node, to replay them. By default there is no recording.
+    /// Records all inputs of the node, to replay them. By default there is no recording. A node that is recorded keeps no part of an
+    /// incoming snapshot through a restart.
     pub record: Option<RecordConfig>,
 }
 

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::subject::Reply;
 
+use crate::health::Health;
 use crate::plan::MACHINES_MAX;
 use crate::world::World;
 use crate::{SECOND, machines_of, names, seconds};
@@ -48,6 +49,8 @@ pub(crate) struct Availability {
     failed: [Option<u64>; MACHINES_MAX],
     /// The voters before each change, and its beginning. A change soon after a fault empties this.
     before_changes: Vec<(u16, u64)>,
+    /// The voters before the last change, if half of the new ones had long been dead then, and those. No later fault or load excuses that.
+    hopeless: Option<(u16, u16)>,
     /// When a write was last done, and how many have come since.
     last_write: (u64, u64),
     /// Since when the open change is possible.
@@ -72,9 +75,15 @@ impl Availability {
         self.waiting[usize::from(asked.is_write)][asked.machine].get_or_insert(asked.at);
     }
 
-    pub(crate) fn note_change(&mut self, now: u64, struck: u64, voters: u16) {
-        self.before_changes.push((voters, now));
-        self.before_changes.retain(|_| struck + CALM <= now);
+    pub(crate) fn note_change(&mut self, now: u64, health: &Health, [before, after]: [u16; 2]) {
+        let (is_calm, dead) = (health.struck + CALM <= now, health.dead & after);
+        self.before_changes.push((before, now));
+        self.before_changes.retain(|_| is_calm);
+        self.hopeless = (is_calm && 2 * dead.count_ones() >= after.count_ones()).then_some((before, dead));
+    }
+
+    pub(crate) fn note_dead(&mut self, dead: u16) {
+        self.hopeless.take_if(|(_, then)| *then & !dead != 0);
     }
 
     /// A machine that kept up at the time of a change need not keep up with this.
@@ -109,7 +118,8 @@ impl World<'_> {
             .iter()
             .rev()
             .take_while(is_known)
-            .map(|(before, _)| [*before; 2]);
+            .map(|(before, _)| [*before; 2])
+            .chain(self.availability.hopeless.map(|(before, _)| [before; 2]));
         let of = |sets: [u16; 2]| self.health.majorities(healthy(sets[0]), &sets, since);
         let joint = of([voters, after]);
         if joint.is_empty() {

@@ -23,6 +23,8 @@ pub(crate) struct Health {
     pub(crate) struck: u64,
     /// When a machine or a link last changed.
     pub(crate) changed: u64,
+    /// The machines that can store nothing at all: they are down or paused, or their disk hangs.
+    pub(crate) dead: u16,
     /// The machines that are in each sound majority.
     present: u16,
     machines: [Record; MACHINES_MAX],
@@ -118,7 +120,7 @@ impl World<'_> {
     /// A fault, a process or the voters may have changed.
     pub(crate) fn note_health(&mut self) {
         let (now, health) = (self.now, &mut self.health);
-        let (mut sound, mut is_changed) = (0, false);
+        let (mut sound, mut dead, mut is_changed) = (0, 0, false);
         let mut follow = |since: &mut Option<u64>, is_well: bool| {
             is_changed |= since.is_some() != is_well;
             *since = is_well.then(|| since.unwrap_or(now));
@@ -131,10 +133,14 @@ impl World<'_> {
             let is_sound = machine.is_running && machine.condition == Condition::default();
             follow(&mut own.sound_since, is_sound);
             sound |= u16::from(is_sound) << at;
+            let Condition { is_down, is_paused, is_disk_hung, .. } = machine.condition;
+            dead |= u16::from(is_down || is_paused || is_disk_hung) << at;
             for other in 0..self.machines.len() {
                 follow(&mut health.linked_since[at][other], self.network.is_whole(at, other));
             }
         }
+        health.dead = dead;
+        self.availability.note_dead(dead);
         // Whichever majority serves, those that are in all of them miss nothing.
         let voters = self.operator.voters;
         health.present = health

@@ -124,7 +124,7 @@ impl World<'_> {
         }
         self.note(format!("the operator wants the voters {}", names(change.voters_after(voters))));
         self.operator.change = Some(change);
-        self.availability.note_change(self.now, self.health.struck, voters);
+        self.availability.note_change(self.now, &self.health, [voters, change.voters_after(voters)]);
     }
 
     fn give_up(&mut self, change: Change) {

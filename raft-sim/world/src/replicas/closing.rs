@@ -15,7 +15,6 @@
 mod advice;
 mod bad_link;
 mod catching_up;
-mod growth;
 pub(super) mod healing;
 mod lost_leader;
 mod lost_quorum;
@@ -23,7 +22,6 @@ mod succession;
 
 use bad_link::BadLinks;
 use catching_up::CatchingUp;
-use growth::Growth;
 use raft_sim_oracles::failure::Breach;
 
 use super::faults::operator::REGROWTH;
@@ -51,16 +49,11 @@ pub(super) const STAY_TIMEOUTS: u64 = 4;
 pub(super) struct Stages {
     bad_link: BadLinks,
     catching_up: CatchingUp,
-    growth: Growth,
 }
 
 impl Stages {
     pub(super) fn new(choices: &mut Choices) -> Stages {
-        Stages {
-            bad_link: BadLinks::new(choices),
-            catching_up: CatchingUp::default(),
-            growth: Growth::default(),
-        }
+        Stages { bad_link: BadLinks::new(choices), catching_up: CatchingUp::default() }
     }
 }
 
@@ -113,10 +106,7 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
                     converged.get_or_insert(host.env.now);
                     let from = host.env.now
                         + CALM_TIMEOUTS * (host.scene().longest_timeout() + host.env.round_trip());
-                    if growth::begin_growth(host, &mut stages.growth, core)? {
-                        Stage::Asking { deadline: host.scene().bound() }
-                    } else if catching_up::begin_catching_up(host, &mut stages.catching_up, members, leader)?
-                    {
+                    if catching_up::begin_catching_up(host, &mut stages.catching_up, members, leader)? {
                         Stage::Loaded
                     } else {
                         Stage::Calming { from, deadline: from + host.scene().bound() - host.env.now }

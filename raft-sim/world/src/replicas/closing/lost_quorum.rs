@@ -87,6 +87,7 @@ fn grow_again(host: &mut Host<'_, '_>, left: usize, lost: u16) -> Result<(), Bre
     }
     host.env.counts.add(Effect::GrownAgain);
     let change = Change::To { voters: 1 << left | renewed, learners: 0 };
+    host.env.counts.tally(Tally::GrownAtLast);
     operator::order_change(host, REGROWTH, change, u64::MAX)
 }
 
