@@ -239,7 +239,8 @@ fn draw_sizes(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) 
 
 /// Most snapshots have less than a block of their file. Where transfers are interrupted, some have many, and are needed often.
 fn draw_long_transfers(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
-    if setup.crash.transfer_ppm > 0 && deployment.catch_up_bytes + deployment.state_bytes == 0 {
+    if setup.crash.transfer_ppm > 0 && deployment.catch_up_bytes + deployment.state_bytes == 0 && one_in(d, 2)
+    {
         let settings = &mut setup.settings;
         deployment.state_bytes = d.between(48 << 10, 96 << 10);
         (settings.chunk_bytes_max, settings.chunks_in_flight_max) =
