@@ -34,13 +34,16 @@ impl Raft {
         self.node.evict();
     }
 
-    /// Whether a follower needs the current snapshot, although it may be silent for up to `catch_up_timeout` while the disk has room. A checkpoint
-    /// would cost another copy of the state, and all that the follower has received.
+    /// Whether a follower needs the current snapshot, although it may be silent for up to `catch_up_timeout` while the disk has room and
+    /// the log is shorter than the copy. A checkpoint would cost another copy of the state, and all that the follower has received.
     pub(crate) fn is_snapshot_awaited(&self) -> bool {
         let (Role::Leader(leader), node) = (&self.role, &self.node) else { return false };
+        let is_cheap = !node.is_disk_low && node.applying.applied_bytes() <= node.last_copy_bytes();
+        let counts = |peer: &Progress| {
+            !is_silent(node, peer) || (is_cheap && node.now.since(peer.heard) < node.config.catch_up_timeout)
+        };
         let receives = |peer: &Progress| match peer.mode {
-            Mode::Snapshot(_) if node.is_disk_low => !is_silent(node, peer),
-            Mode::Snapshot(_) => node.now.since(peer.heard) < node.config.catch_up_timeout,
+            Mode::Snapshot(_) => counts(peer),
             // A follower that has restarted is probed, and then goes on with its transfer.
             Mode::Probe { .. } => peer.matched < node.log.base().index && !is_silent(node, peer),
             Mode::Pipeline(_) => false,
@@ -49,7 +52,7 @@ impl Raft {
             && !self.is_repair_due()
             && node.applying.applied_bytes() <= node.pinned_bytes_max()
             && (leader.receivers().any(receives)
-                || leader.peers.iter().any(|(_, peer)| node.lacks_entries_for(peer)))
+                || leader.peers.iter().any(|(_, peer)| counts(peer) && node.lacks_entries_for(peer)))
     }
 }
 
