@@ -225,6 +225,7 @@ impl Transactions {
         let rows = Rows::read(&writer, self.catalog.listed())?;
         writer.abort()?;
         let writer = self.begin()?;
+        staging::clear(&writer)?;
         rows.write(&writer).map(|()| writer)
     }
 
