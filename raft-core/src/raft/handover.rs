@@ -207,9 +207,9 @@ impl Leader {
 
     /// Hands over if the state machine or the disk is far behind, and that of a voter is not.
     pub(super) fn hand_over_if_behind(&mut self, node: &Node) {
-        self.trails_since = self.trails(node).then(|| self.trails_since.unwrap_or(node.now));
-        let is_far =
-            node.lag == Lag::Far || self.trails_since.is_some_and(|since| node.now.since(since) > node.far());
+        self.trailed = if self.trails(node) { self.trailed.saturating_add(1) } else { 0 };
+        let trailing = node.config.heartbeat_interval.0.saturating_mul(self.trailed.saturating_sub(1).into());
+        let is_far = node.lag == Lag::Far || trailing > node.far().0;
         if !is_far || self.handover.is_some() || node.now < self.yield_at {
             return;
         }

@@ -56,8 +56,8 @@ pub(super) struct Leader {
     pub(super) reliefs: u8,
     /// When it may look for one because its state machine is far behind. The followers first need time to say how they are.
     pub(super) yield_at: Instant,
-    /// Since when each heartbeat has found its disk far behind those of a majority.
-    pub(super) trails_since: Option<Instant>,
+    /// So many heartbeats in a row have found its disk far behind those of a majority.
+    pub(super) trailed: u16,
     /// It was unfit at its last heartbeat. Between two of them, that makes no step due.
     pub(super) is_unfit: bool,
     /// The first round since this node was elected or woke. Answers to earlier ones may be of any age.
@@ -102,7 +102,7 @@ impl Leader {
             relief_due: node.now,
             reliefs: 0,
             is_unfit: node.is_unfit(),
-            trails_since: None,
+            trailed: 0,
             yield_at: node.now.plus(round_trip).plus(node.config.election_timeout),
             awake_from: Round(1),
             overtaken: None,

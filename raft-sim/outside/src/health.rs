@@ -153,7 +153,8 @@ impl World<'_> {
                 health.machines[at].had.get_or_insert(health.written);
             }
             if is_changed && health.machines[at].had.is_some() {
-                health.machines[at].ready_at = now + health.allowance(at, self.plan);
+                health.machines[at].ready_at =
+                    now.max(self.machines[at].slowed_until) + health.allowance(at, self.plan);
             }
         }
         health.changed = if is_changed { now } else { health.changed };

@@ -17,6 +17,7 @@ pub struct KnownDefect {
 /// All of them, the narrowest first.
 pub const KNOWN_DEFECTS: &[KnownDefect] = &[
     KnownDefect { name: "out-of-reach", needs: &[without_single_cuts, without_departures] },
+    KnownDefect { name: "slow-voter", needs: &[without_slow_disks, without_departures] },
     KnownDefect { name: "far-leader", needs: &[without_delays, with_short_commands] },
     KnownDefect { name: "flow-control", needs: &[on_a_fast_network] },
 ];
@@ -30,6 +31,10 @@ fn without_departures(plan: &mut Plan) {
     plan.tasks.retain(|task| {
         matches!(task.what, Work::Add | Work::AddInVain(_) | Work::HandOver(_) | Work::RestartAll(_))
     });
+}
+
+fn without_slow_disks(plan: &mut Plan) {
+    plan.faults.retain(|fault| !matches!(fault.what, Trouble::DiskSlow(_)));
 }
 
 fn without_delays(plan: &mut Plan) {

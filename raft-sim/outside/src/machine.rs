@@ -28,6 +28,8 @@ pub(crate) struct Machine {
     /// The operator has stopped it.
     pub(crate) is_off: bool,
     pub(crate) is_running: bool,
+    /// The end of the last operation that a fault has slowed down. That may outlast the fault.
+    pub(crate) slowed_until: u64,
     /// No process has asked for it yet.
     pub(crate) has_lost_power: bool,
     /// Counts the processes that have ended. Events for an old one are void.
@@ -129,7 +131,16 @@ impl Port<'_, '_> {
         let factor = machine.condition.disk_factor.unwrap_or(1);
         let half = hardware.sync_us / 2;
         let sync = if is_sync { half + self.world.choices.exponential(self.world.chance, half) } else { 0 };
-        (OVERHEAD + moving + sync).saturating_mul(factor)
+        self.slowed(OVERHEAD + moving + sync, factor)
+    }
+
+    fn slowed(&mut self, usual: u64, factor: u64) -> u64 {
+        let (takes, now) = (usual.saturating_mul(factor), self.world.now);
+        if factor > 1 {
+            let until = &mut self.machine().slowed_until;
+            *until = now.saturating_add(takes).max(*until);
+        }
+        takes
     }
 
     fn op_time(&mut self, op: Option<&DiskOp>) -> u64 {
@@ -348,7 +359,8 @@ impl Parts for Port<'_, '_> {
         }
         let install = time_for(bytes, self.world.plan.hardware.install_bytes_per_second);
         let factor = self.machine().condition.store_factor.unwrap_or(1);
-        self.begin(Job::Work, (OVERHEAD + install).saturating_mul(factor) + commands * self.command_time())
+        let takes = self.slowed(OVERHEAD + install + commands * self.world.plan.hardware.command_us, factor);
+        self.begin(Job::Work, takes)
     }
 
     fn store(&mut self) -> &mut Vec<u8> {
