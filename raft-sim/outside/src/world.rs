@@ -337,7 +337,8 @@ impl<'p> World<'p> {
     fn exit(&mut self, at: usize) {
         self.count("processes that ended themselves");
         self.note(format!("n{} ends itself", at + 1));
-        if self.health.is_sound_since(at, self.now.saturating_sub(SECOND)) {
+        let since = self.now.saturating_sub(SECOND);
+        if self.health.is_sound_since(at, since) && self.machines[at].slowed_until <= since {
             let what = format!("n{} ends itself, and nothing is wrong with its machine", at + 1);
             self.fail(Breach::new(FailureKind::Liveness, "availability", what));
         }
