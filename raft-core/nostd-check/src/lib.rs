@@ -1,4 +1,4 @@
-//! Builds only while raft-core and all that it depends on do without std.
+//! Builds only while raft-core, raft-node and all that they depend on do without std.
 //!
 //! std brings a panic handler. This crate has its own, and two are an error (E0152, "duplicate lang item
 //! `panic_impl`"), whoever pulled std in.
@@ -19,8 +19,8 @@ fn panic(_: &PanicInfo<'_>) -> ! {
     }
 }
 
-/// Keeps raft-core linked.
+/// Keeps both linked.
 #[must_use]
-pub fn used() -> (Encoder, Decoder) {
-    (Encoder::new(WireConfig::default()), Decoder::new(WireConfig::default()))
+pub fn used() -> (Encoder, Decoder, raft_node::Limits) {
+    (Encoder::new(WireConfig::default()), Decoder::new(WireConfig::default()), raft_node::Limits::default())
 }
