@@ -1,14 +1,16 @@
 //! The adapter's own tables.
 //!
 //! ```text
-//! raft-redb/head   &str -> u64      "version": 1; "index": of the last mark; "time": the replicated time, in microseconds
+//! raft-redb/head   &str -> u64      "version": 1, or 2 beside staged tables; "index": of the last mark; "time": the replicated time, in microseconds
 //! raft-redb/notes  &[u8] -> &[u8]   the replica's notes
 //! ```
 
 use raft_core::Index;
 use raft_core::replica::Time;
 use raft_core::replica::store::{Mark, StoreError, Stored};
-use redb::{ReadTransaction, ReadableTable, ReadableTableMetadata, TableDefinition, WriteTransaction};
+use redb::{
+    ReadTransaction, ReadableTable, ReadableTableMetadata, TableDefinition, TableHandle, WriteTransaction,
+};
 
 use crate::catalog;
 use crate::tables::Tables;
@@ -19,6 +21,8 @@ pub(crate) const PREFIX: &str = "raft-redb/";
 const HEAD: TableDefinition<&str, u64> = TableDefinition::new("raft-redb/head");
 const NOTES: TableDefinition<&[u8], &[u8]> = TableDefinition::new("raft-redb/notes");
 const VERSION: u64 = 1;
+/// Release 0.1.1 knows no staged tables, and refuses this version with the right advice.
+const VERSION_WITH_STAGED: u64 = 2;
 pub(crate) const TABLES: Tables = &[&HEAD, &NOTES];
 
 /// Refuses a database of another program or version.
@@ -38,9 +42,9 @@ pub(crate) fn time(state: &ReadTransaction) -> Result<Option<Time>, StoreError> 
     }
     let head = state.open_table(HEAD)?;
     let version = number(&head, "version")?;
-    if version != VERSION {
+    if !(VERSION..=VERSION_WITH_STAGED).contains(&version) {
         return Err(StoreError::new(format_args!(
-            "the database has version {version} of raft-redb's tables, and this program knows {VERSION}; run the program that wrote it"
+            "the database has version {version} of raft-redb's tables, and this program knows {VERSION} and {VERSION_WITH_STAGED}; run the program that wrote it"
         )));
     }
     Ok(Some(Time::from_micros(number(&head, "time")?)))
@@ -78,6 +82,14 @@ pub(crate) fn write(state: &WriteTransaction, mark: &Mark, time: Time) -> Result
             Some(value) => notes.insert(key, value)?,
             None => notes.remove(key)?,
         };
+    }
+    Ok(())
+}
+
+/// Sets the version, unless no replica has written the database.
+pub(crate) fn note_staged(state: &WriteTransaction, has_staged: bool) -> Result<(), StoreError> {
+    if state.list_tables()?.any(|table| table.name() == HEAD.name()) {
+        state.open_table(HEAD)?.insert("version", if has_staged { VERSION_WITH_STAGED } else { VERSION })?;
     }
     Ok(())
 }

@@ -183,12 +183,19 @@ fn a_long_copy_is_written_in_pieces_that_count_only_at_its_end() {
 
     let cut = input.cut.unwrap();
     assert!(tables(&cut).contains(&"raft-redb/staged/titles".to_owned()), "{:?}", tables(&cut));
+    assert_eq!([version(&cut), version(&disk)], [2, 1]);
     let mut again = Redb::new(cut.after_kill().database(), Shelf);
     install(&mut again, GOLDEN, false).unwrap();
     assert_eq!(bytes_of::<Shelf>(&again.freeze().unwrap()), GOLDEN, "no staged row gets into another copy");
     let (store, index) = open(&cut);
     assert_eq!((index, store.query(()).unwrap().as_str()), (1, "old,"));
-    assert_eq!(tables(&cut), whole);
+    assert_eq!((tables(&cut), version(&cut)), (whole, 1));
+}
+
+fn version(disk: &Disk) -> u64 {
+    let (database, head) =
+        (disk.after_kill().database(), redb::TableDefinition::<&str, u64>::new("raft-redb/head"));
+    database.begin_read().unwrap().open_table(head).unwrap().get("version").unwrap().unwrap().value()
 }
 
 /// A restore installs into a store that was never opened.

@@ -70,8 +70,8 @@ fn a_database_of_another_program_or_version_is_refused() {
     check_error(foreign.open(), "has the table `titles`, and no replica has written it");
     let mut unlisted = changed(used_disk(), |state| drop(state.open_table(UNLISTED).unwrap().insert(1, 1)));
     check_error(unlisted.open(), "the table `unlisted` is not in");
-    let mut later = changed(used_disk(), |state| drop(state.open_table(HEAD).unwrap().insert("version", 2)));
-    check_error(later.open(), "has version 2 of raft-redb's tables");
+    let mut later = changed(used_disk(), |state| drop(state.open_table(HEAD).unwrap().insert("version", 3)));
+    check_error(later.open(), "has version 3 of raft-redb's tables");
 }
 
 #[test]
