@@ -33,7 +33,7 @@ pub use clients::ClientId;
 pub use config::{COMMAND_BYTES_MAX, Config, Limits, SEGMENT_BYTES, patience};
 pub use contact::{Contact, Peer, ReadKey, Record};
 pub use node::{Node, Readings, Received};
-pub use room::{Space, has_room_for_snapshot};
+pub use room::{Space, has_room_for_snapshot, room_to_grow};
 pub use sequence::Sequence;
 
 use raft_core::{Instant, Span};

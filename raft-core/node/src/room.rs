@@ -51,6 +51,12 @@ pub fn has_room_for_snapshot(bytes: u64, free: u64, reserve_bytes: u64, segment_
     free >= bytes.saturating_add(reserve_bytes.min(segment_bytes.saturating_mul(2)).min(bytes))
 }
 
+/// How far the file of a snapshot may grow before its length is known. The other half is for the log and the store.
+#[must_use]
+pub fn room_to_grow(free: u64, reserve_bytes: u64) -> u64 {
+    free.saturating_sub(reserve_bytes) / 2
+}
+
 /// The room on this node's disk, and what it has heard of the others'.
 pub(crate) struct Room {
     /// Unknown without a reserve.

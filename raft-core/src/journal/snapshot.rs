@@ -24,6 +24,8 @@ pub(super) use reading::{Unread, check_blocks, read_content, verify};
 pub use writing::{SnapshotPlan, SnapshotWriteError, WrittenSnapshot};
 
 const MAGIC: &[u8; 8] = b"RAFTsnap";
+/// The head of a file that has only a part of its snapshot begins with this, and ends with the number of synced blocks.
+const PART_MAGIC: &[u8; 8] = b"RAFTpart";
 
 /// A snapshot's name is this and 20 digits.
 pub(super) const PREFIX: &str = "snapshot-";
@@ -92,13 +94,14 @@ impl Home {
             return None;
         }
         let mut body = Vec::with_capacity(BODY);
-        body.extend_from_slice(MAGIC);
+        let is_part = synced > 0 && HEAD_BYTES + meta.len() + 8 <= BODY;
+        body.extend_from_slice(if is_part { PART_MAGIC } else { MAGIC });
         body.extend_from_slice(&VERSION.to_le_bytes());
         body.extend_from_slice(&(meta.len() as u32).to_le_bytes());
         body.extend_from_slice(&self.identity_digest.to_le_bytes());
         body.extend_from_slice(&self.serial.to_le_bytes());
         body.extend_from_slice(&meta);
-        if body.len() + 8 <= BODY {
+        if is_part {
             body.extend_from_slice(&synced.to_le_bytes());
         }
         let mut block = Vec::with_capacity(BLOCK);
@@ -109,7 +112,8 @@ impl Home {
     /// The metadata in the first block and its number of synced blocks, if the block is intact and of this file.
     fn read_head(self, block: &[u8], layout: Layout) -> Result<(SnapshotMeta, u64), Unread> {
         let damaged = || Unread::Damaged(0, String::from(reading::NOT_WRITTEN));
-        let body = self.open(0, block).filter(|body| body.starts_with(MAGIC)).ok_or_else(damaged)?;
+        let is_head = |body: &&[u8]| body.starts_with(MAGIC) || body.starts_with(PART_MAGIC);
+        let body = self.open(0, block).filter(is_head).ok_or_else(damaged)?;
         let version = u32_at(body, 8);
         if version != VERSION {
             return Err(Unread::Unknown(format!("format version {version}")));
@@ -121,7 +125,8 @@ impl Home {
             body[HEAD_BYTES..].split_at_checked(u32_at(body, 12) as usize).ok_or_else(damaged)?;
         let meta =
             layout.snapshot(meta).ok_or_else(|| Unread::Unknown(String::from("the format of its head")))?;
-        Ok((meta, rest.first_chunk().map_or(0, |synced| u64::from_le_bytes(*synced))))
+        let synced = rest.first_chunk().filter(|_| body.starts_with(PART_MAGIC));
+        Ok((meta, synced.map_or(0, |synced| u64::from_le_bytes(*synced))))
     }
 }
 
@@ -154,6 +159,76 @@ mod tests {
             head.is_some()
         };
         assert!((1..100).contains(&(BODY - 100..BODY).filter(fits).count()), "the limit is in this range");
+    }
+
+    #[test]
+    fn the_head_of_a_part_keeps_its_layout() {
+        let home = Home { identity_digest: 5, serial: 6 };
+        let snapshot = SnapshotMeta {
+            last: LogId::default(),
+            configuration: Configuration::default(),
+            length: 99,
+            digest: 3,
+        };
+        let name = postcard::to_allocvec(&snapshot).unwrap();
+        let fields: [&[u8]; 6] = [
+            b"RAFTpart\x01\0\0\0",
+            &[name.len() as u8, 0, 0, 0],
+            b"\x05\0\0\0\0\0\0\0",
+            b"\x06\0\0\0\0\0\0\0",
+            &name,
+            &[7],
+        ];
+        let mut stored = Vec::new();
+        home.seal(0, &fields.concat(), &mut stored);
+        assert_eq!(home.head(&snapshot, 7).as_ref(), Some(&stored));
+        assert_eq!(home.read_head(&stored, Layout::Current).ok(), Some((snapshot, 7)));
+    }
+
+    /// The file of so many bytes of content, the length to which it has grown by writes, and the number of passes.
+    fn written(length: usize, room_bytes: u64) -> (Vec<u8>, usize, u32) {
+        use crate::journal::DiskOp;
+        let (passes, content) =
+            (core::cell::Cell::new(0), (0..length).map(|at| (at % 251) as u8).collect::<Vec<_>>());
+        let write = |out: &mut dyn crate::snapshot::Sink| {
+            passes.set(passes.get() + 1);
+            content.chunks(1_000).for_each(|piece| out.write(piece));
+        };
+        let (mut file, mut grown, mut is_synced) = (Vec::new(), 0, false);
+        let mut perform = |op| {
+            is_synced = matches!(op, DiskOp::Sync { .. }) || (is_synced && op == DiskOp::SyncDirectory);
+            if let DiskOp::Create { bytes, .. } = op {
+                file = alloc::vec![0; bytes as usize];
+            } else if let DiskOp::Write { offset, bytes, .. } = op {
+                if offset as usize == file.len() {
+                    file.extend(bytes);
+                    grown = file.len();
+                } else {
+                    file[offset as usize..][..bytes.len()].copy_from_slice(&bytes);
+                }
+            }
+            Ok::<(), ()>(())
+        };
+        let member = Member { id: NodeId(1), incarnation: Incarnation(1) };
+        let identity = Identity { cluster: crate::ClusterId(1), epoch: crate::Epoch(0), member };
+        let plan = SnapshotPlan::new(identity, 1);
+        plan.write_within(room_bytes, LogId::default(), &Configuration::default(), &write, &mut perform)
+            .unwrap();
+        assert!(is_synced);
+        (file, grown, passes.get())
+    }
+
+    #[test]
+    fn one_pass_writes_the_file_of_two_and_stays_within_its_room() {
+        for length in [0, 1, BODY, BODY + 1, 15 * BODY, 16 * BODY, 40 * BODY - 1] {
+            let (expected, bytes) = (written(length, 0).0, file_bytes(length as u64));
+            assert_eq!(expected.len() as u64, bytes);
+            for room in [0, 1, BLOCK as u64, bytes / 2, bytes - 1, bytes, bytes + 1, u64::MAX] {
+                let (file, grown, passes) = written(length, room);
+                assert!(file == expected && grown as u64 <= room, "{length} bytes in {room}");
+                assert_eq!(passes, if bytes <= room { 1 } else { 2 }, "{length} bytes in {room}");
+            }
+        }
     }
 
     /// A disk may write a block to the wrong place, or keep that of a file which was removed.

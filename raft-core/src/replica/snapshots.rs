@@ -177,7 +177,16 @@ impl<S: StateMachine> Replica<S> {
 
     fn snapshot_action(&mut self, due: DueSnapshot, content: Option<(Sessions, S::Image)>) -> ActionOf<S> {
         let (DueSnapshot { last, configuration, .. }, plan) = (due, self.journal.plan_snapshot());
-        ReplicaAction::TakeSnapshot(SnapshotJob { plan, last, configuration, content, write: S::try_write })
+        let copy_bytes =
+            self.glance.snapshot_bytes.filter(|_| content.is_some() && self.raft.uses_checkpoints());
+        ReplicaAction::TakeSnapshot(SnapshotJob {
+            plan,
+            last,
+            configuration,
+            content,
+            copy_bytes,
+            write: S::try_write,
+        })
     }
 
     /// The snapshot is complete and synced, its directory too.

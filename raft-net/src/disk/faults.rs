@@ -101,8 +101,8 @@ impl Faults {
         if switches.failed.load(Ordering::SeqCst) > switches.harmless.load(Ordering::SeqCst) {
             switches.after_failure.fetch_add(1, Ordering::SeqCst);
         }
-        // Only the file of a received snapshot is created empty.
-        let is_incoming = matches!(op, DiskOp::Create { bytes: 0, .. });
+        let is_incoming =
+            matches!(op, DiskOp::Create { .. }) && thread::current().name() == Some(super::jobs::INCOMING);
         while is_incoming && switches.hangs.load(Ordering::SeqCst) {
             thread::sleep(Duration::from_millis(1));
         }

@@ -14,6 +14,9 @@ use super::files::{DataFiles, DataReader};
 use super::scrubbing::{self, ScrubReport};
 use super::{Activity, describe, perform_one, room};
 
+/// The thread that writes received snapshots.
+pub(super) const INCOMING: &str = "raft-incoming";
+
 /// The result of a job.
 pub(crate) enum JobDone {
     /// A snapshot is complete and synced.
@@ -70,7 +73,7 @@ impl Jobs {
     /// the reserve and of a segment.
     pub(crate) fn start(journal: &DataFiles, reader: DataReader, kept: (u64, u64)) -> io::Result<Jobs> {
         let mut files = journal.for_another_thread("raft-snapshots")?;
-        let mut incoming_files = journal.for_another_thread("raft-incoming")?;
+        let mut incoming_files = journal.for_another_thread(INCOMING)?;
         let activities = [files.activity(), incoming_files.activity(), reader.activity()];
         let (snapshots, to_write) = mpsc::channel();
         let (incoming, to_receive) = mpsc::channel();
@@ -90,7 +93,7 @@ impl Jobs {
             drop(files);
             drop(written);
         })?;
-        thread::Builder::new().name(String::from("raft-incoming")).spawn(move || {
+        thread::Builder::new().name(String::from(INCOMING)).spawn(move || {
             let _alarm = Alarm(received.clone());
             while let Ok(job) = to_receive.recv() {
                 let done = receive(&mut incoming_files, &job);
@@ -164,7 +167,11 @@ enum Unwritten {
 
 fn write(files: &mut DataFiles, job: &SnapshotJob<AnyImage>, kept: (u64, u64)) -> JobDone {
     let (mut name, mut length) = (String::new(), 0);
-    let written = job.write(&mut |op| {
+    let room = raft_node::room_to_grow(room::free_bytes(files.directory()).unwrap_or(u64::MAX), kept.0);
+    let written = job.write_within(room, &mut |op| {
+        if let DiskOp::Write { offset, bytes, .. } = &op {
+            length = length.max(offset + bytes.len() as u64);
+        }
         if let DiskOp::Create { file, bytes } = &op {
             (name, length) = (file.clone(), *bytes);
             let has_room = |free| raft_node::has_room_for_snapshot(*bytes, free, kept.0, kept.1);

@@ -83,74 +83,100 @@ impl SnapshotPlan {
         content: &dyn Fn(&mut dyn Sink),
         perform: &mut dyn FnMut(DiskOp) -> Result<(), E>,
     ) -> Result<WrittenSnapshot, SnapshotWriteError<E>> {
-        let mut measure = Measure::default();
-        content(&mut measure);
-        let (length, digest) = (measure.length, measure.digest.digest());
-        let snapshot = SnapshotMeta { last, configuration: configuration.clone(), length, digest };
-        let Some(head) = self.home.head(&snapshot, 0) else {
-            let what = String::from("the configuration is too large for the snapshot's first block");
-            return Err(SnapshotWriteError::Content(what));
-        };
-        let file = file_name(self.home.serial);
-        let mut blocks = Blocks::new(self.home, head);
+        self.write_within(0, last, configuration, content, perform)
+    }
+
+    /// The same file. While it fits in so many bytes, the first call of `content` writes too: the file grows, and its head comes last.
+    pub(crate) fn write_within<E>(
+        &self,
+        room_bytes: u64,
+        last: LogId,
+        configuration: &Configuration,
+        content: &dyn Fn(&mut dyn Sink),
+        perform: &mut dyn FnMut(DiskOp) -> Result<(), E>,
+    ) -> Result<WrittenSnapshot, SnapshotWriteError<E>> {
         let mut failure = None;
-        {
-            let mut perform = |op| {
-                if failure.is_none() {
-                    failure = perform(op).err();
-                }
-            };
-            perform(DiskOp::Create { file: file.clone(), bytes: file_bytes(length) });
-            let mut writing =
-                Writing { measure: Measure::default(), length, blocks: &mut blocks, perform: &mut perform };
-            content(&mut writing);
-            measure = mem::take(&mut writing.measure);
-            if let Some(op) = blocks.finish() {
-                perform(op);
+        let written = self.write_file(room_bytes, last, configuration, content, &mut |op| {
+            if failure.is_none() {
+                failure = perform(op).err();
             }
-            perform(DiskOp::Sync { file });
-            perform(DiskOp::SyncDirectory);
-        }
+        });
         if let Some(error) = failure {
             return Err(SnapshotWriteError::Disk(error));
         }
-        if (measure.length, measure.digest.digest()) != (length, digest) {
-            let what = String::from("the state machine wrote other bytes the second time than the first");
-            return Err(SnapshotWriteError::Content(what));
-        }
+        let snapshot = written.map_err(|what| SnapshotWriteError::Content(String::from(what)))?;
         Ok(WrittenSnapshot { serial: self.home.serial, snapshot })
     }
-}
 
-/// Measures the length and the digest of content.
-#[derive(Clone, Default)]
-struct Measure {
-    length: u64,
-    digest: Xxh3,
-}
+    fn write_file(
+        &self,
+        room_bytes: u64,
+        last: LogId,
+        configuration: &Configuration,
+        content: &dyn Fn(&mut dyn Sink),
+        perform: &mut dyn FnMut(DiskOp),
+    ) -> Result<SnapshotMeta, &'static str> {
+        let file = file_name(self.home.serial);
+        let create = |bytes| DiskOp::Create { file: file.clone(), bytes };
+        let length_max = (room_bytes / BLOCK as u64).checked_sub(1).map(|blocks| blocks * BODY as u64);
+        if length_max.is_some() {
+            perform(create(0));
+        }
+        let (length, digest) = self.pass(alloc::vec![0; BLOCK], length_max, content, perform);
+        let snapshot = SnapshotMeta { last, configuration: configuration.clone(), length, digest };
+        let head = self
+            .home
+            .head(&snapshot, 0)
+            .ok_or("the configuration is too large for the snapshot's first block")?;
+        if Some(length) <= length_max {
+            perform(DiskOp::Write { file: file.clone(), offset: 0, bytes: head });
+        } else {
+            if length_max.is_some() {
+                perform(create(0)); // The host looks for room before the next operation.
+            }
+            perform(create(file_bytes(length)));
+            if self.pass(head, Some(length), content, perform) != (length, digest) {
+                return Err("the state machine wrote other bytes the second time than the first");
+            }
+        }
+        perform(DiskOp::Sync { file });
+        perform(DiskOp::SyncDirectory);
+        Ok(snapshot)
+    }
 
-impl Sink for Measure {
-    fn write(&mut self, bytes: &[u8]) {
-        self.length += bytes.len() as u64;
-        self.digest.update(bytes);
+    /// Returns the length and the digest of the content. Writes it after this head, as far as it is no longer than `length_max`.
+    fn pass(
+        &self,
+        head: Vec<u8>,
+        length_max: Option<u64>,
+        content: &dyn Fn(&mut dyn Sink),
+        perform: &mut dyn FnMut(DiskOp),
+    ) -> (u64, u64) {
+        let blocks = Blocks::new(self.home, head);
+        let mut pass = Pass { length: 0, digest: Xxh3::new(), length_max, blocks, perform };
+        content(&mut pass);
+        if Some(pass.length) <= length_max {
+            pass.blocks.finish().into_iter().for_each(pass.perform);
+        }
+        (pass.length, pass.digest.digest())
     }
 }
 
-/// Measures content and writes it, but not beyond the file's length.
-struct Writing<'a> {
-    measure: Measure,
+/// Measures content, and writes it up to a length.
+struct Pass<'a> {
     length: u64,
-    blocks: &'a mut Blocks,
+    digest: Xxh3,
+    length_max: Option<u64>,
+    blocks: Blocks,
     perform: &'a mut dyn FnMut(DiskOp),
 }
 
-impl Sink for Writing<'_> {
+impl Sink for Pass<'_> {
     fn write(&mut self, bytes: &[u8]) {
-        self.measure.write(bytes);
-        if self.measure.length <= self.length {
-            for op in self.blocks.push(bytes) {
-                (self.perform)(op);
-            }
+        self.length += bytes.len() as u64;
+        self.digest.update(bytes);
+        if Some(self.length) <= self.length_max {
+            self.blocks.push(bytes).into_iter().for_each(&mut *self.perform);
         }
     }
 }

@@ -30,6 +30,8 @@ pub struct SnapshotJob<I> {
     pub(super) configuration: Configuration,
     /// None in a checkpoint.
     pub(super) content: Option<(Sessions, I)>,
+    /// About how long the copy of a state on disk is, if its store tells.
+    pub(super) copy_bytes: Option<u64>,
     pub(super) write: fn(&I, &mut dyn Sink) -> Result<(), StoreError>,
 }
 
@@ -56,6 +58,21 @@ impl<I> SnapshotJob<I> {
         &self,
         perform: &mut dyn FnMut(DiskOp) -> Result<(), E>,
     ) -> Result<WrittenSnapshot, SnapshotWriteError<E>> {
+        self.write_within(0, perform)
+    }
+
+    /// The same file, from one pass over a state on disk if its copy is known to fit in so many bytes. The file is then created
+    /// empty, and grows. If it outgrows them after all, it is created again at its length, as by [`write`](SnapshotJob::write).
+    ///
+    /// # Errors
+    /// As for `write`.
+    pub fn write_within<E>(
+        &self,
+        room_bytes: u64,
+        perform: &mut dyn FnMut(DiskOp) -> Result<(), E>,
+    ) -> Result<WrittenSnapshot, SnapshotWriteError<E>> {
+        let room_bytes =
+            if self.copy_bytes.is_some_and(|bytes| bytes <= room_bytes) { room_bytes } else { 0 };
         let failed = Cell::new(None);
         let content = |out: &mut dyn Sink| {
             let Some((sessions, image)) = &self.content else { return };
@@ -65,7 +82,7 @@ impl<I> SnapshotJob<I> {
                 out,
             );
         };
-        let written = self.plan.write(self.last, &self.configuration, &content, perform);
+        let written = self.plan.write_within(room_bytes, self.last, &self.configuration, &content, perform);
         failed.take().map_or(written, |error| Err(SnapshotWriteError::Content(error.to_string())))
     }
 }

@@ -7,7 +7,7 @@ use raft_core::Instant;
 use raft_core::journal::{Directory, DiskOp, ReadBytes, ScrubJob, Scrubbed, WrittenSnapshot};
 use raft_core::replica::erased::{AnyImage, Erased};
 use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob, Worked};
-use raft_node::has_room_for_snapshot;
+use raft_node::{has_room_for_snapshot, room_to_grow};
 use raft_sim_world::subject::{Fact, Io};
 
 use super::{News, WholeNode, parts};
@@ -72,14 +72,13 @@ impl WholeNode<'_> {
     }
 
     pub(super) fn write_snapshot(&mut self, io: &mut Io<'_>, job: &SnapshotJob<AnyImage>) {
-        let mut ops = VecDeque::new();
-        let written = job.write::<Infallible>(&mut |op| {
+        let (mut ops, room) = (VecDeque::new(), room_to_grow(parts(io).free_bytes(), self.reserve_bytes));
+        let written = job.write_within::<Infallible>(room, &mut |op| {
             ops.push_back(op);
             Ok(())
         });
-        let (Ok(written), Some(DiskOp::Create { file, bytes })) = (written, ops.front().cloned()) else {
-            io.exit()
-        };
+        let created = ops.iter().rfind(|op| matches!(op, DiskOp::Create { .. })).cloned();
+        let (Ok(written), Some(DiskOp::Create { file, bytes })) = (written, created) else { io.exit() };
         if has_room_for_snapshot(bytes, parts(io).free_bytes(), self.reserve_bytes, self.segment_bytes) {
             self.write_next(io, Purpose::Snapshot(Box::new(written), file, bytes), ops, 0);
         } else {
