@@ -134,6 +134,8 @@ impl FeatureLevel {
     /// From this level on, the length of a response decides nothing when it is applied: the leader closes the sessions that are above
     /// [`session_bytes_max`](crate::replica::ReplicaConfig::session_bytes_max). So a release may change the type of the responses.
     pub const LOGGED_EXPIRY: FeatureLevel = FeatureLevel(3);
+    /// From this level on, the nodes of raft-net pass echoes on, and a leader hands over to a voter that reaches more members.
+    pub const ECHOES: FeatureLevel = FeatureLevel(3);
 }
 
 impl Boot {

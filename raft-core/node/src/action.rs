@@ -70,6 +70,13 @@ pub enum Notice {
     Removed,
     /// The configuration has no key or no address for this member.
     Unreachable(Member),
+    /// This leader hands over, since it does not reach a voter that its successor does.
+    Outreached {
+        /// The next leader.
+        successor: Member,
+        /// The voter that is cut off from this node.
+        cut_off: Member,
+    },
     /// A peer has told how it is reached.
     Introduced(Member, Contact),
     /// The disk is nearly full, with a next snapshot of so many bytes.

@@ -3,6 +3,7 @@
 mod amendments;
 mod changes;
 mod payloads;
+mod reach;
 mod requests;
 mod room;
 
@@ -11,6 +12,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use raft_core::journal::{Scrubbed, WrittenSnapshot};
+use raft_core::message::Message;
 use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{ReplicaAction, Scrubber};
@@ -20,6 +22,7 @@ use raft_core::{Instant, Member, NodeId, Span};
 use self::amendments::Amendments;
 use self::changes::Changes;
 pub use self::payloads::Received;
+use self::reach::Reach;
 use crate::action::{Action, Call, Notice, outcome_name};
 use crate::clients::Clients;
 use crate::config::{Config, patience};
@@ -47,6 +50,7 @@ pub struct Node {
     changes: Changes,
     amendments: Amendments,
     peers: Peers,
+    reach: Reach,
     room: Room,
     watchdog: Watchdog,
     scrubber: Scrubber,
@@ -79,6 +83,7 @@ impl Node {
             changes: Changes::new(raft.election_timeout.min(raft.read_timeout)),
             amendments: Amendments::default(),
             peers,
+            reach: Reach::new(raft.election_timeout),
             room: Room::new(limits.reserve_bytes, config.segment_bytes, raft.election_timeout),
             watchdog: Watchdog::new(limits),
             scrubber: Scrubber::new(now),
@@ -132,6 +137,7 @@ impl Node {
         }
         self.look_for_room(now);
         self.introduce(now);
+        self.tick_reach(now);
         self.with_clients(now, |clients, server| clients.tick(now, is_awaited, server));
         self.tick_amendments(now, is_awaited);
     }
@@ -145,6 +151,7 @@ impl Node {
             self.changes.next_tick(),
             self.amendments.next_tick(),
             self.peers.next_tick(self.replica.raft()),
+            self.reach.next_tick(),
             self.scrubber.next_tick(),
             self.seal_from.map(|from| from.plus(SEAL_AFTER)),
         ];
@@ -171,6 +178,9 @@ impl Node {
                     return Some(Action::Notice(Notice::Tried(name)));
                 }
                 Some(ReplicaAction::ChangeEnded(id, outcome)) => self.end_change(now, id, outcome),
+                Some(ReplicaAction::Send(envelope))
+                    if matches!(&envelope.message, Message::Claim(claim) if claim.priority > 0)
+                        && self.reach.is_outreached(now) => {}
                 Some(action) => {
                     if matches!(action, ReplicaAction::TakeSnapshot(_)) {
                         self.room.note_snapshot_begun(now);

@@ -43,6 +43,15 @@ impl Raft {
         };
     }
 
+    /// Whether this node leads, and a voter has not answered it for an election timeout.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_silent_voter(&self) -> bool {
+        let (Role::Leader(leader), node) = (&self.role, &self.node) else { return false };
+        leader.quiet_from.is_none()
+            && node.configuration().voters.iter().any(|voter| !leader.is_heard(node, voter))
+    }
+
     /// What the leader has committed, as far as this node knows.
     pub(crate) fn leader_commit(&self) -> Index {
         if let Role::Follower(follower) = &self.role { follower.leader_commit } else { self.node.commit }

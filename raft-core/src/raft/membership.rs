@@ -24,7 +24,7 @@ use crate::entry::Payload;
 use crate::error::{MembershipRefused, Refused};
 use crate::membership::{Configuration, MemberSet, Target};
 use crate::message::{Message, NotMember, PreVote, VoteDecision};
-use crate::types::{ChangeId, FeatureLevel, Index, Instant, LogId, Member, Round};
+use crate::types::{ChangeId, FeatureLevel, Index, Instant, LogId, Member, Round, Span};
 
 /// A change that this leader accepted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -57,6 +57,8 @@ struct Voter {
     began: Instant,
     /// The last round took less than an election timeout beside its round trip, and so has this one so far.
     is_ready: bool,
+    /// Its rounds have begun with an entry that it could not have.
+    is_tried: bool,
 }
 
 /// The last configuration that was committed in this term. Members that it removed must learn that.
@@ -74,6 +76,8 @@ const REMOVAL_TIMEOUTS: u64 = 8;
 /// The next step of a change.
 enum Step {
     Append(Configuration),
+    /// Append an empty entry, by which a voter's round is timed.
+    Try,
     Wait,
     End(ChangeOutcome),
 }
@@ -235,6 +239,10 @@ impl Leader {
                 self.change = Some(change);
                 self.append_configuration(node, configuration);
             }
+            Step::Try => {
+                self.change = Some(change);
+                self.append(node, Payload::Noop);
+            }
             Step::Wait => self.change = Some(change),
             Step::End(outcome) => {
                 node.notices.push_back(Action::ChangeEnded(change.id, outcome));
@@ -371,6 +379,9 @@ impl Change {
         self.held_since = (have_newcomers_come && could_elect).then(|| self.held_since.unwrap_or(node.now));
         if have_newcomers_come && could_elect && can_commit {
             Step::Append(self.target.joint(present))
+        } else if have_newcomers_come && self.voters.iter().any(|voter| voter.through > node.log.last().index)
+        {
+            Step::Try
         } else {
             Step::Wait
         }
@@ -388,13 +399,30 @@ impl Change {
                 through: through(member),
                 began: node.now,
                 is_ready: false,
+                is_tried: false,
             }));
         }
+        let limit = |peer: &Progress| Span(node.config.election_timeout.0 + peer.round_trip.link().0);
+        let is_prompt = |member| match leader.peer(member) {
+            Some(peer) => peer.round_trip.worst() <= limit(peer),
+            None => node.durability.last_took() <= node.config.election_timeout,
+        };
+        // A voter with a slow disk has the whole log now and then. It must not take the place of a prompt one in the majority.
+        let present = node.configuration();
+        let is_choosy = !self.target.is_forced && present.is_quorum(is_prompt);
         for voter in &mut self.voters {
             let Some(peer) = leader.peer(voter.member) else { continue };
-            let is_quick =
-                node.now < voter.began.plus(node.config.election_timeout).plus(peer.round_trip.link());
-            if peer.matched >= voter.through {
+            let is_quick = node.now < voter.began.plus(limit(peer));
+            let is_doubted = is_choosy && present.voters.contains(voter.member) && !is_prompt(voter.member);
+            if peer.matched >= voter.through && is_doubted && !(is_quick && voter.is_tried) {
+                *voter = Voter {
+                    through: last.next(),
+                    began: node.now,
+                    is_ready: false,
+                    is_tried: true,
+                    ..*voter
+                };
+            } else if peer.matched >= voter.through {
                 // A next round without entries would take no time.
                 *voter = Voter {
                     through: last,

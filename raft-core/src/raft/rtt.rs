@@ -107,6 +107,11 @@ impl RoundTrip {
         Some(self.smoothed).filter(|smoothed| *smoothed > Span(0))
     }
 
+    /// How long an acknowledgement may well take, by the late ones too.
+    pub(crate) fn worst(&self) -> Span {
+        Span(self.smoothed.0 + 4 * self.variation.0).max(self.late.1)
+    }
+
     /// Whether a message was sent again since the last progress, so that an answer may be to either copy.
     pub(crate) fn has_timed_out(&self) -> bool {
         self.timeouts > 0

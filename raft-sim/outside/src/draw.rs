@@ -65,12 +65,32 @@ impl Plan {
         };
         plan.load.steady = steady(draw, &plan);
         plan.load.surges = (0..pick(draw, &[0, 0, 0, 1, 1, 2])).map(|_| surge(draw, &plan)).collect();
-        if !plan.tasks.is_empty() && draw.below(4) == 0 {
-            let (place, ms) = (draw.below(plan.tasks.len() as u64) as usize, draw.log_uniform(200, 10_000));
-            plan.tasks.insert(place, Task { at_ms: plan.tasks[place].at_ms - ms, what: Work::AddInVain(ms) });
+        if !plan.tasks.is_empty() && draw.below(3) == 0 {
+            interrupt(draw, &mut plan.tasks);
+        }
+        if draw.below(8) == 0 {
+            plan.faults.push(narrow_disk(draw, plan.load.steady));
         }
         plan
     }
+}
+
+/// Before one of the tasks, the operator leaves a call. In half of the cases the leader changes before the next one.
+fn interrupt(draw: &mut Draw<'_>, tasks: &mut Vec<Task>) {
+    let (place, ms) = (draw.below(tasks.len() as u64) as usize, draw.log_uniform(200, 10_000));
+    let (at_ms, whom) = (tasks[place].at_ms, target(draw));
+    if draw.below(2) == 0 {
+        tasks.insert(place, Task { at_ms, what: Work::HandOver(None) });
+    }
+    let what = pick(draw, &[Work::AddInVain(ms), Work::ReplaceInVain(whom, ms)]);
+    tasks.insert(place, Task { at_ms: at_ms - ms, what });
+}
+
+/// A disk that carries from a fifth of what clients write to twice as much.
+fn narrow_disk(draw: &mut Draw<'_>, steady: Requests) -> Fault {
+    let written = steady.per_second * (100 - steady.reads_percent) * steady.bytes / 100;
+    let what = Trouble::DiskNarrow((written * draw.log_uniform(20, 200) / 100).max(10_000));
+    Fault { at_ms: draw.below(QUIET_MS + BUSY_MS), for_ms: None, target: target(draw), what }
 }
 
 /// The cost of a request of so many bytes of the plan.

@@ -51,6 +51,7 @@ impl World<'_> {
             | Trouble::Pause
             | Trouble::DiskFull(_)
             | Trouble::DiskSlow(_)
+            | Trouble::DiskNarrow(_)
             | Trouble::DiskHung
             | Trouble::StoreSlow(_)
             | Trouble::StoreHung => return self.strike(number, machine),
@@ -97,6 +98,7 @@ impl World<'_> {
                     condition.disk_bytes = Some(struck.used_bytes.saturating_add(spare))
                 }
                 Trouble::DiskSlow(factor) => condition.disk_factor = Some(factor),
+                Trouble::DiskNarrow(rate) => condition.disk_bytes_per_second = Some(rate),
                 Trouble::DiskHung => condition.is_disk_hung = true,
                 Trouble::StoreSlow(factor) => condition.store_factor = Some(factor),
                 Trouble::StoreHung => condition.is_store_hung = true,
@@ -136,6 +138,7 @@ fn name_of(trouble: Trouble) -> &'static str {
         Trouble::Pause => "faults: pause",
         Trouble::DiskFull(_) => "faults: full disk",
         Trouble::DiskSlow(_) => "faults: slow disk",
+        Trouble::DiskNarrow(_) => "faults: narrow disk",
         Trouble::DiskHung => "faults: hung disk",
         Trouble::StoreSlow(_) => "faults: slow store",
         Trouble::StoreHung => "faults: hung store",

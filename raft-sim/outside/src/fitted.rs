@@ -35,7 +35,7 @@ impl Plan {
         plan.faults.retain(|fault| !matches!(fault.what, Trouble::StoreSlow(_) | Trouble::StoreHung));
         plan.tasks.retain(|task| !is_change(task.what) || (changes && voters.is_none()));
         plan.tasks.retain(|task| !matches!(task.what, Work::HandOver(_)) || transfers);
-        plan.tasks.retain(|task| !matches!(task.what, Work::AddInVain(_)));
+        plan.tasks.retain(|task| !matches!(task.what, Work::AddInVain(_) | Work::ReplaceInVain(..)));
         let capacity = (SECOND / cost_in(&plan, COMMAND_BYTES)).min(200);
         let load = &mut plan.load;
         load.past = if snapshots { load.past.min(capacity / 2) } else { 0 };
@@ -75,6 +75,7 @@ impl Plan {
             Trouble::Cut(_) | Trouble::Flap(..) | Trouble::Delay(..) => has(Hardship::BadLinks),
             Trouble::DiskFull(_)
             | Trouble::DiskSlow(_)
+            | Trouble::DiskNarrow(_)
             | Trouble::DiskHung
             | Trouble::StoreSlow(_)
             | Trouble::StoreHung => has(Hardship::BadDisks),

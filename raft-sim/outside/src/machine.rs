@@ -53,6 +53,7 @@ pub(crate) struct Condition {
     pub(crate) is_paused: bool,
     pub(crate) disk_bytes: Option<u64>,
     pub(crate) disk_factor: Option<u64>,
+    pub(crate) disk_bytes_per_second: Option<u64>,
     pub(crate) is_disk_hung: bool,
     pub(crate) store_factor: Option<u64>,
     pub(crate) is_store_hung: bool,
@@ -127,16 +128,18 @@ impl Port<'_, '_> {
     fn disk_time(&mut self, is_sync: bool, bytes: u64) -> u64 {
         let (hardware, machine) = (&self.world.plan.hardware, &self.world.machines[self.at]);
         let others = machine.jobs.values().filter(|job| matches!(job, Job::Disk(_))).count() as u64;
-        let moving = time_for(bytes * (1 + others), hardware.disk_bytes_per_second);
+        let usual_rate = hardware.disk_bytes_per_second;
+        let rate = machine.condition.disk_bytes_per_second.map_or(usual_rate, |rate| rate.min(usual_rate));
+        let moving = time_for(bytes * (1 + others), rate);
         let factor = machine.condition.disk_factor.unwrap_or(1);
         let half = hardware.sync_us / 2;
         let sync = if is_sync { half + self.world.choices.exponential(self.world.chance, half) } else { 0 };
-        self.slowed(OVERHEAD + moving + sync, factor)
+        self.takes((OVERHEAD + moving + sync).saturating_mul(factor), factor > 1 || rate < usual_rate)
     }
 
-    fn slowed(&mut self, usual: u64, factor: u64) -> u64 {
-        let (takes, now) = (usual.saturating_mul(factor), self.world.now);
-        if factor > 1 {
+    fn takes(&mut self, takes: u64, is_slowed: bool) -> u64 {
+        let now = self.world.now;
+        if is_slowed {
             let until = &mut self.machine().slowed_until;
             *until = now.saturating_add(takes).max(*until);
         }
@@ -359,7 +362,8 @@ impl Parts for Port<'_, '_> {
         }
         let install = time_for(bytes, self.world.plan.hardware.install_bytes_per_second);
         let factor = self.machine().condition.store_factor.unwrap_or(1);
-        let takes = self.slowed(OVERHEAD + install + commands * self.world.plan.hardware.command_us, factor);
+        let usual = OVERHEAD + install + commands * self.world.plan.hardware.command_us;
+        let takes = self.takes(usual.saturating_mul(factor), factor > 1);
         self.begin(Job::Work, takes)
     }
 

@@ -104,7 +104,9 @@ impl World<'_> {
             Work::Remove(_) if voters.count_ones() == 1 => return,
             Work::Remove(target) => (Some(voter(target)), None),
             Work::Replace(target) => (Some(voter(target)), free),
-            Work::ReplaceInPlace(target) => (Some(voter(target)), Some(self.machines[voter(target)].name)),
+            Work::ReplaceInPlace(target) | Work::ReplaceInVain(target, _) => {
+                (Some(voter(target)), Some(self.machines[voter(target)].name))
+            }
             Work::HandOver(to) => return self.hand_over(to.map(voter)),
             Work::RestartAll(ms) => {
                 self.operator.restarts = Some(Restarts { left: voters, down: ms * 1_000, last: None });
@@ -118,7 +120,7 @@ impl World<'_> {
         });
         let mut change =
             Change { leaving, newcomer, began: self.now, call: None, is_uncertain: false, until: u64::MAX };
-        if let (Work::AddInVain(ms), Some(missing)) = (work, newcomer) {
+        if let (Work::AddInVain(ms) | Work::ReplaceInVain(_, ms), Some(missing)) = (work, newcomer) {
             (self.machines[missing].is_off, change.until) = (true, self.now + ms * 1_000);
             self.operator.missing |= 1 << missing;
         }

@@ -156,6 +156,8 @@ pub enum Trouble {
     DiskFull(u64),
     /// The disk takes so many times as long.
     DiskSlow(u64),
+    /// The disk moves only so many bytes a second, as a volume does that is throttled. Its syncs take their usual time.
+    DiskNarrow(u64),
     /// No operation of the disk ends.
     DiskHung,
     /// The state machine or its store takes so many times as long.
@@ -206,6 +208,8 @@ pub enum Work {
     Add,
     /// Calls to add a machine that never starts, and leaves after so many milliseconds. No later machine takes its number.
     AddInVain(u64),
+    /// The same, to replace a voter by a machine with its number.
+    ReplaceInVain(Target, u64),
     /// Removes one, unless it is the last.
     Remove(Target),
     /// Replaces one.
@@ -253,8 +257,12 @@ impl Plan {
         let mut real = self.clone();
         let Plan { network, hardware, load, faults, .. } = &mut real;
         let Hardware { disk_bytes_per_second, install_bytes_per_second, state_bytes, .. } = hardware;
-        let spares = faults.iter_mut().filter_map(|fault| {
-            if let Trouble::DiskFull(spare) = &mut fault.what { Some(spare) } else { None }
+        let of_disks = faults.iter_mut().filter_map(|fault| {
+            if let Trouble::DiskFull(bytes) | Trouble::DiskNarrow(bytes) = &mut fault.what {
+                Some(bytes)
+            } else {
+                None
+            }
         });
         [
             &mut network.bytes_per_second,
@@ -265,7 +273,7 @@ impl Plan {
         ]
         .into_iter()
         .chain(load.surges.iter_mut().map(|surge| &mut surge.requests.bytes))
-        .chain(spares)
+        .chain(of_disks)
         .for_each(|bytes| *bytes = bytes.div_ceil(self.byte_weight));
         real
     }
@@ -306,6 +314,7 @@ impl Plan {
                 Trouble::Flap(_, up, down) => {
                     ranges.extend([up, down].map(|ms| ("each time of a flap", ms, 1, DAY_MS)))
                 }
+                Trouble::DiskNarrow(rate) => ranges.push(("the rate of a narrow disk", rate, 1_000, 1 << 40)),
                 Trouble::Delay(_, ms) => times.push(ms),
                 Trouble::Kill
                 | Trouble::PowerLoss
@@ -319,7 +328,11 @@ impl Plan {
         for Task { at_ms, what } in &self.tasks {
             times.extend([
                 *at_ms,
-                if let Work::RestartAll(ms) | Work::AddInVain(ms) = what { *ms } else { 0 },
+                if let Work::RestartAll(ms) | Work::AddInVain(ms) | Work::ReplaceInVain(_, ms) = what {
+                    *ms
+                } else {
+                    0
+                },
             ]);
         }
         ranges.extend(times.into_iter().map(|ms| ("a time in milliseconds", ms, 0, DAY_MS)));

@@ -19,7 +19,7 @@ use raft_core::{
     ClusterId, Configuration, Epoch, Identity, Incarnation, Instant, Member, MemberSet, NodeId, RoleName,
 };
 use raft_node::{
-    Action, Amendment, Call, ClientId, Contact, Node, Readings, Record, Space, Unamended, Unanswered,
+    Action, Amendment, Call, ClientId, Contact, Node, Peer, Readings, Record, Space, Unamended, Unanswered,
     patience,
 };
 use raft_sim_world::subject::{DiskFailed, Fact, Io, Parts, Reply, Request, Subject};
@@ -52,13 +52,15 @@ pub fn start_with<'s>(
     Ok(Box::new(WholeNode::start(io, service)?))
 }
 
+/// The members that the transport exchanges payloads with, and the machine at the address of each.
+type Peers = BTreeMap<Member, u64>;
+
 struct WholeNode<'s> {
     service: &'s dyn Service,
     node: Node,
     applier: AnyApplier,
     encoder: Encoder,
-    /// The members that the transport exchanges payloads with.
-    peers: BTreeSet<Member>,
+    peers: Peers,
     jobs: Jobs,
     /// The ids of the open requests.
     calls: BTreeMap<Call, u64>,
@@ -80,9 +82,13 @@ fn member(io: &mut Io<'_>, machine: u64) -> Member {
 fn contact(machine: u64) -> Contact {
     Contact {
         key: format!("key{machine}"),
-        address: SocketAddr::from(([10, 0, 0, machine as u8], 7_001)),
+        address: SocketAddr::from(([10, 0, 0, 1], machine as u16)),
         note: String::new(),
     }
+}
+
+fn peers_of(table: &[Peer]) -> Peers {
+    table.iter().map(|peer| (peer.member, peer.address.port().into())).collect()
 }
 
 impl<'s> WholeNode<'s> {
@@ -131,10 +137,10 @@ impl<'s> WholeNode<'s> {
             limits,
             contact: contact(id),
             read_key: |key| Ok(key.to_owned()),
-            addresses: BTreeMap::new(),
+            addresses: [(member(io, id).id, contact(id).address)].into(),
         };
         let (node, peers) = Node::new(config, Recorder::new(replica), now);
-        let (peers, encoder) = (peers.iter().map(|peer| peer.member).collect(), Encoder::new(wire));
+        let (peers, encoder) = (peers_of(&peers), Encoder::new(wire));
         let (jobs, calls, given_up, tickets) = Default::default();
         let mut whole = WholeNode {
             service,
@@ -179,10 +185,10 @@ impl<'s> WholeNode<'s> {
             Action::Replica(action) => return self.perform_for_replica(io, action),
             Action::Send(to, payload) => return send(io, &self.peers, to, &payload, note),
             Action::SendToAll(payload) => {
-                return self.peers.iter().for_each(|to| send(io, &self.peers, *to, &payload, note));
+                return self.peers.keys().for_each(|to| send(io, &self.peers, *to, &payload, note));
             }
             Action::SetPeers(table) => {
-                self.peers = table.iter().map(|peer| peer.member).collect();
+                self.peers = peers_of(&table);
                 return self.report_members(io);
             }
             Action::Scrub(job) => return self.scrub(io, &job),
@@ -300,8 +306,9 @@ fn space(io: &mut Io<'_>) -> Space {
     Space { free, without_snapshots: free + snapshots.map(|bytes| bytes.len() as u64).sum::<u64>() }
 }
 
-fn send(io: &mut Io<'_>, peers: &BTreeSet<Member>, to: Member, payload: &[u8], about: Facts) {
-    if peers.contains(&to) {
+fn send(io: &mut Io<'_>, peers: &Peers, to: Member, payload: &[u8], about: Facts) {
+    // The key of a member opens no session at another machine.
+    if peers.get(&to) == Some(&to.incarnation.0) {
         io.send(to.incarnation.0, &[&[io.id() as u8], payload].concat(), about);
     }
 }
@@ -309,7 +316,7 @@ fn send(io: &mut Io<'_>, peers: &BTreeSet<Member>, to: Member, payload: &[u8], a
 impl Subject for WholeNode<'_> {
     fn handle_datagram(&mut self, io: &mut Io<'_>, bytes: &[u8]) {
         let from = member(io, bytes[0].into());
-        if self.peers.contains(&from) {
+        if self.peers.contains_key(&from) {
             self.node.handle_payload(Instant(io.now()), from, None, &bytes[1..]);
             self.go_on(io);
         }

@@ -162,6 +162,7 @@ fn each_fault_of_a_machine_strikes() {
         Trouble::Pause,
         Trouble::DiskFull(0),
         Trouble::DiskSlow(slow),
+        Trouble::DiskNarrow(100),
         Trouble::DiskHung,
         Trouble::StoreSlow(slow),
         Trouble::StoreHung,
@@ -181,6 +182,35 @@ fn each_fault_of_the_leaders_links_costs_it_the_leadership() {
         let report = run_node(&Plan { faults, ..plain() });
         assert!(report.failure.is_none() && count(&report, "leaders") > 1, "{what:?}: {:#?}", report.story);
     }
+}
+
+/// An odd seed draws priorities, which must not bring the leadership back for long.
+#[test]
+fn a_leader_hands_over_to_a_voter_that_reaches_more_and_all_serve() {
+    use raft_sim_outside::plan::Links::{To, With};
+    for (seed, voters, target, links) in [
+        (0, 3, Target::Leader, With(0)),
+        (1, 3, Target::Leader, To(0)),
+        (5, 3, Target::Follower(0), To(0)),
+        (9, 5, Target::Leader, With(1)),
+    ] {
+        let faults = vec![Fault { at_ms: 12_000, for_ms: None, target, what: Trouble::Cut(links) }];
+        let plan = Plan { seed, voters, seconds: 90, has_default_settings: seed == 0, faults, ..plain() };
+        let report = run_node(&plan);
+        let lost = count(&report, "requests refused") + count(&report, "requests with an unknown outcome");
+        assert!(
+            report.failure.is_none() && lost == 0 && count(&report, "leaders") <= 5,
+            "{lost}: {:#?}",
+            report.story
+        );
+    }
+}
+
+#[test]
+fn a_voter_that_is_down_costs_no_leadership() {
+    let faults =
+        vec![Fault { at_ms: 2_000, for_ms: Some(9_000), target: Target::Follower(0), what: Trouble::Kill }];
+    assert_eq!(count(&run_node(&Plan { faults, ..plain() }), "leaders"), 1);
 }
 
 /// Takes a request in the place of the node, or hands it on.

@@ -9,6 +9,7 @@ use raft_core::{Boot, FeatureLevel, Instant, Member, Span, Violation};
 
 use super::Node;
 use super::amendments::AMEND;
+use super::reach::ECHO;
 use crate::action::{Action, Notice};
 use crate::contact::{Contact, Record};
 use crate::is_due;
@@ -74,11 +75,14 @@ impl Node {
         Received { is_message: true, vote, dropped: violation.is_some().then_some("violation"), violation }
     }
 
-    /// A peer tells of itself, speaks of an amendment, asks who the members are, or answers with one of them. None if the note can't
+    /// A peer tells of itself, speaks of an amendment, passes an echo on, asks who the members are, or answers with one of them. None if the note can't
     /// be read.
     fn handle_note(&mut self, now: Instant, from: Member, bytes: &[u8]) -> Option<()> {
         if let Some(note) = bytes.strip_prefix(AMEND.as_bytes()) {
             return self.handle_amend(now, from, note);
+        }
+        if let Some(echo) = bytes.strip_prefix(ECHO.as_bytes()) {
+            return self.handle_echo(from, echo);
         }
         let (text, read_key) = (core::str::from_utf8(bytes).ok()?, self.peers.read_key);
         if text == LOW {

@@ -40,6 +40,11 @@ impl Engine {
                 (self.disk.is_low, self.is_published) = (false, false);
                 tracing::info!("the disk has room again: this node takes commands");
             }
+            Notice::Outreached { successor, cut_off } => tracing::warn!(
+                %successor,
+                %cut_off,
+                "this leader hands over: it does not reach a voter that its successor does; check the link to that voter"
+            ),
             Notice::VotersLow => tracing::warn!(
                 "too many disks of the voters are nearly full: the leader takes no new commands but those that free room"
             ),
