@@ -23,6 +23,7 @@ mod config;
 mod contact;
 mod node;
 mod peers;
+mod reach;
 mod room;
 mod sequence;
 mod watchdog;

@@ -12,7 +12,6 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use raft_core::journal::{Scrubbed, WrittenSnapshot};
-use raft_core::message::Message;
 use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{ReplicaAction, Scrubber};
@@ -178,9 +177,7 @@ impl Node {
                     return Some(Action::Notice(Notice::Tried(name)));
                 }
                 Some(ReplicaAction::ChangeEnded(id, outcome)) => self.end_change(now, id, outcome),
-                Some(ReplicaAction::Send(envelope))
-                    if matches!(&envelope.message, Message::Claim(claim) if claim.priority > 0)
-                        && self.reach.is_outreached(now) => {}
+                Some(ReplicaAction::Send(envelope)) if self.reach.holds_back(now, &envelope.message) => {}
                 Some(action) => {
                     if matches!(action, ReplicaAction::TakeSnapshot(_)) {
                         self.room.note_snapshot_begun(now);

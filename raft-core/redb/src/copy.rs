@@ -129,7 +129,7 @@ impl Reader<'_> {
                 (tag, _) => return Err(fields.malformed(format_args!("the tag {tag} is not expected"))),
             }
         }
-        head::note_staged(state, true)
+        head::note_staged(state)
     }
 }
 

@@ -9,11 +9,12 @@ use raft_core::Index;
 use raft_core::replica::Time;
 use raft_core::replica::store::{Mark, StoreError, Stored};
 use redb::{
-    ReadTransaction, ReadableTable, ReadableTableMetadata, TableDefinition, TableHandle, WriteTransaction,
+    MultimapTableHandle, ReadTransaction, ReadableTable, ReadableTableMetadata, TableDefinition, TableHandle,
+    WriteTransaction,
 };
 
-use crate::catalog;
 use crate::tables::Tables;
+use crate::{catalog, staging};
 
 /// The names of the adapter's tables begin with this, and no others do.
 pub(crate) const PREFIX: &str = "raft-redb/";
@@ -86,8 +87,10 @@ pub(crate) fn write(state: &WriteTransaction, mark: &Mark, time: Time) -> Result
     Ok(())
 }
 
-/// Sets the version, unless no replica has written the database.
-pub(crate) fn note_staged(state: &WriteTransaction, has_staged: bool) -> Result<(), StoreError> {
+/// Sets the version by whether a table is staged, unless no replica has written the database.
+pub(crate) fn note_staged(state: &WriteTransaction) -> Result<(), StoreError> {
+    let has_staged = state.list_tables()?.any(|table| staging::is_staged(table.name()))
+        || state.list_multimap_tables()?.any(|table| staging::is_staged(table.name()));
     if state.list_tables()?.any(|table| table.name() == HEAD.name()) {
         state.open_table(HEAD)?.insert("version", if has_staged { VERSION_WITH_STAGED } else { VERSION })?;
     }

@@ -138,7 +138,7 @@ impl Transactions {
         self.or_fail(|this| {
             this.begin()?.abort()?;
             if staging::is_any(&this.database.begin_read()?)? {
-                this.stage(|state| staging::clear(state).and_then(|()| head::note_staged(state, false)))?;
+                this.stage(|state| staging::clear(state).and_then(|()| head::note_staged(state)))?;
                 // redb reuses freed pages only after further commits.
                 (0..2).try_for_each(|_| this.stage(|_| Ok(())))?;
             }

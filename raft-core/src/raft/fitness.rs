@@ -52,6 +52,13 @@ impl Raft {
             && node.configuration().voters.iter().any(|voter| !leader.is_heard(node, voter))
     }
 
+    /// Whether this node leads, and a member acknowledges its entries within an election timeout beside their round trip.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_prompt(&self, member: Member) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.is_prompt(&self.node, member))
+    }
+
     /// What the leader has committed, as far as this node knows.
     pub(crate) fn leader_commit(&self) -> Index {
         if let Role::Follower(follower) = &self.role { follower.leader_commit } else { self.node.commit }
@@ -101,6 +108,15 @@ impl Leader {
     pub(super) fn note_unfit(&mut self, node: &Node, member: Member) {
         if let Some(peer) = self.peer_mut(member) {
             peer.unfit_until = node.now.plus(node.config.election_timeout);
+        }
+    }
+
+    /// Whether a member's disk has been quick, as far as this leader has seen.
+    pub(super) fn is_prompt(&self, node: &Node, member: Member) -> bool {
+        let timeout = node.config.election_timeout;
+        match self.peer(member) {
+            Some(peer) => peer.round_trip.worst().0 <= timeout.0 + peer.round_trip.link().0,
+            None => node.durability.last_took() <= timeout,
         }
     }
 

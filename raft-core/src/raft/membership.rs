@@ -24,7 +24,7 @@ use crate::entry::Payload;
 use crate::error::{MembershipRefused, Refused};
 use crate::membership::{Configuration, MemberSet, Target};
 use crate::message::{Message, NotMember, PreVote, VoteDecision};
-use crate::types::{ChangeId, FeatureLevel, Index, Instant, LogId, Member, Round, Span};
+use crate::types::{ChangeId, FeatureLevel, Index, Instant, LogId, Member, Round};
 
 /// A change that this leader accepted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -57,7 +57,7 @@ struct Voter {
     began: Instant,
     /// The last round took less than an election timeout beside its round trip, and so has this one so far.
     is_ready: bool,
-    /// Its rounds have begun with an entry that it could not have.
+    /// Its disk may be slow, so this round ends with an entry that came after its beginning.
     is_tried: bool,
 }
 
@@ -402,37 +402,31 @@ impl Change {
                 is_tried: false,
             }));
         }
-        let limit = |peer: &Progress| Span(node.config.election_timeout.0 + peer.round_trip.link().0);
-        let is_prompt = |member| match leader.peer(member) {
-            Some(peer) => peer.round_trip.worst() <= limit(peer),
-            None => node.durability.last_took() <= node.config.election_timeout,
-        };
         // A voter with a slow disk has the whole log now and then. It must not take the place of a prompt one in the majority.
         let present = node.configuration();
+        let is_prompt = |member| leader.is_prompt(node, member) && leader.has_answered(node, member);
         let is_choosy = !self.target.is_forced && present.is_quorum(is_prompt);
         for voter in &mut self.voters {
             let Some(peer) = leader.peer(voter.member) else { continue };
-            let is_quick = node.now < voter.began.plus(limit(peer));
-            let is_doubted = is_choosy && present.voters.contains(voter.member) && !is_prompt(voter.member);
-            if peer.matched >= voter.through && is_doubted && !(is_quick && voter.is_tried) {
-                *voter = Voter {
-                    through: last.next(),
-                    began: node.now,
-                    is_ready: false,
-                    is_tried: true,
-                    ..*voter
-                };
-            } else if peer.matched >= voter.through {
-                // A next round without entries would take no time.
-                *voter = Voter {
-                    through: last,
-                    began: node.now,
-                    is_ready: is_quick || peer.matched >= last,
-                    ..*voter
-                };
-            } else {
+            let is_quick =
+                node.now < voter.began.plus(node.config.election_timeout).plus(peer.round_trip.link());
+            if peer.matched < voter.through {
                 voter.is_ready &= is_quick;
+                continue;
             }
+            let is_untimed =
+                peer.advanced.is_some_and(|at| node.now.since(at).0 > node.config.proposal_timeout.0 / 2);
+            let is_doubted =
+                is_untimed || !leader.is_prompt(node, voter.member) || (voter.is_tried && !is_quick);
+            let is_tried = is_choosy && is_doubted && present.voters.contains(voter.member);
+            *voter = Voter {
+                through: if is_tried { last.next() } else { last },
+                began: node.now,
+                // A next round without entries would take no time.
+                is_ready: !is_tried && (is_quick || peer.matched >= last),
+                is_tried,
+                ..*voter
+            };
         }
     }
 }

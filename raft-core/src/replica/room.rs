@@ -22,12 +22,16 @@ pub struct DiskUse {
 }
 
 impl<S: StateMachine> Replica<S> {
+    /// About how long a snapshot with the whole state would be, if the state machine tells.
+    pub(super) fn state_bytes(&self) -> Option<u64> {
+        self.applier.as_ref().map_or(self.glance.snapshot_bytes, Applier::snapshot_bytes)
+    }
+
     /// The room that this replica takes on its disk, and will take.
     #[must_use]
     pub fn disk_use(&self) -> DiskUse {
         let snapshot = self.journal.snapshot().map_or(0, |snapshot| snapshot.length);
-        let bytes = self.applier.as_ref().map_or(self.glance.snapshot_bytes, Applier::snapshot_bytes);
-        let next_snapshot = match bytes {
+        let next_snapshot = match self.state_bytes() {
             _ if self.raft.uses_checkpoints() => 0,
             // The state is empty until the snapshot is read.
             Some(_) if self.applied < self.raft.snapshot_last().index => snapshot,

@@ -177,8 +177,7 @@ impl<S: StateMachine> Replica<S> {
 
     fn snapshot_action(&mut self, due: DueSnapshot, content: Option<(Sessions, S::Image)>) -> ActionOf<S> {
         let (DueSnapshot { last, configuration, .. }, plan) = (due, self.journal.plan_snapshot());
-        let copy_bytes =
-            self.glance.snapshot_bytes.filter(|_| content.is_some() && self.raft.uses_checkpoints());
+        let copy_bytes = self.state_bytes().filter(|_| content.is_some() && self.raft.uses_checkpoints());
         ReplicaAction::TakeSnapshot(SnapshotJob {
             plan,
             last,

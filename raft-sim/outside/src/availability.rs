@@ -270,11 +270,16 @@ impl World<'_> {
     /// A cluster that took writes until a change takes them after it too, whether or not a majority was healthy, and whoever has left.
     fn judge_service(&mut self) {
         let ((done, since), changes) = (self.availability.last_write, &self.availability.before_changes);
+        let (voters, change) = (self.operator.voters, self.operator.change);
+        let after = change.map_or(voters, |change| change.voters_after(voters));
+        // Members can find out which links between them are cut.
+        let is_known = |before: u16| after & !before == 0 && self.network.has_only_cuts();
         let is_cause = |(before, began): &(u16, u64)| {
             self.health.struck < *began
                 && *began <= done + 2 * SECOND
                 && done <= self.operator.acted + SECOND
-                && self.health.are_linked_since(before | self.operator.voters, self.now)
+                && *before != after
+                && (is_known(*before) || self.health.are_linked_since(before | after, self.now))
         };
         if since >= WRITES_FOR_ALL && done + 2 * BOUND <= self.now && changes.iter().any(is_cause) {
             let what = format!("a change has ended the service: no write was done since {}", seconds(done));

@@ -2,7 +2,7 @@
 //!
 //! A failure is put down to a defect if the same plan passes without any one of the circumstances that the defect needs.
 
-use crate::plan::{Network, Plan, Trouble};
+use crate::plan::{Links, Network, Plan, Trouble};
 use crate::world::{Report, Runner};
 
 /// A defect that `docs/limits.md` lists.
@@ -16,9 +16,15 @@ pub struct KnownDefect {
 
 /// All of them, the narrowest first.
 pub const KNOWN_DEFECTS: &[KnownDefect] = &[
+    KnownDefect { name: "out-of-reach", needs: &[without_single_cuts] },
     KnownDefect { name: "far-leader", needs: &[without_delays, with_short_commands] },
     KnownDefect { name: "flow-control", needs: &[on_a_fast_network] },
 ];
+
+fn without_single_cuts(plan: &mut Plan) {
+    let is_single = |what| matches!(what, Trouble::Cut(Links::With(_) | Links::To(_) | Links::Graph(_)));
+    plan.faults.retain(|fault| !is_single(fault.what));
+}
 
 fn without_delays(plan: &mut Plan) {
     plan.faults.retain(|fault| !matches!(fault.what, Trouble::Delay(..)));

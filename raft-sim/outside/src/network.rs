@@ -57,6 +57,10 @@ impl Network {
         self.faults.iter().all(|(_, pairs, _)| (pairs[one] >> other | pairs[other] >> one) & 1 == 0)
     }
 
+    pub(crate) fn has_only_cuts(&self) -> bool {
+        self.faults.iter().all(|(_, _, effect)| matches!(effect, Effect::Cut))
+    }
+
     /// When these bytes arrive; or why they never do.
     pub(crate) fn send(
         &mut self,

@@ -206,6 +206,25 @@ fn a_leader_hands_over_to_a_voter_that_reaches_more_and_all_serve() {
     }
 }
 
+/// Either end of a cut link can go, and so can a dead voter beside a slow one.
+#[test]
+fn a_removal_that_leaves_no_worse_a_majority_is_done() {
+    let fault = |at_ms, target, what| Fault { at_ms, for_ms: None, target, what };
+    let cut = vec![fault(2_000, Target::Leader, Trouble::Cut(raft_sim_outside::plan::Links::With(0)))];
+    let slow = vec![
+        fault(2_000, Target::Follower(0), Trouble::DiskSlow(400)),
+        fault(2_000, Target::Follower(1), Trouble::Kill),
+    ];
+    for (faults, leaving) in [(cut.clone(), 0), (cut, 1), (slow, 1)] {
+        let report = run_node(&Plan {
+            faults,
+            tasks: vec![task(14, Work::Remove(Target::Follower(leaving)))],
+            ..plain()
+        });
+        assert_eq!((failure(&report).as_str(), count(&report, "calls done")), ("", 1), "{:#?}", report.story);
+    }
+}
+
 #[test]
 fn a_voter_that_is_down_costs_no_leadership() {
     let faults =

@@ -32,8 +32,8 @@ where
     /// The same state machine, clients, rules and seeds in the whole node that raft-net ships, under faults that last. It needs the feature
     /// `outside`.
     ///
-    /// Such a run has no end of its faults, so [`Clients::closing`] and [`Clients::check`] are not called. [`events`](Check::events) and
-    /// [`faults`](Check::faults) have no effect on it.
+    /// Such a run has no end of its faults, so [`Clients::closing`] and [`Clients::check`] are not called. [`events`](Check::events),
+    /// [`faults`](Check::faults) and [`shrink_for`](Check::shrink_for) have no effect on it: a plan is shrunk to its end.
     #[must_use]
     pub fn lasting<'c>(self) -> Lasting<'c>
     where
@@ -67,7 +67,8 @@ where
             failure: None,
         }));
         let mut report = run_with(plan, &|io| start_with(io, &hosted), &mut &hosted, 0..0);
-        report.failure.take_if(|failure| off.contains(&failure.oracle));
+        let is_off = report.failure.take_if(|failure| off.contains(&failure.oracle)).is_some();
+        report.counts.insert(super::lasting::ENDED_BY_RULE_OFF, is_off.into());
         report
     }
 }

@@ -13,6 +13,8 @@ use super::settings;
 
 /// The count of the requests that had to be done.
 const JUDGED: &str = "requests judged: each must be done";
+/// The count that is 1 if a rule that is turned off has ended the run.
+pub(super) const ENDED_BY_RULE_OFF: &str = "ended by a rule that is turned off";
 
 /// The plan of a seed, without some hardships.
 type Planner<'s> = dyn Fn(u64, &[Hardship]) -> Plan + Sync + 's;
@@ -34,6 +36,7 @@ pub struct Lasting<'s> {
 struct Tally {
     judged: u64,
     known: u64,
+    off: u64,
 }
 
 /// A run of [`Lasting`] that has failed. `Display` tells all of it.
@@ -88,7 +91,7 @@ impl<'s> Lasting<'s> {
         if let Some(failure) = self.search(seeds.clone(), &mut tally) {
             panic!("{failure}\nTo repeat it: RAFT_SIM_START={} RAFT_SIM_SEEDS=1", failure.seed);
         }
-        let Tally { judged, known } = tally;
+        let Tally { judged, known, off } = tally;
         assert!(judged > 0, "no run had a healthy majority for long enough; run more seeds");
         let without =
             if self.without.is_empty() { String::new() } else { format!(" without {:?}", self.without) };
@@ -97,8 +100,13 @@ impl<'s> Lasting<'s> {
         } else {
             String::new()
         };
+        let off = if off > 0 {
+            format!("; a rule that is turned off ended {off} runs early")
+        } else {
+            String::new()
+        };
         println!(
-            "{} seeds passed under faults that last{without}: {judged} requests had to be done{known}",
+            "{} seeds passed under faults that last{without}: {judged} requests had to be done{known}{off}",
             seeds.end - seeds.start
         );
     }
@@ -121,6 +129,7 @@ impl<'s> Lasting<'s> {
         let (plan, mut failed) = (|seed| (self.plan)(seed, &self.without), BTreeMap::new());
         run_seeds(seeds, &|seed| self.judge(&plan(seed)), &mut |seed, (report, is_known)| {
             tally.judged += report.counts.get(JUDGED).unwrap_or(&0);
+            tally.off += report.counts.get(ENDED_BY_RULE_OFF).unwrap_or(&0);
             tally.known += u64::from(is_known);
             failed.extend(report.failure.map(|failure| (seed, failure)));
             failed.is_empty()

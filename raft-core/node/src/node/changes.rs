@@ -74,6 +74,10 @@ impl Changes {
         self.begun.values_mut().filter(brings).for_each(|change| change.heard = now);
     }
 
+    pub(super) fn waiting_targets(&self) -> impl Iterator<Item = &Target> {
+        self.attempts.iter().map(|attempt| &attempt.target)
+    }
+
     pub(super) fn next_tick(&self) -> Option<Instant> {
         self.attempts.iter().map(|attempt| attempt.until).min()
     }
@@ -109,6 +113,12 @@ impl Node {
         self.replica.cancel_change(now, change.map_or(ChangeId(0), |(id, _)| *id))
     }
 
+    /// Whether a change brings in a newcomer that was heard lately.
+    pub(super) fn is_joining(&self, now: Instant) -> bool {
+        let is_heard = |change: &Change| now.since(change.heard).0 < self.patience.0 / 3;
+        self.changes.begun.values().any(|change| !change.newcomers.is_empty() && is_heard(change))
+    }
+
     /// Another change is wanted, which may remove a member. *Silent* is whoever was not heard for a third of a caller's patience.
     pub(super) fn make_way(&mut self, now: Instant, leaving: Option<NodeId>) {
         let is_silent = |heard: Instant| now.since(heard).0 >= self.patience.0 / 3;
@@ -127,8 +137,10 @@ impl Node {
         if let Err(what) = self.peers.complete(&mut target, present) {
             return self.tell(now, asker, Err(Unchanged::Contact(what)));
         }
-        let (before, until) = (present.clone(), now.plus(self.changes.voters_timeout));
+        let for_echoes = if self.leaves_others_alone(&target) { self.reach.patience() } else { Span(0) };
+        let (before, until) = (present.clone(), now.plus(self.changes.voters_timeout).plus(for_echoes));
         self.try_change(now, Attempt { before, target, until, asker });
+        self.tick_reach(now);
     }
 
     fn tell(&mut self, now: Instant, asker: Asker, result: Result<ChangeOutcome, Unchanged>) {
@@ -154,6 +166,8 @@ impl Node {
         let begun = if raft.is_leader() && *raft.configuration() != attempt.before {
             // The target would undo the change that came in between.
             Err(Refused::Membership(MembershipRefused::UnderWay))
+        } else if self.leaves_others_alone(&attempt.target) && !self.has_successor(&attempt.target) {
+            Err(Refused::Membership(MembershipRefused::NoQuorum))
         } else {
             self.replica.change_membership(now, attempt.target.clone())
         };

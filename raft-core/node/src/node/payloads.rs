@@ -65,6 +65,7 @@ impl Node {
     fn handle_message(&mut self, now: Instant, envelope: Envelope) -> Received {
         self.room.note_heard(now, envelope.from);
         self.changes.note_heard(now, envelope.from);
+        self.reach.note_message(now, &envelope.message);
         if !self.has_room_for(&envelope.message) {
             return Received { is_message: true, dropped: Some("no_room"), ..Received::default() };
         }
@@ -82,7 +83,7 @@ impl Node {
             return self.handle_amend(now, from, note);
         }
         if let Some(echo) = bytes.strip_prefix(ECHO.as_bytes()) {
-            return self.handle_echo(from, echo);
+            return self.handle_echo(now, from, echo);
         }
         let (text, read_key) = (core::str::from_utf8(bytes).ok()?, self.peers.read_key);
         if text == LOW {
