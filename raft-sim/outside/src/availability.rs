@@ -22,6 +22,8 @@ const BOUND: u64 = 5 * SECOND;
 const BACKLOG_MAX: u64 = 2 * SECOND;
 /// So many writes at voters that are drawn at random reach each of them.
 const WRITES_FOR_ALL: u64 = 50;
+/// So long a time without a write that is done, while so many come, shows that a cluster hardly serves.
+const PAUSE: (u64, u64) = (2 * SECOND, 10);
 /// The most terms in a time in which nothing changes.
 const TERMS_MAX: u64 = 4;
 
@@ -53,6 +55,10 @@ pub(crate) struct Availability {
     hopeless: Option<(u16, u16)>,
     /// When a write was last done, and how many have come since.
     last_write: (u64, u64),
+    /// When writes had last paused for [`PAUSE`] before one was done.
+    paused: u64,
+    /// That time, as it was when the last change began.
+    paused_then: u64,
     /// Since when the open change is possible.
     possible_since: Option<u64>,
     /// The last term with a leader at the beginning of the present time without a change.
@@ -77,6 +83,7 @@ impl Availability {
 
     pub(crate) fn note_change(&mut self, now: u64, health: &Health, [before, after]: [u16; 2]) {
         let (is_calm, dead) = (health.struck + CALM <= now, health.dead & after);
+        self.paused_then = self.paused;
         self.before_changes.push((before, now));
         self.before_changes.retain(|_| is_calm);
         self.hopeless = (is_calm && 2 * dead.count_ones() >= after.count_ones()).then_some((before, dead));
@@ -155,7 +162,10 @@ impl World<'_> {
         }
         if is_done {
             own.waiting[usize::from(is_write)] = Default::default();
-            own.last_write = if is_write { (self.now, 0) } else { own.last_write };
+        }
+        if is_done && is_write {
+            let (done, since) = std::mem::replace(&mut own.last_write, (self.now, 0));
+            own.paused = if done + PAUSE.0 <= self.now && since >= PAUSE.1 { self.now } else { own.paused };
         }
         let Some(Asked { at, machine, .. }) = own.tries.remove(&id) else { return };
         // A single try can't outlive the failure of another machine, or a change of the leader.
@@ -235,8 +245,10 @@ impl World<'_> {
         let (Some(change), Some(since)) = (self.operator.change, self.now.checked_sub(CALM)) else {
             return Vec::new();
         };
-        let (voters, newcomer) =
-            (self.operator.voters, change.newcomer.filter(|at| self.health.is_sound_since(*at, self.now)));
+        let is_sound = |at: &usize| {
+            self.health.is_sound_since(*at, self.now) && self.machines[*at].slowed_until <= self.now
+        };
+        let (voters, newcomer) = (self.operator.voters, change.newcomer.filter(is_sound));
         let healthy = machines_of(voters).filter(|at| self.health.is_healthy_since(*at, since));
         let among = healthy.chain(newcomer).fold(0, |set, at| set | 1 << at);
         let needed = change.newcomer.map_or(0, |at| 1 << at) | 1 << self.operator.caller;
@@ -267,7 +279,7 @@ impl World<'_> {
         }
     }
 
-    /// A cluster that took writes until a change takes them after it too, whether or not a majority was healthy, and whoever has left.
+    /// A cluster that took writes without a pause until a change takes them after it too, whether or not a majority was healthy, and whoever has left.
     fn judge_service(&mut self) {
         let ((done, since), changes) = (self.availability.last_write, &self.availability.before_changes);
         let (voters, change) = (self.operator.voters, self.operator.change);
@@ -277,6 +289,7 @@ impl World<'_> {
         let is_cause = |(before, began): &(u16, u64)| {
             self.health.struck < *began
                 && *began <= done + 2 * SECOND
+                && self.availability.paused_then + CALM <= *began
                 && done <= self.operator.acted + SECOND
                 && *before != after
                 && (is_known(*before) || self.health.are_linked_since(before | after, self.now))

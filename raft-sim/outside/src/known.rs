@@ -17,7 +17,7 @@ pub struct KnownDefect {
 /// All of them, the narrowest first.
 pub const KNOWN_DEFECTS: &[KnownDefect] = &[
     KnownDefect { name: "out-of-reach", needs: &[without_single_cuts] },
-    KnownDefect { name: "far-leader", needs: &[without_delays, with_short_commands] },
+    KnownDefect { name: "far-leader", needs: &[without_late_or_flapping_links, with_a_light_load] },
     KnownDefect { name: "flow-control", needs: &[on_a_fast_network] },
 ];
 
@@ -26,11 +26,12 @@ fn without_single_cuts(plan: &mut Plan) {
     plan.faults.retain(|fault| !is_single(fault.what));
 }
 
-fn without_delays(plan: &mut Plan) {
-    plan.faults.retain(|fault| !matches!(fault.what, Trouble::Delay(..)));
+fn without_late_or_flapping_links(plan: &mut Plan) {
+    plan.faults.retain(|fault| !matches!(fault.what, Trouble::Delay(..) | Trouble::Flap(..)));
 }
 
-fn with_short_commands(plan: &mut Plan) {
+fn with_a_light_load(plan: &mut Plan) {
+    plan.load.surges.clear();
     plan.load.steady.bytes = plan.load.steady.bytes.min(2_000);
 }
 

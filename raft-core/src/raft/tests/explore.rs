@@ -20,7 +20,7 @@ use core::fmt::Write as _;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::cluster::{Disk, identity, member, steady};
+use super::cluster::{Disk, identity, steady};
 use crate::action::Action;
 use crate::config::Config;
 use crate::entry::{Entry, Payload};
@@ -33,6 +33,8 @@ use crate::types::{Boot, Incarnation, Instant, LogId, Member, Span, Term};
 use crate::write::{HardState, Identity, Restored, WriteNumber};
 
 const NOW: Instant = Instant(1_000_000);
+/// A search with more states than this is a mistake of its bounds.
+const STATES_MAX: usize = 1_000_000;
 
 /// What may still happen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

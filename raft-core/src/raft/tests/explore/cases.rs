@@ -2,7 +2,7 @@
 
 extern crate std;
 
-use super::{Budget, Search};
+use super::{Budget, STATES_MAX, Search};
 use crate::membership::{Configuration, MemberSet};
 use crate::raft::Raft;
 use crate::raft::role::Role;
@@ -10,8 +10,6 @@ use crate::raft::tests::cluster::member;
 use crate::raft::tests::length::short_or_full;
 use crate::types::{Incarnation, Member};
 
-/// A search with more states than this is a mistake of its bounds.
-const STATES_MAX: usize = 1_000_000;
 /// The short form of a search that must find nothing ends after so many states.
 const STATES_SHORT: usize = 5_000;
 
