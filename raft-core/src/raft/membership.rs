@@ -59,6 +59,8 @@ struct Voter {
     is_ready: bool,
     /// Its disk may be slow, so this round ends with an entry that came after its beginning.
     is_tried: bool,
+    /// So many such rounds in a row were quick.
+    quick_tries: u8,
 }
 
 /// The last configuration that was committed in this term. Members that it removed must learn that.
@@ -72,6 +74,9 @@ pub(super) struct Removal {
 
 /// A removed member receives the log for this many election timeouts at most, so that it learns of its removal.
 const REMOVAL_TIMEOUTS: u64 = 8;
+
+/// A voter that was slow is trusted after so many quick rounds in a row. One sync of a slow disk may be quick by chance.
+const QUICK_TRIES: u8 = 8;
 
 /// The next step of a change.
 enum Step {
@@ -400,6 +405,7 @@ impl Change {
                 began: node.now,
                 is_ready: false,
                 is_tried: false,
+                quick_tries: 0,
             }));
         }
         // A voter with a slow disk has the whole log now and then. It must not take the place of a prompt one in the majority.
@@ -416,8 +422,10 @@ impl Change {
             }
             let is_untimed =
                 peer.advanced.is_some_and(|at| node.now.since(at).0 > node.config.proposal_timeout.0 / 2);
-            let is_doubted =
-                is_untimed || !leader.is_prompt(node, voter.member) || (voter.is_tried && !is_quick);
+            let quick_tries =
+                if is_quick { voter.quick_tries.saturating_add(voter.is_tried.into()) } else { 0 };
+            let was_slow = !leader.is_prompt(node, voter.member) && quick_tries < QUICK_TRIES;
+            let is_doubted = is_untimed || was_slow || (voter.is_tried && !is_quick);
             let is_tried = is_choosy && is_doubted && present.voters.contains(voter.member);
             *voter = Voter {
                 through: if is_tried { last.next() } else { last },
@@ -425,6 +433,7 @@ impl Change {
                 // A next round without entries would take no time.
                 is_ready: !is_tried && (is_quick || peer.matched >= last),
                 is_tried,
+                quick_tries,
                 ..*voter
             };
         }

@@ -67,7 +67,7 @@ impl<E: fmt::Display> fmt::Display for SnapshotWriteError<E> {
 impl<E: fmt::Debug + fmt::Display> core::error::Error for SnapshotWriteError<E> {}
 
 impl SnapshotPlan {
-    pub(in crate::journal) fn new(identity: Identity, serial: u64) -> SnapshotPlan {
+    pub(crate) fn new(identity: Identity, serial: u64) -> SnapshotPlan {
         SnapshotPlan { home: Home::new(identity, serial) }
     }
 

@@ -187,6 +187,23 @@ fn a_copy_is_kept_while_its_restarted_follower_is_probed() {
     assert_eq!(refused, Err(Refused::Snapshot("a follower needs the current copy")));
 }
 
+/// Node 3 falls silent in its transfer. A copy that is shorter than the log after it is not worth that log.
+#[test]
+fn a_copy_waits_for_a_silent_follower_only_while_the_log_is_shorter() {
+    let mut cluster = one_behind();
+    cluster.raft(1).use_checkpoints();
+    cluster.cut.clear();
+    catch(&mut cluster, |envelope| matches!(envelope.message, Message::SnapshotChunkAnswer(_)));
+    lose_contact(&mut cluster, 3);
+    assert!(cluster.raft(1).is_snapshot_awaited());
+    let length = cluster.raft(1).node.last_copy_bytes();
+    while cluster.raft(1).applied_since_snapshot() <= length {
+        cluster.propose(1, "x");
+        cluster.settle();
+    }
+    assert!(!cluster.raft(1).is_snapshot_awaited());
+}
+
 /// All pieces are there, from an earlier leader, while the disk is slow to read the first: what waits for the disk makes
 /// no tick due, or the host would tick without end until it is read.
 #[test]

@@ -207,3 +207,33 @@ impl LoadOutcome {
         &self.loaded
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use alloc::rc::Rc;
+
+    use super::*;
+    use crate::{ClusterId, Epoch, Identity, Incarnation, Member, NodeId};
+
+    #[test]
+    fn a_state_is_read_once_if_it_is_known_to_fit() {
+        let member = Member { id: NodeId(1), incarnation: Incarnation(1) };
+        let passes = [Some(1 << 20), Some((1 << 20) + 1), None].map(|copy_bytes| {
+            let passes = Rc::new(Cell::new(0));
+            let job = SnapshotJob {
+                plan: SnapshotPlan::new(Identity { cluster: ClusterId(1), epoch: Epoch(0), member }, 1),
+                last: LogId::default(),
+                configuration: Configuration::of_voters([member]),
+                content: Some((Sessions::new(1, 1), Rc::clone(&passes))),
+                copy_bytes,
+                write: |passes, _| {
+                    passes.set(passes.get() + 1);
+                    Ok(())
+                },
+            };
+            job.write_within::<()>(1 << 20, &mut |_| Ok(())).expect("the disk takes all");
+            passes.get()
+        });
+        assert_eq!(passes, [1, 2, 2]);
+    }
+}
