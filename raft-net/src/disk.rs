@@ -7,6 +7,7 @@ mod inventory;
 mod jobs;
 pub(crate) mod lock;
 pub(crate) mod names;
+mod removal;
 pub(crate) mod room;
 pub(crate) mod scrubbing;
 mod uncached;

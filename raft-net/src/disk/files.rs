@@ -7,14 +7,13 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
-use std::thread;
 
 use raft_core::journal::{Directory, DiskOp, ReadFailed};
 use rustix::io::Errno;
 
 use super::inventory::{Inventory, check_same};
 use super::lock::Lock;
-use super::{Activity, Faults};
+use super::{Activity, Faults, removal};
 
 /// The most synced files that stay open. Files that are not synced yet always stay open. A batch uses two hard-state files and
 /// one or two segments.
@@ -179,10 +178,7 @@ impl DataFiles {
             DiskOp::Remove { file } => {
                 let path = self.path_of(file)?;
                 self.shared.inventory.note_removing(file);
-                let opened = self.open.remove(file).map(|open| open.file).or_else(|| File::open(&path).ok());
-                fs::remove_file(path)?;
-                close_elsewhere(opened);
-                Ok(())
+                removal::remove(&path, self.open.remove(file).map(|open| open.file))
             }
             DiskOp::SyncDirectory => self.directory.sync_all(),
         }
@@ -259,7 +255,10 @@ impl DataReader {
             let mut opened = File::open(self.path.join(file))?;
             let mut bytes = Vec::new();
             opened.seek(SeekFrom::Start(offset))?;
-            opened.take(count).read_to_end(&mut bytes)?;
+            (&opened).take(count).read_to_end(&mut bytes)?;
+            if (bytes.len() as u64) < count && removal::is_removed(&opened) {
+                return Err(ErrorKind::NotFound.into());
+            }
             Ok(bytes)
         };
         self.activity.during(read).map_err(read_failed)
@@ -305,13 +304,6 @@ pub(super) fn read_failed(error: io::Error) -> ReadFailed {
     } else {
         ReadFailed::Failed(error.to_string())
     }
-}
-
-/// Closes a removed file on a new thread. The operating system frees the room of a file when its last handle closes. For a
-/// snapshot of some gigabytes that takes a second, and the node could not vote meanwhile.
-fn close_elsewhere(file: Option<File>) {
-    // If no thread can be started, the file is closed here.
-    let _ = thread::Builder::new().name(String::from("raft-remove")).spawn(move || drop(file));
 }
 
 /// Whether an error means that the disk, a quota or a limit of the file system has no room.
