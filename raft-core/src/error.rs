@@ -124,7 +124,7 @@ impl fmt::Display for MembershipRefused {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
     /// Too many proposals wait: [`Config::proposals_max`](crate::Config::proposals_max), or more than the state machine
-    /// [applies in time](crate::replica::Replica::apply_wait).
+    /// [applies in time](crate::replica::Replica::apply_wait), or than [links and disks carry in time](crate::replica::Replica::handle_link).
     Proposals,
     /// The leader hands its leadership over. It takes proposals again if that fails.
     Handover,
@@ -149,7 +149,9 @@ pub enum Limit {
 impl fmt::Display for Limit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Limit::Proposals => write!(f, "proposals_max is reached, or the state machine is behind"),
+            Limit::Proposals => {
+                write!(f, "proposals_max is reached, or the state machine, a disk or a link is behind")
+            }
             Limit::Handover => write!(f, "the leadership is being handed over"),
             Limit::Reads => write!(f, "reads_max is reached"),
             Limit::UncommittedBytes => write!(f, "uncommitted_bytes_max is reached"),

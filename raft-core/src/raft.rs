@@ -5,12 +5,10 @@ mod abstention;
 mod admit;
 mod advice;
 mod applying;
-mod budget;
 mod candidate;
 mod checkpoints;
 mod decay;
 mod diagnose;
-mod doubling;
 mod durability;
 mod election;
 mod epoch;
@@ -23,13 +21,13 @@ mod invariants;
 mod jitter;
 mod leader;
 mod lease;
+mod link;
 mod load;
 mod log;
 mod membership;
 mod memory;
 mod node;
 mod output;
-mod pace;
 mod pin;
 mod pre_votes;
 mod progress;
@@ -53,6 +51,7 @@ mod stop;
 mod targets;
 mod term;
 mod transfer;
+mod unlinked;
 mod votes;
 mod window;
 
@@ -78,6 +77,7 @@ use applying::Applying;
 use durability::Durability;
 use follower::{Follower, check_entries};
 use jitter::Jitter;
+pub(crate) use link::ROOM_BYTES_MAX;
 use load::Loads;
 use log::Log;
 pub use memory::Memory;
@@ -208,6 +208,7 @@ impl Raft {
             next_output: Output::Message,
             idle_until: Instant(0),
             leads_idly: false,
+            links: Vec::new(),
             stopped: None,
         };
         node.check_log()?;
@@ -392,7 +393,7 @@ impl Raft {
             && self.node.note_received(received)
             && let Role::Follower(follower) = &mut self.role
         {
-            follower.install_received(&mut self.node);
+            follower.handle_written(&mut self.node);
         }
     }
 

@@ -1,6 +1,7 @@
 //! The core together with a state machine: client sessions, forwarding, reads, the write queue. Both hosts run it.
 
 mod action;
+mod admission;
 mod applier;
 mod apply;
 mod backup;
@@ -59,6 +60,7 @@ pub use self::stop::StopReason;
 pub use self::time::{Now, Time};
 pub use self::work::{Work, Worked};
 
+use self::admission::Admission;
 use self::applier::Glance;
 use self::clients::CommandChecks;
 use self::detached::Backlog;
@@ -76,7 +78,7 @@ use crate::error::{RestoreError, Violation};
 use crate::journal::Journal;
 use crate::message::{Envelope, Message};
 use crate::raft::Raft;
-use crate::types::{Index, Instant, LogId, Term};
+use crate::types::{Index, Instant, LogId, Member, Term};
 use crate::write::Restored;
 
 /// A whole member: core, journal, sessions and the user's state machine.
@@ -107,6 +109,7 @@ pub struct Replica<S: StateMachine> {
     raft: Raft,
     journal: Journal,
     tickets: Tickets<S::Query>,
+    admission: Admission,
     dedup: ForwardDedup,
     digests: Digests,
     /// Actions that are ready to be polled. One event adds a limited number of them; a host that polls keeps the queue empty.
@@ -203,6 +206,7 @@ impl<S: StateMachine> Replica<S> {
             raft,
             journal,
             tickets: Tickets::new(config.tickets_max),
+            admission: Admission::new(),
             dedup: ForwardDedup::default(),
             digests,
             out: VecDeque::new(),
@@ -256,6 +260,15 @@ impl<S: StateMachine> Replica<S> {
         self.notice_term();
         self.notice_stop();
         result
+    }
+
+    /// Takes what [`Links::poll_room`](crate::wire::Links::poll_room) has returned.
+    ///
+    /// While a peer has a link, a burst of commands is held here, and goes on as fast as the cluster takes it. A command that was held for a
+    /// quarter of `proposal_timeout` is refused. Its own `proposal_timeout` begins when it goes on.
+    pub fn handle_link(&mut self, now: Instant, peer: Member, room: Option<u64>) {
+        self.advance(now);
+        self.raft.handle_link(now, peer, room);
     }
 
     /// Takes the time. May be called at any time, any number of times.
@@ -358,6 +371,9 @@ impl<S: StateMachine> Replica<S> {
             }
             if self.stopped.is_some() {
                 return None;
+            }
+            if self.admission.has_held() && self.admit_held() {
+                continue;
             }
             if self.tickets.has_sends()
                 && let Some(envelope) = self.poll_forward()
@@ -510,6 +526,9 @@ impl<S: StateMachine> Replica<S> {
     }
 
     fn reply(&mut self, ticket: Ticket, outcome: OutcomeOf<S>) {
+        if !self.admission.is_empty() {
+            self.note_ended(ticket, matches!(outcome, Outcome::Done(_)));
+        }
         self.out.push_back(ReplicaAction::Reply(ticket, outcome));
     }
 }

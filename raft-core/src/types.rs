@@ -136,6 +136,8 @@ impl FeatureLevel {
     pub const LOGGED_EXPIRY: FeatureLevel = FeatureLevel(3);
     /// From this level on, the nodes of raft-net pass echoes on, and a leader hands over to a voter that reaches more members.
     pub const ECHOES: FeatureLevel = FeatureLevel(3);
+    /// From this level on, [`Links`](crate::wire::Links) offers each peer a link.
+    pub const LINKS: FeatureLevel = FeatureLevel(3);
 }
 
 impl Boot {

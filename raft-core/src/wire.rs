@@ -1,7 +1,8 @@
-//! The bytes of a message: checksummed, versioned, canonical, split into datagrams and joined again.
+//! From messages to datagrams and back: checksummed, versioned and canonical.
 //!
-//! [`Encoder`] turns an [`Envelope`] into datagrams, [`Decoder`] turns datagrams into envelopes. A decoder returns exactly
-//! the envelope that the encoder received. Damage, another format, a second encoding of the same message and bytes left over
+//! A host takes [`Links`], which also repairs losses and finds the rate of each path. Without a link, [`Encoder`] turns an [`Envelope`]
+//! into datagrams that all leave at once, and [`Decoder`] turns datagrams into envelopes. Each receiver returns exactly
+//! the envelope that was sent. Damage, another format, a second encoding of the same message and bytes left over
 //! are a [`WireError`]. `docs/formats.md` shows every byte.
 //!
 //! Architecture Invariant: a length that a datagram claims never causes an allocation.
@@ -18,6 +19,8 @@ use crate::types::Instant;
 pub(crate) mod canonical;
 mod datagram;
 mod joining;
+mod link;
+mod links;
 mod numbers;
 mod parity;
 
@@ -27,6 +30,8 @@ use numbers::Numbers;
 use parity::Groups;
 
 pub use joining::{JOINING_MESSAGES_MAX, JOINING_PEERS_MAX, JOINING_SPAN};
+pub use link::LinkFigures;
+pub use links::{LINKS_MAX, Links};
 
 /// Sizes of datagrams and messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -231,7 +236,13 @@ impl Decoder {
     /// # Errors
     /// The datagram, or the message that it completes, is invalid and already discarded. Count the error and go on.
     pub fn handle_datagram(&mut self, now: Instant, datagram: &[u8]) -> Result<Option<Envelope>, WireError> {
-        match datagram::parse(datagram)? {
+        self.take(now, datagram::parse(datagram)?)
+    }
+
+    fn take(&mut self, now: Instant, datagram: Datagram<'_>) -> Result<Option<Envelope>, WireError> {
+        match datagram {
+            // The sender offers a link, and goes on without one.
+            Datagram::Packet(packet) => link::Packet::parse(packet).map(|_| None).ok_or(WireError::Malformed),
             Datagram::Whole(message) => {
                 if message.len() > self.config.message_bytes_max {
                     return Err(WireError::TooLarge);
@@ -284,7 +295,7 @@ pub enum WireError {
     Malformed,
     /// A message above `message_bytes_max`.
     TooLarge,
-    /// A piece that contradicts another piece of the same message.
+    /// A piece that contradicts another piece of the same message, or a packet of two other members.
     Inconsistent,
 }
 
@@ -319,7 +330,10 @@ impl fmt::Display for WireError {
                 )
             }
             WireError::Inconsistent => {
-                write!(f, "a piece contradicts other pieces of its message; drop and count it")
+                write!(
+                    f,
+                    "a piece contradicts other pieces of its message, or a packet is for another link; drop and count it"
+                )
             }
         }
     }

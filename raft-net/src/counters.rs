@@ -1,7 +1,7 @@
 //! The figures of a node as metrics. They go to the recorder that the host installs, if it installs one.
 //! `DESCRIPTIONS` has their meaning.
 //!
-//! Each metric has the label `node`, the node's number.
+//! Each metric has the label `node`, the node's number. Those of a link have the label `peer` too.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,8 @@ use metrics::{
     Counter, Gauge, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge,
     histogram,
 };
-use raft_core::{NodeId, RoleName};
+use raft_core::wire::LinkFigures;
+use raft_core::{Member, NodeId, RoleName};
 
 use crate::disk::BatchReport;
 use crate::status::{NodeStatus, ScrubFigures};
@@ -56,8 +57,22 @@ const DESCRIPTIONS: &[(Kind, &str, &str)] = &[
     (
         Kind::Counter,
         "raft_datagrams_unsent_total",
-        "Datagrams that the kernel did not take: no room, too large, or no route.",
+        "Datagrams that were not sent: no room, too large, or no route.",
     ),
+    (
+        Kind::Gauge,
+        "raft_link_up",
+        "1 while the peer answers on its link; 0 if it is out of reach, or has no links.",
+    ),
+    (Kind::Gauge, "raft_link_round_trip_seconds", "The usual round trip to the peer, without its disk."),
+    (Kind::Gauge, "raft_link_window_bytes", "The congestion window to the peer."),
+    (
+        Kind::Gauge,
+        "raft_link_queue_bytes",
+        "Bytes for the peer that wait in its link, or are not acknowledged yet.",
+    ),
+    (Kind::Counter, "raft_link_packets_sent_total", "Packets with messages that were sent to the peer."),
+    (Kind::Counter, "raft_link_packets_lost_total", "Those of them that were lost."),
     (Kind::Counter, "raft_receive_errors_total", "Failed reads from the socket."),
     (Kind::Counter, "raft_dropped_total", "Received datagrams and messages that were dropped, by reason."),
     (
@@ -102,6 +117,47 @@ pub(crate) struct Counters {
     outcomes: BTreeMap<&'static str, Counter>,
     dropped: BTreeMap<&'static str, Counter>,
     violations: BTreeMap<&'static str, Counter>,
+    links: BTreeMap<NodeId, LinkCounters>,
+}
+
+/// Those of the link to one peer.
+struct LinkCounters {
+    is_up: Gauge,
+    round_trip: Gauge,
+    window: Gauge,
+    queue: Gauge,
+    sent: Counter,
+    lost: Counter,
+    /// The member whose figures were last set, and those figures.
+    last: Option<(Member, LinkFigures)>,
+}
+
+impl LinkCounters {
+    fn new(node: &str, peer: NodeId) -> LinkCounters {
+        let labels = [("node", node.to_owned()), ("peer", peer.0.to_string())];
+        LinkCounters {
+            is_up: gauge!("raft_link_up", &labels),
+            round_trip: gauge!("raft_link_round_trip_seconds", &labels),
+            window: gauge!("raft_link_window_bytes", &labels),
+            queue: gauge!("raft_link_queue_bytes", &labels),
+            sent: counter!("raft_link_packets_sent_total", &labels),
+            lost: counter!("raft_link_packets_lost_total", &labels),
+            last: None,
+        }
+    }
+
+    /// The counters go on where another member with the same number has left them.
+    fn set(&mut self, link: Option<(Member, LinkFigures)>) {
+        let is_same = self.last.map(|(member, _)| member) == link.map(|(member, _)| member);
+        let before = std::mem::replace(&mut self.last, link).filter(|_| is_same);
+        let [before, now] = [before, link].map(|link| link.map(|(_, figures)| figures).unwrap_or_default());
+        self.is_up.set(u8::from(now.is_up));
+        self.round_trip.set(std::time::Duration::from_micros(now.round_trip.0));
+        self.window.set(now.window_bytes as f64);
+        self.queue.set(now.queue_bytes as f64);
+        self.sent.increment(now.packets_sent.saturating_sub(before.packets_sent));
+        self.lost.increment(now.packets_lost.saturating_sub(before.packets_lost));
+    }
 }
 
 impl Counters {
@@ -132,6 +188,7 @@ impl Counters {
             outcomes: BTreeMap::new(),
             dropped: BTreeMap::new(),
             violations: BTreeMap::new(),
+            links: BTreeMap::new(),
             node,
         }
     }
@@ -171,6 +228,17 @@ impl Counters {
         let counter =
             self.violations.entry(kind).or_insert_with(|| counter!("raft_violations_total", &labels()));
         counter.absolute(total);
+    }
+
+    /// Sets the figures of all links. Of two members with one number, the later one counts. A former peer has zeros.
+    pub(crate) fn links(&mut self, links: &mut dyn Iterator<Item = (Member, LinkFigures)>) {
+        let links: Vec<_> = links.collect();
+        for (member, _) in &links {
+            self.links.entry(member.id).or_insert_with(|| LinkCounters::new(&self.node, member.id));
+        }
+        for (id, counters) in &mut self.links {
+            counters.set(links.iter().rfind(|(member, _)| member.id == *id).copied());
+        }
     }
 
     /// Copies the figures of a status to the metrics.

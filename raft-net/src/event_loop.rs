@@ -28,7 +28,6 @@ use raft_core::journal::{Journal, RecoveryReport};
 use raft_core::replica::erased::{AnyApplier, AnyMachine, Erased};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{DetachError, Replica, ReplicaConfig};
-use raft_core::wire::{Encoder, WireConfig};
 use raft_core::{Boot, Member, Restored};
 use tokio::sync::{mpsc, watch};
 
@@ -141,7 +140,6 @@ pub(crate) fn start(
         socket_buffer_bytes: config.socket_buffer_bytes,
     };
     let network = Network::open(transport, opening)?;
-    let wire = WireConfig { datagram_bytes_max: network.payload_bytes_max(), ..config.wire };
     node.set_payload_bytes_max(network.payload_bytes_max());
 
     let no_thread = |error| StartError::System(format!("no thread for the disk: {error}"));
@@ -161,7 +159,6 @@ pub(crate) fn start(
         network,
         known_level: config.replica.raft.feature_level,
         clock,
-        encoder: Encoder::new(wire),
         counters: Counters::new(identity.member.id),
         threads,
         space,

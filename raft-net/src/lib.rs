@@ -107,6 +107,7 @@ pub use raft_core::replica::{
     Format, Now, Plain, PlainMachine, ReplicaConfig, SessionId, SessionRequest, StateMachine, Time,
     Versioned, replay_directory, store,
 };
+pub use raft_core::wire::LinkFigures;
 pub use raft_core::{
     Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Limit, Member, MembershipRefused, NodeId,
     Refused, RoleName, Span, Target, Term, snapshot,

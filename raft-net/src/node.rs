@@ -278,9 +278,9 @@ where
         self.handle.send(Request::SetAddress { id, address }).await
     }
 
-    /// Adds parity to long messages until the node stops, for links that lose so many percent of their datagrams by chance: see
-    /// [`Encoder::expect_loss`](raft_core::wire::Encoder::expect_loss). 0, the default, adds none. Call it on each node. It has no effect
-    /// on a node that has stopped.
+    /// Tells that the paths lose so many percent of their datagrams by chance, until the node stops. That matters only above 15 %, and
+    /// for peers of an earlier release: see [`Links::expect_loss`](raft_core::wire::Links::expect_loss). Call it on each node. It has no
+    /// effect on a node that has stopped.
     ///
     /// # Errors
     /// The loss is above [`LOSS_PERCENT_MAX`](raft_core::wire::LOSS_PERCENT_MAX).
@@ -365,6 +365,12 @@ where
     /// The peers and the sessions with them. Empty after the node has stopped.
     pub async fn connections(&self) -> Vec<Connection> {
         self.handle.ask(|reply| Request::Connections { reply }).await.unwrap_or_default()
+    }
+
+    /// The round trip, the losses, the window and the queue of the link to each peer that this node has talked to. Empty after the node has
+    /// stopped.
+    pub async fn links(&self) -> Vec<(Member, crate::LinkFigures)> {
+        self.handle.ask(|reply| Request::Links { reply }).await.unwrap_or_default()
     }
 
     /// The number of dropped datagrams and messages, by reason. Empty after the node has stopped.

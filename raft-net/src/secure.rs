@@ -180,6 +180,8 @@ pub struct Secure {
     /// None if the steps of handshakes are computed at once.
     jobs: Option<Jobs>,
     transmits: VecDeque<Transmit>,
+    /// Datagrams for which `transmits` had no room.
+    overflowed: u64,
     dropped: DropCounters,
     went_back: Option<WentBack>,
     /// The last payload that was opened.
@@ -233,6 +235,7 @@ impl Secure {
             limit: HandshakeLimit::new(now),
             jobs,
             transmits: VecDeque::new(),
+            overflowed: 0,
             dropped: DropCounters::default(),
             went_back: None,
             opened: vec![0; DATAGRAM_BYTES_LIMIT],
@@ -349,6 +352,11 @@ impl Secure {
         self.dropped.iter()
     }
 
+    /// The datagrams that were dropped because [`TRANSMITS_MAX`] were waiting.
+    pub(crate) fn overflowed(&self) -> u64 {
+        self.overflowed
+    }
+
     /// Takes a new time, unless it is before the last one.
     fn advance(&mut self, now: Instant) {
         self.now = self.now.max(now);
@@ -363,6 +371,7 @@ impl Secure {
         let peer = &mut self.peers[place];
         if self.transmits.len() >= TRANSMITS_MAX {
             peer.traffic.unsent += 1;
+            self.overflowed += 1;
             return;
         }
         if let Some(session) = peer.sessions.current_mut() {

@@ -121,7 +121,7 @@ pub struct NetworkFigures {
     pub receive_errors: u64,
     /// Datagrams handed to the kernel.
     pub datagrams_out: u64,
-    /// Datagrams that the kernel did not take. They are lost.
+    /// Datagrams for which the transport or the kernel had no room, or that it refused. They are lost.
     pub datagrams_unsent: u64,
     /// Messages given to the core.
     pub messages_in: u64,

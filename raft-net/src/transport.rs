@@ -156,7 +156,7 @@ pub struct Opening {
     /// The members to talk to at first. The address of one that has to call first is `0.0.0.0:0`. During a replacement, two of
     /// them may have the same number and address.
     pub peers: Vec<Peer>,
-    /// The longest message, in bytes. The node sends all payloads of a message in one round.
+    /// The longest message, in bytes. To a peer without a link, the node sends all payloads of a message in one round.
     pub message_bytes_max: usize,
     pub(crate) key: PrivateKey,
     pub(crate) secrets: ClusterSecrets,

@@ -1,13 +1,14 @@
 //! A replica whose disk takes no time, and whose state is as long as all its commands.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use bytes::Bytes;
 use raft_core::journal::{Directory, Files, JournalConfig, OnDamage, Recovery, initialise, perform};
-use raft_core::replica::{Outcome, Replica, ReplicaAction, ReplicaConfig, StateMachine};
+use raft_core::replica::{Outcome, Replica, ReplicaAction, ReplicaConfig, StateMachine, Ticket};
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
-use raft_core::wire::{Decoder, Encoder, WireConfig};
-use raft_core::{ClusterId, Configuration, Epoch, Identity, Index, Instant, Member};
+use raft_core::wire::{Links, WireConfig};
+use raft_core::{ClusterId, Configuration, Epoch, FeatureLevel, Identity, Index, Instant, Member};
 
 /// The bytes of all commands so far.
 #[derive(Clone, Copy, Debug, Default)]
@@ -41,23 +42,18 @@ impl StateMachine for Length {
 
 pub(crate) struct Host {
     pub(crate) replica: Replica<Length>,
-    /// Commands without a reply.
-    pub(crate) open: u64,
+    /// When each command without a reply was proposed.
+    pub(crate) open: BTreeMap<Ticket, Instant>,
+    /// The microseconds that each command has taken.
+    pub(crate) took: Vec<u64>,
     /// The last reply was a refusal.
     pub(crate) is_refusing: bool,
     files: Files,
-    encoder: Encoder,
-    decoder: Decoder,
+    links: Links,
 }
 
 impl Host {
-    pub(crate) fn start(
-        member: Member,
-        founding: &Configuration,
-        config: ReplicaConfig,
-        encoder: Encoder,
-        seed: u64,
-    ) -> Host {
+    pub(crate) fn start(member: Member, founding: &Configuration, has_links: bool, seed: u64) -> Host {
         let mut files = Files::new();
         perform(
             &mut files,
@@ -67,27 +63,29 @@ impl Host {
         let recovery = Recovery::start(journal, &files, OnDamage::Refuse).expect("the directory is new");
         perform(&mut files, recovery.ops());
         let (journal, disk) = recovery.finish();
+        let config = ReplicaConfig { snapshot_after_bytes: 1 << 40, ..ReplicaConfig::default() };
         let replica = Replica::new(config, journal, disk, Length(0), Instant(0), seed ^ member.id.0);
-        let (replica, decoder) =
-            (replica.expect("the settings are valid"), Decoder::new(WireConfig::default()));
-        Host { replica, open: 0, is_refusing: false, files, encoder, decoder }
+        let replica = replica.expect("the settings are valid");
+        let mut links = Links::new(WireConfig::default(), replica.raft());
+        links.handle_feature_level(if has_links { FeatureLevel::LINKS } else { FeatureLevel(0) });
+        Host { replica, open: BTreeMap::new(), took: Vec::new(), is_refusing: false, files, links }
     }
 
-    pub(crate) fn receive(&mut self, now: Instant, datagram: &[u8]) {
-        if let Some(envelope) = self.decoder.handle_datagram(now, datagram).expect("no link damages anything")
-        {
-            self.replica.handle_message(now, envelope).expect("peers are honest");
-        }
+    pub(crate) fn receive(&mut self, now: Instant, from: Member, datagram: &[u8]) {
+        self.links.handle_datagram(now, from, datagram).expect("no path damages anything");
     }
 
     /// Performs all actions. `send` gets the receiver's place, and a datagram.
     pub(crate) fn drain(&mut self, now: Instant, send: &mut dyn FnMut(usize, &[u8])) {
+        while let Some((peer, room)) = self.links.poll_room() {
+            self.replica.handle_link(now, peer, room);
+        }
+        while let Some(envelope) = self.links.poll_message() {
+            self.replica.handle_message(now, envelope).expect("peers are honest");
+        }
         while let Some(action) = self.replica.poll_action() {
             match action {
-                ReplicaAction::Send(envelope) => {
-                    let to = envelope.to.id.0 as usize - 1;
-                    self.encoder.encode(&envelope, &mut |datagram| send(to, datagram)).expect("it fits");
-                }
+                ReplicaAction::Send(envelope) => self.links.send(now, &envelope).expect("it fits"),
                 ReplicaAction::Disk(batch) => {
                     perform(&mut self.files, &batch.ops);
                     self.replica.handle_batch_done(now);
@@ -111,12 +109,15 @@ impl Host {
                     let loaded = job.run(&mut |file, offset, bytes| self.files.read(file, offset, bytes));
                     self.replica.handle_loaded(now, loaded);
                 }
-                ReplicaAction::Reply(_, outcome) => {
-                    self.open -= 1;
+                ReplicaAction::Reply(ticket, outcome) => {
+                    self.took.extend(self.open.remove(&ticket).map(|at| now.since(at).0));
                     self.is_refusing = matches!(outcome, Outcome::Refused(_));
                 }
                 ReplicaAction::ChangeEnded(..) | ReplicaAction::RoleChanged(_) => {}
             }
+        }
+        while let Some((to, datagram)) = self.links.poll_transmit(now) {
+            send(to.id.0 as usize - 1, datagram);
         }
     }
 }

@@ -1,18 +1,17 @@
-//! How much of a long, lossy link a cluster uses: for new commands, and for a follower that catches up from the log or from a
-//! snapshot. Virtual time, so the figures are the same on every machine.
+//! How much of a long, lossy path a cluster uses, how long a commit takes there, and how a path is shared with TCP. All settings are the
+//! defaults. The time is virtual, so the figures are the same on every machine.
 //!
 //! `cargo bench --profile release -p raft-core --bench links`. Nothing is asserted. After `--`, a text picks the rows that
-//! contain it.
+//! contain it, and a further word `unlinked` runs them without links.
 
 mod cluster;
 mod host;
-mod link;
+mod path;
+mod tcp;
 
-use cluster::Cluster;
-use link::{BYTES_PER_SECOND, Path, SECOND};
-use raft_core::replica::ReplicaConfig;
-use raft_core::wire::{Encoder, WireConfig};
-use raft_core::{Config, Span};
+use cluster::{Cluster, Load};
+use path::{Oddity, Path, SECOND};
+use tcp::Tcp;
 
 const SEEDS: u64 = 3;
 /// What a follower has missed.
@@ -21,109 +20,163 @@ const MISSED: u64 = 64_000_000;
 const PATIENCE: u64 = 300 * SECOND;
 
 fn main() {
-    println!(
-        "Bytes of commands, in percent of what the link delivers. With losses: the median of {SEEDS} seeds, and their range.\n"
-    );
-    println!(
-        "| settings | round trip | queue | loss | new commands | catching up by the log | by a snapshot |"
-    );
-    println!("|---|---|---|---|---|---|---|");
-    let only = std::env::args().nth(1).filter(|word| word != "--bench").unwrap_or_default();
-    let lossy = |(round_trip_ms, queue_ms)| {
-        [0, 1, 5].map(|loss_percent| Path { round_trip_ms, queue_ms, loss_percent })
-    };
-    let mut paths = [(1, 100), (50, 100), (200, 200)].map(lossy).concat();
-    paths.push(Path { round_trip_ms: 200, queue_ms: 50, loss_percent: 0 });
-    for (name, is_fitted) in [("default", false), ("for the link", true)] {
-        for path in paths.iter().copied() {
-            let row = format!(
-                "{name} | {} ms | {} ms | {} %",
-                path.round_trip_ms, path.queue_ms, path.loss_percent
-            );
-            if row.contains(&only) {
-                let settings = if is_fitted { for_the_link(path) } else { by_default() };
-                println!("| {row} | {} |", shares(path, settings).join(" | "));
-            }
+    let mut words = std::env::args().skip(1).filter(|word| word != "--bench");
+    let (only, has_links) = (words.next().unwrap_or_default(), words.next().is_none());
+    let table = |head: &str, paths: Vec<Path>, cells: &dyn Fn(Path) -> String| {
+        println!("\n| path | {head} |\n|---|{}", "---|".repeat(head.split('|').count()));
+        for path in paths.into_iter().filter(|path| words_of(*path).contains(&only)) {
+            println!("| {} | {} |", words_of(path), cells(path));
         }
+    };
+    println!(
+        "Bytes of commands, in percent of what the path delivers: the median of {SEEDS} seeds, and their range."
+    );
+    let head = "new commands | catching up by the log | by a snapshot | bytes sent for one of the snapshot | elections";
+    table(head, paths(), &|path| shares(path, has_links));
+    let lossy = [1, 5].map(|loss_percent| Path::new(200, 200, loss_percent));
+    table("p99 of a commit in round trips, at 1 a second | at 100 | at 1,000", lossy.into(), &|path| {
+        [1, 100, 1_000].map(|per_second| latency(Cluster::new(path, has_links, 0), per_second)).join(" | ")
+    });
+    let queues = [(50, 12), (50, 50), (50, 200), (200, 50), (200, 200), (200, 800), (10, 30), (100, 150)];
+    let shared = queues
+        .map(|(round_trip_ms, queue_ms)| Path { megabits: 20, ..Path::new(round_trip_ms, queue_ms, 0) });
+    table("commands and TCP, if they begin first | if TCP does", shared.into(), &|path| {
+        [false, true]
+            .map(|is_tcp_first| beside_tcp(Cluster::new(path, has_links, 0), is_tcp_first))
+            .join(" | ")
+    });
+}
+
+fn paths() -> Vec<Path> {
+    let lossy = |(round_trip_ms, queue_ms)| [0, 1, 5].map(|loss| Path::new(round_trip_ms, queue_ms, loss));
+    let mut paths = [(1, 100), (50, 100), (200, 200)].map(lossy).concat();
+    let odd = |oddity, path| Path { oddity, ..path };
+    paths.extend([
+        Path::new(200, 50, 0),
+        odd(Oddity::OneLine, Path { megabits: 10, ..Path::new(1, 1_000, 0) }),
+        odd(Oddity::Reordering(10), Path::new(100, 100, 1)),
+        odd(Oddity::Jitter(10), Path::new(100, 100, 1)),
+        odd(Oddity::Jitter(10), Path::new(30, 100, 1)),
+        odd(Oddity::Bursts(50), Path::new(100, 100, 2)),
+        odd(Oddity::Reroute(120), Path::new(40, 100, 1)),
+        odd(Oddity::Reroute(40), Path::new(120, 100, 1)),
+    ]);
+    paths
+}
+
+fn words_of(Path { megabits, round_trip_ms, queue_ms, loss_percent, oddity }: Path) -> String {
+    let oddity = match oddity {
+        Oddity::None => String::new(),
+        Oddity::OneLine => ", one line for both followers".into(),
+        Oddity::Reordering(ms) => format!(", jitter of {ms} ms that reorders"),
+        Oddity::Jitter(ms) => format!(", jitter of {ms} ms"),
+        Oddity::Bursts(datagrams) => format!(" in bursts of {datagrams}"),
+        Oddity::Reroute(ms) => format!(", then a route of {ms} ms"),
+    };
+    format!("{megabits} Mbit/s, {round_trip_ms} ms, queue {queue_ms} ms, loss {loss_percent} %{oddity}")
+}
+
+/// What a run has measured.
+struct Share {
+    bytes_per_second: u64,
+    sent_percent: u64,
+    elections: u64,
+}
+
+fn shares(path: Path, has_links: bool) -> String {
+    let measures: [&dyn Fn(Cluster) -> Share; 3] =
+        [&throughput, &|cluster| catching_up(cluster, false), &|cluster| catching_up(cluster, true)];
+    let (mut elections, mut sent) = (0, 0);
+    let cells = measures.map(|measure| {
+        let runs: Vec<Share> = (0..SEEDS).map(|seed| measure(Cluster::new(path, has_links, seed))).collect();
+        elections += runs.iter().map(|run| run.elections).sum::<u64>();
+        sent = runs.iter().map(|run| run.sent_percent).max().unwrap_or(0);
+        let mut all: Vec<u64> =
+            runs.iter().map(|run| percent(run.bytes_per_second, path.delivered())).collect();
+        all.sort_unstable();
+        let (least, median, most) = (all[0], all[all.len() / 2], all[all.len() - 1]);
+        if least == most { median.to_string() } else { format!("{median} ({least} to {most})") }
+    });
+    format!("{} | {} | {elections}", cells.join(" | "), hundredths(sent))
+}
+
+fn percent(part: u64, whole: u64) -> u64 {
+    (part * 1_000 / whole + 5) / 10
+}
+
+fn hundredths(number: u64) -> String {
+    format!("{}.{:02}", number / 100, number % 100)
+}
+
+/// Bytes of commands that are committed in a second, over ten seconds after three of warming up. One line carries each twice.
+fn throughput(mut cluster: Cluster) -> Share {
+    let (term, copies) =
+        (cluster.begin_measuring(), if cluster.path.oddity == Oddity::OneLine { 2 } else { 1 });
+    let [before, after] = [3, 10].map(|seconds| {
+        cluster.run(seconds, Load::Full);
+        cluster.applied()
+    });
+    Share {
+        bytes_per_second: (after - before) * copies / 10,
+        sent_percent: 0,
+        elections: cluster.term() - term,
     }
 }
 
-fn shares(path: Path, (raft, encoder): (Config, Encoder)) -> [String; 3] {
-    let config = ReplicaConfig { raft, snapshot_after_bytes: 1 << 40, ..ReplicaConfig::default() };
-    let measures: [&dyn Fn(Cluster) -> u64; 3] =
-        [&throughput, &|cluster| catching_up(cluster, path, false), &|cluster| {
-            catching_up(cluster, path, true)
-        }];
-    measures.map(|measure| {
-        let share =
-            |seed| (measure(Cluster::new(path, &config, &encoder, seed)) * 1_000 / delivered(path) + 5) / 10;
-        if path.loss_percent == 0 {
-            return share(0).to_string();
-        }
-        let mut all: Vec<u64> = (0..SEEDS).map(share).collect();
-        all.sort_unstable();
-        format!("{} ({} to {})", all[all.len() / 2], all[0], all[all.len() - 1])
-    })
-}
-
-/// Bytes a second that arrive, with all headers.
-fn delivered(path: Path) -> u64 {
-    BYTES_PER_SECOND * u64::from(100 - path.loss_percent) / 100
-}
-
-fn by_default() -> (Config, Encoder) {
-    (Config::default(), Encoder::new(WireConfig::default()))
-}
-
-/// The settings that docs/replication.md recommends.
-fn for_the_link(path: Path) -> (Config, Encoder) {
-    let usual = Config::default();
-    // What the link carries in a round trip, or in 100 ms, less headers and parity.
-    let share = 90 - 3 * u64::from(path.loss_percent.min(1)) - 3 * u64::from(path.loss_percent);
-    let window = BYTES_PER_SECOND * path.round_trip_ms.max(100) / 1_000 * share / 100;
-    let scaled = |count: usize| (count as u64 * window).div_ceil(usual.window_bytes_max) as usize;
-    let config = Config {
-        election_timeout: usual.election_timeout.max(Span::from_millis(5 * path.round_trip_ms)),
-        window_bytes_max: window,
-        reorder_bytes_max: 2 * window,
-        window_appends_max: scaled(usual.window_appends_max),
-        chunks_in_flight_max: (window / usual.chunk_bytes_max) as usize,
-        ..usual
-    };
-    let mut encoder = Encoder::new(WireConfig::default());
-    encoder.expect_loss(path.loss_percent).expect("it is within the limit");
-    (config, encoder)
-}
-
-/// Bytes of commands that are committed in a second, over five seconds after three of warming up.
-fn throughput(mut cluster: Cluster) -> u64 {
-    let [before, after] = [3, 5].map(|seconds| {
-        let until = cluster.now + seconds * SECOND;
-        while cluster.now < until {
-            cluster.step(true);
-        }
-        cluster.applied()
-    });
-    (after - before) / 5
-}
-
-/// The bytes that a follower has missed, divided by the seconds from the repair of its links until it has applied them.
-fn catching_up(mut cluster: Cluster, path: Path, is_compacted: bool) -> u64 {
-    let behind = (cluster.leader().expect("a new cluster has one") + 1) % cluster.hosts.len();
+/// The bytes that a follower has missed, divided by the seconds from the repair of its paths until it has applied them.
+fn catching_up(mut cluster: Cluster, is_compacted: bool) -> Share {
+    let ((_, behind), path) = (cluster.pair(), cluster.path);
     cluster.cut_off(behind, true);
-    cluster.lose(0);
-    while cluster.applied() < MISSED || cluster.hosts.iter().any(|host| host.open > 0) {
-        cluster.step(cluster.applied() < MISSED);
+    cluster.path = Path { megabits: 1_000, ..path };
+    while cluster.applied() < MISSED || cluster.hosts.iter().any(|host| !host.open.is_empty()) {
+        cluster.step(if cluster.applied() < MISSED { Load::Full } else { Load::None });
     }
     if is_compacted {
         cluster.hosts.iter_mut().for_each(|host| host.replica.take_snapshot());
     }
+    cluster.path = path;
     cluster.cut_off(behind, false);
-    cluster.lose(path.loss_percent);
-    let (began, missed) = (cluster.now, cluster.applied());
+    let (term, began, missed) = (cluster.begin_measuring(), cluster.now, cluster.applied());
     let has = |cluster: &Cluster| cluster.hosts[behind].replica.state().0;
     while has(&cluster) < missed && cluster.now < began + PATIENCE {
-        cluster.step(false);
+        cluster.step(Load::None);
     }
-    has(&cluster) * SECOND / (cluster.now - began)
+    Share {
+        bytes_per_second: has(&cluster) * SECOND / (cluster.now - began),
+        sent_percent: percent(cluster.sent[behind], missed),
+        elections: cluster.term() - term,
+    }
+}
+
+/// Of 1,000 commands at least, after five seconds of warming up.
+fn latency(mut cluster: Cluster, per_second: u64) -> String {
+    cluster.begin_measuring();
+    for seconds in [5, (1_000 / per_second).max(60)] {
+        cluster.hosts.iter_mut().for_each(|host| host.took.clear());
+        cluster.run(seconds, Load::Steady(per_second));
+    }
+    let mut took: Vec<u64> = cluster.hosts.iter().flat_map(|host| host.took.iter().copied()).collect();
+    took.sort_unstable();
+    hundredths(percent(took[took.len() * 99 / 100], cluster.path.round_trip_ms * 1_000))
+}
+
+/// The shares of the path to the one follower that is in reach, over a minute, 20 seconds after the second flow has begun.
+fn beside_tcp(mut cluster: Cluster, is_tcp_first: bool) -> String {
+    let (leader, follower) = cluster.pair();
+    cluster.cut_off((follower + 1) % cluster.hosts.len(), true);
+    let (term, tcp) = (cluster.begin_measuring(), || Some((Tcp::default(), leader, follower)));
+    cluster.tcp = tcp().filter(|_| is_tcp_first);
+    cluster.run(5, if is_tcp_first { Load::None } else { Load::Full });
+    cluster.tcp = cluster.tcp.take().or_else(tcp);
+    let [before, after] = [20, 60].map(|seconds| {
+        cluster.run(seconds, Load::Full);
+        [cluster.applied(), cluster.tcp.as_ref().map_or(0, |(tcp, ..)| tcp.delivered)]
+    });
+    let [commands, tcp] =
+        [0, 1].map(|flow| percent(after[flow] - before[flow], 60 * cluster.path.delivered()));
+    let elections = cluster.term() - term;
+    format!(
+        "{commands} and {tcp}{}",
+        if elections > 0 { format!(", {elections} elections") } else { String::new() }
+    )
 }

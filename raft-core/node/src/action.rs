@@ -19,7 +19,7 @@ pub struct Call(pub(crate) u64);
 #[must_use]
 #[allow(clippy::large_enum_variant, reason = "most actions are the large one")]
 pub enum Action {
-    /// As for a detached replica. A `Reply` is of a ticket that the host was given, and there is no `ChangeEnded`.
+    /// As for a detached replica. A message goes to [`send`](crate::Node::send). A `Reply` is of a ticket that the host was given, and there is no `ChangeEnded`.
     Replica(ActionOf<Erased>),
     /// Send this payload as it is.
     Send(Member, Vec<u8>),

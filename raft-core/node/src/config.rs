@@ -21,7 +21,7 @@ const PATIENCE_MIN: Span = Span::from_millis(10_000);
 pub struct Config {
     /// Those of its replica.
     pub raft: raft_core::Config,
-    /// How payloads are joined.
+    /// The sizes of payloads and messages.
     pub wire: WireConfig,
     /// The longest payload that the transport carries.
     pub payload_bytes_max: usize,

@@ -15,7 +15,7 @@ use raft_core::journal::{Scrubbed, WrittenSnapshot};
 use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{ReplicaAction, Scrubber};
-use raft_core::wire::Decoder;
+use raft_core::wire::{Links, WireConfig};
 use raft_core::{Instant, Member, NodeId, Span};
 
 use self::amendments::Amendments;
@@ -42,7 +42,7 @@ pub struct Readings<'a> {
     pub operations: &'a [Option<u64>],
 }
 
-/// A replica with all that decides around it. After each event, poll until there is no action.
+/// A replica with all that decides around it. After each event, poll until there is no action, and then until there is no payload.
 pub struct Node {
     replica: Recorder<Erased>,
     clients: Clients,
@@ -53,7 +53,8 @@ pub struct Node {
     room: Room,
     watchdog: Watchdog,
     scrubber: Scrubber,
-    decoder: Decoder,
+    links: Links,
+    wire: WireConfig,
     out: VecDeque<Action>,
     /// The last call that has begun.
     calls: u64,
@@ -86,7 +87,8 @@ impl Node {
             room: Room::new(limits.reserve_bytes, config.segment_bytes, raft.election_timeout),
             watchdog: Watchdog::new(limits),
             scrubber: Scrubber::new(now),
-            decoder: Decoder::new(wire.clone()),
+            links: Links::new(wire.clone(), replica.raft()),
+            wire: wire.clone(),
             out: VecDeque::new(),
             calls: 0,
             payload_bytes_max: config.payload_bytes_max,
@@ -102,9 +104,11 @@ impl Node {
         (node, table)
     }
 
-    /// The transport is open, and carries payloads of at most so many bytes.
+    /// The transport is open, and carries payloads of at most so many bytes. Nothing was sent yet.
     pub fn set_payload_bytes_max(&mut self, bytes: usize) {
         self.payload_bytes_max = bytes;
+        self.links =
+            Links::new(WireConfig { datagram_bytes_max: bytes, ..self.wire.clone() }, self.replica.raft());
     }
 
     /// The replica.
@@ -146,6 +150,7 @@ impl Node {
     pub fn next_tick(&self) -> Instant {
         let all = [
             self.replica.next_tick(),
+            self.links.next_tick().filter(|_| self.replica.stopped().is_none()),
             self.clients.next_tick(),
             self.changes.next_tick(),
             self.amendments.next_tick(),
@@ -162,6 +167,7 @@ impl Node {
     pub fn poll_action(&mut self, now: Instant) -> Option<Action> {
         if core::mem::take(&mut self.is_drained) {
             self.follow_members(now);
+            self.follow_links(now);
             self.end_amendments(now);
         }
         loop {

@@ -99,6 +99,11 @@ impl Peers {
         Some(peers.into_iter().chain(former).collect())
     }
 
+    /// Whether the transport exchanges payloads with a member.
+    pub(crate) fn has(&self, member: Member) -> bool {
+        self.table.iter().any(|peer| peer.member == member) || self.former.contains_key(&member)
+    }
+
     /// A peer tells of a member. That counts until the log has a new configuration.
     pub(crate) fn note_told(&mut self, told: Record) {
         let is_other = |member: Member, key: &str| member != told.member && key != told.key;

@@ -90,6 +90,11 @@ impl Follower {
         }
     }
 
+    /// Whether the leader's messages come by a link, and so in order.
+    pub(super) fn has_link(&self, node: &Node) -> bool {
+        self.leader.is_some_and(|leader| node.room(leader.member).is_some())
+    }
+
     /// AppendEntries (Raft figure 2). The append is well-formed, and its sender leads this term.
     pub(super) fn handle_append(&mut self, node: &mut Node, m: &Append) -> Result<(), Violation> {
         self.round = self.round.max(m.round);
@@ -181,7 +186,7 @@ impl Follower {
         let below = LogId { term: previous.term, index: previous.index.previous() };
         // `previous` is above the commit index, and so above the base. The logs always agree on the base.
         let hint = node.log.agreement_hint(below).unwrap_or(node.log.base());
-        if previous.index > node.log.last().index {
+        if previous.index > node.log.last().index && !self.has_link(node) {
             self.reordered.put(previous, entries, node.config.reorder_bytes_max);
         }
         // The leader need not repeat the appends in the reorder buffer: the reported gap ends where the buffer begins.

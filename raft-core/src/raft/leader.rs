@@ -17,7 +17,7 @@ use super::{Node, Sender, earliest};
 use crate::entry::{Entry, Payload};
 use crate::error::{Limit, Refused, Violation};
 use crate::membership::{Configuration, MemberSet};
-use crate::message::{AppendAcknowledgement, AppendRejection, HeartbeatAnswer, Message, SnapshotChunkAnswer};
+use crate::message::{AppendAcknowledgement, AppendRejection, HeartbeatAnswer, SnapshotChunkAnswer};
 use crate::types::{Boot, FeatureLevel, Index, Instant, LogId, Member, Round, Span};
 
 /// Proposals are refused once the oldest write is behind by more than the election timeout divided by this number.
@@ -68,8 +68,6 @@ pub(super) struct Leader {
     pub(super) kept_bytes: u64,
     /// The last voter that asked for the leadership with a higher priority.
     pub(super) claimant: Option<Member>,
-    /// The second copy of the last message, if it is sent twice: see `doubling.rs`.
-    pub(super) second_copy: Option<Box<(Member, Message)>>,
 }
 
 impl Leader {
@@ -82,7 +80,7 @@ impl Leader {
         let next = node.log.last().index.next();
         let members: MemberSet = node.live_configurations().flat_map(Configuration::members).collect();
         let others = members.iter().filter(|member| *member != me);
-        let peers = others.map(|member| (member, Progress::new(next, node.now))).collect();
+        let peers = others.map(|member| (member, Progress::new(next, node.now, node.room(member)))).collect();
         let inherited: u64 =
             node.log.iter().skip_while(|entry| entry.index <= node.commit).map(Entry::size).sum();
         let mut leader = Leader {
@@ -108,7 +106,6 @@ impl Leader {
             overtaken: None,
             kept_bytes: 0,
             claimant: None,
-            second_copy: None,
         };
         leader.lease.begin(node, leader.round);
         leader.append(node, Payload::Noop);
@@ -190,7 +187,6 @@ impl Leader {
         if round <= asked {
             peer.round = peer.round.max(round);
             peer.round_trip.heartbeats.stop(round, node.now);
-            peer.doubling.note_link(peer.round_trip.link());
         }
         Some(peer)
     }

@@ -244,7 +244,7 @@ impl Leader {
             let wanted = match &peer.mode {
                 Mode::Snapshot(transfer) => {
                     let bytes_max = node.config.chunk_bytes_max;
-                    match transfer.wants(&node.config, bytes_max) {
+                    match peer.wants_piece(&node.config, bytes_max) {
                         Some((offset, bytes_max)) if bytes_max > 0 => {
                             Wanted::Chunk { snapshot: transfer.snapshot.clone(), offset, bytes_max }
                         }

@@ -261,7 +261,7 @@ impl Leader {
         let next = node.log.last().index;
         for member in node.configuration().members() {
             if member != node.identity.member && self.peer(member).is_none() {
-                self.peers.push((member, Progress::new(next, node.now)));
+                self.peers.push((member, Progress::new(next, node.now, node.room(member))));
             }
         }
     }

@@ -41,6 +41,8 @@ pub(super) struct Node {
     pub(super) boot: Boot,
     pub(super) hard_state: HardState,
     pub(super) log: Log,
+    /// The peers that have a link, each with its room: see `link.rs`.
+    pub(super) links: Vec<(Member, u64)>,
     /// Each configuration in the log with the index of its entry; the founding configuration has index 0. The last one is in
     /// force.
     pub(super) configurations: Vec<(Index, Configuration)>,

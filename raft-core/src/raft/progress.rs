@@ -5,16 +5,18 @@ use alloc::boxed::Box;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::budget::{Budget, FLOOR_BYTES, When};
-use super::doubling::Doubling;
-use super::pace::Pace;
-use super::rtt::{REPEATS_MAX, RoundTrip};
+use super::link::window_bytes;
+use super::rtt::RoundTrip;
 use super::transfer::Transfer;
+use super::unlinked::Unlinked;
 use super::window::{Sent, Took, Window};
 use crate::config::Config;
 use crate::entry::Entries;
 use crate::message::{Reception, SnapshotChunkAnswer};
 use crate::types::{Boot, FeatureLevel, Index, Instant, Round};
+
+/// A probe is short, because nothing else is sent before it is answered.
+pub(super) const PROBE_BYTES_MAX: u64 = 1_024;
 
 /// How a peer is brought up to date.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -43,7 +45,7 @@ pub(crate) enum Fetched {
     Chunk(u64, Bytes),
 }
 
-/// The entries that a peer should get next.
+/// The entries that a peer should get next. None of them if `first` is above `through`: the append only asks what the peer has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Want {
     pub(crate) first: Index,
@@ -65,10 +67,9 @@ pub(crate) struct Progress {
     /// What was read back from the disk for this peer.
     pub(crate) fetched: Fetched,
     pub(crate) round_trip: RoundTrip,
-    /// How much one append may carry.
-    pub(crate) budget: Budget,
-    /// How many appends may be under way.
-    pace: Pace,
+    /// What the link to the peer has room for; none without a link.
+    pub(crate) room: Option<u64>,
+    pub(crate) unlinked: Unlinked,
     /// The highest round that the peer answered.
     pub(crate) round: Round,
     /// The highest round sent in a heartbeat.
@@ -93,13 +94,11 @@ pub(crate) struct Progress {
     pub(crate) is_starting: bool,
     /// The peer has answered no probe of this leader, and no heartbeat that left after one.
     is_new: bool,
-    /// Whether the peer gets messages twice while it catches up.
-    pub(crate) doubling: Doubling,
 }
 
 impl Progress {
     /// A peer without an answer yet: probing starts at `next`.
-    pub(crate) fn new(next: Index, now: Instant) -> Progress {
+    pub(crate) fn new(next: Index, now: Instant, room: Option<u64>) -> Progress {
         Progress {
             boot: Boot(0),
             next,
@@ -107,8 +106,8 @@ impl Progress {
             mode: Mode::Probe { sent: None },
             fetched: Fetched::Nothing,
             round_trip: RoundTrip::default(),
-            budget: Budget::default(),
-            pace: Pace::default(),
+            room,
+            unlinked: Unlinked::default(),
             round: Round(0),
             round_asked: Round(0),
             round_probed: Round(0),
@@ -121,7 +120,6 @@ impl Progress {
             repaired_at: Index(0),
             is_starting: false,
             is_new: true,
-            doubling: Doubling::default(),
         }
     }
 
@@ -151,8 +149,7 @@ impl Progress {
     #[cold]
     pub(crate) fn handle_return(&mut self, round: Round) {
         if self.round_trip.has_timed_out() {
-            self.budget.take_back_loss();
-            self.doubling.take_back_loss();
+            self.unlinked.budget.take_back_loss();
             if matches!(self.mode, Mode::Probe { sent: Some(_) }) && self.round_probed < round {
                 self.probe();
             }
@@ -164,9 +161,17 @@ impl Progress {
         self.matched < self.repaired_at
     }
 
-    /// Whether what the peer catches up on is sent twice now.
-    pub(crate) fn is_doubled(&self, now: Instant, config: &Config) -> bool {
-        self.doubling.is_on(self.round_trip.link(), now, config)
+    /// The peer's link has another room. If it has come or gone, what is under way may be lost, and the peer is asked what it has.
+    pub(crate) fn handle_link(&mut self, room: Option<u64>) {
+        if core::mem::replace(&mut self.room, room).is_some() == room.is_some() {
+            return;
+        }
+        self.unlinked = Unlinked::default();
+        match &mut self.mode {
+            Mode::Pipeline(window) if !window.is_at_rest() => self.probe(),
+            Mode::Snapshot(transfer) => transfer.go_back(),
+            Mode::Probe { .. } | Mode::Pipeline(_) => {}
+        }
     }
 
     /// Frees spare capacity.
@@ -176,7 +181,7 @@ impl Progress {
         }
     }
 
-    fn probe(&mut self) {
+    pub(super) fn probe(&mut self) {
         self.mode = Mode::Probe { sent: None };
         self.fetched = Fetched::Nothing;
     }
@@ -184,7 +189,7 @@ impl Progress {
     /// Whether the entries through an index were sent, and none of them counts as lost.
     #[inline(always)]
     pub(crate) fn is_sent_through(&self, index: Index) -> bool {
-        self.next > index && matches!(&self.mode, Mode::Pipeline(window) if !window.has_lost())
+        self.next > index && matches!(&self.mode, Mode::Pipeline(window) if !window.has_due())
     }
 
     /// Whether nothing is under way, and no timer runs.
@@ -198,26 +203,34 @@ impl Progress {
         let fresh = Want { first: self.next, through: log_end, is_repeat: false };
         match &self.mode {
             Mode::Probe { sent } => sent.is_none().then_some(fresh),
-            Mode::Pipeline(window) => {
-                let appends_max = self.pace.appends(config.window_appends_max);
-                let lost = window.next_lost(appends_max);
-                // The peer may hold the first of these entries, and the log may have discarded them: a repeat from there would
-                // need a snapshot.
-                let first = |sent: &Sent| sent.first.max(self.matched.next());
-                let repeat = |sent: &Sent| Want { first: first(sent), through: sent.last, is_repeat: true };
-                lost.map(repeat)
-                    .or((self.next <= log_end && window.has_room(appends_max, config)).then_some(fresh))
-            }
+            Mode::Pipeline(window) => match self.room {
+                None => self.wants_unlinked(window, fresh, config),
+                Some(_) if window.is_question_due => {
+                    Some(Want { first: self.next, through: self.next.previous(), is_repeat: true })
+                }
+                Some(room) => {
+                    (self.next <= log_end && window.has_room(window_bytes(room, config))).then_some(fresh)
+                }
+            },
             Mode::Snapshot(_) => None,
         }
     }
 
-    /// The most bytes of entries in the next append. A probe is short, because a long message is lost more easily, and nothing
-    /// else is sent before the probe is answered.
+    /// The offset and the length of the piece of the snapshot to send now, if there is one.
+    pub(crate) fn wants_piece(&self, config: &Config, bytes_max: u64) -> Option<(u64, u64)> {
+        match (&self.mode, self.room) {
+            (Mode::Snapshot(transfer), _) if transfer.paused_until.is_some() => None,
+            (Mode::Snapshot(transfer), Some(room)) => transfer.wants(window_bytes(room, config), bytes_max),
+            (Mode::Snapshot(transfer), None) => transfer.wants_unlinked(config, bytes_max),
+            (Mode::Probe { .. } | Mode::Pipeline(_), _) => None,
+        }
+    }
+
+    /// The most bytes of entries in the next append.
     pub(crate) fn append_bytes_max(&self, config: &Config) -> u64 {
         match &self.mode {
-            Mode::Probe { .. } => FLOOR_BYTES.min(config.append_bytes_max),
-            Mode::Pipeline(_) | Mode::Snapshot(_) => self.budget.bytes(config.append_bytes_max),
+            Mode::Probe { .. } => PROBE_BYTES_MAX.min(config.append_bytes_max),
+            Mode::Pipeline(_) | Mode::Snapshot(_) => self.unlinked.budget.bytes(config.append_bytes_max),
         }
     }
 
@@ -226,10 +239,10 @@ impl Progress {
         let append = Sent::new(want.first, last, bytes, at);
         match &mut self.mode {
             Mode::Probe { sent } => (*sent, self.round_probed) = (Some(append), self.round_asked),
-            Mode::Pipeline(window) if want.is_repeat => {
-                self.doubling.handle_loss(at);
-                window.repeat(last, bytes, at);
+            Mode::Pipeline(window) if window.is_question_due => {
+                (window.waits_since, window.is_question_due) = (at, false);
             }
+            Mode::Pipeline(window) if want.is_repeat => window.repeat(last, bytes, at),
             Mode::Pipeline(window) => {
                 window.push(append);
                 self.next = last.next();
@@ -274,15 +287,11 @@ impl Progress {
             }
             Mode::Pipeline(window) => {
                 self.next = next;
-                // A peer answers a repeat without news if it has the entries, and its disk is still writing them. So the repeats
-                // were not lost, and the path is not full.
-                if is_same && self.round_trip.has_timed_out() && window.take_back_repeats() {
-                    self.budget.take_back_loss();
-                    self.round_trip.note_writing();
+                if is_same && self.round_trip.has_timed_out() {
+                    self.unlinked.handle_same_answer(window, &mut self.round_trip);
                 }
                 let took = window.acknowledge(matched, now, |bytes, under_way| {
-                    self.pace.handle_arrival(under_way);
-                    self.budget.handle_arrival(bytes);
+                    self.unlinked.handle_arrival(bytes, under_way)
                 });
                 match took {
                     Some(Took::Once(span)) => self.round_trip.measure(span),
@@ -316,11 +325,16 @@ impl Progress {
             transfer.handle_no_room(now, config.election_timeout);
             return;
         }
-        let is_restart = m.reception == Reception::LacksBeginning;
-        if let Some((took, bytes)) = transfer.handle_answer(m.received, is_restart, now) {
+        let lacks = m.reception == Reception::LacksBeginning;
+        if m.received > transfer.snapshot.length || transfer.paused_until.is_some() {
+            return;
+        }
+        if self.room.is_some() {
+            transfer.handle_answer(m.received, lacks, now);
+        } else if let Some((took, bytes)) = transfer.handle_answer_unlinked(m.received, lacks, now) {
             took.into_iter().for_each(|took| self.round_trip.measure(took));
             self.round_trip.handle_progress();
-            self.budget.handle_arrival(bytes);
+            self.unlinked.budget.handle_arrival(bytes);
         }
     }
 
@@ -339,7 +353,11 @@ impl Progress {
         if refused <= self.matched || refused >= self.next {
             return;
         }
-        if refused > peer_last && self.note_gap(peer_last, refused, now, config) {
+        let is_settled = match self.room {
+            Some(_) => peer_last < self.matched, // An acknowledgement has overtaken this answer.
+            None => refused > peer_last && self.note_gap(peer_last, refused, now, config),
+        };
+        if is_settled {
             return;
         }
         let after = hint.map_or(Index(1), Index::next);
@@ -348,84 +366,44 @@ impl Progress {
         (self.is_starting, self.is_new) = (false, false);
     }
 
-    /// The peer has appends beyond `through`, but lacks the entries after `after` through there: they are late, or lost. Returns
-    /// whether some of them are under way.
-    fn note_gap(&mut self, after: Index, through: Index, now: Instant, config: &Config) -> bool {
-        let age = self.round_trip.gap_age(config);
-        let Mode::Pipeline(window) = &mut self.mode else { return false };
-        if window.gap().is_some_and(|gap| gap.after > after) {
-            return true; // The answer is late: a newer one has reported a later gap.
-        }
-        let (under_way, mut lost) = (window.under_way().0, 0);
-        let is_under_way = window.note_gap(after, through, age, now, |sent| {
-            lost += 1;
-            note_loss(
-                (&mut self.budget, &mut self.pace),
-                sent,
-                under_way,
-                When { heard: self.heard, now },
-                config,
-            );
-        });
-        self.doubling.handle_gap(lost, self.round_trip.link(), now, config);
-        is_under_way
-    }
-
-    /// When the oldest append under way must be sent again.
+    /// When an answer is overdue.
     pub(crate) fn retransmit_at(&self, config: &Config) -> Option<Instant> {
         if self.is_at_rest() {
             return None;
         }
         let timeout = self.round_trip.timeout(config);
-        match &self.mode {
-            Mode::Probe { sent } => sent.as_ref().map(|sent| sent.at.plus(timeout)),
-            Mode::Pipeline(window) => window.retransmit_at(timeout),
-            Mode::Snapshot(transfer) => transfer.retransmit_at(timeout),
+        // A link repairs losses sooner than a question would.
+        let patient = timeout.max(config.retransmit_after);
+        match (&self.mode, self.room) {
+            (Mode::Probe { sent }, _) => sent.as_ref().map(|sent| sent.at.plus(timeout)),
+            (Mode::Snapshot(transfer), _) if transfer.paused_until.is_some() => transfer.paused_until,
+            (Mode::Pipeline(window), Some(_)) => window.question_at(patient),
+            (Mode::Snapshot(transfer), Some(_)) => transfer.question_at(patient),
+            (Mode::Pipeline(window), None) => window.retransmit_at(timeout),
+            (Mode::Snapshot(transfer), None) => transfer.retransmit_at_unlinked(timeout),
         }
     }
 
-    /// Marks overdue messages for retransmission. After a timeout, that is only the oldest append: the later ones may be in the
-    /// peer's reorder buffer.
+    /// If an answer is overdue, the peer is asked what it has.
     pub(crate) fn retransmit(&mut self, now: Instant, config: &Config) {
-        if let Mode::Pipeline(window) = &self.mode
-            && let Some(gap) = window.gap().filter(|gap| gap.due <= now)
-        {
-            self.note_gap(gap.after, gap.through, now, config);
+        if self.room.is_none() {
+            self.note_due_gap(now, config);
         }
         if self.retransmit_at(config).is_none_or(|at| now < at) {
             return;
         }
-        let when = When { heard: self.heard, now };
-        self.round_trip.handle_timeout();
-        match &mut self.mode {
-            Mode::Probe { .. } => self.probe(),
-            Mode::Pipeline(window) => {
-                if let Some(sent) = window.oldest() {
-                    note_loss((&mut self.budget, &mut self.pace), sent, window.under_way().0, when, config);
-                }
-                if !window.lose_oldest() {
-                    self.next = self.matched.next();
-                    self.probe();
-                }
-            }
-            Mode::Snapshot(transfer) => self.budget.handle_lost_piece(transfer.retransmit(now), when),
+        if let Mode::Snapshot(transfer) = &mut self.mode {
+            transfer.paused_until = None;
         }
-        self.doubling.handle_loss(now);
-    }
-}
-
-/// Notes that an append was lost while `under_way` appends were under way. The next appends are shorter. If the repeats were lost
-/// too, fewer appends may be under way.
-fn note_loss(
-    (budget, pace): (&mut Budget, &mut Pace),
-    sent: &Sent,
-    under_way: usize,
-    when: When,
-    config: &Config,
-) {
-    budget.handle_lost_append(sent.bytes, config.append_bytes_max, sent.at, when);
-    if sent.repeats >= REPEATS_MAX {
-        pace.handle_repeats_lost(sent.at, under_way, when.now);
+        match &mut self.mode {
+            Mode::Probe { .. } => {
+                self.round_trip.handle_timeout();
+                self.probe();
+            }
+            Mode::Pipeline(_) | Mode::Snapshot(_) if self.room.is_none() => self.lose_oldest(now, config),
+            Mode::Pipeline(window) => window.is_question_due = true,
+            Mode::Snapshot(transfer) => transfer.ask(),
+        }
     }
 }
 
@@ -440,7 +418,7 @@ mod tests {
     fn a_snapshot_begins_anew_only_for_a_peer_that_has_missed_it() {
         let configuration = Configuration::of_voters([]);
         let snapshot = SnapshotMeta { last: LogId::default(), configuration, length: 100, digest: 0 };
-        let mut peer = Progress::new(Index(1), Instant(0));
+        let mut peer = Progress::new(Index(1), Instant(0), None);
         peer.mode = Mode::Snapshot(Box::new(Transfer::new(snapshot)));
         peer.handle_started(Round(0));
         assert!(matches!(peer.mode, Mode::Snapshot(_)));
@@ -451,7 +429,7 @@ mod tests {
     #[test]
     fn an_answer_to_a_late_heartbeat_does_not_hide_that_a_probe_was_missed() {
         let config = Config::default();
-        let mut peer = Progress::new(Index(1), Instant(0));
+        let mut peer = Progress::new(Index(1), Instant(0), None);
         peer.round_asked = Round(5);
         for (round, is_repeated) in [(4, false), (5, false), (6, true), (7, false)] {
             if let Some(want) = peer.wants(&config, Index(1)) {
@@ -464,56 +442,12 @@ mod tests {
 
     #[test]
     fn an_idle_window_keeps_room_for_one_append() {
-        let mut peer = Progress::new(Index(1), Instant(0));
+        let mut peer = Progress::new(Index(1), Instant(0), None);
         peer.acknowledge(Index(0), Instant(0));
         let want = peer.wants(&Config::default(), Index(1)).expect("there is room");
         peer.sent(want, Index(1), 100, Instant(1));
         peer.acknowledge(Index(1), Instant(2));
         peer.shrink_to_fit();
         assert!(matches!(&peer.mode, Mode::Pipeline(window) if window.capacity() == 1));
-    }
-
-    /// A link that drops everything, and a peer that names the gap again and again: fewer are under way each time, down to
-    /// the oldest alone, and that one is always sent again.
-    #[test]
-    fn what_a_full_link_drops_goes_out_ever_slower() {
-        let config = Config::default();
-        let mut peer = Progress::new(Index(1), Instant(0));
-        peer.acknowledge(Index(0), Instant(0));
-        let last = Index(17);
-        for index in 1..last.0 {
-            let want = peer.wants(&config, last).expect("there is room");
-            peer.sent(want, Index(index), 100, Instant(1));
-        }
-        let mut sent = alloc::vec::Vec::new();
-        let mut now = Instant(1);
-        for _ in 0..12 {
-            now = now.plus(config.retransmit_min);
-            peer.reject(Index(16), Some(Index(0)), Index(0), now, &config);
-            let mut count = 0;
-            while let Some(want) = peer.wants(&config, Index(16)).filter(|want| want.is_repeat) {
-                peer.sent(want, want.through, 100, now);
-                count += 1;
-            }
-            sent.push(count);
-        }
-        assert_eq!(sent[..3], [16, 16, 16], "a loss may be chance");
-        assert_eq!(sent.last(), Some(&1), "{sent:?}");
-        assert!(sent.is_sorted_by(|before, after| before >= after), "{sent:?}");
-    }
-
-    /// A peer that took entries from elsewhere than the append that is repeated gets only what it lacks: what it holds may
-    /// be gone from the log.
-    #[test]
-    fn what_is_repeated_begins_after_what_the_peer_holds() {
-        let config = Config::default();
-        let mut peer = Progress::new(Index(1), Instant(0));
-        peer.acknowledge(Index(0), Instant(0));
-        let want = peer.wants(&config, Index(2)).expect("entries are there");
-        peer.sent(want, Index(2), 100, Instant(1));
-        peer.retransmit(Instant(10_000_000), &config);
-        peer.acknowledge(Index(1), Instant(10_000_001));
-        let repeat = Want { first: Index(2), through: Index(2), is_repeat: true };
-        assert_eq!(peer.wants(&config, Index(2)), Some(repeat));
     }
 }

@@ -48,7 +48,7 @@ pub(crate) struct Receiving {
     term: Term,
     /// At least one piece was taken. An empty snapshot has one piece, which is empty.
     is_begun: bool,
-    /// The first piece was not the beginning, or the snapshot was damaged: the leader must send the beginning again.
+    /// The leader must go back: the first piece was not the beginning, the snapshot was damaged, or a link has lost a piece.
     lacks_beginning: bool,
     /// The disk had no room: no piece is taken before this time.
     no_room_until: Option<Instant>,
@@ -167,7 +167,7 @@ impl Node {
     }
 
     /// Takes the new bytes of a piece, and the buffered pieces that follow it.
-    fn take_chunk(&mut self, m: SnapshotChunk) {
+    fn take_chunk(&mut self, m: SnapshotChunk, has_link: bool) {
         let is_other = |receiving: &Receiving| !receiving.snapshot.same_content(&m.snapshot);
         if self.receiving.as_deref().is_none_or(is_other) {
             let transfer = self.next_question().0;
@@ -181,8 +181,11 @@ impl Node {
             return;
         }
         let end = m.offset + m.bytes.len() as u64;
+        if has_link {
+            receiving.lacks_beginning = m.offset > receiving.received;
+        }
         if m.offset > receiving.received {
-            receiving.buffer_piece(m.offset, m.bytes, bytes_max);
+            receiving.buffer_piece(m.offset, m.bytes, if has_link { 0 } else { bytes_max });
             return;
         }
         // The one piece of an empty snapshot is empty, and counts as new.
@@ -257,7 +260,7 @@ impl Follower {
             return Ok(());
         }
         self.report_unfit(node);
-        node.take_chunk(m);
+        node.take_chunk(m, self.has_link(node));
         self.advance_receiving(node, from)
     }
 
@@ -287,12 +290,21 @@ impl Follower {
         if damaged { Err(Violation::SnapshotDigest(from.member)) } else { Ok(()) }
     }
 
+    /// The disk has more of the snapshot.
+    pub(super) fn handle_written(&mut self, node: &mut Node) {
+        if !self.install_received(node) && self.has_link(node) {
+            self.owe_chunk_answer(node);
+        }
+    }
+
+    /// A link carries more than a disk may write. So its leader is told what is written, and waits for the disk.
     pub(super) fn owe_chunk_answer(&mut self, node: &Node) {
+        let has_link = self.has_link(node);
         let owed = node.receiving.as_ref().map(|receiving| SnapshotChunkAnswer {
             term: node.hard_state.term,
             snapshot: receiving.snapshot.last,
             digest: receiving.snapshot.digest,
-            received: receiving.received,
+            received: if has_link { receiving.written } else { receiving.received },
             reception: receiving.reception(node.now),
         });
         self.chunk_answer_owed = owed.map(Box::new);
@@ -301,7 +313,7 @@ impl Follower {
     /// Installs the received snapshot, if the disk has all of it. Only a follower installs: a candidate must keep the log that it
     /// requested votes with, and installs the snapshot once it follows a leader that sends a piece. Returns whether the transfer
     /// is over.
-    pub(super) fn install_received(&mut self, node: &mut Node) -> bool {
+    fn install_received(&mut self, node: &mut Node) -> bool {
         let is_due = |receiving: &&Receiving| receiving.is_written;
         let Some(receiving) = node.receiving.as_deref().filter(is_due) else { return false };
         let snapshot = receiving.snapshot.clone();

@@ -5,13 +5,10 @@ use alloc::boxed::Box;
 use bytes::Bytes;
 
 use super::Node;
-use super::budget::FLOOR_BYTES;
-use super::doubling::is_catching_up;
 use super::leader::Leader;
-use super::progress::{Fetched, Mode, Progress, Want};
+use super::progress::{Fetched, Mode, PROBE_BYTES_MAX, Progress, Want};
 use super::transfer::Transfer;
 use crate::action::Action;
-use crate::config::Config;
 use crate::entry::{Entries, Entry, entries_size, last_id};
 use crate::message::{Append, Heartbeat, Message, SnapshotChunk};
 use crate::types::{Boot, Index, Member, Round};
@@ -33,17 +30,14 @@ impl Leader {
     /// Most polls find nothing to send, or new entries for a follower that keeps up.
     #[inline(always)]
     pub(super) fn due(&self, node: &Node) -> Due {
-        if self.second_copy.is_some() || self.peers.iter().any(|(_, peer)| peer.round_asked < self.round) {
+        if self.peers.iter().any(|(_, peer)| peer.round_asked < self.round) {
             return Due::Other;
         }
         for (at, (_, peer)) in self.peers.iter().enumerate() {
             if has_everything(node, peer) {
                 continue;
             }
-            // What is not committed is not sent twice.
-            let is_new = |want: &Want| {
-                !want.is_repeat && want.first > node.commit && want.first >= node.log.cached_from()
-            };
+            let is_new = |want: &Want| !want.is_repeat && want.first >= node.log.cached_from();
             let keeps_up = matches!(peer.mode, Mode::Pipeline(_));
             let want = peer.wants(&node.config, node.log.last().index);
             match want {
@@ -96,17 +90,8 @@ impl Leader {
     }
 
     fn poll_append(&mut self, node: &mut Node) -> Option<(Member, Message)> {
-        if let Some(copy) = self.second_copy.take() {
-            return Some(*copy);
-        }
         let round = self.round;
-        self.peers.iter_mut().find_map(|(member, peer)| {
-            let message = next_message(node, peer, round)?;
-            if peer.is_doubled(node.now, &node.config) && is_catching_up(&message, node.commit) {
-                self.second_copy = Some(Box::new((*member, message.clone())));
-            }
-            Some((*member, message))
-        })
+        self.peers.iter_mut().find_map(|(member, peer)| Some((*member, next_message(node, peer, round)?)))
     }
 }
 
@@ -153,8 +138,8 @@ fn next_message(node: &mut Node, peer: &mut Progress, round: Round) -> Option<Me
 }
 
 fn append_message(node: &mut Node, peer: &mut Progress, want: Want, round: Round) -> Option<Message> {
-    let (entries, bytes) = if matches!(peer.mode, Mode::Probe { .. }) && is_silent(node, peer) {
-        (Entries::default(), 0) // The peer may be down: an empty probe wastes no bytes.
+    let (entries, bytes) = if is_question(node, peer, want) {
+        (Entries::default(), 0)
     } else if want.first >= node.log.cached_from() {
         from_memory(node, peer, want)
     } else {
@@ -163,6 +148,17 @@ fn append_message(node: &mut Node, peer: &mut Progress, want: Want, round: Round
         (entries, bytes)
     };
     Some(Message::Append(append_of(node, peer, want, round, entries, bytes)))
+}
+
+/// Whether an append only asks what the peer has, and carries no entries.
+fn is_question(node: &Node, peer: &Progress, want: Want) -> bool {
+    let Mode::Probe { .. } = peer.mode else { return want.first > want.through };
+    // A link may still deliver an earlier probe. Short entries ride with the first one, so that a new leader commits at once.
+    let is_short = || {
+        let first = node.log.iter_from(want.first).next();
+        first.is_some_and(|first| first.index == want.first && first.size() <= PROBE_BYTES_MAX)
+    };
+    is_silent(node, peer) || (peer.room.is_some() && (peer.round_trip.has_timed_out() || !is_short()))
 }
 
 #[inline(always)]
@@ -182,11 +178,9 @@ fn append_of(
     bytes: u64,
 ) -> Append {
     let previous = node.log.id_at(want.first.previous()).expect("the log reaches to before its first entry");
-    let is_again = want.is_repeat || peer.round_trip.has_timed_out();
+    let is_copy = peer.is_copy(want, entries.len(), bytes);
     peer.sent(want, last_id(previous, &entries).index, bytes, node.now);
-    // One long entry can't be made shorter, and a lossy link hardly ever carries it whole. So its repeats are the same bytes, without
-    // round and commit index: the receiver joins the datagrams of all of them (`wire.rs`).
-    let (round, commit) = if is_again && entries.len() == 1 && bytes > FLOOR_BYTES {
+    let (round, commit) = if is_copy {
         (Round(0), Index(0))
     } else {
         peer.commit_told = node.commit;
@@ -225,15 +219,19 @@ fn take_fetched(node: &Node, peer: &mut Progress, want: Want) -> Option<Entries>
 
 /// The next piece of the snapshot for the peer.
 pub(super) fn chunk_message(node: &Node, peer: &mut Progress, round: Round) -> Option<Message> {
-    let is_silent = is_silent(node, peer);
+    let (is_silent, config) = (is_silent(node, peer), &node.config);
+    let wanted = peer.wants_piece(config, peer.unlinked.budget.bytes(config.chunk_bytes_max));
     let Mode::Snapshot(transfer) = &mut peer.mode else { return None };
     if is_silent {
         transfer.interrupt();
         return None;
     }
-    let config: &Config = &node.config;
-    let (offset, length) = transfer.wants(config, peer.budget.bytes(config.chunk_bytes_max))?;
+    let (offset, length) = wanted?;
     let bytes = match core::mem::replace(&mut peer.fetched, Fetched::Nothing) {
+        fetched if length == 0 && peer.room.is_some() => {
+            peer.fetched = fetched;
+            Bytes::new()
+        }
         // Only as much as one piece may carry now: that limit may have changed during the read.
         Fetched::Chunk(at, mut bytes) if at == offset => {
             let rest = bytes.split_off(bytes.len().min(usize::try_from(length).unwrap_or(usize::MAX)));
@@ -250,7 +248,10 @@ pub(super) fn chunk_message(node: &Node, peer: &mut Progress, round: Round) -> O
         Fetched::Nothing | Fetched::Chunk(..) | Fetched::Entries(_) if length > 0 => return None,
         Fetched::Nothing | Fetched::Chunk(..) | Fetched::Entries(_) => Bytes::new(),
     };
-    let round = transfer.sent(offset, bytes.len() as u64, round, node.now);
+    let round = match peer.room {
+        Some(_) => transfer.sent(bytes.len() as u64, round, node.now),
+        None => transfer.sent_unlinked(offset, bytes.len() as u64, round, node.now),
+    };
     let snapshot = Box::new(transfer.snapshot.clone());
     let term = node.hard_state.term;
     Some(Message::SnapshotChunk(SnapshotChunk { term, round, snapshot, offset, bytes }))

@@ -107,12 +107,11 @@ impl Leader {
         match self.requesters.iter_mut().find(|requester| requester.member == from.member) {
             Some(requester) => {
                 requester.progress.round_trip.heartbeats = heartbeats;
-                requester.progress.doubling.note_link(heartbeats.took());
                 (requester.least, requester.boot) = (m.least, from.boot);
                 requester.progress.heard = node.now;
             }
             None => {
-                let progress = Progress::new(Index(1), node.now);
+                let progress = Progress::new(Index(1), node.now, node.room(from.member));
                 let Sender { member, boot } = from;
                 self.requesters.push(Requester { member, boot, least: m.least, progress });
             }
@@ -148,7 +147,7 @@ impl Leader {
 
     /// The next piece of a requested snapshot.
     pub(super) fn poll_requested(&mut self, node: &Node) -> Option<(Member, Message)> {
-        let Leader { peers, requesters, round, second_copy, .. } = self;
+        let Leader { peers, requesters, round, .. } = self;
         requesters.iter_mut().find_map(|requester| {
             let member = requester.member;
             // A follower that lacks entries gets a snapshot for its log, which replaces its state too.
@@ -159,9 +158,6 @@ impl Leader {
             }
             requester.begin(node.snapshot.as_deref().filter(|current| !node.is_checkpoint(current)));
             let piece = chunk_message(node, &mut requester.progress, *round)?;
-            if requester.progress.is_doubled(node.now, &node.config) {
-                *second_copy = Some(Box::new((member, piece.clone())));
-            }
             Some((member, piece))
         })
     }

@@ -1,31 +1,28 @@
-//! The appends that are under way to one peer, and which of them count as lost.
+//! The appends that are under way to one peer.
 
 use alloc::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use super::rtt::REPEATS_MAX;
-use crate::config::Config;
+use super::unlinked::Gap;
 use crate::types::{Index, Instant, Span};
+
+/// Appends under way on a link, at most. Beyond that, entries wait and share an append.
+const APPENDS_MAX: usize = 1_024;
 
 /// Appends under way, oldest first.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Window {
-    appends: VecDeque<Sent>,
-    bytes: u64,
-    gap: Option<Gap>,
+    pub(super) appends: VecDeque<Sent>,
+    pub(super) bytes: u64,
+    /// When the peer last acknowledged one, or was asked what it has.
+    pub(super) waits_since: Instant,
+    pub(super) is_question_due: bool,
+    /// This field and the next are for a peer without a link.
+    pub(super) gap: Option<Gap>,
     /// When an append was last sent again. Appends that left before then may have waited in the peer's reorder buffer for the
     /// lost one.
-    repeated: Instant,
-}
-
-/// Entries that the peer reported as missing less than a round trip after they were sent: they may only be late.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Gap {
-    pub(super) after: Index,
-    pub(super) through: Index,
-    /// When the oldest append of the gap counts as lost.
-    pub(super) due: Instant,
+    pub(super) repeated: Instant,
 }
 
 /// An append under way: its entries, their bytes, and when it was last sent.
@@ -36,11 +33,11 @@ pub(crate) struct Sent {
     pub(super) bytes: u64,
     pub(super) at: Instant,
     /// When its first copy was sent.
-    first_at: Instant,
+    pub(super) first_at: Instant,
     /// How often it was sent again. A repeated append does not measure the round trip.
     pub(super) repeats: u32,
     /// It counts as lost, and must be sent again.
-    is_lost: bool,
+    pub(super) is_lost: bool,
 }
 
 /// How long acknowledged appends were under way.
@@ -63,12 +60,15 @@ impl Window {
         self.appends.push_back(sent);
     }
 
-    pub(super) fn has_room(&self, appends_max: usize, config: &Config) -> bool {
-        // Behind a lost append, the peer drops what its reorder buffer can't hold. If new appends followed, each would be dropped
-        // behind the one before, and be sent twice, for as long as clients write.
-        let lost = self.appends.front().filter(|oldest| oldest.is_lost || oldest.repeats > 0);
-        let is_kept = lost.is_none_or(|lost| self.bytes - lost.bytes < config.reorder_bytes_max);
-        is_kept && self.appends.len() < appends_max && self.bytes < config.window_bytes_max
+    /// Whether a further append may follow on a link.
+    pub(super) fn has_room(&self, bytes_max: u64) -> bool {
+        self.appends.len() < APPENDS_MAX && self.bytes < bytes_max
+    }
+
+    /// When the peer is asked what it has, because it has acknowledged nothing for so long.
+    pub(super) fn question_at(&self, timeout: Span) -> Option<Instant> {
+        let oldest = self.appends.front().filter(|_| !self.is_question_due)?;
+        Some(oldest.at.max(self.waits_since).plus(timeout))
     }
 
     /// The appends without an acknowledgement, and their bytes.
@@ -76,33 +76,15 @@ impl Window {
         (self.appends.len(), self.bytes)
     }
 
+    /// Whether a question or a repeat is to be sent.
     #[inline(always)]
-    pub(super) fn has_lost(&self) -> bool {
-        match self.appends.len() {
-            0 => false,
-            1 => self.appends[0].is_lost,
-            _ => self.appends.iter().any(|sent| sent.is_lost),
-        }
-    }
-
-    /// The next lost append to send again. The oldest append may always be sent: without it, no later one can be acknowledged.
-    pub(super) fn next_lost(&self, appends_max: usize) -> Option<&Sent> {
-        let place = self.appends.iter().position(|sent| sent.is_lost)?;
-        let may = place == 0 || self.appends.iter().filter(|sent| !sent.is_lost).count() < appends_max;
-        may.then(|| &self.appends[place])
-    }
-
-    /// Whether an append is under way that left before the last repeat.
-    pub(super) fn is_recovering(&self) -> bool {
-        self.appends.front().is_some_and(|oldest| oldest.first_at <= self.repeated)
-    }
-
-    pub(super) fn oldest(&self) -> Option<&Sent> {
-        self.appends.front()
-    }
-
-    pub(super) fn gap(&self) -> Option<Gap> {
-        self.gap
+    pub(super) fn has_due(&self) -> bool {
+        self.is_question_due
+            || match self.appends.len() {
+                0 => false,
+                1 => self.appends[0].is_lost,
+                _ => self.appends.iter().any(|sent| sent.is_lost),
+            }
     }
 
     /// Whether nothing is under way, and no timer runs.
@@ -118,33 +100,6 @@ impl Window {
     #[cfg(test)]
     pub(super) fn capacity(&self) -> usize {
         self.appends.capacity()
-    }
-
-    /// The first lost append was sent again, through `last`.
-    pub(super) fn repeat(&mut self, last: Index, bytes: u64, at: Instant) {
-        let lost = self.appends.iter_mut().find(|sent| sent.is_lost);
-        let sent = lost.expect("a repeat is wanted only while one is lost");
-        sent.repeats += 1;
-        sent.at = at;
-        self.repeated = at;
-        // The repeat may carry only the first part of the append. The rest still counts as lost.
-        if last < sent.last {
-            let (rest, whole) = (Sent { first: last.next(), ..*sent }, sent.bytes);
-            *sent = Sent { last, bytes, is_lost: false, ..*sent };
-            let rest = Sent { bytes: whole.saturating_sub(bytes), ..rest };
-            let place = self.appends.iter().position(|sent| sent.last == last);
-            self.appends.insert(place.map_or(0, |place| place + 1), rest);
-            self.bytes = self.appends.iter().map(|sent| sent.bytes).sum();
-        } else {
-            sent.is_lost = false;
-        }
-    }
-
-    /// The repeats of the oldest append were not lost. Returns whether there is an append.
-    pub(super) fn take_back_repeats(&mut self) -> bool {
-        let Some(oldest) = self.appends.front_mut() else { return false };
-        oldest.repeats = oldest.repeats.min(1);
-        true
     }
 
     /// Removes the appends through `matched`. `arrived` gets the bytes of each, and how many were under way with it.
@@ -167,53 +122,12 @@ impl Window {
             newest = Some(sent.at);
             first_at.get_or_insert(sent.first_at);
             self.appends.pop_front();
+            (self.waits_since, self.is_question_due) = (now, false);
         }
         self.gap = self.gap.filter(|gap| gap.through > matched);
         match newest.filter(|at| is_clean && *at > self.repeated) {
             Some(at) => Some(Took::Once(now.since(at))),
             None => first_at.map(|at| Took::WithRepeats(now.since(at))),
         }
-    }
-
-    /// The peer lacks the entries after `after` through `through`. Those of their appends that are as old as `age` count as lost, and
-    /// `lost` gets each of them once. Returns whether some of the entries are under way.
-    pub(super) fn note_gap(
-        &mut self,
-        after: Index,
-        through: Index,
-        age: Span,
-        now: Instant,
-        mut lost: impl FnMut(&Sent),
-    ) -> bool {
-        let mut is_under_way = false;
-        self.gap = None;
-        for sent in self.appends.iter_mut().filter(|sent| sent.last > after && sent.first <= through) {
-            is_under_way = true;
-            let due = sent.at.plus(age);
-            if due > now {
-                let due = self.gap.map_or(due, |gap| gap.due.min(due));
-                self.gap = Some(Gap { after, through, due });
-            } else if !sent.is_lost {
-                sent.is_lost = true;
-                lost(sent);
-            }
-        }
-        is_under_way
-    }
-
-    /// When the oldest append, or one in a gap, counts as lost.
-    pub(super) fn retransmit_at(&self, timeout: Span) -> Option<Instant> {
-        let waiting = self.appends.front().filter(|sent| !sent.is_lost);
-        let overdue = waiting.map(|sent| sent.at.plus(timeout));
-        overdue.into_iter().chain(self.gap.map(|gap| gap.due)).min()
-    }
-
-    /// The oldest append has timed out. Returns whether it may be sent again.
-    pub(super) fn lose_oldest(&mut self) -> bool {
-        let Some(oldest) = self.appends.front_mut().filter(|sent| sent.repeats < REPEATS_MAX) else {
-            return false;
-        };
-        oldest.is_lost = true;
-        true
     }
 }

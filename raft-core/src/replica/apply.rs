@@ -67,7 +67,13 @@ impl<S: StateMachine> Replica<S> {
         for ticket in displaced {
             let lost = match self.tickets.get(ticket) {
                 Some(Waiting::Forwarded(forwarded)) => forwarded.progress != ForwardState::Accepted(id),
-                Some(Waiting::Logged(_) | Waiting::Reading { .. } | Waiting::Ready { .. }) | None => false,
+                Some(
+                    Waiting::Held { .. }
+                    | Waiting::Logged(_)
+                    | Waiting::Reading { .. }
+                    | Waiting::Ready { .. },
+                )
+                | None => false,
             };
             // Term and index match, but the command is not ours: the leader's answer named a wrong entry.
             self.end(ticket, if lost { Outcome::Lost } else { Outcome::Unknown });

@@ -48,9 +48,7 @@ impl<S: StateMachine> Replica<S> {
         let epoch = self.raft.identity().epoch;
         let request =
             request.map(|request| SessionRequest { session: request.session.in_log(epoch), ..request });
-        let result = body.and_then(|body| {
-            self.submit(now, ticket, &ReplicaCommand::Command { session: request, origin: None, body: &body })
-        });
+        let result = body.and_then(|body| self.admit(now, ticket, request, body));
         self.refuse_on_error(ticket, result)
     }
 
@@ -62,7 +60,12 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Proposes a command to the core, or plans to send it to the leader. `Err` means neither, and no effect.
-    fn submit(&mut self, now: Instant, ticket: Ticket, command: &ReplicaCommand<'_>) -> Result<(), Refused> {
+    pub(super) fn submit(
+        &mut self,
+        now: Instant,
+        ticket: Ticket,
+        command: &ReplicaCommand<'_>,
+    ) -> Result<(), Refused> {
         self.check_room()?;
         self.advance(now);
         let needed = command.feature_level();
@@ -99,7 +102,7 @@ impl<S: StateMachine> Replica<S> {
         Ok(())
     }
 
-    fn check_room(&self) -> Result<(), Refused> {
+    pub(super) fn check_room(&self) -> Result<(), Refused> {
         if self.stopped.is_some() {
             return Err(Refused::Stopped);
         }

@@ -70,6 +70,7 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         self.term = term;
+        self.refuse_held();
         let wait = self.config.raft.heartbeat_interval;
         for ticket in self.tickets.unanswered() {
             if self.tickets.ask_deposed(ticket, self.now.plus(wait)) {
@@ -84,6 +85,7 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn handle_timer(&mut self, ticket: Ticket, now: Instant) {
         let expired = match self.tickets.get(ticket) {
             None | Some(Waiting::Logged(_) | Waiting::Reading { .. }) => return,
+            Some(Waiting::Held { .. }) => return self.give_up(ticket, Refused::Busy(Limit::Proposals)),
             Some(Waiting::Ready { deadline, .. }) => *deadline <= now,
             Some(Waiting::Forwarded(forwarded)) => forwarded.deadline <= now,
         };
@@ -98,7 +100,7 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn give_up(&mut self, ticket: Ticket, why: Refused) {
         let harmless = match self.tickets.get(ticket) {
             None => return,
-            Some(Waiting::Reading { .. } | Waiting::Ready { .. }) => true,
+            Some(Waiting::Held { .. } | Waiting::Reading { .. } | Waiting::Ready { .. }) => true,
             Some(Waiting::Forwarded(forwarded)) => forwarded.progress == ForwardState::Queued,
             Some(Waiting::Logged(_)) => false,
         };

@@ -8,9 +8,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use self::fifo_map::FifoMap;
-use super::Ticket;
+pub(super) use self::fifo_map::FifoMap;
 use super::forward::dedup::FORWARD_WINDOW;
+use super::{SessionRequest, Ticket};
 use crate::action::ReadBasis;
 use crate::types::{Index, Instant, LogId, Member, ReadId, Span, Term};
 
@@ -20,6 +20,13 @@ const DOUBLINGS_MAX: u32 = 6;
 /// The event that a request waits for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Waiting<Q> {
+    /// The command waits for room: see `admission.rs`.
+    Held {
+        session: Option<SessionRequest>,
+        body: Bytes,
+        /// It is refused at this moment.
+        deadline: Instant,
+    },
     /// The command is in this leader's log. The core reports its outcome.
     Logged(LogId),
     /// The command is on its way to the leader, or in the leader's log.
@@ -83,6 +90,9 @@ pub(super) enum ForwardState {
 impl<Q> Waiting<Q> {
     fn without_query(&self) -> Waiting<()> {
         match self {
+            Waiting::Held { session, body, deadline } => {
+                Waiting::Held { session: *session, body: body.clone(), deadline: *deadline }
+            }
             Waiting::Logged(id) => Waiting::Logged(*id),
             Waiting::Forwarded(forwarded) => Waiting::Forwarded(forwarded.clone()),
             Waiting::Reading { read, deadline, .. } => {
@@ -97,7 +107,7 @@ impl<Q> Waiting<Q> {
     fn timer(&self) -> Option<Instant> {
         match self {
             Waiting::Logged(_) | Waiting::Reading { .. } => None,
-            Waiting::Ready { deadline, .. } => Some(*deadline),
+            Waiting::Held { deadline, .. } | Waiting::Ready { deadline, .. } => Some(*deadline),
             Waiting::Forwarded(forwarded) => Some(match forwarded.progress {
                 ForwardState::Queued | ForwardState::Sent => forwarded.retry_at.min(forwarded.deadline),
                 ForwardState::Accepted(_) => forwarded.deadline,
@@ -194,6 +204,7 @@ impl<Q> Tickets<Q> {
             self.timers.insert((at, ticket));
         }
         match &waiting {
+            Waiting::Held { .. } => {}
             Waiting::Logged(id) => {
                 let before = self.by_log.insert(*id, ticket);
                 assert!(before.is_none(), "the core never gives two proposals one entry");
@@ -227,6 +238,7 @@ impl<Q> Tickets<Q> {
             self.timers.remove(&(at, ticket));
         }
         match &waiting {
+            Waiting::Held { .. } => {}
             Waiting::Logged(id) => {
                 self.by_log.remove(id);
             }
@@ -255,7 +267,12 @@ impl<Q> Tickets<Q> {
                 change(&mut forwarded);
                 self.insert(ticket, Waiting::Forwarded(forwarded));
             }
-            Some(other @ (Waiting::Logged(_) | Waiting::Reading { .. } | Waiting::Ready { .. })) => {
+            Some(
+                other @ (Waiting::Held { .. }
+                | Waiting::Logged(_)
+                | Waiting::Reading { .. }
+                | Waiting::Ready { .. }),
+            ) => {
                 self.insert(ticket, other);
             }
             None => {}
@@ -275,7 +292,9 @@ impl<Q> Tickets<Q> {
         let ticket = *self.by_request.get(&request)?;
         match self.open.get(&ticket)? {
             Waiting::Forwarded(forwarded) => Some((ticket, forwarded)),
-            Waiting::Logged(_) | Waiting::Reading { .. } | Waiting::Ready { .. } => None,
+            Waiting::Held { .. } | Waiting::Logged(_) | Waiting::Reading { .. } | Waiting::Ready { .. } => {
+                None
+            }
         }
     }
 
@@ -374,7 +393,9 @@ impl<Q> Tickets<Q> {
         }
         match self.close(ticket)? {
             Waiting::Ready { query, basis, .. } => Some((ticket, query, basis)),
-            Waiting::Logged(_) | Waiting::Forwarded(_) | Waiting::Reading { .. } => None,
+            Waiting::Held { .. } | Waiting::Logged(_) | Waiting::Forwarded(_) | Waiting::Reading { .. } => {
+                None
+            }
         }
     }
 
@@ -391,7 +412,9 @@ impl<Q> Tickets<Q> {
         let ready = ready().skip_while(is_old).chain(ready().take_while(is_old)).take(most);
         let copy = |(index, ticket): &(Index, Ticket)| match self.open.get(ticket)? {
             Waiting::Ready { query, .. } => Some((*index, *ticket, query.clone())),
-            Waiting::Logged(_) | Waiting::Forwarded(_) | Waiting::Reading { .. } => None,
+            Waiting::Held { .. } | Waiting::Logged(_) | Waiting::Forwarded(_) | Waiting::Reading { .. } => {
+                None
+            }
         };
         ready.filter_map(copy).collect()
     }
@@ -400,7 +423,9 @@ impl<Q> Tickets<Q> {
     pub(super) fn basis_of(&self, ticket: Ticket) -> Option<ReadBasis> {
         match self.open.get(&ticket)? {
             Waiting::Ready { basis, .. } => Some(*basis),
-            Waiting::Logged(_) | Waiting::Forwarded(_) | Waiting::Reading { .. } => None,
+            Waiting::Held { .. } | Waiting::Logged(_) | Waiting::Forwarded(_) | Waiting::Reading { .. } => {
+                None
+            }
         }
     }
 

@@ -13,6 +13,7 @@ pub(super) const VERSION: u16 = 1;
 const KIND_WHOLE: u8 = 1;
 const KIND_PIECE: u8 = 2;
 const KIND_PARITY: u8 = 3;
+const KIND_PACKET: u8 = 4;
 
 /// Version and kind.
 pub(super) const PREFIX_BYTES: usize = 3;
@@ -34,6 +35,8 @@ pub(super) enum Datagram<'a> {
     Whole(&'a [u8]),
     /// A piece of the bytes of a message.
     Piece(PieceHeader, &'a [u8]),
+    /// A packet of a link.
+    Packet(&'a [u8]),
 }
 
 /// Identifies a piece and its message.
@@ -83,6 +86,7 @@ fn parse_version_1(datagram: &[u8]) -> Result<Datagram<'_>, WireError> {
             let (header, content) = PieceHeader::parse(rest, kind == KIND_PARITY).ok_or(WireError::Length)?;
             Ok(Datagram::Piece(header, content))
         }
+        KIND_PACKET => Ok(Datagram::Packet(rest)),
         _ => Err(WireError::Malformed),
     }
 }
@@ -90,6 +94,11 @@ fn parse_version_1(datagram: &[u8]) -> Result<Datagram<'_>, WireError> {
 /// Begins a datagram with a whole message. Append the message, then call [`seal`].
 pub(super) fn start_whole(out: &mut Vec<u8>) {
     start(out, KIND_WHOLE);
+}
+
+/// The same for a packet.
+pub(super) fn start_packet(out: &mut Vec<u8>) {
+    start(out, KIND_PACKET);
 }
 
 /// Writes a whole datagram with a piece.

@@ -237,6 +237,19 @@ pub(crate) struct ConnectionReport {
     pub(crate) session_age_ms: Option<u64>,
     /// Counters by name, such as the datagrams sent.
     pub(crate) counters: std::collections::BTreeMap<String, u64>,
+    #[serde(default)]
+    pub(crate) link: LinkReport,
+}
+
+/// The [`LinkFigures`](raft_net::LinkFigures) of a peer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LinkReport {
+    pub(crate) is_up: bool,
+    pub(crate) round_trip_us: u64,
+    pub(crate) window_bytes: u64,
+    pub(crate) queue_bytes: u64,
+    pub(crate) packets_sent: u64,
+    pub(crate) packets_lost: u64,
 }
 
 /// One line of `GET /log`.

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use raft_core::replica::erased::Erased;
 use raft_core::replica::{ActionOf, ReplicaAction, Ticket};
-use raft_core::wire::Encoder;
 use raft_core::{FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span};
 use raft_node::{Action, Call, Node, Readings, Space, Unchanged, outcome_name};
 use tokio::sync::watch;
@@ -43,7 +42,6 @@ pub(super) struct Parts {
     pub(super) network: Network,
     pub(super) known_level: FeatureLevel,
     pub(super) clock: Clock,
-    pub(super) encoder: Encoder,
     pub(super) counters: Counters,
     pub(super) threads: [Activity; 5],
     pub(super) space: Option<watch::Receiver<Space>>,
@@ -58,7 +56,6 @@ pub(super) struct Engine {
     /// The highest feature level that this node knows.
     known_level: FeatureLevel,
     clock: Clock,
-    encoder: Encoder,
     counters: Counters,
     /// The threads that work on the data directory.
     threads: [Activity; 5],
@@ -92,18 +89,8 @@ pub(super) struct Engine {
 
 impl Engine {
     pub(super) fn new(parts: Parts) -> (Engine, watch::Receiver<NodeStatus>) {
-        let Parts {
-            node,
-            network,
-            known_level,
-            clock,
-            encoder,
-            counters,
-            threads,
-            space,
-            disk_timeouts,
-            contacts,
-        } = parts;
+        let Parts { node, network, known_level, clock, counters, threads, space, disk_timeouts, contacts } =
+            parts;
         let replica = node.replica();
         let raft = replica.status();
         let identity = replica.raft().identity();
@@ -129,7 +116,6 @@ impl Engine {
             network,
             known_level,
             clock,
-            encoder,
             counters,
             threads,
             space,
@@ -248,7 +234,7 @@ impl Engine {
         let now = self.clock.now();
         while let Some(action) = self.node.poll_action(now) {
             match action {
-                Action::Replica(action) => self.perform(action, disk, jobs),
+                Action::Replica(action) => self.perform(now, action, disk, jobs),
                 Action::Send(to, note) => self.send_note(to, &note),
                 Action::SendToAll(note) => {
                     self.network.reachable().into_iter().for_each(|to| self.send_note(to, &note))
@@ -286,9 +272,9 @@ impl Engine {
         self.node.replica_mut().end();
     }
 
-    fn perform(&mut self, action: ActionOf<Erased>, disk: &Disk, jobs: &Jobs) {
+    fn perform(&mut self, now: Instant, action: ActionOf<Erased>, disk: &Disk, jobs: &Jobs) {
         match action {
-            ReplicaAction::Send(envelope) => self.send(&envelope),
+            ReplicaAction::Send(envelope) => self.send(now, &envelope),
             ReplicaAction::Disk(batch) => disk.perform(batch),
             ReplicaAction::TakeSnapshot(job) => {
                 tracing::info!(last = %job.last(), "writes a snapshot");

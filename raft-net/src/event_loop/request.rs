@@ -99,6 +99,9 @@ pub(crate) enum Request {
         percent: u8,
         reply: Reply<Result<(), raft_core::ConfigError>>,
     },
+    Links {
+        reply: Reply<Vec<(raft_core::Member, raft_core::wire::LinkFigures)>>,
+    },
     /// Sets the pace of the scrubber.
     Scrub {
         bytes_per_second: u64,
@@ -165,6 +168,7 @@ impl Request {
             | Request::Stale(_)
             | Request::Publish { .. }
             | Request::Connections { .. }
+            | Request::Links { .. }
             | Request::Dropped { .. }
             | Request::Log { .. }
             | Request::Shutdown => {}

@@ -142,7 +142,8 @@ impl Endpoint for Sessions {
     }
 
     fn figures(&self) -> Figures {
-        Figures { dropped: self.secure.dropped().collect(), ..self.figures }
+        let datagrams_unsent = self.figures.datagrams_unsent + self.secure.overflowed();
+        Figures { dropped: self.secure.dropped().collect(), datagrams_unsent, ..self.figures }
     }
 }
 

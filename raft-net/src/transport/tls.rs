@@ -26,7 +26,8 @@
 //! | unsent bytes of a connection | twice `message_bytes_max`, and at least 1 MiB | new payloads are dropped |
 //! | payloads that wait for a connection | 32 for each peer | the oldest is dropped |
 //!
-//! Messages to a peer share one stream, so a heartbeat waits for the entries before it, and for each lost packet.
+//! Messages to a peer share one stream. The node's link keeps it short, so a heartbeat waits for about 50 ms of entries at most. It
+//! also waits for each packet that TCP repeats.
 //!
 //! [`Node::dropped`](crate::Node::dropped) counts the connections that this node has refused or ended:
 //!

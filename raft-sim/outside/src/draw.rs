@@ -57,6 +57,7 @@ impl Plan {
             has_default_settings,
             is_bare: false,
             byte_weight,
+            without_links: 0,
             network,
             hardware,
             load,
@@ -70,6 +71,11 @@ impl Plan {
         }
         if draw.below(8) == 0 {
             plan.faults.push(narrow_disk(draw, plan.load.steady));
+        }
+        // A rolling upgrade, or hosts that never get links.
+        if draw.below(8) == 0 {
+            let some = draw.below(1 << 16) as u16;
+            plan.without_links = pick(draw, &[some, u16::MAX]);
         }
         plan
     }

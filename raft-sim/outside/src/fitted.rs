@@ -63,7 +63,7 @@ impl Plan {
 
     fn fitted(seed: u64, voters: Option<u8>, without: &[Hardship]) -> Plan {
         let has = |hardship| !without.contains(&hardship);
-        let mut plan = Plan { byte_weight: 1, seconds: 100, ..Plan::of_seed(seed) };
+        let mut plan = Plan { byte_weight: 1, without_links: 0, seconds: 100, ..Plan::of_seed(seed) };
         (plan.voters, plan.hardware.state_bytes) = (voters.unwrap_or(plan.voters), 0);
         if !has(Hardship::SlowNetworks) {
             plan.network = Network { is_stream: plan.network.is_stream, ..Network::FAST };

@@ -2,7 +2,7 @@
 //!
 //! A failure is put down to a defect if the same plan passes without any one of the circumstances that the defect needs.
 
-use crate::plan::{Links, Network, Plan, Trouble, Work};
+use crate::plan::{Links, Plan, Trouble, Work};
 use crate::world::{Report, Runner};
 
 /// A defect that `docs/limits.md` lists.
@@ -17,10 +17,8 @@ pub struct KnownDefect {
 /// All of them, the narrowest first.
 pub const KNOWN_DEFECTS: &[KnownDefect] = &[
     KnownDefect { name: "slow-leader", needs: &[without_slow_disks, without_newcomers] },
-    KnownDefect { name: "far-leader", needs: &[without_delays, with_short_commands] },
-    KnownDefect { name: "flapping-leader", needs: &[without_quick_flaps] },
     KnownDefect { name: "out-of-reach", needs: &[without_faults_of_single_links] },
-    KnownDefect { name: "flow-control", needs: &[on_a_fast_network_without_long_bursts] },
+    KnownDefect { name: "no-link", needs: &[|plan| plan.without_links = 0] },
 ];
 
 fn without_slow_disks(plan: &mut Plan) {
@@ -31,27 +29,10 @@ fn without_newcomers(plan: &mut Plan) {
     plan.tasks.retain(|task| !matches!(task.what, Work::Add | Work::Replace(_) | Work::ReplaceInPlace(_)));
 }
 
-fn without_delays(plan: &mut Plan) {
-    plan.faults.retain(|fault| !matches!(fault.what, Trouble::Delay(..)));
-}
-
-fn with_short_commands(plan: &mut Plan) {
-    plan.load.steady.bytes = plan.load.steady.bytes.min(2_000);
-}
-
-fn without_quick_flaps(plan: &mut Plan) {
-    plan.faults.retain(|fault| !matches!(fault.what, Trouble::Flap(_, _, ..=300)));
-}
-
 fn without_faults_of_single_links(plan: &mut Plan) {
     let is_single = |links| matches!(links, Links::With(_) | Links::To(_) | Links::Graph(_));
     plan.faults
         .retain(|fault| !matches!(fault.what, Trouble::Cut(it) | Trouble::Delay(it, _) if is_single(it)));
-}
-
-fn on_a_fast_network_without_long_bursts(plan: &mut Plan) {
-    plan.network = Network { is_stream: plan.network.is_stream, ..Network::FAST };
-    plan.load.surges.retain(|surge| surge.target.is_none() || surge.requests.bytes < 65_000);
 }
 
 /// The known defect that explains the failure of a plan. Only a failure of `availability` can have one.

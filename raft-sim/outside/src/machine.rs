@@ -239,18 +239,15 @@ impl subject::Machine for Port<'_, '_> {
         }
         let arrival = world.network.send(&mut world.choices, world.now, (from, to), bytes.len());
         if world.shown.contains(&world.now) {
-            let Facts { name, term, index, .. } = about;
-            let numbers = [("term", term), ("index", index)]
-                .map(|(what, it)| it.map(|it| format!(", {what} {it}")).unwrap_or_default());
             let fate = arrival.map_or_else(
                 |lost| lost.replace("payloads ", ""),
                 |at| format!("takes {} us", at - world.now),
             );
             world.note(format!(
-                "n{} -> n{} {name}{}, {} bytes: {fate}",
+                "n{} -> n{} {}, {} bytes: {fate}",
                 from + 1,
                 to + 1,
-                numbers.concat(),
+                words(about),
                 bytes.len()
             ));
         }
@@ -334,6 +331,20 @@ impl Parts for Port<'_, '_> {
         self.world.network.datagram_bytes_max()
     }
 
+    fn has_links(&self) -> bool {
+        self.world.plan.without_links >> self.at & 1 == 0
+    }
+
+    fn note_message(&mut self, to: u64, about: Facts) {
+        if self.world.shown.contains(&self.world.now) {
+            self.world.note(format!("n{} has for n{to}: {}", self.at + 1, words(about)));
+        }
+    }
+
+    fn count(&mut self, what: &'static str) {
+        self.world.count(what);
+    }
+
     fn take_power_loss(&mut self) -> bool {
         std::mem::take(&mut self.machine().has_lost_power)
     }
@@ -370,4 +381,9 @@ impl Parts for Port<'_, '_> {
     fn store(&mut self) -> &mut Vec<u8> {
         &mut self.machine().store
     }
+}
+
+fn words(Facts { name, term, index, .. }: Facts) -> String {
+    let numbers = [("term", term), ("index", index)].map(|(what, it)| it.map(|it| format!(", {what} {it}")));
+    numbers.into_iter().flatten().fold(name.to_owned(), |words, number| words + &number)
 }

@@ -24,6 +24,9 @@ pub struct Plan {
     /// messages weigh so many times too much.
     #[serde(default = "one")]
     pub byte_weight: u64,
+    /// The machines, as bits, that run a release without links.
+    #[serde(default)]
+    pub without_links: u16,
     /// What is between the machines.
     pub network: Network,
     /// What each machine has.
@@ -241,12 +244,13 @@ impl Plan {
         fn list(items: &[impl Serialize]) -> String {
             items.iter().map(|item| format!("\n    {}", line(item))).collect::<Vec<_>>().join(",")
         }
-        let Plan { seed, voters, seconds, has_default_settings, is_bare, byte_weight, .. } = self;
+        let Plan { seed, voters, seconds, has_default_settings, is_bare, byte_weight, without_links, .. } =
+            self;
         let (network, hardware, load) = (line(&self.network), line(&self.hardware), line(&self.load));
         let (faults, tasks) = (list(&self.faults), list(&self.tasks));
         format!(
             "{{\n  \"seed\": {seed}, \"voters\": {voters}, \"seconds\": {seconds}, \"has_default_settings\": {has_default_settings},\n  \
-             \"is_bare\": {is_bare}, \"byte_weight\": {byte_weight},\n  \
+             \"is_bare\": {is_bare}, \"byte_weight\": {byte_weight}, \"without_links\": {without_links},\n  \
              \"network\": {network},\n  \"hardware\": {hardware},\n  \"load\": {load},\n  \
              \"faults\": [{faults}],\n  \"tasks\": [{tasks}]\n}}"
         )

@@ -13,6 +13,7 @@ const PLAINER: &[fn(&mut Plan)] = &[
     },
     |plan| plan.hardware.state_bytes = 0,
     |plan| plan.has_default_settings = true,
+    |plan| plan.without_links = 0,
     |plan| plan.voters = plan.voters.min(3),
     |plan| plan.load.past = 0,
     |plan| plan.network.loss_ppm = 0,

@@ -14,7 +14,7 @@ use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::{AnyApplier, Erased};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{ActionOf, Outcome, ReplicaAction, Ticket};
-use raft_core::wire::{Encoder, WireConfig};
+use raft_core::wire::WireConfig;
 use raft_core::{
     ClusterId, Configuration, Epoch, Identity, Incarnation, Instant, Member, MemberSet, NodeId, RoleName,
 };
@@ -59,7 +59,8 @@ struct WholeNode<'s> {
     service: &'s dyn Service,
     node: Node,
     applier: AnyApplier,
-    encoder: Encoder,
+    /// The peers whose links were up after the last round.
+    links_up: usize,
     peers: Peers,
     jobs: Jobs,
     /// The ids of the open requests.
@@ -130,8 +131,8 @@ impl<'s> WholeNode<'s> {
         let config = raft_node::Config {
             founding: (known.collect(), Epoch(0)),
             raft,
-            wire: wire.clone(),
             payload_bytes_max: wire.datagram_bytes_max,
+            wire,
             seal_bytes: 1,
             segment_bytes,
             limits,
@@ -140,14 +141,13 @@ impl<'s> WholeNode<'s> {
             addresses: [(member(io, id).id, contact(id).address)].into(),
         };
         let (node, peers) = Node::new(config, Recorder::new(replica), now);
-        let (peers, encoder) = (peers_of(&peers), Encoder::new(wire));
         let (jobs, calls, given_up, tickets) = Default::default();
         let mut whole = WholeNode {
             service,
             node,
             applier,
-            encoder,
-            peers,
+            links_up: 0,
+            peers: peers_of(&peers),
             jobs,
             calls,
             given_up,
@@ -174,7 +174,20 @@ impl<'s> WholeNode<'s> {
             io.exit();
         }
         self.begin_work(io);
+        self.transmit(io, now);
         io.set_timer(self.node.next_tick().0);
+    }
+
+    fn transmit(&mut self, io: &mut Io<'_>, now: Instant) {
+        while let Some((to, payload)) = self.node.poll_transmit(now) {
+            if is_known(io, payload) {
+                send(io, &self.peers, to, payload, Facts { name: "Datagram", ..Facts::default() });
+            }
+        }
+        let links_up = self.node.links().filter(|(_, link)| link.is_up).count();
+        if std::mem::replace(&mut self.links_up, links_up) > links_up {
+            parts(io).count("links that were reset");
+        }
     }
 
     fn perform(&mut self, io: &mut Io<'_>, action: Action) {
@@ -248,9 +261,8 @@ impl<'s> WholeNode<'s> {
         } else if matches!(message, Message::VoteAnswer(answer) if answer.decision.is_granted()) {
             io.report(Fact::Voted { term, candidate: to.incarnation.0 });
         }
-        let about = Facts::of(message);
-        let sent = self.encoder.encode(envelope, &mut |payload| send(io, &self.peers, to, payload, about));
-        sent.expect("the settings leave room for each message");
+        parts(io).note_message(to.incarnation.0, Facts::of(message));
+        self.node.send(Instant(io.now()), envelope).expect("the settings leave room for each message");
     }
 
     fn report_members(&self, io: &mut Io<'_>) {
@@ -306,6 +318,11 @@ fn space(io: &mut Io<'_>) -> Space {
     Space { free, without_snapshots: free + snapshots.map(|bytes| bytes.len() as u64).sum::<u64>() }
 }
 
+/// A release without links neither sends nor reads their packets, which are datagrams of kind 4.
+fn is_known(io: &mut Io<'_>, payload: &[u8]) -> bool {
+    parts(io).has_links() || !payload.starts_with(&[1, 0, 4])
+}
+
 fn send(io: &mut Io<'_>, peers: &Peers, to: Member, payload: &[u8], about: Facts) {
     // The key of a member opens no session at another machine.
     if peers.get(&to) == Some(&to.incarnation.0) {
@@ -316,8 +333,10 @@ fn send(io: &mut Io<'_>, peers: &Peers, to: Member, payload: &[u8], about: Facts
 impl Subject for WholeNode<'_> {
     fn handle_datagram(&mut self, io: &mut Io<'_>, bytes: &[u8]) {
         let from = member(io, bytes[0].into());
-        if self.peers.contains_key(&from) {
-            self.node.handle_payload(Instant(io.now()), from, None, &bytes[1..]);
+        if self.peers.contains_key(&from) && is_known(io, &bytes[1..]) {
+            let now = Instant(io.now());
+            self.node.handle_payload(now, from, &bytes[1..]);
+            while self.node.take_message(now, from, None).is_some() {}
             self.go_on(io);
         }
     }

@@ -1,11 +1,12 @@
-//! Payloads from the peers: datagrams for the replica, and notes that nodes send each other.
+//! Payloads from and to the peers: the datagrams of the links, and notes that nodes send each other.
 
 use alloc::format;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use raft_core::message::{Envelope, Message, VoteAnswer};
-use raft_core::{Boot, FeatureLevel, Instant, Member, Span, Violation};
+use raft_core::wire::{LinkFigures, WireError};
+use raft_core::{Boot, ConfigError, FeatureLevel, Instant, Member, Span, Violation};
 
 use super::Node;
 use super::amendments::AMEND;
@@ -26,12 +27,12 @@ const HERE: &str = "here ";
 /// How often a node tells its peers how it is reached.
 const INTRODUCE_EVERY: Span = Span::from_millis(1_000);
 
-/// What has become of a payload, for the status and the metrics.
+/// What has become of a message, for the status and the metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Received {
-    /// It has completed a message for the replica.
+    /// It was from its sender.
     pub is_message: bool,
-    /// That message, if it is a vote.
+    /// The message, if it is a vote.
     pub vote: Option<VoteAnswer>,
     /// The rule that the message breaks.
     pub violation: Option<Violation>,
@@ -40,25 +41,57 @@ pub struct Received {
 }
 
 impl Node {
-    /// Takes a payload of a peer. The transport has found who has sent it, and may know in which boot.
-    pub fn handle_payload(
-        &mut self,
-        now: Instant,
-        from: Member,
-        boot: Option<Boot>,
-        payload: &[u8],
-    ) -> Received {
-        let dropped = |reason| Received { dropped: Some(reason), ..Received::default() };
+    /// Takes a payload of a peer. The transport has found who has sent it. Returns false if the payload can't be read.
+    ///
+    /// Then call [`take_message`](Node::take_message) until there is none.
+    pub fn handle_payload(&mut self, now: Instant, from: Member, payload: &[u8]) -> bool {
         if let [NOTE, text @ ..] = payload {
-            return self.handle_note(now, from, text).map_or(dropped("wire"), |()| Received::default());
+            return self.handle_note(now, from, text).is_some();
         }
-        match self.decoder.handle_datagram(now, payload) {
-            Ok(Some(envelope)) if envelope.from == from && boot.is_none_or(|it| it == envelope.from_boot) => {
-                self.handle_message(now, envelope)
-            }
-            Ok(Some(_)) => dropped("wrong_sender"),
-            Ok(None) => Received::default(),
-            Err(_) => dropped("wire"),
+        let is_read = self.links.handle_datagram(now, from, payload).is_ok();
+        self.follow_links(now);
+        is_read
+    }
+
+    /// Handles the next message that the last payload has completed. The transport may know the boot of its sender.
+    pub fn take_message(&mut self, now: Instant, from: Member, boot: Option<Boot>) -> Option<Received> {
+        let envelope = self.links.poll_message()?;
+        Some(if envelope.from == from && boot.is_none_or(|it| it == envelope.from_boot) {
+            self.handle_message(now, envelope)
+        } else {
+            Received { dropped: Some("wrong_sender"), ..Received::default() }
+        })
+    }
+
+    /// Takes the message of an action.
+    ///
+    /// # Errors
+    /// It is too long.
+    pub fn send(&mut self, now: Instant, envelope: &Envelope) -> Result<(), WireError> {
+        self.links.send(now, envelope)
+    }
+
+    /// The next payload for a peer. There is none once the replica has stopped.
+    pub fn poll_transmit(&mut self, now: Instant) -> Option<(Member, &[u8])> {
+        self.replica.stopped().is_none().then(|| self.links.poll_transmit(now)).flatten()
+    }
+
+    /// See [`Links::expect_loss`](raft_core::wire::Links::expect_loss).
+    ///
+    /// # Errors
+    /// As there.
+    pub fn expect_loss(&mut self, percent: u8) -> Result<(), ConfigError> {
+        self.links.expect_loss(percent)
+    }
+
+    /// The links to the present peers.
+    pub fn links(&self) -> impl Iterator<Item = (Member, LinkFigures)> {
+        self.links.figures().filter(|(member, _)| self.peers.has(*member))
+    }
+
+    pub(super) fn follow_links(&mut self, now: Instant) {
+        while let Some((peer, room)) = self.links.poll_room() {
+            self.replica.handle_link(now, peer, room);
         }
     }
 
@@ -114,7 +147,9 @@ impl Node {
         if !core::mem::replace(&mut self.is_removed, self.peers.is_removed()) && self.is_removed {
             self.notify(Notice::Removed);
         }
+        self.links.handle_feature_level(self.replica.raft().feature_level());
         let Some(table) = update else { return };
+        self.links.retain_peers(&|member| self.peers.has(member));
         self.out.extend(self.peers.unreachable().map(|member| Action::Notice(Notice::Unreachable(member))));
         self.out.push_back(Action::SetPeers(table));
     }

@@ -409,7 +409,7 @@ fn hash(raft: &Raft, may_ask: bool) -> u64 {
         Role::Leader(leader) => {
             (leader.heartbeat_due, leader.quorum_heard, leader.relief_due) = (NOW, NOW, NOW);
             for (_, peer) in &mut leader.peers {
-                (peer.round_trip, peer.budget, peer.doubling, peer.advanced) = Default::default();
+                (peer.round_trip, peer.unlinked, peer.advanced) = Default::default();
                 peer.heard = NOW;
             }
         }

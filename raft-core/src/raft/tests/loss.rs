@@ -272,23 +272,27 @@ fn a_lost_piece_comes_back_in_smaller_ones() {
     let mut transfer = Transfer::new(snapshot);
     let send = |transfer: &mut Transfer, bytes_max| {
         let mut sent = Vec::new();
-        while let Some((offset, length)) = transfer.wants(&config, bytes_max) {
-            transfer.sent(offset, length, Round(1), Instant(0));
+        while let Some((offset, length)) = transfer.wants_unlinked(&config, bytes_max) {
+            transfer.sent_unlinked(offset, length, Round(1), Instant(0));
             sent.push((offset, length));
         }
         sent
     };
     assert_eq!(send(&mut transfer, 4_096), [(0, 4_096), (4_096, 904)]);
-    assert_eq!(transfer.retransmit(Instant(100)), 0, "only the loss of a repeat makes pieces shorter");
+    assert_eq!(
+        transfer.retransmit_unlinked(Instant(100)),
+        0,
+        "only the loss of a repeat makes pieces shorter"
+    );
     assert_eq!(send(&mut transfer, 1_500), [(0, 1_500), (1_500, 1_500), (3_000, 1_096)]);
     assert_eq!(
-        transfer.handle_answer(3_000, false, Instant(7)),
+        transfer.handle_answer_unlinked(3_000, false, Instant(7)),
         Some((None, 1_500)),
         "a repeat measures no round trip"
     );
-    assert_eq!(transfer.retransmit(Instant(200)), 1_096, "the last third");
+    assert_eq!(transfer.retransmit_unlinked(Instant(200)), 1_096, "the last third");
     assert_eq!(send(&mut transfer, 1_500), [(3_000, 1_500), (4_500, 500)], "all behind two losses in a row");
-    assert_eq!(transfer.handle_answer(5_000, false, Instant(9)), Some((None, 500)));
+    assert_eq!(transfer.handle_answer_unlinked(5_000, false, Instant(9)), Some((None, 500)));
     assert_eq!(send(&mut transfer, 1_500), [], "all is there");
 }
 

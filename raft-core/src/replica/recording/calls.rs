@@ -29,6 +29,13 @@ impl<S: StateMachine> Recorder<S> {
         self.replica.handle_message(now, envelope)
     }
 
+    /// See [`Replica::handle_link`](crate::replica::Replica::handle_link).
+    pub fn handle_link(&mut self, now: Instant, peer: Member, room: Option<u64>) {
+        self.note(now, || Further::Link(room).into());
+        self.note(now, || Event::LeaderGone(peer));
+        self.replica.handle_link(now, peer, room);
+    }
+
     /// See [`Replica::tick`](crate::replica::Replica::tick).
     pub fn tick(&mut self, now: Instant) {
         self.note(now, || Event::Tick);

@@ -100,12 +100,16 @@ pub enum Further {
     RepairSegment(u64),
     /// `repair`, of the snapshot with this number.
     RepairSnapshot(u64),
+    /// `handle_link`, with the room. The next event is no call: it is an [`Event::LeaderGone`] that only names the peer.
+    Link(Option<u64>),
 }
 
 /// Further calls are [`Event::NoRoom`] with this number and above.
 const FURTHER: u64 = 1 << 63;
 /// The repairs of each kind of file have so many numbers.
 const FILES: u64 = 1 << 61;
+/// A larger room of a link makes no difference.
+const ROOMS: u64 = 1 << 32;
 
 impl Event<'_> {
     /// The call that this event stands for, if it has no variant of its own.
@@ -117,6 +121,9 @@ impl Event<'_> {
             1 => Some(Further::ApplierFailed),
             file if file / FILES == 1 => Some(Further::RepairSegment(file % FILES)),
             file if file / FILES == 2 => Some(Further::RepairSnapshot(file % FILES)),
+            link if link / FILES == 3 && link % FILES <= ROOMS => {
+                Some(Further::Link((link % FILES).checked_sub(1)))
+            }
             steps => u32::try_from(steps - 2).ok().map(Further::Worked),
         }
     }
@@ -130,6 +137,7 @@ impl From<Further> for Event<'_> {
             Further::Worked(steps) => FURTHER + 2 + u64::from(steps),
             Further::RepairSegment(number) => FURTHER + FILES + number % FILES,
             Further::RepairSnapshot(serial) => FURTHER + 2 * FILES + serial % FILES,
+            Further::Link(room) => FURTHER + 3 * FILES + room.map_or(0, |room| 1 + room.min(ROOMS - 1)),
         })
     }
 }
@@ -185,8 +193,9 @@ mod tests {
         let ends = [0, FILES - 1]
             .into_iter()
             .flat_map(|file| [Further::RepairSegment(file), Further::RepairSnapshot(file)]);
-        for further in
-            ends.chain([Further::Work, Further::ApplierFailed, Further::Worked(0), Further::Worked(u32::MAX)])
+        for further in ends
+            .chain([Further::Work, Further::ApplierFailed, Further::Worked(0), Further::Worked(u32::MAX)])
+            .chain([None, Some(0), Some(ROOMS - 1)].map(Further::Link))
         {
             assert_eq!(Event::from(further).further(), Some(further));
         }

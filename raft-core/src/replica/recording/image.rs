@@ -7,6 +7,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::journal::Journal;
 use crate::raft::Raft;
+use crate::replica::admission::Admission;
 use crate::replica::applier::{Applier, Glance};
 use crate::replica::clients::CommandChecks;
 use crate::replica::detached::Backlog;
@@ -31,6 +32,7 @@ pub(super) struct Image {
     raft: Raft,
     journal: Journal,
     tickets: Tickets<()>,
+    admission: Admission,
     dedup: ForwardDedup,
     digests: Digests,
     applied: Index,
@@ -69,6 +71,7 @@ impl Image {
             raft: replica.raft.clone(),
             journal: replica.journal.clone(),
             tickets: replica.tickets.without_queries(),
+            admission: replica.admission.clone(),
             dedup: replica.dedup.clone(),
             digests: replica.digests.clone(),
             applied: replica.applied,
@@ -112,6 +115,7 @@ impl Image {
             raft: self.raft,
             journal: self.journal,
             tickets: self.tickets,
+            admission: self.admission,
             dedup: self.dedup,
             digests: self.digests,
             out: VecDeque::new(),

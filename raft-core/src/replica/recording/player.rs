@@ -21,6 +21,8 @@ use crate::types::{Index, Instant, LogId};
 pub struct Player<S: StateMachine> {
     replica: Replica<S>,
     outputs: Outputs,
+    /// The room of a link, until the next event names its peer.
+    room: Option<Option<u64>>,
     /// The work that the applier of a detached replica has. It is done when its result is due.
     /// Wrapped so that the auto traits of a `Player` ask nothing more of `S::Query`.
     work: Option<AssertUnwindSafe<Box<Work<S>>>>,
@@ -45,7 +47,7 @@ impl<S: StateMachine> fmt::Debug for Player<S> {
 
 impl<S: StateMachine<Query = ()>> Player<S> {
     pub(super) fn new(replica: Replica<S>) -> Player<S> {
-        Player { replica, outputs: Outputs::default(), work: None }
+        Player { replica, outputs: Outputs::default(), room: None, work: None }
     }
 
     /// Makes the call of an event. `restored` is the state that came with it. Polls and checkpoints are left to the caller.
@@ -101,7 +103,10 @@ impl<S: StateMachine<Query = ()>> Player<S> {
             }
             Event::StepDown => drop(replica.step_down(now)),
             Event::ChangeFeatureLevel(level) => drop(replica.change_feature_level(now, level)),
-            Event::LeaderGone(leader) => replica.handle_leader_gone(now, leader),
+            Event::LeaderGone(member) => match self.room.take() {
+                Some(room) => replica.handle_link(now, member, room),
+                None => replica.handle_leader_gone(now, member),
+            },
             Event::Wake => replica.wake(now),
             Event::Reconfigure(config) => drop(replica.reconfigure(now, config.into_owned())),
             Event::TakeSnapshot => replica.take_snapshot(),
@@ -130,6 +135,7 @@ impl<S: StateMachine<Query = ()>> Player<S> {
                 drop(run(u32::MAX));
                 self.replica.handle_applier_failed(now, StoreError::new("so the recording says"));
             }
+            Further::Link(room) => self.room = Some(room),
             Further::RepairSegment(number) => self.replica.repair_file(LogFile::Segment(number)),
             Further::RepairSnapshot(serial) => self.replica.repair_file(LogFile::Snapshot(serial)),
         }

@@ -16,7 +16,7 @@ const KEPT: usize = 64;
 ///
 /// Invariant: each key of the tree is lower than each key of the queue.
 #[derive(Clone)]
-pub(super) struct FifoMap<K, V> {
+pub(in crate::replica) struct FifoMap<K, V> {
     tree: BTreeMap<K, V>,
     queue: VecDeque<(K, V)>,
 }
@@ -26,19 +26,19 @@ impl<K, V> Unpin for FifoMap<K, V> {}
 impl<K: RefUnwindSafe, V: RefUnwindSafe> UnwindSafe for FifoMap<K, V> {}
 
 impl<K: Ord + Copy, V> FifoMap<K, V> {
-    pub(super) fn new() -> FifoMap<K, V> {
+    pub(in crate::replica) fn new() -> FifoMap<K, V> {
         FifoMap { tree: BTreeMap::new(), queue: VecDeque::new() }
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(in crate::replica) fn len(&self) -> usize {
         self.tree.len() + self.queue.len()
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
+    pub(in crate::replica) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.tree.iter().chain(self.queue.iter().map(|(key, value)| (key, value)))
     }
 
-    pub(super) fn get(&self, key: &K) -> Option<&V> {
+    pub(in crate::replica) fn get(&self, key: &K) -> Option<&V> {
         match self.queue.front() {
             Some((first, value)) if first == key => Some(value),
             Some((first, _)) if first < key => {
@@ -49,7 +49,7 @@ impl<K: Ord + Copy, V> FifoMap<K, V> {
         }
     }
 
-    pub(super) fn insert(&mut self, key: K, value: V) -> Option<V> {
+    pub(in crate::replica) fn insert(&mut self, key: K, value: V) -> Option<V> {
         let highest = self.queue.back().map(|(key, _)| key).or_else(|| self.tree.keys().next_back());
         if highest.is_none_or(|highest| *highest < key) {
             self.queue.push_back((key, value));
@@ -59,7 +59,7 @@ impl<K: Ord + Copy, V> FifoMap<K, V> {
         self.tree.insert(key, value)
     }
 
-    pub(super) fn remove(&mut self, key: &K) -> Option<V> {
+    pub(in crate::replica) fn remove(&mut self, key: &K) -> Option<V> {
         let removed = if self.queue.front().is_some_and(|(first, _)| first == key) {
             self.queue.pop_front().map(|(_, value)| value)
         } else {

@@ -7,7 +7,7 @@ use raft_core::journal::{Directory, Files, JournalConfig, OnDamage, Recovery, in
 use raft_core::replica::erased::{AnyApplier, AnyMachine};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{ReplicaAction, ReplicaConfig};
-use raft_core::wire::{Encoder, WireConfig};
+use raft_core::wire::WireConfig;
 use raft_core::{Configuration, Epoch, Instant, NodeId, Target};
 use raft_node::{Action, Amendment, Call, Contact, Limits, Node, Peer, Readings, Record, Space};
 
@@ -107,7 +107,8 @@ impl Cluster {
                 } else if let Some(to) = self.machines.get_mut(&to)
                     && to.peers.iter().any(|peer| peer.member == member(from))
                 {
-                    to.node.handle_payload(now, member(from), None, &payload);
+                    to.node.handle_payload(now, member(from), &payload);
+                    while to.node.take_message(now, member(from), None).is_some() {}
                 }
             }
             for (id, machine) in &mut self.machines {
@@ -123,10 +124,10 @@ impl Cluster {
                     };
                     match action {
                         Action::Replica(ReplicaAction::Send(envelope)) => {
-                            let mut encoder = Encoder::new(WireConfig::default());
-                            encoder
-                                .encode(&envelope, &mut |payload| send(envelope.to.id.0, payload))
-                                .unwrap();
+                            node.send(now, &envelope).unwrap();
+                            while let Some((to, payload)) = node.poll_transmit(now) {
+                                send(to.id.0, payload);
+                            }
                         }
                         Action::Replica(ReplicaAction::Disk(batch)) => {
                             perform(files, &batch.ops);

@@ -95,7 +95,11 @@ impl Service {
     /// `GET /connections`.
     pub(crate) async fn connections(&self) -> Vec<ConnectionReport> {
         let connections = self.node.connections().await;
-        connections.iter().map(connection).collect()
+        let links = self.node.links().await;
+        let link = |peer: &Connection| {
+            links.iter().find(|(member, _)| *member == peer.member).map(|(_, link)| *link)
+        };
+        connections.iter().map(|peer| connection(peer, link(peer).unwrap_or_default())).collect()
     }
 
     /// `GET /log`: lines from an index on, or else the newest ones.
@@ -181,7 +185,7 @@ fn safety(proof: &SafetyProof) -> SafetyReport {
     }
 }
 
-fn connection(peer: &Connection) -> ConnectionReport {
+fn connection(peer: &Connection, link: raft_net::LinkFigures) -> ConnectionReport {
     let (session, session_age_ms) = match peer.state {
         ConnectionState::Connected { boot, age } => (format!("with boot {}", boot.0), Some(age.0 / 1_000)),
         ConnectionState::Connecting => (format!("none: asked {} times", peer.attempts), None),
@@ -202,6 +206,14 @@ fn connection(peer: &Connection) -> ConnectionReport {
         session,
         session_age_ms,
         counters: counters.into_iter().map(|(name, count)| (String::from(name), count)).collect(),
+        link: crate::report::LinkReport {
+            is_up: link.is_up,
+            round_trip_us: link.round_trip.0,
+            window_bytes: link.window_bytes,
+            queue_bytes: link.queue_bytes,
+            packets_sent: link.packets_sent,
+            packets_lost: link.packets_lost,
+        },
     }
 }
 

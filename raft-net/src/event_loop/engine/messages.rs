@@ -45,13 +45,18 @@ impl Engine {
             return self.drop_message("not_a_peer");
         }
         let now = self.clock.now();
-        let Received { is_message, vote, violation, dropped } =
-            self.node.handle_payload(now, from, boot, payload);
-        self.traffic.messages_in += u64::from(is_message);
-        self.is_published &= !is_message;
-        vote.inspect(|vote| self.votes.note(vote.term, vote.decision.is_granted(), from));
-        violation.inspect(|violation| self.note_violation(now, from, violation));
-        dropped.inspect(|reason| self.drop_message(reason));
+        if !self.node.handle_payload(now, from, payload) {
+            self.drop_message("wire");
+        }
+        while let Some(Received { is_message, vote, violation, dropped }) =
+            self.node.take_message(now, from, boot)
+        {
+            self.traffic.messages_in += u64::from(is_message);
+            self.is_published &= !is_message;
+            vote.inspect(|vote| self.votes.note(vote.term, vote.decision.is_granted(), from));
+            violation.inspect(|violation| self.note_violation(now, from, violation));
+            dropped.inspect(|reason| self.drop_message(reason));
+        }
     }
 
     /// Notes that receiving failed. The event loop tries again. Only the first failure of a series is logged.
@@ -94,13 +99,13 @@ impl Engine {
         figures
     }
 
-    pub(super) fn send(&mut self, envelope: &Envelope) {
-        let (to, mut is_sent) = (envelope.to, true);
-        match self.encoder.encode(envelope, &mut |payload| is_sent &= self.network.send(to, payload)) {
-            Ok(()) if is_sent => self.traffic.messages_out += 1,
-            Ok(()) => {
-                tracing::debug!(%to, "a message can't be sent: the member is no peer, or this node stops")
-            }
+    pub(super) fn send(&mut self, now: Instant, envelope: &Envelope) {
+        let to = envelope.to;
+        if !self.network.is_peer(to) {
+            return tracing::debug!(%to, "a message can't be sent: the member is no peer");
+        }
+        match self.node.send(now, envelope) {
+            Ok(()) => self.traffic.messages_out += 1,
             Err(error) => tracing::error!(%error, %to, "a message can't be sent"),
         }
     }
@@ -112,8 +117,12 @@ impl Engine {
         }
     }
 
-    /// Tells the transport that this round has no more payloads.
+    /// Gives the transport what the links have for it, and tells it that this round has no more payloads.
     pub(in crate::event_loop) fn flush(&mut self) {
+        let now = self.clock.now();
+        while let Some((to, payload)) = self.node.poll_transmit(now) {
+            self.network.send(to, payload);
+        }
         self.network.flush();
     }
 

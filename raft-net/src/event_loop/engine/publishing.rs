@@ -33,6 +33,7 @@ impl Engine {
         for (reason, count) in dropped {
             self.counters.dropped(reason, count);
         }
+        self.counters.links(&mut self.node.links());
         for (kind, count) in self.violations.counts() {
             self.counters.violations(kind, count);
         }

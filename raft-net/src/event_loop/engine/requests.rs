@@ -86,7 +86,7 @@ impl Engine {
             }
             Request::Ignore { id } => self.node.ignore(id),
             Request::SetAddress { id, address } => self.node.set_address(id, address),
-            Request::ExpectLoss { percent, reply } => _ = reply.send(self.encoder.expect_loss(percent)),
+            Request::ExpectLoss { percent, reply } => _ = reply.send(self.node.expect_loss(percent)),
             Request::Scrub { bytes_per_second, pause } => {
                 self.node.scrubber().set_pace(now, bytes_per_second, pause)
             }
@@ -98,6 +98,7 @@ impl Engine {
                 let _ = reply.send(());
             }
             Request::Connections { reply } => drop(reply.send(self.network.connections())),
+            Request::Links { reply } => drop(reply.send(self.node.links().collect())),
             Request::Dropped { reply } => drop(reply.send(self.figures().dropped)),
             Request::Log { from, limit, reply } => {
                 let entries = self.node.replica().raft().entries(from.max(Index(1)));

@@ -52,6 +52,12 @@ pub trait Parts {
     fn byte_weight(&self) -> u64;
     /// The longest datagram that the network carries.
     fn datagram_bytes_max(&self) -> usize;
+    /// Whether this machine runs a release with links.
+    fn has_links(&self) -> bool;
+    /// For the story: the process hands a message to its link, which may send it later, and with others.
+    fn note_message(&mut self, to: u64, about: Facts);
+    /// Counts something that only the process sees.
+    fn count(&mut self, what: &'static str);
     /// Whether the power has failed since this was last asked.
     fn take_power_loss(&mut self) -> bool;
     /// The room on the disk.

@@ -1,0 +1,56 @@
+//! What the core knows of the [links](crate::wire::Links) below it: which peers have one, and how much each has room for.
+//!
+//! A link repairs losses, and keeps the order of entries and of the pieces of a snapshot. So a leader sends each of them once. If an answer
+//! is overdue, it sends an empty append or an empty piece, which arrives behind all the others. A follower that lacks something then
+//! says so, and the leader goes back. That is rare: a process has ended, or a link was reset.
+//!
+//! `unlinked.rs` has what a leader does for a peer without a link.
+
+use super::reorder::ReorderBuffer;
+use super::role::Role;
+use super::{Node, Raft};
+use crate::config::Config;
+use crate::types::{Instant, Member, Nonce};
+
+/// No peer has more bytes of entries, or of a snapshot, that it has not acknowledged.
+pub(crate) const ROOM_BYTES_MAX: u64 = 16 << 20;
+
+impl Raft {
+    /// Takes what [`Links::poll_room`](crate::wire::Links::poll_room) has returned: the bytes that the link to a peer has room for, or
+    /// none if the peer has no link any more.
+    pub fn handle_link(&mut self, now: Instant, peer: Member, room: Option<u64>) {
+        self.node.advance(now);
+        self.node.links.retain(|(member, _)| *member != peer);
+        self.node.links.extend(room.map(|room| (peer, room)));
+        match &mut self.role {
+            Role::Leader(leader) => {
+                leader.peer_mut(peer).into_iter().for_each(|progress| progress.handle_link(room));
+                leader.requester_mut(peer).into_iter().for_each(|progress| progress.handle_link(room));
+            }
+            Role::Follower(follower) if follower.has_link(&self.node) => {
+                follower.reordered = ReorderBuffer::default()
+            }
+            Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => {}
+        }
+    }
+
+    pub(crate) fn has_links(&self) -> bool {
+        !self.node.links.is_empty()
+    }
+
+    pub(crate) fn nonce(&self) -> Nonce {
+        self.node.nonce
+    }
+}
+
+impl Node {
+    /// The room of the link to a peer, if it has one.
+    pub(super) fn room(&self, peer: Member) -> Option<u64> {
+        self.links.iter().find(|(member, _)| *member == peer).map(|(_, room)| *room)
+    }
+}
+
+/// The bytes that a peer may have to acknowledge. They include what its disk is still writing, so they never exceed what it holds.
+pub(super) fn window_bytes(room: u64, config: &Config) -> u64 {
+    room.min(config.unsynced_bytes_max).max(config.window_bytes_max).min(ROOM_BYTES_MAX)
+}

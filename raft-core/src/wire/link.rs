@@ -1,0 +1,312 @@
+//! The link to one peer: it packs messages into numbered packets, repairs what is lost, and sends no faster than the path carries.
+//!
+//! ```text
+//!   urgent messages ------------------------------+                          +--> at once
+//!                                                 +--> packets --> path -->--+
+//!   lanes --> congestion window --> pacing -------+       ^                  +--> joined, in the order of each lane
+//!     ^                                                   |                  |
+//!     +------------- lost parts <---- flight <---- acknowledged ranges <-----+
+//! ```
+//!
+//! There is no handshake, and the two directions share nothing. Each packet says all that its receiver needs, so either side may forget
+//! its state at any time. That loses messages, which Raft repairs.
+//!
+//! Architecture Invariant: only an acknowledgement of a later packet causes a repair, and no timer does. So a stream, which loses
+//! nothing, carries each byte once.
+
+mod congestion;
+mod delay;
+mod flight;
+mod incoming;
+mod outgoing;
+mod packet;
+mod receipts;
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use self::congestion::Congestion;
+use self::delay::Delay;
+use self::flight::{Flight, Sent};
+use self::incoming::Incoming;
+use self::outgoing::Outgoing;
+pub(super) use self::outgoing::{Delivery, Lane};
+pub(super) use self::packet::Packet;
+use self::packet::{Ask, Frame, Header};
+use self::receipts::{ACKNOWLEDGE_WITHIN, Receipts};
+use crate::types::{Instant, Span};
+
+/// A peer that has acknowledged nothing for so long, beside two round trips, may be down, or may have come back without links.
+const GIVE_UP_AFTER: Span = Span::from_millis(2_000);
+/// A peer that was not heard for so long is asked for an acknowledgement of any message.
+const ASK_AFTER: Span = Span::from_millis(500);
+/// The wait for an acknowledgement doubles with each probe, this often at most.
+const DOUBLINGS_MAX: u32 = 6;
+
+/// What a link has measured, and what it holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LinkFigures {
+    /// Whether the peer answers in packets. If not, it is out of reach or has no links, and its messages are sent without one.
+    pub is_up: bool,
+    /// The usual round trip, without the peer's disk. Zero before the first answer.
+    pub round_trip: Span,
+    /// The congestion window: so many bytes of entries, snapshots and forwards may be on the path.
+    pub window_bytes: u64,
+    /// Bytes of such messages that wait here, or are not acknowledged yet.
+    pub queue_bytes: u64,
+    /// Packets with messages that were sent.
+    pub packets_sent: u64,
+    /// Those of them that count as lost.
+    pub packets_lost: u64,
+}
+
+/// Both directions between this node and one peer.
+#[derive(Clone, Debug)]
+pub(super) struct Link {
+    /// Tells the packets of this link from those of all earlier ones.
+    id: u64,
+    outgoing: Outgoing,
+    flight: Flight,
+    delay: Delay,
+    congestion: Congestion,
+    /// The id in the peer's last packet, and when that came. The next two fields are about the packets with this id.
+    heard: Option<(u64, Instant)>,
+    receipts: Receipts,
+    incoming: Incoming,
+    /// Since then a packet waits for an acknowledgement, and no packet has got one.
+    waits_since: Option<Instant>,
+    /// When the peer is asked for one, and how often it was in vain.
+    probe: (Option<Instant>, u32),
+    is_probe_due: bool,
+    is_up: bool,
+    packets_sent: u64,
+}
+
+impl Link {
+    /// Each direction holds at most `bytes_max`.
+    pub(super) fn new(id: u64, bytes_max: usize) -> Link {
+        Link {
+            id,
+            outgoing: Outgoing::new(bytes_max),
+            flight: Flight::default(),
+            delay: Delay::default(),
+            congestion: Congestion::default(),
+            heard: None,
+            receipts: Receipts::default(),
+            incoming: Incoming::new(bytes_max),
+            waits_since: None,
+            probe: (None, 0),
+            is_probe_due: false,
+            is_up: false,
+            packets_sent: 0,
+        }
+    }
+
+    /// Whether a packet has come since the link was last given up.
+    pub(super) fn is_up(&self) -> bool {
+        self.is_up
+    }
+
+    /// Whether the next packet waits for nothing.
+    pub(super) fn has_urgent(&self) -> bool {
+        self.outgoing.has_urgent()
+    }
+
+    /// The messages that wait.
+    pub(super) fn outgoing(&mut self) -> &mut Outgoing {
+        &mut self.outgoing
+    }
+
+    /// So many percent of the packets are lost by chance.
+    pub(super) fn expect_loss(&mut self, percent: u8) {
+        self.congestion.expected_loss_percent = percent;
+    }
+
+    /// Asks the peer for a packet.
+    pub(super) fn offer(&mut self) {
+        self.is_probe_due = true;
+    }
+
+    /// Drops all messages, and starts no timer until the peer is heard again.
+    pub(super) fn give_up(&mut self) {
+        self.outgoing.clear();
+        self.incoming.clear();
+        self.flight.abandon();
+        self.congestion.restart();
+        (self.is_up, self.waits_since, self.probe) = (false, None, (None, 0));
+    }
+
+    /// Takes a packet of the peer, and gives `arrived` the messages that it completes. Returns whether the peer has begun a new link.
+    pub(super) fn handle_packet(
+        &mut self,
+        now: Instant,
+        packet: &Packet<'_>,
+        arrived: &mut dyn FnMut(&[u8]),
+    ) -> bool {
+        let Header { link, number, oldest, ask } = packet.header;
+        let before = self.heard.replace((link, now));
+        let is_new = before.is_some_and(|(id, _)| id != link);
+        if is_new {
+            // What waits was meant for a process that has ended, and the new one lacks the beginning.
+            self.outgoing.clear();
+            self.incoming.clear();
+            self.receipts = Receipts::default();
+        }
+        self.is_up = true;
+        if let Some(acknowledgement) = packet.acknowledgement.filter(|it| it.link == self.id as u32) {
+            self.handle_acknowledgement(now, &acknowledgement);
+        }
+        let mut is_kept = true;
+        for frame in packet.frames() {
+            match frame {
+                Frame::Whole(message) => arrived(message),
+                Frame::Part(part, bytes) => is_kept &= self.incoming.handle_part(part, bytes, arrived),
+            }
+        }
+        if is_kept {
+            self.receipts.note(now, number, oldest, ask);
+        }
+        is_new
+    }
+
+    fn handle_acknowledgement(&mut self, now: Instant, acknowledgement: &packet::Acknowledgement<'_>) {
+        let Link { flight, delay, congestion, outgoing, .. } = self;
+        if let Some(took) = flight.round_trip_of(now, acknowledgement) {
+            let news = delay.measure(now, took);
+            congestion.handle_delay(now, delay, news);
+        }
+        let is_news = flight.acknowledge(acknowledgement, &mut |sent| {
+            congestion.handle_arrival(now, &sent, delay);
+            outgoing.handle_arrival(&sent.pieces);
+        });
+        if is_news {
+            self.find_losses(now);
+            self.waits_since = self.flight.is_awaited().then_some(now);
+            self.probe = (self.waits_since.map(|_| now.plus(self.probe_after(0, Ask::Soon))), 0);
+        }
+    }
+
+    fn find_losses(&mut self, now: Instant) {
+        let Link { flight, delay, congestion, outgoing, .. } = self;
+        flight.find_losses(now, delay, &mut |sent| {
+            congestion.handle_loss(now, &sent, delay);
+            // After an outage the core has given newer answers.
+            let is_recent = now.since(sent.at).0 < ASK_AFTER.0 + 2 * delay.usual().0;
+            outgoing.handle_loss(sent.pieces, is_recent);
+        });
+    }
+
+    fn probe_after(&self, probes: u32, ask: Ask) -> Span {
+        let held = if ask == Ask::Now { 0 } else { ACKNOWLEDGE_WITHIN.0 };
+        Span((self.delay.worst().0 + held) << probes.min(DOUBLINGS_MAX))
+    }
+
+    fn gives_up_at(&self) -> Option<Instant> {
+        Some(self.waits_since?.plus(GIVE_UP_AFTER).plus(Span(2 * self.delay.worst().0)))
+    }
+
+    fn run_timers(&mut self, now: Instant) {
+        if self.flight.loss_at(&self.delay).is_some_and(|at| at <= now) {
+            self.find_losses(now);
+        }
+        if self.gives_up_at().is_some_and(|at| at <= now) {
+            self.give_up();
+        }
+        if self.probe.0.take_if(|at| *at <= now).is_some() {
+            (self.is_probe_due, self.probe.1) = (true, self.probe.1.saturating_add(1));
+        }
+    }
+
+    /// Appends the next packet to `out`, which may grow to `bytes_max`. Returns false if none is due.
+    pub(super) fn poll_packet(&mut self, now: Instant, out: &mut Vec<u8>, bytes_max: usize) -> bool {
+        self.run_timers(now);
+        let has_bulk =
+            self.outgoing.has_bulk() && self.congestion.may_send(now, self.flight.bytes(), &self.delay);
+        if !(has_bulk || self.outgoing.has_urgent() || self.is_probe_due || self.receipts.is_due(now)) {
+            return false;
+        }
+        let (number, oldest) = self.flight.next_number(now);
+        let flags = packet::write_header(out, self.id, number, oldest);
+        if let Some((link, _)) = self.heard {
+            self.receipts.write(now, link, out, flags, bytes_max);
+        }
+        let (mut pieces, empty) = (Vec::new(), out.len());
+        self.outgoing.write_urgent(out, bytes_max, &mut pieces);
+        let urgent = out.len();
+        if has_bulk {
+            let bytes_max = bytes_max.min(urgent + self.congestion.packet_bytes_max());
+            self.outgoing.write_bulk(out, bytes_max, &mut pieces);
+        }
+        let bytes = if out.len() > urgent { out.len() as u64 } else { 0 };
+        let is_pressing = bytes > 0 && self.congestion.note_sent(bytes, self.flight.bytes());
+        let is_silent = self.heard.is_none_or(|(_, at)| now.since(at) >= ASK_AFTER);
+        let ask = if core::mem::take(&mut self.is_probe_due) || is_pressing {
+            Ask::Now
+        } else if !pieces.is_empty() || (is_silent && out.len() > empty) {
+            Ask::Soon
+        } else {
+            Ask::Never
+        };
+        packet::set_ask(out, flags, ask);
+        if out.len() > empty || ask != Ask::Never {
+            let has_message = out.len() > empty;
+            self.packets_sent += u64::from(has_message);
+            self.flight.push(Sent {
+                number,
+                at: now,
+                bytes,
+                has_message,
+                is_awaited: ask != Ask::Never,
+                pieces,
+            });
+        }
+        if ask != Ask::Never && self.is_up {
+            self.waits_since.get_or_insert(now);
+            self.probe.0 = Some(now.plus(self.probe_after(self.probe.1, ask)));
+        }
+        true
+    }
+
+    /// When [`poll_packet`](Link::poll_packet) next has something to do, if it has nothing now.
+    pub(super) fn next_tick(&self) -> Option<Instant> {
+        let paced =
+            self.outgoing.has_bulk().then(|| self.congestion.sends_at(self.flight.bytes(), &self.delay));
+        let times = [
+            self.receipts.due_at(),
+            self.flight.loss_at(&self.delay),
+            self.probe.0,
+            self.gives_up_at(),
+            paced.flatten(),
+        ];
+        times.into_iter().flatten().min()
+    }
+
+    pub(super) fn figures(&self) -> LinkFigures {
+        LinkFigures {
+            is_up: self.is_up,
+            round_trip: self.delay.measured().unwrap_or_default(),
+            window_bytes: self.congestion.window(),
+            queue_bytes: self.outgoing.bytes() as u64,
+            packets_sent: self.packets_sent,
+            packets_lost: self.flight.lost(),
+        }
+    }
+
+    /// The congestion window.
+    pub(super) fn window(&self) -> u64 {
+        self.congestion.window()
+    }
+
+    /// Bytes of the peer's messages that wait for lost parts.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.incoming.bytes()
+    }
+}
+
+/// Frees the room that a burst has left in a queue.
+fn shrink_if_empty<T>(queue: &mut VecDeque<T>) {
+    if queue.is_empty() && queue.capacity() > 256 {
+        *queue = VecDeque::new();
+    }
+}

@@ -1,0 +1,249 @@
+//! The congestion window, and the pacing of what it allows. Urgent messages wait for neither.
+//!
+//! The window is that of CUBIC (RFC 9438), so it shares a path with TCP. It differs in three things:
+//!
+//! | | why |
+//! |---|---|
+//! | a loss counts only beside a queue, or if a fifth is lost | a path that loses packets by chance is not full |
+//! | a long queue counts like a loss | heartbeats wait in that queue too, also those to other peers |
+//! | it grows quickly while there is no queue | after a cut, CUBIC needs many seconds to fill a long path |
+
+use super::delay::{Delay, News, PERIOD};
+use super::flight::Sent;
+use crate::types::{Instant, Span};
+
+/// The unit of the window, whatever the size of a datagram.
+const PACKET: u64 = 1_200;
+/// As in RFC 6928.
+const FIRST: u64 = 10 * PACKET;
+const LEAST: u64 = 4 * PACKET;
+const MOST: u64 = 16 << 20;
+/// CUBIC's constant, in bytes for each second to the third power.
+const CUBIC: u64 = PACKET * 4 / 10;
+/// A path that loses more than this, beside what the host expects, is full.
+const HEAVY_LOSS_PERCENT: u64 = 20;
+/// The share of losses is judged after a round trip, and so many packets at least.
+const JUDGED_PACKETS: u64 = 64;
+/// A burst has what is due in this time, since timers are not more precise.
+const BURST: Span = Span::from_millis(2);
+/// A link lets its queue run empty for as long as that may be, and so much more: other links measure only with their heartbeats.
+const DRAIN: Span = Span::from_millis(100);
+/// After so many cuts, all links on a line have shortened their queues.
+const CUTS_IN_VAIN: u64 = 3;
+/// After so many round trips without a queue and a cut, the window grows quickly.
+const CALM_ROUND_TRIPS: u64 = 16;
+
+#[derive(Clone, Debug)]
+pub(super) struct Congestion {
+    /// Invariant: from [`LEAST`] to [`MOST`].
+    window: u64,
+    /// None in a slow start.
+    curve: Option<Curve>,
+    /// What was sent before this time cuts the window no more.
+    cut_at: Instant,
+    /// While the round trip is too long: what it and the window were at first, and the cuts since.
+    before_cuts: Option<(u64, u64, u64)>,
+    /// When the path was last full.
+    queue_at: Instant,
+    /// When half of the window was last in use.
+    used_at: Option<Instant>,
+    /// The window is no larger than this until then.
+    drain: (u64, Instant),
+    /// Packets that have arrived, packets that were lost, and since when.
+    tally: (u64, u64, Instant),
+    /// The bytes that pacing allows, and when that was so. A packet may overdraw them.
+    credit: (i64, Instant),
+    /// Bytes since the peer was last asked for an acknowledgement at once.
+    unasked: u64,
+    pub(super) expected_loss_percent: u8,
+}
+
+/// The window grows along a cubic curve, which is flat where the last cut was.
+#[derive(Clone, Copy, Debug)]
+struct Curve {
+    top: u64,
+    top_at: Instant,
+    /// The window that TCP Reno would have, in 1,024ths of a byte.
+    reno: u64,
+}
+
+impl Default for Congestion {
+    fn default() -> Congestion {
+        Congestion {
+            window: FIRST,
+            curve: None,
+            cut_at: Instant(0),
+            before_cuts: None,
+            queue_at: Instant(0),
+            used_at: None,
+            drain: (0, Instant(0)),
+            tally: (0, 0, Instant(0)),
+            credit: (FIRST as i64, Instant(0)),
+            unasked: 0,
+            expected_loss_percent: 0,
+        }
+    }
+}
+
+impl Congestion {
+    pub(super) fn window(&self) -> u64 {
+        self.window
+    }
+
+    /// Forgets what the path has carried.
+    pub(super) fn restart(&mut self) {
+        *self = Congestion { expected_loss_percent: self.expected_loss_percent, ..Congestion::default() };
+    }
+
+    /// On a stream a packet can be long, and an urgent message waits for the one before it.
+    pub(super) fn packet_bytes_max(&self) -> usize {
+        (self.window / 4) as usize
+    }
+
+    /// A round trip was measured.
+    pub(super) fn handle_delay(&mut self, now: Instant, delay: &Delay, news: News) {
+        if news != News::None {
+            // An old window says nothing of the path, and the links on one line would all use theirs at once.
+            if self.used_at.is_none_or(|at| now.since(at) > PERIOD.max(Span(2 * delay.usual().0))) {
+                (self.window, self.curve) = ((self.window / 2).max(FIRST), None);
+            }
+            if news == News::LongerPath {
+                self.curve = None;
+            }
+            if let Some(window) = delay.window_without_queue(self.window) {
+                self.drain = ((window * 3 / 4).max(LEAST), now.plus(DRAIN).plus(Span(delay.queue_max())));
+            }
+        }
+    }
+
+    pub(super) fn handle_arrival(&mut self, now: Instant, sent: &Sent, delay: &mut Delay) {
+        if sent.bytes == 0 {
+            return;
+        }
+        self.tally.0 += 1;
+        self.judge_losses(now, delay);
+        if sent.at <= self.cut_at {
+            return;
+        }
+        if delay.recent() > delay.accepted() {
+            return self.shorten_queue(now, delay);
+        }
+        self.before_cuts = None;
+        if delay.has_queue() {
+            self.queue_at = now;
+            self.curve.get_or_insert(Curve { top: self.window, top_at: now, reno: self.window << 10 });
+        }
+        if self.used_at.is_some_and(|at| at >= sent.at) && now >= self.drain.1 {
+            self.window = (self.window + self.growth(now, sent.bytes, delay)).min(MOST);
+        }
+    }
+
+    /// Cuts shorten our own queue at once. If the delay stays, it is that of other senders or of a longer route.
+    fn shorten_queue(&mut self, now: Instant, delay: &mut Delay) {
+        let (round_trip, window, cuts) = self.before_cuts.unwrap_or((delay.recent(), self.window, 0));
+        if cuts >= CUTS_IN_VAIN && delay.recent() >= round_trip * 7 / 8 {
+            delay.raise_base();
+            (self.window, self.curve, self.before_cuts) = (window.min(2 * self.window), None, None);
+        } else {
+            self.cut(now, self.window * delay.accepted() / delay.recent());
+            self.before_cuts = Some((round_trip, window, cuts + 1));
+        }
+    }
+
+    fn growth(&mut self, now: Instant, bytes: u64, delay: &Delay) -> u64 {
+        let Some(curve) = &mut self.curve else { return bytes };
+        curve.reno += (bytes << 10) * PACKET * 53 / 100 / self.window;
+        let goal = curve.at(now.plus(delay.usual())).max(curve.reno >> 10).min(self.window * 3 / 2);
+        let is_calm = now.since(self.queue_at).0 / CALM_ROUND_TRIPS >= delay.usual().0;
+        (goal.saturating_sub(self.window) * bytes / self.window).max(if is_calm { bytes / 8 } else { 0 })
+    }
+
+    pub(super) fn handle_loss(&mut self, now: Instant, sent: &Sent, delay: &Delay) {
+        if sent.bytes == 0 || sent.at <= self.cut_at {
+            return;
+        }
+        self.tally.1 += 1;
+        if delay.has_queue() {
+            self.cut(now, self.window);
+        }
+    }
+
+    fn judge_losses(&mut self, now: Instant, delay: &Delay) {
+        let (arrived, lost, since) = self.tally;
+        if arrived + lost >= JUDGED_PACKETS && now.since(since) >= delay.usual() {
+            self.tally = (0, 0, now);
+            if lost * 100 > (arrived + lost) * (HEAVY_LOSS_PERCENT + u64::from(self.expected_loss_percent)) {
+                self.cut(now, self.window);
+            }
+        }
+    }
+
+    /// The path has carried no more than `top`.
+    fn cut(&mut self, now: Instant, top: u64) {
+        (self.window, self.cut_at, self.tally) = ((top * 7 / 10).max(LEAST), now, (0, 0, now));
+        self.queue_at = now;
+        let millis = cube_root(top.saturating_sub(self.window) * 1_000_000_000 / CUBIC);
+        self.curve =
+            Some(Curve { top, top_at: now.plus(Span::from_millis(millis)), reno: self.window << 10 });
+    }
+
+    /// Bytes a second. They are a little more than a window in a round trip, so that the window can be used, and can grow.
+    fn rate(&self, delay: &Delay) -> u64 {
+        let window = if self.curve.is_none() { 2 * self.window } else { self.window * 9 / 8 };
+        (window * 1_000_000 / delay.usual().0).max(1)
+    }
+
+    /// Whether a packet may follow so many bytes now.
+    pub(super) fn may_send(&mut self, now: Instant, in_flight: u64, delay: &Delay) -> bool {
+        let rate = self.rate(delay);
+        let burst = (rate * BURST.0 / 1_000_000).max(FIRST);
+        let earned = (u128::from(rate) * u128::from(now.since(self.credit.1).0) / 1_000_000)
+            .min(u128::from(2 * burst));
+        if earned > 0 || now < self.credit.1 {
+            self.credit = ((self.credit.0 + earned as i64).min(burst as i64), now);
+        }
+        if in_flight + PACKET >= self.window / 2 {
+            self.used_at = Some(now);
+        }
+        if now >= self.drain.1 || self.drain.1.since(now) > Span(DRAIN.0 + delay.queue_max()) {
+            self.drain.0 = 0;
+        }
+        in_flight < self.allowed() && self.credit.0 > 0
+    }
+
+    fn allowed(&self) -> u64 {
+        if self.drain.0 == 0 { self.window } else { self.window.min(self.drain.0) }
+    }
+
+    /// When a packet may follow so many bytes; none if that takes an acknowledgement.
+    pub(super) fn sends_at(&self, in_flight: u64, delay: &Delay) -> Option<Instant> {
+        let lacking = (1 - self.credit.0).max(1) as u64;
+        (in_flight < self.allowed())
+            .then(|| self.credit.1.plus(Span((lacking * 1_000_000).div_ceil(self.rate(delay)))))
+    }
+
+    /// A packet follows so many bytes. Returns whether the window needs its acknowledgement at once.
+    pub(super) fn note_sent(&mut self, bytes: u64, in_flight: u64) -> bool {
+        self.credit.0 -= bytes as i64;
+        self.unasked = self.unasked.min(in_flight) + bytes;
+        let is_pressing = self.unasked >= (self.allowed() / 4).min(32 * PACKET);
+        if is_pressing {
+            self.unasked = 0;
+        }
+        is_pressing
+    }
+}
+
+impl Curve {
+    fn at(&self, time: Instant) -> u64 {
+        let rise = |span: Span| (span.0 / 1_000).min(100_000).pow(3) * CUBIC / 1_000_000_000;
+        (self.top + rise(time.since(self.top_at))).saturating_sub(rise(self.top_at.since(time)))
+    }
+}
+
+/// Rounded down.
+fn cube_root(number: u64) -> u64 {
+    (0..21)
+        .rev()
+        .fold(0, |root: u64, bit| if (root | 1 << bit).pow(3) <= number { root | 1 << bit } else { root })
+}

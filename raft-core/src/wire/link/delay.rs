@@ -1,0 +1,138 @@
+//! The round trip of a link, and how much of it is spent in queues.
+//!
+//! The *base* is the shortest round trip of this period and the last one. Each period begins with a moment in which the links of a node
+//! let their own queues run empty (`congestion.rs`). So the base follows a route that has become longer, and it includes what other
+//! senders keep in a queue, but it never includes our own queue. Periods are counted on the node's clock, so that all its links have the
+//! same ones: they may share a line.
+
+use crate::types::{Instant, Span};
+
+pub(super) const PERIOD: Span = Span::from_millis(2_000);
+/// The round trip before the first measurement.
+const ASSUMED: Span = Span::from_millis(100);
+/// No round trip counts as longer. This keeps all products of times and bytes far below 2^64.
+const LONGEST: Span = Span::from_millis(30_000);
+/// The precision of a host's timers.
+const PRECISION: Span = Span::from_millis(1);
+/// A delay above the base is noise up to this, and up to an eighth of the base.
+const NOISE: Span = Span::from_millis(2);
+/// The longest queue that a link keeps by itself.
+const QUEUE_MAX: Span = Span::from_millis(50);
+/// The recent round trip is the shortest of two groups of so many measurements at least, so that jitter does not look like a queue.
+const GROUP_SAMPLES: u32 = 4;
+
+/// What a measurement has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum News {
+    None,
+    /// It is the first one of a period.
+    Period,
+    /// The same, and the base is now clearly longer.
+    LongerPath,
+}
+
+/// All times are microseconds.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Delay {
+    /// As in RFC 6298. Zero before the first measurement.
+    smoothed: u64,
+    variation: u64,
+    latest: u64,
+    least: u64,
+    raised: u64,
+    period: u64,
+    /// The shortest of the last period, and of this one.
+    of_periods: [u64; 2],
+    /// The shortest of the last group, and of this one.
+    of_groups: [u64; 2],
+    /// The measurements of this group, and its beginning.
+    group: (u32, Instant),
+}
+
+impl Delay {
+    pub(super) fn measure(&mut self, now: Instant, took: Span) -> News {
+        let (took, period) = (took.0.clamp(1, LONGEST.0), now.0 / PERIOD.0);
+        if self.smoothed == 0 {
+            (self.smoothed, self.variation, self.least, self.period) = (took, took / 2, took, period);
+            (self.of_periods, self.of_groups) = ([took; 2], [took; 2]);
+        }
+        self.variation = (3 * self.variation + took.abs_diff(self.smoothed)) / 4;
+        (self.smoothed, self.latest) = ((7 * self.smoothed + took) / 8, took);
+        (self.least, self.raised) = (self.least.min(took), self.raised.min(took));
+        if self.group.0 >= GROUP_SAMPLES && now.since(self.group.1).0 >= self.smoothed / 8 {
+            (self.of_groups, self.group) = ([self.of_groups[1], took], (0, now));
+        }
+        (self.of_groups[1], self.group.0) = (self.of_groups[1].min(took), self.group.0.saturating_add(1));
+        if core::mem::replace(&mut self.period, period) == period {
+            self.of_periods[1] = self.of_periods[1].min(took);
+            return News::None;
+        }
+        let before = self.without_queue();
+        self.of_periods = [self.of_periods[1], took];
+        if self.base() > before { News::LongerPath } else { News::Period }
+    }
+
+    /// The recent round trip seems to have no queue of ours. It counts as the base until a shorter one is measured.
+    pub(super) fn raise_base(&mut self) {
+        self.raised = self.recent();
+    }
+
+    pub(super) fn measured(&self) -> Option<Span> {
+        (self.smoothed > 0).then_some(Span(self.smoothed))
+    }
+
+    pub(super) fn usual(&self) -> Span {
+        self.measured().unwrap_or(ASSUMED)
+    }
+
+    pub(super) fn latest(&self) -> Span {
+        Span(self.latest)
+    }
+
+    /// An answer hardly ever takes longer.
+    pub(super) fn worst(&self) -> Span {
+        Span(self.usual().0 + (4 * self.variation).max(PRECISION.0))
+    }
+
+    fn shortest(&self) -> u64 {
+        self.of_periods[0].min(self.of_periods[1])
+    }
+
+    fn base(&self) -> u64 {
+        self.shortest().max(self.raised)
+    }
+
+    /// The round trip now, without its jitter.
+    pub(super) fn recent(&self) -> u64 {
+        self.of_groups[0].min(self.of_groups[1]).max(1)
+    }
+
+    /// The longest round trip that shows no queue.
+    fn without_queue(&self) -> u64 {
+        with_noise(self.base())
+    }
+
+    /// The part of a window that is on the path, if another part may be in a queue. A raised base does not count here: it is only a guess.
+    pub(super) fn window_without_queue(&self, window: u64) -> Option<u64> {
+        let on_path = with_noise(self.shortest());
+        (on_path < self.recent()).then(|| window * on_path / self.recent())
+    }
+
+    pub(super) fn has_queue(&self) -> bool {
+        self.recent() > self.without_queue()
+    }
+
+    /// How long a queue the link may keep. Where others keep a long one, a short one would leave it no share of the path.
+    pub(super) fn queue_max(&self) -> u64 {
+        QUEUE_MAX.0.max(if self.shortest() > with_noise(self.least) { self.shortest() / 2 } else { 0 })
+    }
+
+    /// The longest round trip that the link accepts.
+    pub(super) fn accepted(&self) -> u64 {
+        (self.base() + self.queue_max()).max(self.without_queue())
+    }
+}
+
+fn with_noise(round_trip: u64) -> u64 {
+    round_trip + (round_trip / 8).max(NOISE.0)
+}

@@ -1,0 +1,113 @@
+//! The receiving ends of the lanes: parts in any order become messages in the order of their numbers.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use super::outgoing::LANES;
+use super::packet::Part;
+
+/// What a part costs beside its bytes while it waits.
+const PART_OVERHEAD_BYTES: usize = 64;
+
+#[derive(Clone, Debug)]
+pub(super) struct Incoming {
+    lanes: [Lane; LANES],
+    bytes_max: usize,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Lane {
+    /// The message that is delivered next.
+    next: u64,
+    /// Its first bytes. They grow with what arrives, because its length is only a claim.
+    begun: Vec<u8>,
+    /// Parts behind a gap, by message and offset, each with the length of its message.
+    early: BTreeMap<(u64, usize), (usize, Box<[u8]>)>,
+    early_bytes: usize,
+}
+
+impl Incoming {
+    pub(super) fn new(bytes_max: usize) -> Incoming {
+        Incoming { lanes: Default::default(), bytes_max }
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.lanes = Default::default();
+    }
+
+    /// At most `bytes_max`, and one message for each lane.
+    pub(super) fn bytes(&self) -> usize {
+        self.lanes.iter().map(|lane| lane.begun.len() + lane.early_bytes).sum()
+    }
+
+    /// Returns false if there is no room for the part. Its packet must not be acknowledged then.
+    pub(super) fn handle_part(&mut self, part: Part, bytes: &[u8], arrived: &mut dyn FnMut(&[u8])) -> bool {
+        let has_room = self.bytes() + bytes.len() + PART_OVERHEAD_BYTES <= self.bytes_max;
+        let lane = &mut self.lanes[part.lane];
+        lane.advance(part.oldest, arrived);
+        if (part.message, part.offset) <= (lane.next, lane.begun.len()) {
+            lane.take(part.message, part.offset, part.total, bytes, arrived);
+            lane.advance(part.oldest, arrived);
+        } else if has_room {
+            lane.keep(part, bytes);
+        } else {
+            return false;
+        }
+        true
+    }
+}
+
+impl Lane {
+    /// Of two parts with one beginning, the longer one stays: a repair may be split anew.
+    fn keep(&mut self, part: Part, bytes: &[u8]) {
+        let place = (part.message, part.offset);
+        let known = self.early.get(&place).map_or(0, |(_, known)| known.len() + PART_OVERHEAD_BYTES);
+        if known < bytes.len() + PART_OVERHEAD_BYTES {
+            self.early_bytes += bytes.len() + PART_OVERHEAD_BYTES - known;
+            self.early.insert(place, (part.total, bytes.into()));
+        }
+    }
+
+    /// Takes a part that leaves no gap.
+    fn take(
+        &mut self,
+        message: u64,
+        offset: usize,
+        total: usize,
+        bytes: &[u8],
+        arrived: &mut dyn FnMut(&[u8]),
+    ) {
+        if message < self.next {
+            return;
+        }
+        if bytes.len() == total {
+            arrived(bytes);
+        } else {
+            self.begun.extend_from_slice(bytes.get(self.begun.len() - offset..).unwrap_or_default());
+            if self.begun.len() < total {
+                return;
+            }
+            arrived(&self.begun);
+        }
+        (self.next, self.begun) = (self.next + 1, Vec::new());
+    }
+
+    /// Takes the early parts that now leave no gap. A gap before the message `oldest` is never filled, and its message is skipped.
+    fn advance(&mut self, oldest: u64, arrived: &mut dyn FnMut(&[u8])) {
+        loop {
+            match self.early.first_entry() {
+                Some(first) if *first.key() <= (self.next, self.begun.len()) => {
+                    let ((message, offset), (total, bytes)) = first.remove_entry();
+                    self.early_bytes -= bytes.len() + PART_OVERHEAD_BYTES;
+                    self.take(message, offset, total, &bytes, arrived);
+                }
+                first if self.next < oldest => {
+                    let kept = first.map_or(oldest, |first| first.key().0.clamp(self.next + 1, oldest));
+                    (self.next, self.begun) = (kept, Vec::new());
+                }
+                Some(_) | None => return,
+            }
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! The messages that wait for a packet, and those of which a part is not acknowledged yet.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use super::packet::{self, Part, WHOLE_OVERHEAD_BYTES};
+use super::shrink_if_empty;
+
+pub(super) const LANES: usize = 3;
+/// An urgent message is sent again so often. After that, the core's own timer is as quick.
+const REPAIRS_MAX: u8 = 3;
+/// Bytes of the urgent messages that wait. They wait only for the next poll.
+const URGENT_BYTES_MAX: usize = 4 << 20;
+/// What a message costs beside its bytes while it waits.
+const MESSAGE_OVERHEAD_BYTES: usize = 64;
+
+/// The messages of a lane arrive in order, and once. Lanes take turns, and a loss in one holds up no other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::wire) enum Lane {
+    Entries = 0,
+    Snapshot = 1,
+    /// Forwards, and urgent messages that are too long for one packet.
+    Others = 2,
+}
+
+/// How a message is carried.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::wire) enum Delivery {
+    /// At once, and once.
+    Urgent,
+    /// At once, and again if it is lost.
+    Repaired,
+    /// As the window allows.
+    InLane(Lane),
+}
+
+/// What a packet has carried, as far as that is sent again after a loss.
+#[derive(Clone, Debug)]
+pub(super) enum Piece {
+    /// A message, and how often it may still be sent again.
+    Whole(Vec<u8>, u8),
+    Part(Place),
+}
+
+/// Some bytes of a message in a lane.
+#[derive(Clone, Debug)]
+pub(super) struct Place {
+    lane: usize,
+    message: u64,
+    bytes: Range<usize>,
+}
+
+#[derive(Clone, Debug)]
+pub(in crate::wire) struct Outgoing {
+    /// Each with how often it may be sent again.
+    urgent: VecDeque<(Vec<u8>, u8)>,
+    urgent_bytes: usize,
+    lanes: [Queue; LANES],
+    /// The lane that has the next turn.
+    turn: usize,
+    /// Lost parts. They leave before new ones.
+    repairs: VecDeque<Place>,
+    /// Invariant: those of all lanes, at most `bytes_max`.
+    bytes: usize,
+    bytes_max: usize,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Queue {
+    /// The number of the first message.
+    oldest: u64,
+    /// Invariant: the first one is not acknowledged in full.
+    messages: VecDeque<Message>,
+    /// The place of the message, and the offset in it, from which nothing was sent yet.
+    unsent: (usize, usize),
+    /// No message has had a higher name.
+    highest_name: Option<u64>,
+}
+
+#[derive(Clone, Debug)]
+struct Message {
+    bytes: Vec<u8>,
+    unacknowledged: usize,
+    name: Option<u64>,
+}
+
+impl Outgoing {
+    pub(super) fn new(bytes_max: usize) -> Outgoing {
+        let (urgent, lanes, repairs) = Default::default();
+        Outgoing { urgent, urgent_bytes: 0, lanes, turn: 0, repairs, bytes: 0, bytes_max }
+    }
+
+    /// Takes a message for packets of `packet_bytes_max`. Returns false if there is no room for it.
+    pub(in crate::wire) fn push(
+        &mut self,
+        bytes: Vec<u8>,
+        delivery: Delivery,
+        name: Option<u64>,
+        packet_bytes_max: usize,
+    ) -> bool {
+        let lane = match delivery {
+            Delivery::InLane(lane) => lane,
+            _ if bytes.len() + WHOLE_OVERHEAD_BYTES > packet_bytes_max => Lane::Others,
+            Delivery::Urgent => return self.push_urgent(bytes, 0),
+            Delivery::Repaired => return self.push_urgent(bytes, REPAIRS_MAX),
+        };
+        let (queue, cost) = (&mut self.lanes[lane as usize], bytes.len() + MESSAGE_OVERHEAD_BYTES);
+        let has_room = self.bytes + cost <= self.bytes_max;
+        if has_room {
+            (self.bytes, queue.highest_name) = (self.bytes + cost, queue.highest_name.max(name));
+            queue.messages.push_back(Message { unacknowledged: bytes.len(), bytes, name });
+        }
+        has_room
+    }
+
+    fn push_urgent(&mut self, bytes: Vec<u8>, repairs: u8) -> bool {
+        let has_room = self.urgent_bytes + bytes.len() <= URGENT_BYTES_MAX;
+        if has_room {
+            self.urgent_bytes += bytes.len();
+            self.urgent.push_back((bytes, repairs));
+        }
+        has_room
+    }
+
+    /// Whether a message of this name is on its way. New messages mostly have higher names than all before, which takes no search.
+    pub(in crate::wire) fn has(&self, lane: Lane, name: u64) -> bool {
+        let queue = &self.lanes[lane as usize];
+        Some(name) <= queue.highest_name && queue.messages.iter().any(|message| message.name == Some(name))
+    }
+
+    /// Drops the messages of a lane. The peer skips those that it lacks.
+    pub(in crate::wire) fn clear_lane(&mut self, lane: Lane) {
+        let queue = &mut self.lanes[lane as usize];
+        self.bytes -= queue.messages.iter().map(|it| it.bytes.len() + MESSAGE_OVERHEAD_BYTES).sum::<usize>();
+        *queue = Queue { oldest: queue.oldest + queue.messages.len() as u64, ..Queue::default() };
+        self.repairs.retain(|place| place.lane != lane as usize);
+    }
+
+    /// Drops the messages of all lanes.
+    pub(super) fn clear(&mut self) {
+        [Lane::Entries, Lane::Snapshot, Lane::Others].into_iter().for_each(|lane| self.clear_lane(lane));
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn has_urgent(&self) -> bool {
+        !self.urgent.is_empty()
+    }
+
+    pub(super) fn has_bulk(&self) -> bool {
+        !self.repairs.is_empty() || self.lanes.iter().any(Queue::has_unsent)
+    }
+
+    pub(super) fn write_urgent(&mut self, out: &mut Vec<u8>, bytes_max: usize, pieces: &mut Vec<Piece>) {
+        while self.urgent.front().is_some_and(|(message, _)| packet::write_whole(out, bytes_max, message)) {
+            let Some((message, repairs)) = self.urgent.pop_front() else { break };
+            self.urgent_bytes -= message.len();
+            pieces.extend(repairs.checked_sub(1).map(|left| Piece::Whole(message, left)));
+        }
+        shrink_if_empty(&mut self.urgent);
+    }
+
+    /// Fills a packet with repairs, and then with new parts.
+    pub(super) fn write_bulk(&mut self, out: &mut Vec<u8>, bytes_max: usize, pieces: &mut Vec<Piece>) {
+        while let Some(repair) = self.repairs.front_mut() {
+            let Some(sent) = self.lanes[repair.lane].write(out, bytes_max, repair) else { return };
+            repair.bytes.start = sent.bytes.end;
+            pieces.push(Piece::Part(sent));
+            if !repair.bytes.is_empty() {
+                return;
+            }
+            self.repairs.pop_front();
+        }
+        shrink_if_empty(&mut self.repairs);
+        for lane in (0..LANES).map(|step| (self.turn + step) % LANES) {
+            let queue = &mut self.lanes[lane];
+            while queue.has_unsent() {
+                let ((place, offset), oldest) = (queue.unsent, queue.oldest);
+                let total = queue.messages[place].bytes.len();
+                let rest = Place { lane, message: oldest + place as u64, bytes: offset..total };
+                let end = queue.write(out, bytes_max, &rest).map_or(offset, |sent| {
+                    pieces.push(Piece::Part(sent.clone()));
+                    sent.bytes.end
+                });
+                if end < total {
+                    (queue.unsent.1, self.turn) = (end, lane + 1);
+                    return;
+                }
+                queue.unsent = (place + 1, 0);
+            }
+        }
+    }
+
+    /// A packet has arrived. Each byte is in one packet at a time, so none is counted twice.
+    pub(super) fn handle_arrival(&mut self, pieces: &[Piece]) {
+        for piece in pieces {
+            let Piece::Part(place) = piece else { continue };
+            let queue = &mut self.lanes[place.lane];
+            let Some(at) = place.message.checked_sub(queue.oldest) else { continue };
+            queue.messages[at as usize].unacknowledged -= place.bytes.len();
+            while let Some(done) = queue.messages.front().filter(|message| message.unacknowledged == 0) {
+                self.bytes -= done.bytes.len() + MESSAGE_OVERHEAD_BYTES;
+                (queue.oldest, queue.unsent.0) = (queue.oldest + 1, queue.unsent.0 - 1);
+                queue.messages.pop_front();
+            }
+            shrink_if_empty(&mut queue.messages);
+        }
+    }
+
+    /// A packet is lost. Its urgent messages are of use only if it `is_recent`.
+    pub(super) fn handle_loss(&mut self, pieces: Vec<Piece>, is_recent: bool) {
+        for piece in pieces {
+            match piece {
+                Piece::Whole(message, repairs) if is_recent => _ = self.push_urgent(message, repairs),
+                Piece::Part(place) if place.message >= self.lanes[place.lane].oldest => {
+                    self.repairs.push_back(place)
+                }
+                Piece::Whole(..) | Piece::Part(_) => {}
+            }
+        }
+    }
+}
+
+impl Queue {
+    fn has_unsent(&self) -> bool {
+        self.unsent.0 < self.messages.len()
+    }
+
+    /// Adds as much of a part to a packet as fits, and returns that.
+    fn write(&self, out: &mut Vec<u8>, bytes_max: usize, place: &Place) -> Option<Place> {
+        let (lane, message, offset) = (place.lane, place.message, place.bytes.start);
+        let bytes = &self.messages[(message - self.oldest) as usize].bytes;
+        let part = Part { lane, message, oldest: self.oldest, total: bytes.len(), offset };
+        let taken = packet::write_part(out, bytes_max, part, &bytes[place.bytes.clone()]);
+        (taken > 0).then_some(Place { lane, message, bytes: offset..offset + taken })
+    }
+}

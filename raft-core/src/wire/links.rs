@@ -1,0 +1,378 @@
+//! The links of one node: which peers have one, and how each kind of message travels.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::datagram::{self, CHECKSUM_BYTES, Datagram, PREFIX_BYTES};
+use super::link::{Delivery, Lane, Link, LinkFigures, Packet};
+use super::{Decoder, Encoder, WireConfig, WireError, canonical, from_bytes};
+use crate::config::ConfigError;
+use crate::message::{Envelope, Message, MessageClass};
+use crate::raft::{ROOM_BYTES_MAX, Raft};
+use crate::types::{Boot, FeatureLevel, Instant, Member, Span, Term};
+
+/// The most peers with a link. Further ones are served without one.
+pub const LINKS_MAX: usize = 256;
+
+/// The core may have so many congestion windows unacknowledged: a loss holds up all entries behind it until its repair.
+const ROOM_WINDOWS: u64 = 4;
+const ROOM_BYTES_MIN: u64 = 1 << 20;
+/// The time between two offers. It doubles with so many messages that the peer sends without a link, this often at most.
+const OFFER_EVERY: Span = Span::from_millis(10);
+const OFFER_MESSAGES: u32 = 4;
+const OFFER_DOUBLINGS_MAX: u32 = 12;
+
+/// Carries the messages of one node to its peers. It repairs what is lost, and sends as much as each path carries, with no setting.
+///
+/// Votes, heartbeats and answers leave at once. Entries, snapshots and forwarded commands leave as a congestion window allows. A peer
+/// that has only a [`Decoder`] gets what an [`Encoder`] would send it. `docs/replication.md` says how it works.
+///
+/// After each event, a host does this, in this order:
+///
+/// | until there is none, it takes | and gives it to |
+/// |---|---|
+/// | [`poll_room`](Links::poll_room) | [`Replica::handle_link`](crate::replica::Replica::handle_link) |
+/// | [`poll_message`](Links::poll_message) | [`Replica::handle_message`](crate::replica::Replica::handle_message) |
+/// | the replica's actions | [`send`](Links::send), if it is a message |
+/// | [`poll_transmit`](Links::poll_transmit) | the network, which may be a stream |
+///
+/// [`next_tick`](Links::next_tick) is an event too. When the replica stops, drop its links: nothing may be sent then.
+/// `examples/replica.rs` is such a host.
+///
+/// Each link holds at most 32 MiB and four times `message_bytes_max` to send, and as much to receive. An idle one holds about a kilobyte.
+#[derive(Clone, Debug)]
+pub struct Links {
+    own: Member,
+    /// Differs from start to start.
+    seed: u64,
+    encoder: Encoder,
+    decoder: Decoder,
+    /// At most [`LINKS_MAX`].
+    peers: Vec<Peer>,
+    is_offering: bool,
+    /// The highest term of a message that was sent.
+    term: Term,
+    arrived: VecDeque<Envelope>,
+    /// The datagrams for peers without a link.
+    unlinked: VecDeque<(Member, Vec<u8>)>,
+    /// The last one that was polled.
+    datagram: Vec<u8>,
+    /// The host's last reading of its clock, and a time that never goes back.
+    reading: Instant,
+    now: Instant,
+}
+
+#[derive(Clone, Debug)]
+struct Peer {
+    member: Member,
+    link: Link,
+    /// What the core was last told.
+    room: Option<u64>,
+    /// That of the last message that came by the link.
+    boot: Option<Boot>,
+    offer_at: Instant,
+    /// Its messages without a link since its last packet.
+    unlinked_messages: u32,
+    /// For the lanes of entries and of the snapshot: what their last message is a part of, and where it ends.
+    ends: [(u64, u64); 2],
+}
+
+impl Links {
+    /// The links of a node that has just started.
+    ///
+    /// # Panics
+    /// With settings that [`WireConfig::validate`] refuses.
+    #[must_use]
+    pub fn new(config: WireConfig, raft: &Raft) -> Links {
+        Links {
+            own: raft.identity().member,
+            seed: hash([raft.nonce().0, raft.boot().0]),
+            encoder: Encoder::new(config.clone()),
+            decoder: Decoder::new(config),
+            peers: Vec::new(),
+            is_offering: true,
+            term: Term(0),
+            arrived: VecDeque::new(),
+            unlinked: VecDeque::new(),
+            datagram: Vec::new(),
+            reading: Instant(0),
+            now: Instant(0),
+        }
+    }
+
+    /// Tells the cluster's feature level. Below [`FeatureLevel::LINKS`] no link is offered, and those that are up stay. Without this call,
+    /// a peer of an earlier release works too, but it counts each offer as [malformed](WireError::Malformed).
+    pub fn handle_feature_level(&mut self, level: FeatureLevel) {
+        self.is_offering = level >= FeatureLevel::LINKS;
+    }
+
+    /// The paths lose so many percent of their datagrams by chance. A link needs to know that only above 15 %, which it would take for
+    /// congestion. Peers without a link get [parity](Encoder::expect_loss).
+    ///
+    /// # Errors
+    /// The loss is above [`LOSS_PERCENT_MAX`](super::LOSS_PERCENT_MAX). Nothing is changed.
+    pub fn expect_loss(&mut self, percent: u8) -> Result<(), ConfigError> {
+        self.encoder.expect_loss(percent)?;
+        self.peers.iter_mut().for_each(|peer| peer.link.expect_loss(percent));
+        Ok(())
+    }
+
+    /// Takes a message of the core. One that its link has no room for is lost, like any other may be.
+    ///
+    /// # Errors
+    /// [`WireError::TooLarge`] for a message above `message_bytes_max`. Then nothing is sent.
+    pub fn send(&mut self, now: Instant, envelope: &Envelope) -> Result<(), WireError> {
+        let (now, message) = (self.advance(now), &envelope.message);
+        self.drop_what_a_former_leader_left(message);
+        let WireConfig { datagram_bytes_max, message_bytes_max, .. } = self.encoder.config;
+        let peer = self.place_of(envelope.to).map(|place| &mut self.peers[place]);
+        match peer {
+            Some(peer) if peer.link.is_up() => {
+                let name = if let Message::Forward(forward) = message { Some(forward.request) } else { None };
+                if name.is_some_and(|name| peer.link.outgoing().has(Lane::Others, name)) {
+                    return Ok(());
+                }
+                let mut bytes = Vec::with_capacity(length_hint(message).min(message_bytes_max));
+                if !canonical::append(envelope, &mut bytes, message_bytes_max) {
+                    return Err(WireError::TooLarge);
+                }
+                peer.drop_what_is_sent_again(message);
+                let room = datagram_bytes_max - PREFIX_BYTES - CHECKSUM_BYTES;
+                peer.link.outgoing().push(bytes, delivery_of(message), name, room);
+                return Ok(());
+            }
+            Some(peer) if self.is_offering => peer.offer(now),
+            Some(_) | None => {}
+        }
+        self.encoder
+            .encode(envelope, &mut |datagram| self.unlinked.push_back((envelope.to, datagram.to_vec())))
+    }
+
+    /// Entries and pieces that still wait would make a node that leads no more look like a leader.
+    fn drop_what_a_former_leader_left(&mut self, message: &Message) {
+        if message.term() > self.term || message.class() == MessageClass::Campaign {
+            self.term = self.term.max(message.term());
+            for peer in &mut self.peers {
+                peer.link.outgoing().clear_lane(Lane::Entries);
+                peer.link.outgoing().clear_lane(Lane::Snapshot);
+            }
+        }
+    }
+
+    /// Takes a datagram. The transport has found who has sent it.
+    ///
+    /// # Errors
+    /// The datagram, or a message that it completes, is invalid and already discarded. Count the error and go on.
+    pub fn handle_datagram(&mut self, now: Instant, from: Member, datagram: &[u8]) -> Result<(), WireError> {
+        let (now, datagram) = (self.advance(now), datagram::parse(datagram)?);
+        if let Datagram::Packet(packet) = datagram {
+            return self.handle_packet(now, from, &Packet::parse(packet).ok_or(WireError::Malformed)?);
+        }
+        let Some(envelope) = self.decoder.take(now, datagram)? else { return Ok(()) };
+        if let Some(peer) = self.peers.iter_mut().find(|peer| peer.member == from) {
+            peer.unlinked_messages = peer.unlinked_messages.saturating_add(1);
+            // It has started again, and has offered no link.
+            if peer.link.is_up() && peer.boot.is_some_and(|boot| boot < envelope.from_boot) {
+                peer.link.give_up();
+                peer.boot = None;
+            }
+        }
+        self.arrived.push_back(envelope);
+        Ok(())
+    }
+
+    fn handle_packet(&mut self, now: Instant, from: Member, packet: &Packet<'_>) -> Result<(), WireError> {
+        if packet.link() != id_of(packet.link(), from, self.own) {
+            return Err(WireError::Inconsistent);
+        }
+        if packet.longest > self.encoder.config.message_bytes_max {
+            return Err(WireError::TooLarge);
+        }
+        let Some(place) = self.place_of(from) else { return Ok(()) };
+        let (peer, mut result, mut boot) = (&mut self.peers[place], Ok(()), None);
+        let is_new = peer.link.handle_packet(now, packet, &mut |message| match from_bytes(message) {
+            Ok(envelope) => {
+                boot = Some(envelope.from_boot);
+                self.arrived.push_back(envelope);
+            }
+            Err(error) => result = Err(error),
+        });
+        (peer.boot, peer.unlinked_messages) = (boot.or(peer.boot.filter(|_| !is_new)), 0);
+        peer.offer_at = now;
+        result
+    }
+
+    /// News for the core: the bytes that the link to a peer has room for, or none if that peer has no link any more.
+    #[must_use]
+    pub fn poll_room(&mut self) -> Option<(Member, Option<u64>)> {
+        let peer = self.peers.iter_mut().find(|peer| peer.room() != peer.room)?;
+        peer.room = peer.room();
+        Some((peer.member, peer.room))
+    }
+
+    /// The next message that has arrived. It may name another sender than the transport did: drop it then.
+    #[must_use]
+    pub fn poll_message(&mut self) -> Option<Envelope> {
+        self.arrived.pop_front()
+    }
+
+    /// The next datagram to send, and its receiver.
+    #[must_use]
+    pub fn poll_transmit(&mut self, now: Instant) -> Option<(Member, &[u8])> {
+        let (now, bytes_max) = (self.advance(now), self.encoder.config.datagram_bytes_max - CHECKSUM_BYTES);
+        datagram::start_packet(&mut self.datagram);
+        // The urgent messages to all peers come first: the links may share a line.
+        let urgent = self.peers.iter().position(|peer| peer.link.has_urgent());
+        let mut places = urgent.into_iter().chain(0..self.peers.len());
+        if let Some(place) =
+            places.find(|place| self.peers[*place].link.poll_packet(now, &mut self.datagram, bytes_max))
+        {
+            datagram::seal(&mut self.datagram);
+            return Some((self.peers[place].member, &self.datagram));
+        }
+        let (to, datagram) = self.unlinked.pop_front()?;
+        self.datagram = datagram;
+        Some((to, &self.datagram))
+    }
+
+    /// When to poll again, if nothing else happens before.
+    #[must_use]
+    pub fn next_tick(&self) -> Option<Instant> {
+        let due = |peer: &Peer| if peer.room() == peer.room { peer.link.next_tick() } else { Some(self.now) };
+        Some(self.reading.plus(self.peers.iter().filter_map(due).min()?.since(self.now)))
+    }
+
+    /// Drops all that is kept for the members that are no peers any more. Poll afterwards.
+    pub fn retain_peers(&mut self, is_peer: &dyn Fn(Member) -> bool) {
+        self.peers.iter_mut().filter(|peer| !is_peer(peer.member)).for_each(|peer| peer.link.give_up());
+        self.peers.retain(|peer| is_peer(peer.member) || peer.room.is_some());
+    }
+
+    /// Each peer that a message was sent to, or that has sent a packet.
+    pub fn figures(&self) -> impl Iterator<Item = (Member, LinkFigures)> {
+        self.peers.iter().map(|peer| (peer.member, peer.link.figures()))
+    }
+
+    /// Bytes of the messages that have arrived in part, or wait for an earlier one.
+    #[must_use]
+    pub fn joining_bytes(&self) -> usize {
+        self.decoder.joining_bytes() + self.peers.iter().map(|peer| peer.link.held_bytes()).sum::<usize>()
+    }
+
+    fn advance(&mut self, reading: Instant) -> Instant {
+        (self.now, self.reading) = (self.now.plus(reading.since(self.reading)), reading);
+        self.now
+    }
+
+    /// A new peer takes the place of one whose link is down, if there is no other.
+    fn place_of(&mut self, member: Member) -> Option<usize> {
+        if let Some(place) = self.peers.iter().position(|peer| peer.member == member) {
+            return Some(place);
+        }
+        if self.peers.len() == LINKS_MAX {
+            self.peers.remove(self.peers.iter().position(|peer| peer.room.is_none() && !peer.link.is_up())?);
+        }
+        self.seed = hash([self.seed, self.now.0]);
+        let bytes_max = self
+            .encoder
+            .config
+            .message_bytes_max
+            .saturating_mul(4)
+            .saturating_add(2 * ROOM_BYTES_MAX as usize);
+        let mut link = Link::new(id_of(self.seed, self.own, member), bytes_max);
+        link.expect_loss(self.encoder.loss_percent);
+        let (room, boot, offer_at, unlinked_messages, ends) = Default::default();
+        self.peers.push(Peer { member, link, room, boot, offer_at, unlinked_messages, ends });
+        Some(self.peers.len() - 1)
+    }
+}
+
+impl Peer {
+    fn offer(&mut self, now: Instant) {
+        if self.offer_at <= now {
+            let doublings = (self.unlinked_messages / OFFER_MESSAGES).min(OFFER_DOUBLINGS_MAX);
+            self.offer_at = now.plus(Span(OFFER_EVERY.0 << doublings));
+            self.link.offer();
+        }
+    }
+
+    /// It changes in steps, since each one is an event for the core, and for its recording.
+    fn room(&self) -> Option<u64> {
+        let room =
+            (ROOM_WINDOWS * self.link.window()).next_power_of_two().clamp(ROOM_BYTES_MIN, ROOM_BYTES_MAX);
+        self.link.is_up().then(|| self.room.filter(|told| *told == 2 * room).unwrap_or(room))
+    }
+
+    /// A leader that goes back sends all that follows again.
+    fn drop_what_is_sent_again(&mut self, message: &Message) {
+        let (lane, whole, start, length) = if let Message::Append(append) = message {
+            (Lane::Entries, append.term.0, append.previous.index.0, append.entries.len())
+        } else if let Message::SnapshotChunk(chunk) = message {
+            (Lane::Snapshot, chunk.snapshot.digest, chunk.offset, chunk.bytes.len())
+        } else {
+            return;
+        };
+        let last =
+            core::mem::replace(&mut self.ends[lane as usize], (whole, start.saturating_add(length as u64)));
+        if last.0 != whole || start < last.1 {
+            self.link.outgoing().clear_lane(lane);
+        }
+    }
+}
+
+fn delivery_of(message: &Message) -> Delivery {
+    match message {
+        Message::Append(_) => Delivery::InLane(Lane::Entries),
+        Message::SnapshotChunk(_) => Delivery::InLane(Lane::Snapshot),
+        Message::Forward(_) => Delivery::InLane(Lane::Others),
+        // A client waits for these, and they do no harm if they are late.
+        Message::AppendAcknowledgement(_)
+        | Message::AppendRejection(_)
+        | Message::SnapshotChunkAnswer(_)
+        | Message::ForwardAnswer(_)
+        | Message::ReadIndex(_)
+        | Message::ReadIndexAnswer(_) => Delivery::Repaired,
+        // These speak of the present moment, and the core soon sends newer ones.
+        Message::PreVote(_)
+        | Message::PreVoteAnswer(_)
+        | Message::RequestVote(_)
+        | Message::VoteAnswer(_)
+        | Message::Heartbeat(_)
+        | Message::HeartbeatAnswer(_)
+        | Message::StaleTerm(_)
+        | Message::Abstention(_)
+        | Message::AbstentionAnswer(_)
+        | Message::TimeoutNow(_)
+        | Message::NotMember(_)
+        | Message::Claim(_)
+        | Message::Recall(_)
+        | Message::RecallAnswer(_)
+        | Message::StateDigest(_)
+        | Message::SnapshotRequest(_)
+        | Message::Quiesce(_)
+        | Message::Wake(_) => Delivery::Urgent,
+    }
+}
+
+/// Room for most messages in one allocation.
+#[allow(clippy::wildcard_enum_match_arm, reason = "all others are short")]
+fn length_hint(message: &Message) -> usize {
+    match message {
+        Message::Append(append) => 96 + crate::entry::entries_size(&append.entries) as usize,
+        Message::SnapshotChunk(chunk) => 512 + chunk.bytes.len(),
+        Message::Forward(forward) => 96 + forward.command.len(),
+        _ => 96,
+    }
+}
+
+/// The id of a link. Its lowest 16 bits check the others and the two members, so that a packet that goes astray resets no link.
+fn id_of(random: u64, from: Member, to: Member) -> u64 {
+    let check = hash([random >> 16, from.id.0, from.incarnation.0, to.id.0, to.incarnation.0]);
+    random & !0xffff | check & 0xffff
+}
+
+fn hash<const N: usize>(numbers: [u64; N]) -> u64 {
+    xxh3_64(numbers.map(u64::to_le_bytes).as_flattened())
+}
