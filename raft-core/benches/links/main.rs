@@ -108,19 +108,20 @@ fn hundredths(number: u64) -> String {
     format!("{}.{:02}", number / 100, number % 100)
 }
 
-/// Bytes of commands that are committed in a second, over ten seconds after three of warming up. One line carries each twice.
+/// Bytes of commands that are committed in a second, over ten seconds after three of warming up. With one line, those that
+/// both followers get.
 fn throughput(mut cluster: Cluster) -> Share {
-    let (term, copies) =
-        (cluster.begin_measuring(), if cluster.path.oddity == Oddity::OneLine { 2 } else { 1 });
+    let (term, (leader, _)) = (cluster.begin_measuring(), cluster.pair());
     let [before, after] = [3, 10].map(|seconds| {
         cluster.run(seconds, Load::Full);
-        cluster.applied()
+        let applied = |node: usize| cluster.hosts[node % cluster.hosts.len()].replica.state().0;
+        if cluster.path.oddity == Oddity::OneLine {
+            applied(leader + 1) + applied(leader + 2)
+        } else {
+            cluster.applied()
+        }
     });
-    Share {
-        bytes_per_second: (after - before) * copies / 10,
-        sent_percent: 0,
-        elections: cluster.term() - term,
-    }
+    Share { bytes_per_second: (after - before) / 10, sent_percent: 0, elections: cluster.term() - term }
 }
 
 /// The bytes that a follower has missed, divided by the seconds from the repair of its paths until it has applied them.

@@ -75,7 +75,8 @@ struct Tries {
     refused: Refused,
     /// An earlier try may be applied.
     is_uncertain: bool,
-    is_out: bool,
+    /// When the try began that is under way.
+    out_since: Option<Instant>,
     pause: Span,
     deadline: Instant,
     /// The end of its pause, or else the deadline.
@@ -90,7 +91,7 @@ impl Clients {
             number: None,
             refused: Refused::TimedOut,
             is_uncertain: false,
-            is_out: false,
+            out_since: None,
             pause: PAUSE_MIN,
             deadline,
             wakes_at: deadline,
@@ -134,7 +135,7 @@ impl Clients {
         };
         match sent {
             Ok(ticket) => {
-                tries.is_out = true;
+                tries.out_since = Some(now);
                 self.tickets.insert(ticket, Purpose::Try(call));
             }
             Err(refused) => self.pause(now, call, refused),
@@ -182,7 +183,7 @@ impl Clients {
 
     fn end_try(&mut self, now: Instant, call: Call, outcome: OutcomeOf<Erased>) {
         let Some(tries) = self.calls.get_mut(&call) else { return };
-        tries.is_out = false;
+        let took = tries.out_since.take().map_or(Span(0), |since| now.since(since));
         let action = match outcome {
             Outcome::Done(response) => Action::Applied(call, Ok(response)),
             Outcome::Answer(answer, _) => Action::Answered(call, Ok(answer)),
@@ -199,6 +200,13 @@ impl Clients {
                 } else {
                     self.pause(now, call, Refused::TimedOut)
                 };
+            }
+            // The next try would be held as long, and the time would end in it. Then its outcome would be unknown.
+            Outcome::Refused(busy @ Refused::Busy(_))
+                if tries.deadline.since(now).0 < took.0 + took.0 / 2 =>
+            {
+                tries.refused = busy;
+                return self.fail(call);
             }
             Outcome::Lost | Outcome::Refused(_) => return self.pause(now, call, refusal(&outcome)),
             Outcome::Unknown | Outcome::Opened(_) | Outcome::Closed => {
@@ -234,9 +242,11 @@ impl Clients {
     }
 
     fn fail(&mut self, call: Call) {
-        let Some(Tries { ask, refused, is_uncertain, is_out, .. }) = self.remove(call) else { return };
+        let Some(Tries { ask, refused, is_uncertain, out_since, .. }) = self.remove(call) else { return };
         self.ended.push_back(match ask {
-            Ask::Command(..) if is_uncertain || is_out => Action::Applied(call, Err(Unanswered::Unknown)),
+            Ask::Command(..) if is_uncertain || out_since.is_some() => {
+                Action::Applied(call, Err(Unanswered::Unknown))
+            }
             Ask::Command(..) => Action::Applied(call, Err(Unanswered::Refused(refused))),
             Ask::Query(_) => Action::Answered(call, Err(Unanswered::Refused(refused))),
         });

@@ -46,6 +46,8 @@ pub(crate) struct Cluster<'s> {
     pub(crate) has_two_histories: bool,
     /// The operator has raised the deployment's limit for snapshots.
     pub(crate) has_raised_limit: bool,
+    /// In a recorded run: the number in the trace of each message that a link was given, by the hash of its bytes.
+    pub(crate) carried: raft_sim_oracles::sorted::Map<u64, u32>,
     /// Of the state machine.
     pub(crate) release: crate::kv::release::Release,
 }

@@ -22,6 +22,9 @@ const MOST: u64 = 16 << 20;
 const CUBIC: u64 = PACKET * 4 / 10;
 /// A path that loses more than this, beside what the host expects, is full.
 const HEAVY_LOSS_PERCENT: u64 = 20;
+/// A path loses packets by chance if it loses one in so many without a queue, of about the last so many.
+const LOSSY_FROM: u64 = 250;
+const CHANCE_PACKETS: u64 = 4_096;
 /// The share of losses is judged after a round trip, and so many packets at least.
 const JUDGED_PACKETS: u64 = 64;
 /// A burst has what is due in this time, since timers are not more precise.
@@ -51,6 +54,7 @@ pub(super) struct Congestion {
     drain: (u64, Instant),
     /// Packets that have arrived, packets that were lost, and since when.
     tally: (u64, u64, Instant),
+    chance: Chance,
     /// The bytes that pacing allows, and when that was so. A packet may overdraw them.
     credit: (i64, Instant),
     /// Bytes since the peer was last asked for an acknowledgement at once.
@@ -67,6 +71,13 @@ struct Curve {
     reno: u64,
 }
 
+/// How many of the packets that met no queue were lost.
+#[derive(Clone, Copy, Debug, Default)]
+struct Chance {
+    packets: u64,
+    lost: u64,
+}
+
 impl Default for Congestion {
     fn default() -> Congestion {
         Congestion {
@@ -78,6 +89,7 @@ impl Default for Congestion {
             used_at: None,
             drain: (0, Instant(0)),
             tally: (0, 0, Instant(0)),
+            chance: Chance::default(),
             credit: (FIRST as i64, Instant(0)),
             unasked: 0,
             expected_loss_percent: 0,
@@ -121,6 +133,7 @@ impl Congestion {
             return;
         }
         self.tally.0 += 1;
+        self.chance.note(false, delay);
         self.judge_losses(now, delay);
         if sent.at <= self.cut_at {
             return;
@@ -163,7 +176,8 @@ impl Congestion {
             return;
         }
         self.tally.1 += 1;
-        if delay.has_queue() {
+        self.chance.note(true, delay);
+        if delay.has_queue() && !self.chance.explains(self.tally.1, self.tally.0 + self.tally.1) {
             self.cut(now, self.window);
         }
     }
@@ -231,6 +245,23 @@ impl Congestion {
             self.unasked = 0;
         }
         is_pressing
+    }
+}
+
+impl Chance {
+    fn note(&mut self, is_lost: bool, delay: &Delay) {
+        if !delay.has_queue() {
+            (self.packets, self.lost) = (self.packets + 1, self.lost + u64::from(is_lost));
+        }
+        if self.packets >= CHANCE_PACKETS {
+            (self.packets, self.lost) = (self.packets / 2, self.lost / 2);
+        }
+    }
+
+    /// Whether so many losses among so many packets are usual on this path.
+    fn explains(&self, lost: u64, packets: u64) -> bool {
+        let is_lossy = self.lost >= 3 && self.lost * LOSSY_FROM >= self.packets;
+        is_lossy && lost <= 3 + 2 * packets * self.lost / self.packets
     }
 }
 

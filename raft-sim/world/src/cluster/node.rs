@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use raft_core::journal::{DiskOp, Recovery, ScrubJob, WrittenSnapshot};
 use raft_core::replica::{LoadJob, RestoreJob, Scrubber, Ticket};
-use raft_core::wire::{Decoder, Encoder};
+use raft_core::wire::{Decoder, Encoder, Links};
 use raft_core::{ClusterId, Configuration, Epoch, Identity, Index, Member, RoleChange, Term, journal};
 use raft_sim_oracles::sorted::Map;
 
@@ -66,6 +66,8 @@ pub(crate) struct Running<'s> {
     pub(crate) replica: Remembered<'s>,
     pub(crate) encoder: Encoder,
     pub(crate) decoder: Decoder,
+    /// If it has links, they take the place of those two.
+    pub(crate) linked: Option<Box<Linked>>,
     /// When the earliest tick event is due.
     pub(crate) tick_at: Option<u64>,
     /// Its clock was set back since its last tick.
@@ -108,6 +110,16 @@ pub(crate) struct Running<'s> {
     pub(crate) scrubbing: Option<Box<Scrubbing>>,
     /// Its scrubber has reported a file.
     pub(crate) has_found_damage: bool,
+}
+
+/// The links of a process.
+#[derive(Clone, Debug)]
+pub(crate) struct Linked {
+    pub(crate) links: Links,
+    /// When their earliest event is due.
+    pub(crate) tick_at: Option<u64>,
+    /// The peers whose links are up.
+    pub(crate) up: Vec<Member>,
 }
 
 /// The rate at which hosts scrub. A run is too short for the default.

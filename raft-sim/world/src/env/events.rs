@@ -104,6 +104,8 @@ pub(crate) enum Event {
     WorkDone { node: u8, generation: u32 },
     /// The scrubber of a process has a job, or its job ends.
     Scrub { node: u8, generation: u32 },
+    /// The timer of a process's links is due.
+    Links { node: u8, generation: u32 },
 }
 
 impl Event {
@@ -130,6 +132,7 @@ impl Event {
             | Event::Reads
             | Event::WorkDone { .. }
             | Event::Scrub { .. }
+            | Event::Links { .. }
             | Event::Compact { .. } => None,
         }
     }
@@ -158,6 +161,7 @@ impl Event {
             Event::JobDone { node, .. } => (19, node.into()),
             Event::WorkDone { node, .. } => (20, node.into()),
             Event::Scrub { node, .. } => (21, node.into()),
+            Event::Links { node, .. } => (22, node.into()),
         }
     }
 }

@@ -11,6 +11,9 @@ use crate::swarm::{NetworkSetup, Noise};
 
 use kept::{Kept, KeptDatagram, PIECES_KEPT, keep};
 
+/// The number in the trace of a packet of a link. Its loss is not that of a message.
+pub(crate) const NO_MESSAGE: u32 = u32::MAX;
+
 /// A datagram on its way.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Packet {
@@ -260,17 +263,15 @@ impl Network {
 
     /// A datagram reaches the end of its link. Cuts apply here, so they also drop datagrams that are on their way.
     pub(crate) fn arrive(&mut self, now: u64, id: u32, counts: &mut Counts) -> Arrival {
-        let packet = &mut self.packets[id as usize];
-        let (from, to) = (usize::from(packet.from), usize::from(packet.to));
-        let link = &mut self.links[from * self.nodes + to];
+        let Packet { from, to, kind, .. } = self.packets[id as usize];
+        let (from, to) = (usize::from(from), usize::from(to));
+        let cut = self.cuts(now, (from, to), kind);
+        let (packet, link) = (&mut self.packets[id as usize], &mut self.links[from * self.nodes + to]);
         if link.severed || packet.order <= link.lost_through {
             return Arrival::Dropped(Effect::DroppedForEver);
         }
-        for cut in &self.cuts {
-            let hit = cut.cut.get(from).is_some_and(|row| row >> to & 1 == 1);
-            if hit && cut.since <= now && cut.messages >> packet.kind & 1 == 1 {
-                return Arrival::Dropped(cut.shape.effect());
-            }
+        if let Some(effect) = cut {
+            return Arrival::Dropped(effect);
         }
         if now < link.clogged_until {
             packet.held = Some(Effect::BurstAfterClog);
@@ -307,6 +308,21 @@ impl Network {
 
     pub(crate) fn packet(&self, id: u32) -> &Packet {
         &self.packets[id as usize]
+    }
+
+    /// A packet of a link has completed the message with this number in the trace.
+    pub(crate) fn name_message(&mut self, id: u32, message: u32) {
+        self.packets[id as usize].message = message;
+    }
+
+    /// The effect of a cut that drops this kind of message between two nodes now.
+    pub(crate) fn cuts(&self, now: u64, (from, to): (usize, usize), kind: u8) -> Option<Effect> {
+        let hits = |cut: &&Cut| {
+            cut.cut.get(from).is_some_and(|row| row >> to & 1 == 1)
+                && cut.since <= now
+                && cut.messages >> kind & 1 == 1
+        };
+        self.cuts.iter().find(hits).map(|cut| cut.shape.effect())
     }
 
     /// Frees the place of a datagram that was delivered or dropped.

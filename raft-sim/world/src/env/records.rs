@@ -3,7 +3,7 @@
 use raft_sim_oracles::failure::Failure;
 
 use super::Env;
-use super::network::Packet;
+use super::network::{NO_MESSAGE, Packet};
 use crate::counts::Effect;
 use crate::schedule::nodes_of;
 use crate::trace::{Arrival, Loss, Record, What};
@@ -34,7 +34,9 @@ impl Env {
 
     /// Records that a datagram was dropped.
     pub(crate) fn record_lost(&mut self, from: usize, message: u32, effect: Effect) {
-        self.record(Some(from), || What::Lost { message, why: Loss::of(effect) });
+        if message != NO_MESSAGE {
+            self.record(Some(from), || What::Lost { message, why: Loss::of(effect) });
+        }
     }
 
     /// Records that a datagram reached the end of its link in vain.

@@ -142,6 +142,7 @@ any_replica! {
     same_mut {
         fn tick(&mut self, now: Instant);
         fn handle_message(&mut self, now: Instant, envelope: Envelope) -> Result<(), Violation>;
+        fn handle_link(&mut self, now: Instant, peer: Member, room: Option<u64>);
         fn handle_batch_done(&mut self, now: Instant);
         fn handle_receive_done(&mut self, now: Instant);
         fn handle_no_room(&mut self, now: Instant, performed: usize);

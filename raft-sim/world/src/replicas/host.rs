@@ -13,6 +13,7 @@ mod epochs;
 mod excuses;
 mod hooks;
 mod lifecycle;
+mod links;
 mod operations;
 mod quiescence;
 mod receiving;
@@ -139,6 +140,7 @@ impl<'s> State<'s> {
             oracles,
             phase: Phase::Faults,
             lost_quorum: None,
+            carried: Default::default(),
             epochs: vec![Epoch(0)],
             has_diverged: false,
             has_two_histories: false,
@@ -294,6 +296,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             }
             Event::WorkDone { node, generation } => self.work_done(node.into(), generation, event),
             Event::Scrub { node, generation } => self.scrub(node.into(), generation, event),
+            Event::Links { node, generation } => self.tick_links(node.into(), generation, event),
             Event::Tick { node, generation } => self.tick(node.into(), generation, event),
             Event::FaultGoesOn { .. } | Event::Further { .. } | Event::Compact { .. } => {
                 self.env.count_event(event, 0);

@@ -27,6 +27,9 @@ pub struct Deployment {
     /// Hosts add parity to long messages, for a loss of so many percent.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) loss_percent: u8,
+    /// The nodes whose hosts have links.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) linked: u16,
     /// Only so many commands in a million have the whole padding of the setup. 0: all may have it.
     pub(crate) long_ppm: u32,
     /// Each snapshot has at least so many bytes.
@@ -91,8 +94,8 @@ pub struct Deployment {
 }
 
 /// Without the field, an earlier release can read the plan.
-fn is_zero(number: &u8) -> bool {
-    *number == 0
+fn is_zero<T: Copy + Into<u64>>(number: &T) -> bool {
+    (*number).into() == 0
 }
 
 /// A fault that [`FaultKind`](crate::schedule::FaultKind) does not have.
@@ -119,6 +122,8 @@ pub(crate) enum Further {
     Drill(u8),
     /// All processes end, and start with a release whose responses have dropped a field.
     NextRelease,
+    /// The host of this node drops its links with all that they hold, and makes new ones.
+    ResetLinks(u8),
 }
 
 impl Deployment {
@@ -198,6 +203,7 @@ impl Deployment {
         };
         add(&format!("links {} us longer", self.distance), &|it| it.distance = 0);
         add("far nodes", &|it| (it.far, it.far_distance) = (0, 0));
+        add("links", &|it| it.linked = 0);
         add("parity", &|it| it.loss_percent = 0);
         add("rare long commands", &|it| it.long_ppm = 0);
         add(&format!("a state of {} bytes", self.state_bytes), &|it| it.state_bytes = 0);
@@ -254,6 +260,7 @@ impl Further {
             Further::SpreadWrongState => "a wrong state that spreads",
             Further::Drill(_) => "a restore drill",
             Further::NextRelease => "a release with other responses",
+            Further::ResetLinks(_) => "a reset of links",
         }
     }
 }

@@ -58,6 +58,8 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
         let stream = choices.stream("environment", 5, 0);
         deployment.loss_percent = choices.log_uniform(stream, 1, LOSS_PERCENT_MAX.into()) as u8;
     }
+    let stream = choices.stream("links", 0, 0);
+    deployment.linked = draw_hosts(setup, &mut Draw::new(choices, stream));
     if matches!(setup.mode, Mode::Losses | Mode::Jam) {
         // Clients that wait for answers leave pauses, in which a follower without a reorder buffer recovers by itself.
         let is_unbuffered = setup.mode == Mode::Losses && setup.settings.reorder_bytes_max == 0;
@@ -133,10 +135,30 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     }
     let stream = d.stream("scrubbing", 0, 0);
     deployment.scrub_pause = draw_scrubbing(setup, &mut d.of(stream));
+    let stream = d.stream("links", 1, 0);
+    draw_resets(setup, &mut deployment, &mut d.of(stream));
     setup.faults.retain(|fault| fault.at < setup.horizon);
     schedule::sort(&mut setup.faults);
     deployment.faults.sort_by_key(|fault| fault.at);
     deployment
+}
+
+/// In half of the seeds no host has links, and in an eighth only some have.
+fn draw_hosts(setup: &Setup, d: &mut Draw<'_>) -> u16 {
+    match d.below(8) {
+        0..4 => 0,
+        4 => d.below(1 << setup.nodes()) as u16,
+        _ => u16::MAX,
+    }
+}
+
+/// A link hides losses from the core. So half of the runs with links lose what those hold, again and again.
+fn draw_resets(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+    for _ in 0..if deployment.linked != 0 && one_in(d, 2) { d.log_uniform(2, 32) } else { 0 } {
+        let at = d.log_uniform(setup.settings.election_timeout, 100 * setup.settings.election_timeout);
+        let what = Further::ResetLinks(d.below(setup.nodes().into()) as u8);
+        deployment.faults.push(FurtherFault { at, what });
+    }
 }
 
 /// From a rack to between continents. Links may have a rate, and lose datagrams for ever.

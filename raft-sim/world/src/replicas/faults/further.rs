@@ -64,6 +64,7 @@ fn further_fault(host: &mut Host<'_, '_>, number: u32) -> Result<(), Breach> {
         }
         Further::Drill(node) => host.drill(usize::from(node) % host.cluster().nodes.len())?,
         Further::NextRelease => host.begin_release()?,
+        Further::ResetLinks(node) => host.reset_links(usize::from(node) % host.cluster().nodes.len())?,
         Further::SkipRecall => host.skip_recall(),
         Further::SpreadWrongState => divergence::spread_wrong_state(host)?,
     }

@@ -45,6 +45,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             self.env.counts.add(Effect::DroppedHandover);
             return self.env.record_lost(node, message, Effect::DroppedLoss);
         }
+        if encoder.is_none() && self.has_links(node) {
+            return self.send_on_link(node, envelope, message);
+        }
         let mut lost = None;
         let kind = message_kind(&envelope.message);
         let generation = self.env.machines[node].generation;
@@ -68,10 +71,16 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// A datagram reaches a machine.
     pub(in crate::replicas) fn receive(&mut self, to: usize, id: u32) -> Result<(), Breach> {
-        let piece_from = self.hand_over(to, id)?;
+        let mut piece_from = self.hand_over(to, id)?;
+        while let Some(envelope) = self.next_of_links(to, id)? {
+            piece_from = piece_from.or(self.deliver(to, id, &envelope)?);
+            self.drain(to)?;
+            self.check(Fact::Handled { node: to })?;
+        }
         self.env.network.release(id);
         self.drain(to)?;
         self.check(Fact::Handled { node: to })?;
+        self.flush_links(to)?;
         match piece_from {
             Some(from) => self.crash_in_transfer(from, to),
             None => Ok(()),
@@ -97,7 +106,13 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if packet.generation != generation_now {
             counts.add(Effect::EarlierBoot);
         }
-        let (decoded, is_corrupted) = (running.decoder.handle_datagram(now, &packet.bytes), packet.corrupted);
+        let decoded = match &mut running.linked {
+            Some(linked) => {
+                linked.links.handle_datagram(now, self.cluster.members[from], &packet.bytes).map(|()| None)
+            }
+            None => running.decoder.handle_datagram(now, &packet.bytes),
+        };
+        let is_corrupted = packet.corrupted;
         self.check(Fact::Decoded { node: to, is_corrupted, is_taken: decoded.is_ok() })?;
         let envelope = match decoded {
             Err(_) if is_corrupted => {
@@ -105,7 +120,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 self.env.record_fate(id, Effect::CorruptRefused);
                 return Ok(None);
             }
-            // Datagrams of two boots may contradict each other.
+            // Datagrams of two boots may contradict each other, and a packet may be for another link.
             Err(_) => {
                 self.env.counts.add(Effect::Violations);
                 self.env.record_fate(id, Effect::Violations);
@@ -114,6 +129,12 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Ok(None) => return Ok(None),
             Ok(Some(envelope)) => envelope,
         };
+        self.deliver(to, id, &envelope)
+    }
+
+    /// A datagram has completed a message. Returns the sender if that is a piece of a long transfer.
+    fn deliver(&mut self, to: usize, id: u32, envelope: &Envelope) -> Result<Option<usize>, Breach> {
+        let (from, now) = (usize::from(self.env.network.packet(id).from), self.scene().reading(to));
         if !self.scene().can_read(to, &envelope.message) {
             self.env.counts.add(Effect::UnknownMessages);
             self.env.record_fate(id, Effect::UnknownMessages);
@@ -122,7 +143,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.env.record_received(to, id);
         self.note_late_promise(from, self.env.network.packet(id).generation, &envelope.message);
         self.tick_early(to)?;
-        Ok(self.take((from, to), now, &envelope)?.then_some(from))
+        Ok(self.take((from, to), now, envelope)?.then_some(from))
     }
 
     /// A node handles a message. Returns whether it was a piece of a long transfer.

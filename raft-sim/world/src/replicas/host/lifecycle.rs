@@ -217,6 +217,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let mut encoder = Encoder::new(wire.clone());
         encoder.expect_loss(self.env.deployment.loss_percent).expect("the deployment is valid");
         self.cluster.nodes[node].process = Process::Running(Box::new(Running {
+            linked: self.new_links(node, replica.raft()),
             replica: Remembered::new(replica),
             encoder,
             decoder: Decoder::new(wire),

@@ -31,6 +31,9 @@ use crate::swarm::Setup;
 /// The most bytes that a probe carries, unless a single entry is longer.
 const PROBE: u64 = 1_024;
 
+/// The most appends under way to a peer with a link.
+const APPENDS_ON_LINK: u64 = 1_024;
+
 /// Events between two encodings of a core.
 const ENCODING_STRIDE: u64 = 2_048;
 /// A log entry may be in a write and in a copy for appends too.
@@ -39,7 +42,7 @@ const COPIES: u64 = 3;
 const NOTE: u64 = 48;
 
 /// The memory that a node of this setup may use, if its log has this many terms.
-fn allowed(setup: &Setup, terms: u64) -> Memory {
+fn allowed(setup: &Setup, has_links: bool, terms: u64) -> Memory {
     let settings = &setup.settings;
     // A command with its overhead.
     let entry = setup.entry_bytes_max();
@@ -47,7 +50,8 @@ fn allowed(setup: &Setup, terms: u64) -> Memory {
     let uncommitted = settings.uncommitted_bytes_max + entry;
     // A leader that gets many requests at once refuses none because of its disk, before it hands out the first write.
     let at_leader = settings.unsynced_bytes_max + uncommitted;
-    let at_follower = settings.window_bytes_max + settings.append_bytes_max + entry;
+    let window = settings.window_bytes_max.max(if has_links { settings.unsynced_bytes_max } else { 0 });
+    let at_follower = window + settings.append_bytes_max + entry;
     let behind = at_leader.max(at_follower) + of_leaders;
     let peers = u64::from(setup.nodes()) - 1;
     Memory {
@@ -126,7 +130,8 @@ fn check_responses(scene: Scene<'_>) -> Result<(), Breach> {
 fn check_memory(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<(), Breach> {
     let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
     let raft = running.replica.raft();
-    let (has, allowed) = (raft.memory(), allowed(&scene.env.setup, raft.term().0));
+    let (has, allowed) =
+        (raft.memory(), allowed(&scene.env.setup, scene.env.deployment.linked != 0, raft.term().0));
     let (open, open_max) = (running.tickets.len() as u64, scene.env.setup.settings.tickets_max);
     notes.measure(Measure::Memory, has.total() * 100 / allowed.total());
     let (settings, sessions) = (&scene.env.setup.settings, running.replica.sessions());
@@ -164,7 +169,9 @@ fn check_report(scene: Scene<'_>, node: usize, raft: &Raft, reported: &Memory) -
         * peers
         * (scene.env.deployment.address_bytes + 48);
     let waiting = scene.view(node).map_or(0, |view| view.last.index.0.saturating_sub(view.applied.0));
-    let noted = waiting + raft.term().0 + peers * (settings.window_appends_max + 2) + 2 * settings.reads_max;
+    let appends =
+        if scene.env.deployment.linked == 0 { settings.window_appends_max } else { APPENDS_ON_LINK };
+    let noted = waiting + raft.term().0 + peers * (appends + 2) + 2 * settings.reads_max;
     let message = settings.append_bytes_max.max(settings.chunk_bytes_max) + scene.env.setup.entry_bytes_max();
     let most = COPIES * reported.total() + members + NOTE * noted + 2 * message + (2 << 10);
     let size = postcard::serialize_with_flavor(raft, postcard::ser_flavors::Size::default());

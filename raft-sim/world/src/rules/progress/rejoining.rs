@@ -2,7 +2,7 @@
 //!
 //! During its rollback check, it drops what its leader sends. Then it answers a heartbeat. Within a [cycle](Scene::cycle) from there,
 //! and the time of a slow sync and a slow read, entries, a piece of a snapshot or the next probe must arrive. A leader whose state
-//! is on disk may have to write a copy of it first.
+//! is on disk may have to write a copy of it first, and a link has its slow start.
 
 use raft_core::message::{Envelope, Message};
 use raft_core::{Index, Term};
@@ -166,9 +166,18 @@ fn is_held_up(scene: Scene<'_>, node: usize) -> bool {
     })
 }
 
+/// On a new link, a long message takes a round trip for each doubling of ten packets (RFC 6928).
+fn slow_start(scene: Scene<'_>) -> u64 {
+    let settings = &scene.env.setup.settings;
+    let longest =
+        settings.append_bytes_max.max(settings.chunk_bytes_max).max(scene.env.setup.entry_bytes_max());
+    let doublings = if scene.env.deployment.linked == 0 { 0 } else { (1 + longest / 12_000).ilog2() };
+    u64::from(doublings) * scene.env.round_trip()
+}
+
 fn check_unfed(scene: Scene<'_>, node: usize, waited: u64) -> Result<(), Breach> {
     let disk = &scene.env.setup.disk;
-    let bound = scene.cycle() + 32 * (disk.sync_latency + disk.read_latency);
+    let bound = scene.cycle() + 32 * (disk.sync_latency + disk.read_latency) + slow_start(scene);
     if waited <= bound {
         return Ok(());
     }

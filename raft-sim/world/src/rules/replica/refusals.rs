@@ -4,7 +4,7 @@
 //! nothing, or that forgets a request.
 
 use raft_core::replica::{Outcome, Ticket};
-use raft_core::{Instant, Limit, MembershipRefused, Refused};
+use raft_core::{Instant, Limit, MembershipRefused, Refused, Span};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::sorted::Map;
 
@@ -17,11 +17,16 @@ use crate::rules::notes::Notes;
 /// So many forwarded commands may wait for an answer, says [`Limit::Forwards`].
 const FORWARDS_MAX: u64 = 4_096;
 
+/// A node with links may hold a command behind so many bytes of others, for a quarter of its timeout.
+const HELD_FROM: u64 = 256 << 10;
+
 /// The open requests of clients.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Refusals {
     /// When they must end, by the node's clock, and whether they are queries.
     deadlines: ByNode<Map<Ticket, (Instant, bool)>>,
+    /// The commands that may be held, and until when.
+    held: ByNode<Map<Ticket, Instant>>,
     /// None of them must end before then.
     earliest: ByNode<Instant>,
 }
@@ -36,9 +41,19 @@ impl Refusals {
         stalls: &Stalls,
     ) -> Result<(), Breach> {
         match fact {
-            Fact::Started { node, .. } | Fact::ClockSetBack { node } => self.deadlines[node].clear(),
+            Fact::Started { node, .. } | Fact::ClockSetBack { node } => {
+                self.deadlines[node].clear();
+                self.held[node].retain(|_, until| {
+                    *until = Instant(0);
+                    matches!(fact, Fact::ClockSetBack { .. })
+                });
+            }
             Fact::Asked { node, ticket, timeout, is_query } => {
-                let end = scene.reading(node).plus(timeout);
+                let mut end = scene.reading(node).plus(timeout);
+                if !is_query && open_bytes(scene, node) > HELD_FROM {
+                    self.held[node].insert(ticket, scene.reading(node).plus(Span(timeout.0 / 16 * 4)));
+                    end = end.plus(Span(timeout.0 / 4 + 4));
+                }
                 self.deadlines[node].insert(ticket, (end, is_query));
                 self.earliest[node] = self.earliest[node].min(end);
             }
@@ -54,6 +69,7 @@ impl Refusals {
                     );
                 }
                 self.deadlines[node].remove(&ticket);
+                self.held[node].remove(&ticket);
             }
             Fact::ChangeRefused { node, why, is_forced } => {
                 check_refused_change(scene, node, why, is_forced)?
@@ -79,7 +95,19 @@ impl Refusals {
         let (replica, settings) = (&running.replica, &scene.env.setup.settings);
         let open = running.tickets.len() as u64;
         let leads = replica.raft().is_leader();
+        let held_until = self.held[node].get(&ticket);
         let is_true = match why {
+            Refused::Busy(Limit::Proposals)
+                if held_until.is_some_and(|until| *until <= scene.reading(node)) =>
+            {
+                true
+            }
+            Refused::Busy(Limit::UncommittedBytes)
+                if open_bytes(scene, node) / 4 >= settings.uncommitted_bytes_max =>
+            {
+                true
+            }
+            Refused::TimedOut if held_until.is_some() => true,
             Refused::NotLeader(known) => !leads && *known == replica.raft().leader(),
             Refused::TooLarge { bytes, bytes_max } => {
                 bytes > bytes_max && *bytes_max == settings.command_bytes_max
@@ -147,6 +175,12 @@ impl Refusals {
         );
         Err(Breach::new(FailureKind::Invariant, "deadline", what))
     }
+}
+
+/// The most bytes that the open commands of a node with links may have, with one more.
+fn open_bytes(scene: Scene<'_>, node: usize) -> u64 {
+    let running = scene.cluster.nodes[node].running().filter(|running| running.linked.is_some());
+    running.map_or(0, |running| (running.tickets.len() as u64 + 1) * scene.env.setup.entry_bytes_max())
 }
 
 /// A leader refuses to change the members.

@@ -1,0 +1,171 @@
+//! Hosts with links. Each message is followed by its packets at once, so that faults which aim at a kind of message find them.
+
+use raft_core::message::Envelope;
+use raft_core::wire::{Links, to_bytes};
+use raft_core::{Member, Raft};
+use raft_sim_oracles::failure::{Breach, FailureKind};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::{Hooks, Host};
+use crate::cluster::node::Linked;
+use crate::cluster::versions::EARLIER;
+use crate::counts::Tally;
+use crate::env::Event;
+use crate::env::network::{NO_MESSAGE, Outgoing};
+use crate::schedule::message_kind;
+
+/// The kind of a packet that follows no message. Only a cut of all kinds is sure to drop it.
+const NO_KIND: u8 = 31;
+/// How a packet of a link begins.
+const PACKET: [u8; 3] = [1, 0, 4];
+
+impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
+    pub(super) fn new_links(&self, node: usize, raft: &Raft) -> Option<Box<Linked>> {
+        (self.env.deployment.linked >> node & 1 == 1 && self.cluster.versions.of(node) != EARLIER).then(
+            || {
+                let mut links = Links::new(self.env.setup.settings.wire(), raft);
+                links.expect_loss(self.env.deployment.loss_percent).expect("the deployment is valid");
+                Box::new(Linked { links, tick_at: None, up: Vec::new() })
+            },
+        )
+    }
+
+    /// None after the replica has stopped.
+    fn linked(&mut self, node: usize) -> Option<&mut Linked> {
+        let running = self.cluster.nodes[node].running_mut()?;
+        running.linked.as_deref_mut().filter(|_| running.replica.stopped().is_none())
+    }
+
+    pub(super) fn has_links(&self, node: usize) -> bool {
+        self.cluster.nodes[node].running().is_some_and(|running| running.linked.is_some())
+    }
+
+    /// Sends a message, which has this number in the trace.
+    pub(super) fn send_on_link(&mut self, node: usize, envelope: &Envelope, message: u32) {
+        let now = self.scene().reading(node);
+        if self.env.trace.is_on() {
+            self.cluster.carried.insert(xxh3_64(&to_bytes(envelope)), message);
+        }
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return };
+        let Some(linked) = &mut running.linked else { return };
+        linked.links.handle_feature_level(running.replica.raft().feature_level());
+        if let Err(error) = linked.links.send(now, envelope) {
+            let what = || format!("n{}: {} can't be encoded: {error:?}", node + 1, envelope.message.name());
+            self.env.note_violation(Some(node), what);
+        }
+        self.transmit(node, Some((envelope, message)));
+    }
+
+    fn transmit(&mut self, node: usize, after: Option<(&Envelope, u32)>) {
+        let (now, from) = (self.scene().reading(node), node);
+        let (clock, generation) = (self.env.machines[node].clock, self.env.machines[node].generation);
+        let Some(linked) = self.cluster.nodes[node].running_mut().and_then(|it| it.linked.as_deref_mut())
+        else {
+            return;
+        };
+        while let Some((member, bytes)) = linked.links.poll_transmit(now) {
+            let Some(to) = self.cluster.members.iter().position(|present| present.id == member.id) else {
+                continue;
+            };
+            let after = after.filter(|(envelope, _)| envelope.to == member);
+            let kind = after.map_or(NO_KIND, |(envelope, _)| message_kind(&envelope.message));
+            let round =
+                after.and_then(|(envelope, _)| envelope.message.confirmed_round()).unwrap_or_default().0;
+            let message =
+                after.filter(|_| !bytes.starts_with(&PACKET)).map_or(NO_MESSAGE, |(_, message)| message);
+            if let Some(effect) =
+                self.env.send(&Outgoing { from, to, kind, generation, round, message, bytes })
+            {
+                self.env.record_lost(node, message, effect);
+            }
+        }
+        let at = linked.links.next_tick().map(|due| clock.when(due.0).max(self.env.now + 1));
+        if let Some(at) = at.filter(|at| linked.tick_at.is_none_or(|planned| *at < planned)) {
+            linked.tick_at = Some(at);
+            self.env.plan(at, Event::Links { node: node as u8, generation });
+        }
+    }
+
+    /// Tells the replica what its links have room for.
+    fn tell_rooms(&mut self, node: usize) -> Result<(), Breach> {
+        let now = self.scene().reading(node);
+        while let Some((peer, room)) = self.linked(node).and_then(|linked| linked.links.poll_room()) {
+            self.note_room(node, peer, room.is_some());
+            if let Some(running) = self.cluster.nodes[node].running_mut() {
+                running.replica.handle_link(now, peer, room);
+            }
+            self.drain(node)?;
+        }
+        Ok(())
+    }
+
+    fn note_room(&mut self, node: usize, peer: Member, is_up: bool) {
+        let Some(Linked { up, .. }) = self.linked(node).filter(|linked| linked.up.contains(&peer) != is_up)
+        else {
+            return;
+        };
+        up.retain(|member| *member != peer);
+        up.extend(is_up.then_some(peer));
+        self.env.counts.tally(if is_up { Tally::LinksUp } else { Tally::LinksGivenUp });
+        self.env
+            .trace(Some(node), "link", || format!("to {peer} is {}", if is_up { "up" } else { "given up" }));
+    }
+
+    /// The next message that this datagram has completed. A cut of some kinds strikes here too, or the link would repair it.
+    pub(super) fn next_of_links(&mut self, node: usize, id: u32) -> Result<Option<Envelope>, Breach> {
+        self.tell_rooms(node)?;
+        while let Some(envelope) = self.linked(node).and_then(|linked| linked.links.poll_message()) {
+            let packet = self.env.network.packet(id);
+            let ends = (usize::from(packet.from), node);
+            if self.env.trace.is_on() && packet.bytes.starts_with(&PACKET) {
+                let message = self.cluster.carried.get(&xxh3_64(&to_bytes(&envelope)));
+                self.env.network.name_message(id, message.copied().unwrap_or(NO_MESSAGE));
+            }
+            let Some(effect) = self.env.network.cuts(self.env.now, ends, message_kind(&envelope.message))
+            else {
+                return Ok(Some(envelope));
+            };
+            self.env.counts.add(effect);
+            self.env.record_fate(id, effect);
+        }
+        Ok(None)
+    }
+
+    /// Sends all that is due. Afterwards nothing is.
+    pub(super) fn flush_links(&mut self, node: usize) -> Result<(), Breach> {
+        if self.linked(node).is_none() {
+            return Ok(());
+        }
+        self.transmit(node, None);
+        self.tell_rooms(node)?;
+        let now = self.scene().reading(node);
+        if self.linked(node).and_then(|linked| linked.links.next_tick()).is_some_and(|due| due <= now) {
+            let what = format!("the links of n{} have sent all, and ask for a tick at once", node + 1);
+            return Err(Breach::new(FailureKind::Liveness, "busy-loop", what));
+        }
+        Ok(())
+    }
+
+    pub(super) fn tick_links(&mut self, node: usize, generation: u32, event: Event) -> Result<(), Breach> {
+        let (now, is_present) = (self.env.now, self.env.machines[node].generation == generation);
+        if !is_present || self.linked(node).is_none_or(|linked| linked.tick_at != Some(now)) {
+            return Ok(());
+        }
+        let later = self.env.put_off(node, event);
+        self.linked(node).into_iter().for_each(|linked| linked.tick_at = later);
+        if later.is_some() { Ok(()) } else { self.flush_links(node) }
+    }
+
+    /// The process forgets its links. Its peers find out by the next packet.
+    pub(in crate::replicas) fn reset_links(&mut self, node: usize) -> Result<(), Breach> {
+        if self.env.now < self.env.machines[node].condition.paused_until {
+            return Ok(());
+        }
+        let Some(linked) = self.linked(node) else { return Ok(()) };
+        linked.links.retain_peers(&|_| false);
+        self.env.counts.tally(Tally::LinksReset);
+        self.tell_rooms(node)?;
+        self.linked(node).into_iter().for_each(|linked| linked.links.retain_peers(&|_| false));
+        Ok(())
+    }
+}
