@@ -1,7 +1,7 @@
 //! A replicated key-value map of three members in one process: a whole host of `Replica`.
 //! Run it with `cargo run -p raft-core --example replica`.
 //!
-//! A real host replaces three things: the files in memory, the queue of messages, and the counter that stands for a clock. It
+//! A real host replaces three things: the files in memory, the queue of datagrams, and the counter that stands for a clock. It
 //! performs disk work on other threads and calls the `handle_*` method when a job is done; the order of all that does not
 //! matter.
 
@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::error::Error;
 
 use raft_core::journal::{Directory, Files, JournalConfig, OnDamage, Recovery, initialise, perform};
-use raft_core::message::Envelope;
 use raft_core::replica::{
     Outcome, OutcomeOf, Replica, ReplicaAction, ReplicaConfig, SessionRequest, StateMachine, Ticket,
 };
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
+use raft_core::wire::{Links, WireConfig};
 use raft_core::{ClusterId, Configuration, Epoch, Identity, Incarnation, Index, Instant, Member, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -56,8 +56,13 @@ impl StateMachine for Map {
     }
 }
 
+/// Datagrams, each with its sender and its receiver. Any of them may be lost.
+type Network = VecDeque<(Member, Member, Vec<u8>)>;
+
 struct Host {
     replica: Replica<Map>,
+    /// They turn messages into datagrams, repair losses, and find the rate of each path.
+    links: Links,
     files: Files,
     /// Each ticket ends in exactly one reply.
     replies: BTreeMap<Ticket, OutcomeOf<Map>>,
@@ -76,14 +81,26 @@ impl Host {
         let (journal, disk) = recovery.finish();
         let seed = member.id.0; // In a real host a random number, another one at each start.
         let replica = Replica::new(ReplicaConfig::default(), journal, disk, Map::default(), now, seed)?;
-        Ok(Host { replica, files, replies: BTreeMap::new() })
+        let links = Links::new(WireConfig::default(), replica.raft());
+        Ok(Host { replica, links, files, replies: BTreeMap::new() })
     }
 
     /// Does everything that the replica asks for. To be called after each event.
-    fn drain(&mut self, now: Instant, network: &mut VecDeque<Envelope>) {
+    fn drain(&mut self, now: Instant, network: &mut Network) {
+        while let Some((peer, room)) = self.links.poll_room() {
+            self.replica.handle_link(now, peer, room);
+        }
+        while let Some(envelope) = self.links.poll_message() {
+            // A violation is a peer's fault: the message is dropped, and the node goes on.
+            if let Err(violation) = self.replica.handle_message(now, envelope) {
+                println!("{violation}");
+            }
+        }
         while let Some(action) = self.replica.poll_action() {
             match action {
-                ReplicaAction::Send(envelope) => network.push_back(envelope),
+                ReplicaAction::Send(envelope) => {
+                    self.links.send(now, &envelope).expect("the default sizes fit each other");
+                }
                 // The operations of a batch, in order, the last one a sync. A failure: `handle_disk_failed`.
                 ReplicaAction::Disk(batch) => {
                     perform(&mut self.files, &batch.ops);
@@ -121,28 +138,30 @@ impl Host {
                 }
             }
         }
+        while let Some((to, datagram)) = self.links.poll_transmit(now) {
+            network.push_back((self.replica.raft().identity().member, to, datagram.to_vec()));
+        }
     }
 }
 
 struct Cluster {
     hosts: Vec<Host>,
-    network: VecDeque<Envelope>,
+    network: Network,
     now: Instant,
 }
 
 impl Cluster {
-    /// Lets a millisecond pass, and delivers all messages.
+    /// Lets a millisecond pass, and delivers all datagrams. A real host sleeps until the earlier `next_tick` of replica and links.
     fn step(&mut self) {
         self.now = Instant(self.now.0 + 1_000);
         for host in &mut self.hosts {
             host.replica.tick(self.now);
             host.drain(self.now, &mut self.network);
         }
-        while let Some(envelope) = self.network.pop_front() {
-            let host = &mut self.hosts[envelope.to.id.0 as usize - 1];
-            // A violation is a peer's fault: the message is dropped, and the node goes on.
-            if let Err(violation) = host.replica.handle_message(self.now, envelope) {
-                println!("{violation}");
+        while let Some((from, to, datagram)) = self.network.pop_front() {
+            let host = &mut self.hosts[to.id.0 as usize - 1];
+            if let Err(error) = host.links.handle_datagram(self.now, from, &datagram) {
+                println!("{error}");
             }
             host.drain(self.now, &mut self.network);
         }

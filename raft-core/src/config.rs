@@ -24,7 +24,7 @@ pub struct Config {
     pub heartbeat_interval: Span,
     /// A message without an acknowledgement is retransmitted after this time. Once round trips are measured,
     /// the leader waits twice the usual round trip instead: at least `retransmit_min`, and longer than this
-    /// time only if round trips are that long.
+    /// time only if round trips are that long. A follower with a link is only asked what it has.
     pub retransmit_after: Span,
     /// The shortest wait before a retransmission. See `retransmit_after`.
     pub retransmit_min: Span,
@@ -38,19 +38,21 @@ pub struct Config {
     pub recall_timeout: Span,
     /// Bytes of entries in one append. At least one entry always fits.
     pub append_bytes_max: u64,
-    /// Bytes of unacknowledged entries to one follower.
+    /// Bytes of unacknowledged entries to one follower. With a link, it may have as many as that has room for, up to
+    /// `unsynced_bytes_max`.
     pub window_bytes_max: u64,
-    /// Unacknowledged appends to one follower.
+    /// Unacknowledged appends to one follower without a link.
     pub window_appends_max: usize,
     /// Bytes of uncommitted entries. Above it, a leader refuses proposals, and a follower keeps the durable ones on disk only.
     pub uncommitted_bytes_max: u64,
     /// Bytes of one command; a longer one is refused.
     pub command_bytes_max: u64,
-    /// Bytes of writes that the host has and that are not durable yet; above it, proposals are refused.
+    /// Bytes of writes that the host has and that are not durable yet; above it, proposals are refused. Use the same value
+    /// on every member: a follower with a lower one gets parts of a snapshot several times.
     pub unsynced_bytes_max: u64,
     /// Bytes of entries handed out to apply and not yet confirmed by `handle_applied`; above it, no more are handed out.
     pub apply_bytes_max: u64,
-    /// Bytes of the reorder buffer, which keeps appends that arrive before their predecessors. 0 keeps none. It should
+    /// Bytes of the reorder buffer, which keeps appends that arrive without a link, before their predecessors. 0 keeps none. It should
     /// hold a whole window: what finds no room counts as lost, and the leader slows down.
     pub reorder_bytes_max: u64,
     /// Bytes of entries that stay in memory after they are durable and applied. Evicted entries are read back from the disk
@@ -61,7 +63,7 @@ pub struct Config {
     /// Bytes of a snapshot. A node refuses a longer one, from its own state machine and from a leader. A leader's snapshot
     /// that is refused takes no disk space. Use the same value on every member.
     pub snapshot_bytes_max: u64,
-    /// Unacknowledged chunks of a snapshot to one follower.
+    /// Unacknowledged chunks of a snapshot to one follower without a link.
     pub chunks_in_flight_max: usize,
     /// Entries that stay in the log although a snapshot covers them, so that a follower that lags a little needs no snapshot.
     /// Those that are more than 8 MiB before the end of the log go all the same, unless `cache_bytes_max` is too small to tell.
@@ -104,7 +106,8 @@ pub struct Config {
     pub reads_max: usize,
     /// A read fails if it has no answer after this time.
     pub read_timeout: Span,
-    /// A proposal whose outcome is not known after this time is reported as unknown.
+    /// A proposal whose outcome is not known after this time is reported as unknown. A replica with links may hold it for a quarter
+    /// of this time before.
     pub proposal_timeout: Span,
     /// Proposals of this node whose outcome is not known yet; above it, proposals are refused.
     pub proposals_max: usize,

@@ -50,7 +50,12 @@ impl Node {
     }
 }
 
-/// The bytes that a peer may have to acknowledge. They include what its disk is still writing, so they never exceed what it holds.
+/// The bytes of entries that a peer may have to acknowledge. They include what its disk is still writing.
 pub(super) fn window_bytes(room: u64, config: &Config) -> u64 {
     room.min(config.unsynced_bytes_max).max(config.window_bytes_max).min(ROOM_BYTES_MAX)
+}
+
+/// The same for a snapshot. A follower drops the pieces beyond `unsynced_bytes_max`.
+pub(super) fn snapshot_window_bytes(room: u64, config: &Config) -> u64 {
+    window_bytes(room, config).min(config.unsynced_bytes_max)
 }

@@ -13,7 +13,7 @@ pub struct Memory {
     /// that wait to be applied, and `uncommitted_bytes_max` the uncommitted ones. Entries that are not durable yet always stay.
     pub log: u64,
     /// Entries of writes that are not durable yet; most of them are also entries of the log. `unsynced_bytes_max` bounds them at
-    /// a leader, and the leader's `window_bytes_max` at a follower.
+    /// a leader, and the leader's `window_bytes_max` at a follower; with a link, the higher of the two.
     pub unsynced: u64,
     /// Entries in the reorder buffer: at most `reorder_bytes_max`.
     pub early: u64,

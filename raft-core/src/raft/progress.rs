@@ -5,7 +5,7 @@ use alloc::boxed::Box;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::link::window_bytes;
+use super::link::{snapshot_window_bytes, window_bytes};
 use super::rtt::RoundTrip;
 use super::transfer::Transfer;
 use super::unlinked::Unlinked;
@@ -220,7 +220,9 @@ impl Progress {
     pub(crate) fn wants_piece(&self, config: &Config, bytes_max: u64) -> Option<(u64, u64)> {
         match (&self.mode, self.room) {
             (Mode::Snapshot(transfer), _) if transfer.paused_until.is_some() => None,
-            (Mode::Snapshot(transfer), Some(room)) => transfer.wants(window_bytes(room, config), bytes_max),
+            (Mode::Snapshot(transfer), Some(room)) => {
+                transfer.wants(snapshot_window_bytes(room, config), bytes_max)
+            }
             (Mode::Snapshot(transfer), None) => transfer.wants_unlinked(config, bytes_max),
             (Mode::Probe { .. } | Mode::Pipeline(_), _) => None,
         }

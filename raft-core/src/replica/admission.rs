@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command::ReplicaCommand;
 use super::tickets::{FifoMap, Waiting};
-use super::{Outcome, Replica, SessionRequest, StateMachine, Ticket};
+use super::{Outcome, Replica, SessionId, SessionRequest, StateMachine, Ticket};
 use crate::error::{Limit, Refused};
 use crate::types::{Instant, Span};
 
@@ -23,6 +23,28 @@ const PERIODS: u64 = 16;
 const HELD_PERIODS: u64 = 4;
 /// At most so many times `uncommitted_bytes_max` is held.
 const HELD_SHARES: u64 = 4;
+
+/// What a client expects to take effect in the order of its calls.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Request {
+    Command(Option<SessionRequest>, Bytes),
+    Close(SessionId),
+}
+
+impl Request {
+    fn command(&self) -> ReplicaCommand<'_> {
+        match self {
+            Request::Command(session, body) => {
+                ReplicaCommand::Command { session: *session, origin: None, body }
+            }
+            Request::Close(session) => ReplicaCommand::Close { session: *session, origin: None },
+        }
+    }
+
+    fn bytes(&self) -> u64 {
+        if let Request::Command(_, body) = self { body.len() as u64 } else { 0 }
+    }
+}
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Admission {
@@ -65,7 +87,9 @@ impl Admission {
     }
 
     fn has_room(&self, bytes: u64) -> bool {
-        self.open_bytes == 0 || self.open_bytes + bytes <= OPEN_BYTES_MIN + self.done[0] + self.done[1]
+        self.open_bytes == 0
+            || bytes == 0
+            || self.open_bytes + bytes <= OPEN_BYTES_MIN + self.done[0] + self.done[1]
     }
 }
 
@@ -75,43 +99,32 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Submits a command, or holds it. `Err` means neither, and no effect.
-    pub(super) fn admit(
-        &mut self,
-        now: Instant,
-        ticket: Ticket,
-        session: Option<SessionRequest>,
-        body: Bytes,
-    ) -> Result<(), Refused> {
+    pub(super) fn admit(&mut self, now: Instant, ticket: Ticket, request: Request) -> Result<(), Refused> {
         if !self.raft.has_links() && !self.admission.has_held() {
-            return self.submit(now, ticket, &ReplicaCommand::Command { session, origin: None, body: &body });
+            return self.submit(now, ticket, &request.command());
         }
         self.advance(now);
         self.admission.enter(self.now.0 / self.period().0);
-        let (bytes, raft) = (body.len() as u64, &self.config.raft);
+        let (bytes, raft) = (request.bytes(), &self.config.raft);
         let is_hopeless = self.raft.leader().is_none() || bytes > raft.command_bytes_max;
         if is_hopeless || (!self.admission.has_held() && self.admission.has_room(bytes)) {
-            return self.submit_admitted(ticket, session, &body);
+            return self.submit_admitted(ticket, &request);
         }
         self.check_room()?;
         if self.admission.held_bytes >= raft.uncommitted_bytes_max.saturating_mul(HELD_SHARES) {
             return Err(Refused::Busy(Limit::UncommittedBytes));
         }
         let deadline = self.now.plus(Span(HELD_PERIODS * self.period().0));
-        self.tickets.insert(ticket, Waiting::Held { session, body, deadline });
+        self.tickets.insert(ticket, Waiting::Held { request, deadline });
         self.admission.held.push_back((ticket, bytes));
         self.admission.held_bytes += bytes;
         Ok(())
     }
 
-    fn submit_admitted(
-        &mut self,
-        ticket: Ticket,
-        session: Option<SessionRequest>,
-        body: &[u8],
-    ) -> Result<(), Refused> {
-        self.submit(self.reading, ticket, &ReplicaCommand::Command { session, origin: None, body })?;
-        self.admission.open.insert(ticket, body.len() as u64);
-        self.admission.open_bytes += body.len() as u64;
+    fn submit_admitted(&mut self, ticket: Ticket, request: &Request) -> Result<(), Refused> {
+        self.submit(self.reading, ticket, &request.command())?;
+        self.admission.open.insert(ticket, request.bytes());
+        self.admission.open_bytes += request.bytes();
         Ok(())
     }
 
@@ -125,8 +138,8 @@ impl<S: StateMachine> Replica<S> {
         };
         admission.held.pop_front();
         admission.held_bytes -= bytes;
-        if let Some(Waiting::Held { session, body, .. }) = self.tickets.close(ticket)
-            && let Err(refused) = self.submit_admitted(ticket, session, &body)
+        if let Some(Waiting::Held { request, .. }) = self.tickets.close(ticket)
+            && let Err(refused) = self.submit_admitted(ticket, &request)
         {
             self.reply(ticket, Outcome::Refused(refused));
         }

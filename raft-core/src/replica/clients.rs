@@ -4,6 +4,7 @@ use core::fmt;
 
 use bytes::Bytes;
 
+use super::admission::Request;
 use super::command::ReplicaCommand;
 use super::tickets::Waiting;
 use super::{Outcome, Replica, SessionId, SessionRequest, StateMachine, Ticket};
@@ -27,7 +28,7 @@ impl<S: StateMachine> Replica<S> {
     pub fn close_session(&mut self, now: Instant, session: SessionId) -> Ticket {
         let ticket = self.tickets.issue();
         let session = session.in_log(self.raft.identity().epoch);
-        let result = self.submit(now, ticket, &ReplicaCommand::Close { session, origin: None });
+        let result = self.admit(now, ticket, Request::Close(session));
         self.refuse_on_error(ticket, result)
     }
 
@@ -48,7 +49,7 @@ impl<S: StateMachine> Replica<S> {
         let epoch = self.raft.identity().epoch;
         let request =
             request.map(|request| SessionRequest { session: request.session.in_log(epoch), ..request });
-        let result = body.and_then(|body| self.admit(now, ticket, request, body));
+        let result = body.and_then(|body| self.admit(now, ticket, Request::Command(request, body)));
         self.refuse_on_error(ticket, result)
     }
 

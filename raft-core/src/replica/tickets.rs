@@ -9,8 +9,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::fifo_map::FifoMap;
+use super::Ticket;
+use super::admission::Request;
 use super::forward::dedup::FORWARD_WINDOW;
-use super::{SessionRequest, Ticket};
 use crate::action::ReadBasis;
 use crate::types::{Index, Instant, LogId, Member, ReadId, Span, Term};
 
@@ -22,8 +23,7 @@ const DOUBLINGS_MAX: u32 = 6;
 pub(super) enum Waiting<Q> {
     /// The command waits for room: see `admission.rs`.
     Held {
-        session: Option<SessionRequest>,
-        body: Bytes,
+        request: Request,
         /// It is refused at this moment.
         deadline: Instant,
     },
@@ -90,8 +90,8 @@ pub(super) enum ForwardState {
 impl<Q> Waiting<Q> {
     fn without_query(&self) -> Waiting<()> {
         match self {
-            Waiting::Held { session, body, deadline } => {
-                Waiting::Held { session: *session, body: body.clone(), deadline: *deadline }
+            Waiting::Held { request, deadline } => {
+                Waiting::Held { request: request.clone(), deadline: *deadline }
             }
             Waiting::Logged(id) => Waiting::Logged(*id),
             Waiting::Forwarded(forwarded) => Waiting::Forwarded(forwarded.clone()),

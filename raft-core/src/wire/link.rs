@@ -36,7 +36,8 @@ use self::packet::{Ask, Frame, Header};
 use self::receipts::{ACKNOWLEDGE_WITHIN, Receipts};
 use crate::types::{Instant, Span};
 
-/// A peer that has acknowledged nothing for so long, beside two round trips, may be down, or may have come back without links.
+/// A link that has got nothing through for so long, beside two round trips, is given up. Its peer may be down, or may have come back
+/// without links; or the path drops all long datagrams.
 const GIVE_UP_AFTER: Span = Span::from_millis(2_000);
 /// A peer that was not heard for so long is asked for an acknowledgement of any message.
 const ASK_AFTER: Span = Span::from_millis(500);
@@ -61,6 +62,15 @@ pub struct LinkFigures {
     pub packets_lost: u64,
 }
 
+/// Which of the peer's links a packet belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    Same,
+    New,
+    /// One that has ended: the packet is late.
+    Former,
+}
+
 /// Both directions between this node and one peer.
 #[derive(Clone, Debug)]
 pub(super) struct Link {
@@ -74,7 +84,9 @@ pub(super) struct Link {
     heard: Option<(u64, Instant)>,
     receipts: Receipts,
     incoming: Incoming,
-    /// Since then a packet waits for an acknowledgement, and no packet has got one.
+    /// The peer's id before that one, and when its successor was last heard. Ids have no order, so the successor may be the one that is late.
+    former: Option<(u64, Instant)>,
+    /// Since then a packet waits for an acknowledgement, and nothing has got through.
     waits_since: Option<Instant>,
     /// When the peer is asked for one, and how often it was in vain.
     probe: (Option<Instant>, u32),
@@ -84,8 +96,8 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// Each direction holds at most `bytes_max`.
-    pub(super) fn new(id: u64, bytes_max: usize) -> Link {
+    /// Each direction holds at most `bytes_max`. A message above `message_bytes_max` is acknowledged, and dropped.
+    pub(super) fn new(id: u64, bytes_max: usize, message_bytes_max: usize) -> Link {
         Link {
             id,
             outgoing: Outgoing::new(bytes_max),
@@ -94,7 +106,8 @@ impl Link {
             congestion: Congestion::default(),
             heard: None,
             receipts: Receipts::default(),
-            incoming: Incoming::new(bytes_max),
+            incoming: Incoming::new(bytes_max, message_bytes_max),
+            former: None,
             waits_since: None,
             probe: (None, 0),
             is_probe_due: false,
@@ -131,22 +144,42 @@ impl Link {
     /// Drops all messages, and starts no timer until the peer is heard again.
     pub(super) fn give_up(&mut self) {
         self.outgoing.clear();
-        self.incoming.clear();
+        self.incoming.drop_parts();
         self.flight.abandon();
         self.congestion.restart();
         (self.is_up, self.waits_since, self.probe) = (false, None, (None, 0));
     }
 
-    /// Takes a packet of the peer, and gives `arrived` the messages that it completes. Returns whether the peer has begun a new link.
+    /// Whether a packet has come from what may be the peer's present start.
+    pub(super) fn is_known(&self) -> bool {
+        self.heard.is_some()
+    }
+
+    /// A later start of the peer has sent a message without a link.
+    pub(super) fn handle_later_start(&mut self, now: Instant) {
+        if self.heard.is_some() {
+            self.give_up();
+            self.receipts = Receipts::default();
+        }
+        self.former = self.heard.take().or(self.former).map(|(id, _)| (id, now));
+    }
+
+    /// Takes a packet of the peer, and gives `arrived` the messages that it completes.
     pub(super) fn handle_packet(
         &mut self,
         now: Instant,
         packet: &Packet<'_>,
         arrived: &mut dyn FnMut(&[u8]),
-    ) -> bool {
+    ) -> Origin {
         let Header { link, number, oldest, ask } = packet.header;
+        if self.former.is_some_and(|(id, at)| id == link && now.since(at) < ASK_AFTER) {
+            packet.frames().filter_map(Frame::whole).for_each(arrived);
+            return Origin::Former;
+        }
         let before = self.heard.replace((link, now));
-        let is_new = before.is_some_and(|(id, _)| id != link);
+        let is_new = before.is_none_or(|(id, _)| id != link);
+        self.former = before.filter(|_| is_new).or(self.former).map(|(id, _)| (id, now));
+        self.former.take_if(|(id, _)| *id == link);
         if is_new {
             // What waits was meant for a process that has ended, and the new one lacks the beginning.
             self.outgoing.clear();
@@ -167,7 +200,7 @@ impl Link {
         if is_kept {
             self.receipts.note(now, number, oldest, ask);
         }
-        is_new
+        if is_new { Origin::New } else { Origin::Same }
     }
 
     fn handle_acknowledgement(&mut self, now: Instant, acknowledgement: &packet::Acknowledgement<'_>) {
@@ -176,12 +209,17 @@ impl Link {
             let news = delay.measure(now, took);
             congestion.handle_delay(now, delay, news);
         }
+        let mut has_carried = false;
         let is_news = flight.acknowledge(acknowledgement, &mut |sent| {
+            has_carried |= sent.bytes > 0;
             congestion.handle_arrival(now, &sent, delay);
             outgoing.handle_arrival(&sent.pieces);
         });
         if is_news {
             self.find_losses(now);
+        }
+        // While the lanes wait, an answer to a short packet does not show that the path carries them.
+        if has_carried || (is_news && self.outgoing.bytes() == 0) {
             self.waits_since = self.flight.is_awaited().then_some(now);
             self.probe = (self.waits_since.map(|_| now.plus(self.probe_after(0, Ask::Soon))), 0);
         }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::datagram::{self, CHECKSUM_BYTES, Datagram, PREFIX_BYTES};
-use super::link::{Delivery, Lane, Link, LinkFigures, Packet};
+use super::link::{Delivery, Lane, Link, LinkFigures, Origin, Packet};
 use super::{Decoder, Encoder, WireConfig, WireError, canonical, from_bytes};
 use crate::config::ConfigError;
 use crate::message::{Envelope, Message, MessageClass};
@@ -119,7 +119,8 @@ impl Links {
         Ok(())
     }
 
-    /// Takes a message of the core. One that its link has no room for is lost, like any other may be.
+    /// Takes a message of the core. One that its link has no room for is lost, like any other may be; so is a long one while its link
+    /// is given up.
     ///
     /// # Errors
     /// [`WireError::TooLarge`] for a message above `message_bytes_max`. Then nothing is sent.
@@ -143,8 +144,17 @@ impl Links {
                 peer.link.outgoing().push(bytes, delivery_of(message), name, room);
                 return Ok(());
             }
-            Some(peer) if self.is_offering => peer.offer(now),
-            Some(_) | None => {}
+            Some(peer) => {
+                if self.is_offering {
+                    peer.offer(now);
+                }
+                // It had a link, and has been silent since. A burst without a window would only fill a path that stalls.
+                let is_silent = peer.link.is_known() && peer.unlinked_messages == 0;
+                if is_silent && (datagram_bytes_max..=message_bytes_max).contains(&length_hint(message)) {
+                    return Ok(());
+                }
+            }
+            None => {}
         }
         self.encoder
             .encode(envelope, &mut |datagram| self.unlinked.push_back((envelope.to, datagram.to_vec())))
@@ -174,9 +184,8 @@ impl Links {
         if let Some(peer) = self.peers.iter_mut().find(|peer| peer.member == from) {
             peer.unlinked_messages = peer.unlinked_messages.saturating_add(1);
             // It has started again, and has offered no link.
-            if peer.link.is_up() && peer.boot.is_some_and(|boot| boot < envelope.from_boot) {
-                peer.link.give_up();
-                peer.boot = None;
+            if peer.boot.is_some_and(|boot| boot < envelope.from_boot) {
+                peer.link.handle_later_start(now);
             }
         }
         self.arrived.push_back(envelope);
@@ -187,20 +196,21 @@ impl Links {
         if packet.link() != id_of(packet.link(), from, self.own) {
             return Err(WireError::Inconsistent);
         }
-        if packet.longest > self.encoder.config.message_bytes_max {
-            return Err(WireError::TooLarge);
-        }
         let Some(place) = self.place_of(from) else { return Ok(()) };
-        let (peer, mut result, mut boot) = (&mut self.peers[place], Ok(()), None);
-        let is_new = peer.link.handle_packet(now, packet, &mut |message| match from_bytes(message) {
-            Ok(envelope) => {
+        let (peer, mut boot, bytes_max) =
+            (&mut self.peers[place], None, self.encoder.config.message_bytes_max);
+        let mut result = if packet.longest > bytes_max { Err(WireError::TooLarge) } else { Ok(()) };
+        let origin = peer.link.handle_packet(now, packet, &mut |message| match from_bytes(message) {
+            Ok(envelope) if message.len() <= bytes_max => {
                 boot = Some(envelope.from_boot);
                 self.arrived.push_back(envelope);
             }
-            Err(error) => result = Err(error),
+            other => result = result.and(other.map(drop)),
         });
-        (peer.boot, peer.unlinked_messages) = (boot.or(peer.boot.filter(|_| !is_new)), 0);
-        peer.offer_at = now;
+        if origin != Origin::Former {
+            peer.boot = boot.or(peer.boot.filter(|_| origin == Origin::Same));
+            (peer.unlinked_messages, peer.offer_at) = (0, now);
+        }
         result
     }
 
@@ -275,13 +285,9 @@ impl Links {
             self.peers.remove(self.peers.iter().position(|peer| peer.room.is_none() && !peer.link.is_up())?);
         }
         self.seed = hash([self.seed, self.now.0]);
-        let bytes_max = self
-            .encoder
-            .config
-            .message_bytes_max
-            .saturating_mul(4)
-            .saturating_add(2 * ROOM_BYTES_MAX as usize);
-        let mut link = Link::new(id_of(self.seed, self.own, member), bytes_max);
+        let longest = self.encoder.config.message_bytes_max;
+        let bytes_max = longest.saturating_mul(4).saturating_add(2 * ROOM_BYTES_MAX as usize);
+        let mut link = Link::new(id_of(self.seed, self.own, member), bytes_max, longest);
         link.expect_loss(self.encoder.loss_percent);
         let (room, boot, offer_at, unlinked_messages, ends) = Default::default();
         self.peers.push(Peer { member, link, room, boot, offer_at, unlinked_messages, ends });

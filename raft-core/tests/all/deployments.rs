@@ -6,6 +6,7 @@
 
 mod epochs;
 mod host;
+mod links;
 mod long_links;
 mod members;
 mod rollback;

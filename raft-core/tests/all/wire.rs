@@ -5,6 +5,7 @@ mod any;
 mod canonical;
 mod damage;
 mod golden;
+mod links;
 mod parity;
 mod pieces;
 mod roundtrip;

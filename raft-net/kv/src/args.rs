@@ -66,7 +66,13 @@ pub(crate) enum Action {
     #[command(subcommand)]
     Init(InitAction),
     /// Show the state of every node.
-    Status(ClientArguments),
+    Status {
+        /// Show the link of each node to each peer instead: round trip, loss, window and queue.
+        #[arg(long)]
+        links: bool,
+        #[command(flatten)]
+        client: ClientArguments,
+    },
     /// Rebuild the cluster from one survivor after a majority is lost, or from a copy of one directory. Shows first what may be lost.
     Recover {
         /// The data directory of a node that does not run. Of those that are left, take the one with the longest log.
@@ -225,10 +231,10 @@ pub(crate) struct ServeArguments {
     /// Longest datagram that the node sends: at most the MTU of its links less 48.
     #[arg(long, value_name = "BYTES")]
     pub(crate) datagram_bytes_max: Option<u64>,
-    /// What a leader sends to a follower before it waits for an answer. Writes get no faster than this in each round trip.
+    /// What a leader may always send to a follower before it waits for an answer. Needed only beside nodes of an earlier release.
     #[arg(long, value_name = "KIB")]
     pub(crate) window_kib: Option<u64>,
-    /// The share of datagrams that the links lose by chance. Long messages get parity for it, and need no repeats.
+    /// The share of datagrams that the links lose by chance. Needed only above 15 %, and beside nodes of an earlier release.
     #[arg(long, value_name = "PERCENT")]
     pub(crate) loss_percent: Option<u64>,
     /// A write whose outcome is not known after this time is answered as unknown.

@@ -73,7 +73,7 @@ async fn run(action: Action) -> Result<(), Fatal> {
         Action::Demo(arguments) => demo::run(arguments).await,
         Action::Serve(arguments) => serve::run(*arguments).await,
         Action::Init(action) => init::run(action),
-        Action::Status(arguments) => status::run(arguments).await,
+        Action::Status { links, client } => status::run(client, links).await,
         Action::Recover { directory, yes } => recover::run(&directory, yes),
         Action::Backup(arguments) => backup::take(arguments).await,
         Action::Restore(arguments) => backup::restore(arguments).await,

@@ -1,5 +1,7 @@
 //! `status`: the state of every node, as each tells it.
 
+mod links;
+
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
@@ -26,7 +28,7 @@ struct NodeStatus {
 }
 
 /// `status`.
-pub(crate) async fn run(client: ClientArguments) -> Result<(), Fatal> {
+pub(crate) async fn run(client: ClientArguments, shows_links: bool) -> Result<(), Fatal> {
     let token = read_token(client.token_file.as_deref())?;
     let question = Question::get("/state");
     let patience = client.timeout.unwrap_or(STATUS_PATIENCE);
@@ -50,13 +52,12 @@ pub(crate) async fn run(client: ClientArguments) -> Result<(), Fatal> {
     for task in asked {
         all.extend(task.await.ok());
     }
-    match client.output {
-        Output::Json => {
-            let text = serde_json::to_string_pretty(&all)
-                .map_err(|error| Fatal::new(Exit::Other, format!("the answer can't be written: {error}")))?;
-            say(format!("{text}\n"));
-        }
-        Output::Table => say(status_table(&all)
+    let links = if shows_links { Some(links::ask(&all, token.as_deref(), patience).await) } else { None };
+    match (client.output, links) {
+        (Output::Json, Some(links)) => say_json(&links)?,
+        (Output::Json, None) => say_json(&all)?,
+        (Output::Table, Some(links)) => say(links::links_table(&links)),
+        (Output::Table, None) => say(status_table(&all)
             + &disk_lines(&all)
             + &advice_lines(&all)
             + &safety_lines(&all, SystemTime::now())),
@@ -67,6 +68,13 @@ pub(crate) async fn run(client: ClientArguments) -> Result<(), Fatal> {
     } else {
         Err(Fatal::new(Exit::Unavailable, "no node leads; a majority of the nodes must run"))
     }
+}
+
+fn say_json(value: &impl Serialize) -> Result<(), Fatal> {
+    let text = serde_json::to_string_pretty(value)
+        .map_err(|error| Fatal::new(Exit::Other, format!("the answer can't be written: {error}")))?;
+    say(format!("{text}\n"));
+    Ok(())
 }
 
 async fn status_of(

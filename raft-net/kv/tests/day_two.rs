@@ -197,11 +197,11 @@ fn systemd_is_told_and_the_log_can_be_rotated() {
 
 #[test]
 fn the_metrics_are_those_of_the_dashboard_and_well_formed() {
-    let cluster = Cluster::start(1);
-    assert_eq!(cluster.command(1, "SET k v").status, 200);
+    let cluster = Cluster::start(2);
+    eventually("a write succeeds", || (cluster.command(1, "SET k v").status == 200).then_some(()));
     let metrics = eventually("the disk was used", || {
         Some(cluster.ask(1, "GET", "/metrics", "").body)
-            .filter(|text| text.contains("raft_disk_sync_seconds"))
+            .filter(|text| text.contains("raft_disk_sync_seconds") && text.contains("raft_link_up"))
     });
     let dashboard: Value = serde_json::from_str(include_str!("../deploy/grafana.json")).unwrap();
     for panel in dashboard["panels"].as_array().unwrap() {

@@ -5,22 +5,20 @@
 //! ```
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use raft_net_support::connection::Connection;
 use raft_net_support::form::{is_full, short_or_full};
 use serde_json::{Value, json};
 
 use crate::support::cluster::{Cluster, eventually, run, try_http_within};
+use crate::support::load::{CLIENTS, Load};
 use crate::support::relay::{Relay, Weather};
 
 const ONE_WAY_MS: u64 = 75;
 const LOSS_PERCENT: u64 = 2;
 const NEWCOMER: usize = 4;
-/// Each has one write under way.
-const CLIENTS: u64 = 32;
-/// The bytes of a value that they write.
+/// The bytes of a value that the clients write.
 const WRITE_BYTES: usize = 1_024;
 /// A leader gives a newcomer up after this time.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -31,57 +29,6 @@ fn state(cluster: &Cluster, id: usize) -> Value {
 
 fn number(value: &Value) -> u64 {
     value.as_u64().unwrap()
-}
-
-/// Clients that write until they are stopped. Together they set each of the keys in turn.
-struct Load {
-    port: u16,
-    keys: u64,
-    value: String,
-    begun: AtomicU64,
-    written: AtomicU64,
-    is_over: AtomicBool,
-}
-
-impl Load {
-    fn new(cluster: &Cluster, keys: u64, value_bytes: usize) -> Load {
-        let (port, value) = (cluster.http[cluster.leader() - 1], "x".repeat(value_bytes));
-        Load { port, keys, value, begun: 0.into(), written: 0.into(), is_over: false.into() }
-    }
-
-    fn written(&self) -> u64 {
-        self.written.load(Ordering::SeqCst)
-    }
-
-    /// Writes keys with this prefix while `meanwhile` runs.
-    fn during<T>(&self, prefix: &str, meanwhile: impl FnOnce() -> T) -> T {
-        /// Stops the clients after a panic too.
-        struct Stop<'a>(&'a AtomicBool);
-        impl Drop for Stop<'_> {
-            fn drop(&mut self) {
-                self.0.store(true, Ordering::SeqCst);
-            }
-        }
-        std::thread::scope(|scope| {
-            let _stop = Stop(&self.is_over);
-            for _ in 0..CLIENTS {
-                scope.spawn(|| self.write(prefix));
-            }
-            meanwhile()
-        })
-    }
-
-    fn write(&self, prefix: &str) {
-        let mut connection = Connection::open(self.port).unwrap();
-        while !self.is_over.load(Ordering::SeqCst) {
-            let key = self.begun.fetch_add(1, Ordering::SeqCst) % self.keys;
-            let text = format!("SET {prefix}-{key} {}", self.value);
-            eventually("a write succeeds", || {
-                (connection.post("/command", &text).unwrap().status == 200).then_some(())
-            });
-            self.written.fetch_add(1, Ordering::SeqCst);
-        }
-    }
 }
 
 /// Writes until each voter has a snapshot with all keys, and a log that no longer has the beginning.
@@ -150,6 +97,9 @@ fn long_a_voter_is_added_over_long_lossy_links_under_steady_writes() {
     let removed = run(&["remove", &NEWCOMER.to_string(), "--node", &cluster.address(1).to_string()]);
     assert!(removed.status.success(), "{removed:?}");
     fill(&cluster, keys, value_bytes);
+    let before = state(&cluster, cluster.leader());
+    let filled = number(&before["applied"]);
+    let unsaved = filled - number(&before["snapshot"]);
     cluster.wipe(NEWCOMER);
     cluster.launch(NEWCOMER);
     eventually("the newcomer listens", || cluster.try_ask(NEWCOMER, "GET", "/livez"));
@@ -166,12 +116,16 @@ fn long_a_voter_is_added_over_long_lossy_links_under_steady_writes() {
     });
 
     let (state_bytes, sent) = (keys * value_bytes as u64, relay.bytes_to(NEWCOMER));
+    // It needs the leader's snapshot, and all entries after that.
+    let applied = number(&state(&cluster, cluster.leader())["applied"]);
+    let needed = state_bytes + (applied - filled) * WRITE_BYTES as u64 + unsaved * value_bytes as u64;
     let writes_per_second = u128::from(writes) * 1_000 / took.as_millis();
     println!(
         "a voter was added to {} KiB in {took:.1?}: {writes_per_second} writes a second of {WRITE_BYTES} bytes, \
-         {snapshots} snapshots, {} KiB sent to it, {terms} new terms",
+         {snapshots} snapshots, {} KiB sent to it for {} KiB, {terms} new terms",
         state_bytes >> 10,
         sent >> 10,
+        needed >> 10,
     );
     assert!(
         sent > state_bytes && relay.counts().lost.load(Ordering::SeqCst) > 0,
@@ -181,6 +135,7 @@ fn long_a_voter_is_added_over_long_lossy_links_under_steady_writes() {
         writes_per_second >= u128::from(CLIENTS),
         "each client has written about once a second, at least"
     );
+    assert!(!is_full() || terms > 0 || sent < needed * 13 / 10, "it got too much twice");
     // Each new leader sends a snapshot of its own.
     assert!((1..=1 + terms).contains(&snapshots), "{snapshots} snapshots");
     let members = cluster.ask(NEWCOMER, "GET", "/members", "").json();
@@ -195,10 +150,19 @@ fn long_a_voter_is_added_over_long_lossy_links_under_steady_writes() {
 }
 
 #[test]
-fn nodes_that_expect_losses_send_parity() {
+fn nodes_without_links_send_parity_if_they_expect_losses() {
     let mut cluster = Cluster::init(2);
     cluster.newer.fill(vec![String::from("--loss-percent=25")]);
     let relay = Relay::between(&cluster, 1);
+    cluster.launch_all();
+    // No link is offered below its feature level, and those that are up end with their processes.
+    let lowered = run(&["feature-level", "2", "--node", &cluster.address(cluster.settled()).to_string()]);
+    assert!(lowered.status.success(), "{lowered:?}");
+    for id in 1..=2 {
+        let level = || cluster.ask(id, "GET", "/feature-level", "").json();
+        eventually("each node has the level", || (level()["level"] == 2).then_some(()));
+    }
+    (1..=2).for_each(|id| cluster.kill(id));
     cluster.launch_all();
     let leader = cluster.settled();
     let bytes = || relay.bytes_to(1) + relay.bytes_to(2);

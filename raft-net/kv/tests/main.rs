@@ -28,6 +28,7 @@ mod impostor;
 mod known_forms;
 mod limits;
 mod lines;
+mod links;
 mod members;
 mod names;
 mod overload;

@@ -1,7 +1,7 @@
 //! Five processes, a network that loses, delays, reorders and doubles, nodes that are killed, stopped and cut off, whose disks get full or are
 //! lost, that hand the leadership over; and clients whose history is judged by a checker that knows nothing of Raft. Watchers take part too.
 //!
-//! Each node has a host of its own, as far as this user may make network namespaces: see `torture/hosts.rs`. Otherwise all are on loopback,
+//! Each node has a host of its own, as far as this user may make network namespaces: see `support/hosts.rs`. Otherwise all are on loopback,
 //! and the relay does what it can.
 //!
 //! Six seconds in the short form, half a minute in the full form. For hours:
@@ -19,7 +19,6 @@
 
 mod clients;
 mod faults;
-mod hosts;
 mod network;
 mod recordings;
 mod watchers;
@@ -33,6 +32,7 @@ use raft_sim::check::{self, Budget, kv::KvModel};
 
 use crate::support::cluster::{eventually, http, version_of};
 use crate::support::gate;
+use crate::support::hosts;
 use crate::support::relay::Weather;
 use clients::{Clients, Reads};
 use faults::{FaultCounts, Faults};

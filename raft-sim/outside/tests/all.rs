@@ -393,7 +393,7 @@ fn the_program_tells_a_failure_and_refuses_wrong_input() {
         (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
     };
     for (arguments, code, told) in [
-        (&["replay", "plans/known/flow-control.json"][..], 5, "must serve: n1 n2 n3"),
+        (&["replay", "plans/known/no-link.json"][..], 5, "must serve: n1 n2 n3"),
         (&["replay", "plans/mended/leader-with-a-hung-store.json", "--messages", "0..900"], 0, "PreVote"),
         (&["replay", "Cargo.toml"], 2, "line 1"),
         (&["replay", "gone.json"], 2, "it is no seed, and no file"),

@@ -4,3 +4,4 @@ mod check_brute_force;
 mod fuzz_bytes;
 mod fuzz_regressions;
 mod length;
+mod link;

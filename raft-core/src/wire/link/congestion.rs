@@ -4,7 +4,7 @@
 //!
 //! | | why |
 //! |---|---|
-//! | a loss counts only beside a queue, or if a fifth is lost | a path that loses packets by chance is not full |
+//! | a loss counts only beside a queue and above the path's usual loss, or if a fifth is lost | a path that loses packets by chance is not full |
 //! | a long queue counts like a loss | heartbeats wait in that queue too, also those to other peers |
 //! | it grows quickly while there is no queue | after a cut, CUBIC needs many seconds to fill a long path |
 
@@ -180,6 +180,7 @@ impl Congestion {
         if delay.has_queue() && !self.chance.explains(self.tally.1, self.tally.0 + self.tally.1) {
             self.cut(now, self.window);
         }
+        self.judge_losses(now, delay);
     }
 
     fn judge_losses(&mut self, now: Instant, delay: &Delay) {

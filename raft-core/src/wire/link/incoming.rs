@@ -14,6 +14,7 @@ const PART_OVERHEAD_BYTES: usize = 64;
 pub(super) struct Incoming {
     lanes: [Lane; LANES],
     bytes_max: usize,
+    message_bytes_max: usize,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -28,12 +29,17 @@ struct Lane {
 }
 
 impl Incoming {
-    pub(super) fn new(bytes_max: usize) -> Incoming {
-        Incoming { lanes: Default::default(), bytes_max }
+    pub(super) fn new(bytes_max: usize, message_bytes_max: usize) -> Incoming {
+        Incoming { lanes: Default::default(), bytes_max, message_bytes_max }
     }
 
     pub(super) fn clear(&mut self) {
         self.lanes = Default::default();
+    }
+
+    /// Frees all memory. No message is delivered again.
+    pub(super) fn drop_parts(&mut self) {
+        self.lanes.iter_mut().for_each(|lane| *lane = Lane { next: lane.next, ..Lane::default() });
     }
 
     /// At most `bytes_max`, and one message for each lane.
@@ -43,6 +49,10 @@ impl Incoming {
 
     /// Returns false if there is no room for the part. Its packet must not be acknowledged then.
     pub(super) fn handle_part(&mut self, part: Part, bytes: &[u8], arrived: &mut dyn FnMut(&[u8])) -> bool {
+        // An empty message takes the place of one that is too long, so that the lane goes on.
+        let is_too_long = part.total > self.message_bytes_max;
+        let (part, bytes) =
+            if is_too_long { (Part { total: 0, offset: 0, ..part }, &[][..]) } else { (part, bytes) };
         let has_room = self.bytes() + bytes.len() + PART_OVERHEAD_BYTES <= self.bytes_max;
         let lane = &mut self.lanes[part.lane];
         lane.advance(part.oldest, arrived);
@@ -82,7 +92,7 @@ impl Lane {
             return;
         }
         if bytes.len() == total {
-            arrived(bytes);
+            Some(bytes).into_iter().filter(|_| total > 0).for_each(arrived);
         } else {
             self.begun.extend_from_slice(bytes.get(self.begun.len() - offset..).unwrap_or_default());
             if self.begun.len() < total {

@@ -71,6 +71,12 @@ pub(super) enum Frame<'a> {
     Part(Part, &'a [u8]),
 }
 
+impl<'a> Frame<'a> {
+    pub(super) fn whole(self) -> Option<&'a [u8]> {
+        if let Frame::Whole(message) = self { Some(message) } else { None }
+    }
+}
+
 /// A packet of which each byte was checked.
 pub(in crate::wire) struct Packet<'a> {
     pub(super) header: Header,

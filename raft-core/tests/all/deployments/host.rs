@@ -12,7 +12,7 @@ use raft_core::replica::{
     ActionOf, Outcome, OutcomeOf, Replica, ReplicaAction, ReplicaConfig, SessionRequest, StateMachine, Ticket,
 };
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
-use raft_core::wire::{Decoder, Encoder, WireConfig};
+use raft_core::wire::{Decoder, Encoder, Links, WireConfig};
 use raft_core::{
     ChangeOutcome, ClusterId, Config, Configuration, Epoch, Identity, Incarnation, Index, Instant, Member,
     NodeId, Refused, RestoreError, Restored, Span, Target, Violation,
@@ -138,17 +138,21 @@ pub(super) struct Process {
     snapshot: Option<(Instant, WrittenSnapshot)>,
     encoder: Encoder,
     decoder: Decoder,
+    /// If it has them, they take the place of the two.
+    pub(super) links: Option<Links>,
 }
 
 enum Packet {
     Whole(Box<Envelope>),
-    Datagram(Vec<u8>),
+    Datagram(Member, Vec<u8>),
 }
 
 pub(super) struct Deployment {
     pub(super) now: Instant,
     /// The settings of servers that start from now on.
     pub(super) config: ReplicaConfig,
+    /// Whether they have links.
+    pub(super) has_links: bool,
     /// The seed of the last start.
     pub(super) seed: u64,
     pub(super) disks: BTreeMap<u64, Files>,
@@ -199,6 +203,7 @@ impl Deployment {
         let mut cluster = Deployment {
             now: Instant(1_000_000),
             config,
+            has_links: false,
             seed: 0,
             disks: BTreeMap::new(),
             processes: BTreeMap::new(),
@@ -230,6 +235,17 @@ impl Deployment {
         cluster
     }
 
+    /// The same with links, and the default settings.
+    pub(super) fn linked(voters: u64, round_trip_ms: u64) -> Deployment {
+        let mut cluster = Deployment::new(voters, round_trip_ms, ReplicaConfig::default());
+        (cluster.has_links, cluster.datagram_loss_percent) = (true, Some(0));
+        (1..=voters).for_each(|id| cluster.start(id));
+        cluster.make_leader(1);
+        cluster.write(1, "a");
+        cluster.run(100 + round_trip_ms);
+        cluster
+    }
+
     /// The same with short links and the default settings.
     pub(super) fn local(voters: u64) -> Deployment {
         Deployment::led(voters, 2, ReplicaConfig::default())
@@ -239,15 +255,11 @@ impl Deployment {
     pub(super) fn try_start(&mut self, id: u64) -> Result<(), RestoreError> {
         let (journal, disk) = self.recover(id);
         self.seed += 1;
+        let replica =
+            Replica::new(self.config.clone(), journal, disk, Notebook::default(), self.now, self.seed)?;
         let process = Process {
-            replica: Replica::new(
-                self.config.clone(),
-                journal,
-                disk,
-                Notebook::default(),
-                self.now,
-                self.seed,
-            )?,
+            links: self.has_links.then(|| Links::new(WireConfig::default(), replica.raft())),
+            replica,
             replies: BTreeMap::new(),
             snapshots: 0,
             restores: 0,
@@ -469,18 +481,28 @@ impl Deployment {
 
     fn deliver(&mut self, to: u64, packet: Packet) {
         let Some(process) = self.processes.get_mut(&to) else { return };
-        let envelope = match packet {
-            Packet::Whole(envelope) => Some(*envelope),
-            Packet::Datagram(bytes) => process.decoder.handle_datagram(self.now, &bytes).unwrap(),
+        let envelopes: Vec<Envelope> = match (packet, &mut process.links) {
+            (Packet::Whole(envelope), _) => vec![*envelope],
+            (Packet::Datagram(_, bytes), None) => {
+                process.decoder.handle_datagram(self.now, &bytes).unwrap().into_iter().collect()
+            }
+            (Packet::Datagram(from, bytes), Some(links)) => {
+                links.handle_datagram(self.now, from, &bytes).unwrap();
+                while let Some((peer, room)) = links.poll_room() {
+                    process.replica.handle_link(self.now, peer, room);
+                }
+                std::iter::from_fn(|| links.poll_message()).collect()
+            }
         };
-        let Some(envelope) = envelope else { return };
-        if let Err(violation) = process.replica.handle_message(self.now, envelope) {
-            // Replaced disks and wrong states cause these.
-            let is_expected = matches!(
-                violation,
-                Violation::Misaddressed | Violation::BootWentBack { .. } | Violation::StatesDiffer { .. }
-            );
-            assert!(is_expected, "server {to}: {violation}");
+        for envelope in envelopes {
+            if let Err(violation) = process.replica.handle_message(self.now, envelope) {
+                // Replaced disks and wrong states cause these.
+                let is_expected = matches!(
+                    violation,
+                    Violation::Misaddressed | Violation::BootWentBack { .. } | Violation::StatesDiffer { .. }
+                );
+                assert!(is_expected, "server {to}: {violation}");
+            }
         }
         self.drain(to);
     }
@@ -488,7 +510,7 @@ impl Deployment {
     /// Performs all that a server asks for, and tells it what is durable by now.
     fn drain(&mut self, id: u64) {
         let now = self.now;
-        for _ in 0..10_000 {
+        for _ in 0..100_000 {
             let process = self.processes.get_mut(&id).unwrap();
             if let Some(action) = process.replica.poll_action() {
                 self.perform(id, action);
@@ -497,6 +519,11 @@ impl Deployment {
                 process.replica.handle_batch_done(now);
             } else if let Some((_, written)) = process.snapshot.take_if(|(done, _)| *done <= now) {
                 process.replica.handle_snapshot_written(now, &written);
+            } else if let Some((peer, room)) = process.links.as_mut().and_then(Links::poll_room) {
+                process.replica.handle_link(now, peer, room);
+            } else if let Some((to, datagram)) = process.links.as_mut().and_then(|it| it.poll_transmit(now)) {
+                let datagram = datagram.to_vec();
+                self.transmit(id, to.id.0, datagram);
             } else {
                 return;
             }
@@ -545,25 +572,35 @@ impl Deployment {
         if (self.loses)(&envelope) {
             return;
         }
-        let further = self.far.filter(|(id, _)| involves(&envelope, *id)).map_or(0, |(_, span)| span.0);
-        let (now, way, to) = (self.now, Span(self.one_way.0 + further), envelope.to.id.0);
-        let mut depart = |at: Instant, packet| {
-            let place = self.network.partition_point(|(other, ..)| *other <= at.plus(way));
-            self.network.insert(place, (at.plus(way), to, packet));
-        };
-        let Some(percent) = self.datagram_loss_percent else {
-            return depart(now, Packet::Whole(Box::new(envelope)));
-        };
+        let (to, process) = (envelope.to.id.0, self.processes.get_mut(&from).unwrap());
+        if let Some(links) = &mut process.links {
+            return links.send(self.now, &envelope).unwrap();
+        }
+        if self.datagram_loss_percent.is_none() {
+            return self.depart(self.now, from, to, Packet::Whole(Box::new(envelope)));
+        }
+        let mut datagrams = Vec::new();
+        process.encoder.encode(&envelope, &mut |datagram| datagrams.push(datagram.to_vec())).unwrap();
+        datagrams.into_iter().for_each(|datagram| self.transmit(from, to, datagram));
+    }
+
+    fn transmit(&mut self, from: u64, to: u64, datagram: Vec<u8>) {
+        let (now, bytes, sender) = (self.now, datagram.len() as u64, self.at(from).raft().identity().member);
         let (rate, queue) = self.rate_and_queue.unwrap_or((u64::MAX, u64::MAX));
         let empty = self.queues.entry((from, to)).or_insert(now);
-        let encoded = self.processes.get_mut(&from).unwrap().encoder.encode(&envelope, &mut |datagram| {
-            let bytes = datagram.len() as u64;
-            self.datagram_bytes += bytes;
-            if self.dice.roll(100) >= percent && empty.since(now).0 * rate / 1_000 + bytes <= queue {
-                *empty = now.max(*empty).plus(Span(bytes * 1_000 / rate));
-                depart(*empty, Packet::Datagram(datagram.to_vec()));
-            }
-        });
-        encoded.unwrap();
+        self.datagram_bytes += bytes;
+        let is_lost = self.dice.roll(100) < self.datagram_loss_percent.unwrap_or(0);
+        if !is_lost && empty.since(now).0 * rate / 1_000 + bytes <= queue {
+            *empty = now.max(*empty).plus(Span(bytes * 1_000 / rate));
+            let left = *empty;
+            self.depart(left, from, to, Packet::Datagram(sender, datagram));
+        }
+    }
+
+    fn depart(&mut self, at: Instant, from: u64, to: u64, packet: Packet) {
+        let further = self.far.filter(|(id, _)| [from, to].contains(id)).map_or(0, |(_, span)| span.0);
+        let at = at.plus(Span(self.one_way.0 + further));
+        let place = self.network.partition_point(|(other, ..)| *other <= at);
+        self.network.insert(place, (at, to, packet));
     }
 }

@@ -96,6 +96,6 @@ fn errors_say_what_is_wrong_and_what_to_do() {
     a datagram of format version 2, and this node understands only 1; drop and count it, and upgrade this node if the sender is a newer one
     a datagram's content is not the canonical encoding of a message; drop and count it
     a message above message_bytes_max; drop and count it, and compare both nodes' settings
-    a piece contradicts other pieces of its message; drop and count it
+    a piece contradicts other pieces of its message, or a packet is for another link; drop and count it
     ");
 }

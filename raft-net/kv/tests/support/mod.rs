@@ -4,6 +4,8 @@ pub(crate) mod cluster;
 pub(crate) mod dice;
 pub(crate) mod disk;
 pub(crate) mod gate;
+pub(crate) mod hosts;
+pub(crate) mod load;
 pub(crate) mod namespaces;
 pub(crate) mod relay;
 pub(crate) mod watcher;

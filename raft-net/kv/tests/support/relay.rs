@@ -94,6 +94,8 @@ struct Shared {
     weather: Mutex<Weather>,
     /// What each datagram takes, one way.
     latency_ms: AtomicU64,
+    /// The megabits a second of each leg, and the longest wait in its queue.
+    rate: Mutex<Option<(u64, Duration)>>,
     waiting: Mutex<BinaryHeap<Waiting>>,
     arrived: Condvar,
     counts: Counts,
@@ -150,6 +152,7 @@ impl Relay {
             nodes: (1..=count).map(listens).collect(),
             weather: Mutex::new(Weather::default()),
             latency_ms: AtomicU64::new(0),
+            rate: Mutex::default(),
             waiting: Mutex::default(),
             arrived: Condvar::new(),
             counts: Counts::default(),
@@ -176,6 +179,11 @@ impl Relay {
     /// From now on each datagram takes so long, one way, before any delay of the weather.
     pub(crate) fn set_latency_ms(&self, latency_ms: u64) {
         self.shared.latency_ms.store(latency_ms, Ordering::SeqCst);
+    }
+
+    /// From now on each leg carries so much, with the headers of IP and UDP. It drops a datagram that would wait longer than `queue`.
+    pub(crate) fn set_rate(&self, megabits: u64, queue: Duration) {
+        *self.shared.rate.lock().unwrap() = Some((megabits, queue));
     }
 
     /// Cuts a node off from all others, in both directions, or connects it again.
@@ -239,7 +247,7 @@ impl Shared {
     fn receive(&self, place: usize, mut dice: Dice) {
         let leg = &self.legs[place];
         let mut buffer = vec![0; 1 << 16];
-        let mut number = 0;
+        let (mut number, mut busy_until) = (0, Instant::now());
         while !self.is_over.load(Ordering::SeqCst) {
             // Nothing for a while; or an earlier datagram met a node that is down, which says nothing about this one.
             let Ok((length, _)) = leg.socket.recv_from(&mut buffer) else { continue };
@@ -250,6 +258,15 @@ impl Shared {
             if leg.is_cut.load(Ordering::SeqCst) {
                 self.counts.cut.fetch_add(1, Ordering::Relaxed);
                 continue;
+            }
+            let (now, rate) = (Instant::now(), *self.rate.lock().unwrap());
+            busy_until = busy_until.max(now);
+            match rate {
+                Some((_, queue)) if busy_until > now + queue => continue,
+                Some((megabits, _)) => {
+                    busy_until += Duration::from_nanos((length as u64 + 28) * 8_000 / megabits)
+                }
+                None => {}
             }
             let weather = *self.weather.lock().unwrap();
             if dice.percent(weather.loss) {
@@ -263,11 +280,11 @@ impl Shared {
                 if dice.percent(weather.delayed) {
                     self.counts.delayed.fetch_add(1, Ordering::Relaxed);
                     takes_ms += dice.below(weather.delay_ms + 1);
-                } else if takes_ms == 0 {
+                } else if takes_ms == 0 && rate.is_none() {
                     self.pass(leg, number, bytes);
                     continue;
                 }
-                let due = Instant::now() + Duration::from_millis(takes_ms);
+                let due = busy_until + Duration::from_millis(takes_ms);
                 let waiting = Waiting { due, number, leg: place, bytes: bytes.to_vec() };
                 self.waiting.lock().unwrap().push(waiting);
                 self.arrived.notify_one();

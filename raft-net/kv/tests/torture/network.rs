@@ -3,8 +3,8 @@
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::hosts::{self, HUB, Hosts};
 use crate::support::cluster::{Cluster, SmallDisk};
+use crate::support::hosts::{self, HUB, Hosts};
 use crate::support::relay::{Relay, Weather};
 
 /// The nodes whose disks are small enough to fill.

@@ -21,7 +21,11 @@ pub fn request(method: &str, path: &str, body: &str) -> String {
 
 impl Connection {
     pub fn open(port: u16) -> std::io::Result<Connection> {
-        let stream = TcpStream::connect(("127.0.0.1", port))?;
+        Connection::to(([127, 0, 0, 1], port).into())
+    }
+
+    pub fn to(address: std::net::SocketAddr) -> std::io::Result<Connection> {
+        let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(Duration::from_secs(30)))?;
         Ok(Connection(BufReader::new(stream)))

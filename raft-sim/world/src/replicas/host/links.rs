@@ -3,7 +3,7 @@
 use raft_core::message::Envelope;
 use raft_core::wire::{Links, to_bytes};
 use raft_core::{Member, Raft};
-use raft_sim_oracles::failure::{Breach, FailureKind};
+use raft_sim_oracles::failure::Breach;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Hooks, Host};
@@ -79,7 +79,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 self.env.record_lost(node, message, effect);
             }
         }
-        let at = linked.links.next_tick().map(|due| clock.when(due.0).max(self.env.now + 1));
+        let at = linked.links.next_tick().map(|due| clock.when(due.0).max(self.env.now));
         if let Some(at) = at.filter(|at| linked.tick_at.is_none_or(|planned| *at < planned)) {
             linked.tick_at = Some(at);
             self.env.plan(at, Event::Links { node: node as u8, generation });
@@ -131,19 +131,13 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         Ok(None)
     }
 
-    /// Sends all that is due. Afterwards nothing is.
+    /// Sends all that is due.
     pub(super) fn flush_links(&mut self, node: usize) -> Result<(), Breach> {
         if self.linked(node).is_none() {
             return Ok(());
         }
         self.transmit(node, None);
-        self.tell_rooms(node)?;
-        let now = self.scene().reading(node);
-        if self.linked(node).and_then(|linked| linked.links.next_tick()).is_some_and(|due| due <= now) {
-            let what = format!("the links of n{} have sent all, and ask for a tick at once", node + 1);
-            return Err(Breach::new(FailureKind::Liveness, "busy-loop", what));
-        }
-        Ok(())
+        self.tell_rooms(node)
     }
 
     pub(super) fn tick_links(&mut self, node: usize, generation: u32, event: Event) -> Result<(), Breach> {

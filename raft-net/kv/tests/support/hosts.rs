@@ -96,6 +96,17 @@ impl Hosts {
         ["nsenter", "--target", &keeper, "--net", "--"].map(String::from).to_vec()
     }
 
+    /// Makes something, such as a socket, in the network of a host.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn make_at<T: Send>(&self, id: usize, make: impl FnOnce() -> T + Send) -> T {
+        let network = std::fs::File::open(format!("/proc/{}/ns/net", self.keepers[id - 1].id())).unwrap();
+        let inside = || {
+            rustix::thread::move_into_link_name_space(std::os::fd::AsFd::as_fd(&network), None).unwrap();
+            make()
+        };
+        std::thread::scope(|scope| scope.spawn(inside).join().unwrap())
+    }
+
     /// Takes a host's interface down, or up again. Its program gets errors when it sends.
     pub(crate) fn set_link(&self, id: usize, is_up: bool) {
         self.run_at(id, &format!("ip link set eth0 {}", if is_up { "up" } else { "down" }));
@@ -152,7 +163,7 @@ impl Hosts {
         nft(&rules);
     }
 
-    fn run_at(&self, id: usize, command: &str) {
+    pub(crate) fn run_at(&self, id: usize, command: &str) {
         run(&format!("{} {command}", self.enter(id).join(" ")));
     }
 }
@@ -166,7 +177,7 @@ impl Drop for Hosts {
     }
 }
 
-fn run(command: &str) {
+pub(crate) fn run(command: &str) {
     let words: Vec<&str> = command.split(' ').collect();
     let output = Command::new(words[0]).args(&words[1..]).output().unwrap();
     assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));

@@ -1,0 +1,60 @@
+//! `status --links`: the link of each node to each of its peers.
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use super::NodeStatus;
+use crate::client::{Question, ask_within};
+use crate::print::table;
+use crate::report::ConnectionReport;
+
+/// What one node tells.
+#[derive(Debug, Serialize)]
+pub(super) struct NodeLinks {
+    id: u64,
+    /// None if it does not answer.
+    peers: Option<Vec<ConnectionReport>>,
+}
+
+/// Asks the nodes that have told their state.
+pub(super) async fn ask(all: &[NodeStatus], token: Option<&str>, patience: Duration) -> Vec<NodeLinks> {
+    let mut links = Vec::new();
+    for node in all {
+        let answer = match node.http.as_ref().filter(|_| node.state.is_some()) {
+            Some(http) => ask_within(patience, http, token, &Question::get("/connections")).await.ok(),
+            None => None,
+        };
+        links.push(NodeLinks { id: node.id, peers: answer.and_then(|answer| answer.json().ok()) });
+    }
+    links
+}
+
+pub(super) fn links_table(all: &[NodeLinks]) -> String {
+    let head = ["NODE", "PEER", "LINK", "ROUND TRIP", "LOST", "WINDOW", "QUEUE"];
+    let mut rows = Vec::new();
+    for NodeLinks { id, peers } in all {
+        match peers {
+            Some(peers) => rows.extend(peers.iter().map(|peer| row(*id, peer))),
+            None => rows.push(vec![id.to_string(), String::from("-"), String::from("no answer")]),
+        }
+    }
+    rows.iter_mut().for_each(|row| row.resize(head.len(), String::from("-")));
+    table(&head, &rows)
+}
+
+fn row(node: u64, ConnectionReport { id, link, .. }: &ConnectionReport) -> Vec<String> {
+    let mut row = vec![node.to_string(), id.to_string()];
+    if link.is_up {
+        row.extend([
+            String::from("up"),
+            format!("{:.1} ms", link.round_trip_us as f64 / 1e3),
+            format!("{:.1} %", link.packets_lost as f64 * 100.0 / link.packets_sent.max(1) as f64),
+            format!("{} KiB", link.window_bytes >> 10),
+            format!("{} KiB", link.queue_bytes.div_ceil(1 << 10)),
+        ]);
+    } else {
+        row.push(String::from("none"));
+    }
+    row
+}
