@@ -103,7 +103,7 @@ impl Cluster {
         self.now += STEP;
         let (nanos, now, path) = (self.now, Instant(self.now / 1_000), self.path);
         // Whoever comes first in a step gets the last place in a queue.
-        let is_tcp_first = nanos / STEP % 2 == 0;
+        let is_tcp_first = (nanos / STEP).is_multiple_of(2);
         self.step_tcp(is_tcp_first);
         for (node, host) in self.hosts.iter_mut().enumerate() {
             for from in 0..NODES {

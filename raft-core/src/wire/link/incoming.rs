@@ -23,10 +23,13 @@ struct Lane {
     next: u64,
     /// Its first bytes. They grow with what arrives, because its length is only a claim.
     begun: Vec<u8>,
-    /// Parts behind a gap, by message and offset, each with the length of its message.
-    early: BTreeMap<(u64, usize), (usize, Box<[u8]>)>,
+    /// Parts behind a gap, by message and offset.
+    early: BTreeMap<(u64, usize), Early>,
     early_bytes: usize,
 }
+
+/// The length of a message, and some of its bytes.
+type Early = (usize, Box<[u8]>);
 
 impl Incoming {
     pub(super) fn new(bytes_max: usize, message_bytes_max: usize) -> Incoming {

@@ -106,10 +106,11 @@ fn a_burst_is_done_in_order_or_refused_with_certainty() {
         let mut cluster = Deployment::linked(3, 20);
         let (term, mut done) = (cluster.at(1).raft().term(), vec!["a".to_string()]);
         for (ticket, text) in burst(&mut cluster, id) {
-            match cluster.outcome(id, ticket) {
-                Outcome::Done(_) => done.push(text),
-                Outcome::Refused(Refused::Busy(Limit::Proposals | Limit::UncommittedBytes)) => {}
-                other => panic!("at server {id}: {other:?}"),
+            let outcome = cluster.outcome(id, ticket);
+            if !matches!(outcome, Outcome::Refused(Refused::Busy(Limit::Proposals | Limit::UncommittedBytes)))
+            {
+                assert_eq!(outcome, Outcome::Done(text.clone()), "at server {id}");
+                done.push(text);
             }
         }
         cluster.run(5_000);

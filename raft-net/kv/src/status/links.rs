@@ -45,11 +45,12 @@ pub(super) fn links_table(all: &[NodeLinks]) -> String {
 
 fn row(node: u64, ConnectionReport { id, link, .. }: &ConnectionReport) -> Vec<String> {
     let mut row = vec![node.to_string(), id.to_string()];
+    let tenths = |tenths: u64, unit: &str| format!("{}.{} {unit}", tenths / 10, tenths % 10);
     if link.is_up {
         row.extend([
             String::from("up"),
-            format!("{:.1} ms", link.round_trip_us as f64 / 1e3),
-            format!("{:.1} %", link.packets_lost as f64 * 100.0 / link.packets_sent.max(1) as f64),
+            tenths(link.round_trip_us / 100, "ms"),
+            tenths(link.packets_lost.saturating_mul(1_000) / link.packets_sent.max(1), "%"),
             format!("{} KiB", link.window_bytes >> 10),
             format!("{} KiB", link.queue_bytes.div_ceil(1 << 10)),
         ]);
