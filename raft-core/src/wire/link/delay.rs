@@ -114,8 +114,9 @@ impl Delay {
 
     /// The part of a window that is on the path, if another part may be in a queue. A raised base does not count here: it is only a guess.
     pub(super) fn window_without_queue(&self, window: u64) -> Option<u64> {
-        let on_path = with_noise(self.shortest());
-        (on_path < self.recent()).then(|| window * on_path / self.recent())
+        // A queue that counts as noise must run empty too. It would become part of the base, and the next one would grow on top of it.
+        let on_path = with_noise(self.shortest()).min(self.recent());
+        (self.shortest() + NOISE.0 < self.recent()).then(|| window * on_path / self.recent())
     }
 
     pub(super) fn has_queue(&self) -> bool {
