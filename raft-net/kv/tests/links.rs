@@ -122,6 +122,11 @@ fn long_writes_share_a_line_with_tcp() {
     cluster.launch_all();
     for queue_ms in short_or_full(&[50][..], &[10, 50, 150]) {
         hosts::run(&queue(*queue_ms));
+        let listener = hosts.make_at(2, || TcpListener::bind((hosts::address(2), 0)).unwrap());
+        let sender = hosts.make_at(1, || TcpStream::connect(listener.local_addr().unwrap()).unwrap());
+        let (mut receiver, received) = (listener.accept().unwrap().0, &AtomicU64::new(0));
+        // A new queue may cut the path for a second, before anything is sent on it.
+        std::thread::sleep(Duration::from_secs(short_or_full(0, 2)));
         eventually("node 1 leads", || {
             let leader = cluster.settled();
             if leader != 1 {
@@ -129,9 +134,6 @@ fn long_writes_share_a_line_with_tcp() {
             }
             (leader == 1).then_some(())
         });
-        let listener = hosts.make_at(2, || TcpListener::bind((hosts::address(2), 0)).unwrap());
-        let sender = hosts.make_at(1, || TcpStream::connect(listener.local_addr().unwrap()).unwrap());
-        let (mut receiver, received) = (listener.accept().unwrap().0, &AtomicU64::new(0));
         let (load, first_term) = (Load::new(&cluster, CLIENTS, VALUE_BYTES), term(&cluster));
         let [written, of_tcp] = std::thread::scope(|scope| {
             let end = Instant::now() + Duration::from_secs(120);
