@@ -125,8 +125,6 @@ fn long_writes_share_a_line_with_tcp() {
         let listener = hosts.make_at(2, || TcpListener::bind((hosts::address(2), 0)).unwrap());
         let sender = hosts.make_at(1, || TcpStream::connect(listener.local_addr().unwrap()).unwrap());
         let (mut receiver, received) = (listener.accept().unwrap().0, &AtomicU64::new(0));
-        // A new queue may cut the path for a second, before anything is sent on it.
-        std::thread::sleep(Duration::from_secs(short_or_full(0, 2)));
         eventually("node 1 leads", || {
             let leader = cluster.settled();
             if leader != 1 {

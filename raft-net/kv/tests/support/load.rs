@@ -43,6 +43,8 @@ impl Load {
             let _stop = Stop(&self.is_over);
             for _ in 0..CLIENTS {
                 scope.spawn(|| self.write(prefix));
+                // A debug build that reads all first requests at once sends no heartbeat for a quarter of a second.
+                std::thread::sleep(std::time::Duration::from_millis(20));
             }
             meanwhile()
         })
