@@ -22,6 +22,8 @@ const SEND_BYTES_MAX: usize = 60_000;
 const RECEIVE_BYTES: usize = 65_536;
 /// Receive buffers filled by one system call.
 const RECEIVE_BUFFERS: usize = 8;
+/// Linux fills fewer buffers only if it has no more datagrams. Other systems may fill one at a time.
+const ALL_READ_BELOW: usize = if cfg!(target_os = "linux") { RECEIVE_BUFFERS } else { 0 };
 
 /// Bytes of the socket's buffers in the kernel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -185,7 +187,7 @@ impl UdpTransport {
         }
     }
 
-    /// As [`recv`](UdpTransport::recv), for a caller that polls.
+    /// As [`recv`](UdpTransport::recv), for a caller that polls. It saves the system call that would only find the socket empty.
     pub(crate) fn poll_recv(
         &mut self,
         context: &mut Context<'_>,
@@ -193,7 +195,7 @@ impl UdpTransport {
     ) -> Poll<io::Result<usize>> {
         loop {
             ready!(self.socket.poll_recv_ready(context))?;
-            match self.try_recv(&mut handle) {
+            match self.read(&mut handle, ALL_READ_BELOW) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 result => return Poll::Ready(result),
             }
@@ -205,13 +207,28 @@ impl UdpTransport {
     /// # Errors
     /// [`WouldBlock`](io::ErrorKind::WouldBlock) if nothing has arrived; other errors of the socket.
     pub fn try_recv(&mut self, mut handle: impl FnMut(SocketAddr, &[u8])) -> io::Result<usize> {
+        self.read(&mut handle, 0)
+    }
+
+    /// If fewer buffers than `all_read_below` are filled, the socket counts as empty until the runtime hears of a new datagram.
+    fn read(
+        &mut self,
+        handle: &mut dyn FnMut(SocketAddr, &[u8]),
+        all_read_below: usize,
+    ) -> io::Result<usize> {
         let mut meta = [RecvMeta::default(); RECEIVE_BUFFERS];
         let (socket, state) = (&self.socket, &self.state);
         let mut buffers = self.receive.chunks_mut(RECEIVE_BYTES).map(IoSliceMut::new);
         let mut buffers: [IoSliceMut<'_>; RECEIVE_BUFFERS] =
             std::array::from_fn(|_| buffers.next().expect("there is a chunk for each buffer"));
-        let filled = socket
-            .try_io(Interest::READABLE, || state.recv(UdpSockRef::from(socket), &mut buffers, &mut meta))?;
+        let mut filled = 0;
+        let result = socket.try_io(Interest::READABLE, || {
+            filled = state.recv(UdpSockRef::from(socket), &mut buffers, &mut meta)?;
+            if filled < all_read_below { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
+        });
+        if filled == 0 {
+            result?;
+        }
         let mut datagrams = 0;
         for (meta, buffer) in meta.iter().zip(&buffers).take(filled) {
             // An empty datagram has a stride of zero.
@@ -359,6 +376,26 @@ mod tests {
             }
             let expected: Vec<_> = sent.iter().filter(|sent| sent.address == to).collect();
             assert!(arrived.iter().eq(expected.iter().map(|sent| &sent.datagram)));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_caller_that_polls_misses_no_datagram_however_many_buffers_a_call_fills() {
+        let (mut one, mut two) = (bind(), bind());
+        for count in 1..=2 * RECEIVE_BUFFERS + 1 {
+            // Datagrams that grow are not joined.
+            let sent: Vec<Transmit> = (1..=count).map(|length| transmit(&two, length, 0)).collect();
+            assert_eq!(one.try_send_all(&sent).sent, count);
+            let (mut late, mut arrived) = (vec![transmit(&two, count + 1, 0)], Vec::new());
+            while arrived.len() <= count {
+                let mut handle = |_, datagram: &[u8]| {
+                    arrived.push(datagram.len());
+                    one.try_send_all(&std::mem::take(&mut late));
+                };
+                let read = std::future::poll_fn(|context| two.poll_recv(context, &mut handle));
+                tokio::time::timeout(std::time::Duration::from_secs(30), read).await.unwrap().unwrap();
+            }
+            assert!(arrived.into_iter().eq(1..=count + 1));
         }
     }
 

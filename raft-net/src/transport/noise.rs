@@ -151,6 +151,10 @@ impl Sessions {
     /// Hands one burst of datagrams to the kernel. If the kernel has no room for a datagram, it is lost.
     fn send_burst(&mut self) {
         self.outbox.extend(std::iter::from_fn(|| self.secure.poll_transmit()).take(BURST_MAX));
+        if self.outbox.is_empty() {
+            self.paused_until = None;
+            return;
+        }
         let report = self.udp.try_send_all(&self.outbox);
         let now = self.clock.now();
         self.sending.note(now, &report);
