@@ -62,7 +62,7 @@ const DESCRIPTIONS: &[(Kind, &str, &str)] = &[
     (
         Kind::Gauge,
         "raft_link_up",
-        "1 while the peer answers on its link; 0 if it is out of reach, or has no links.",
+        "1 while the peer answers on its link; 0 if it is out of reach, or has no links. An idle link keeps its last value.",
     ),
     (Kind::Gauge, "raft_link_round_trip_seconds", "The usual round trip to the peer, without its disk."),
     (Kind::Gauge, "raft_link_window_bytes", "The congestion window to the peer."),

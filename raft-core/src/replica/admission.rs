@@ -98,8 +98,14 @@ impl<S: StateMachine> Replica<S> {
         Span((self.config.raft.proposal_timeout.0 / PERIODS).max(1))
     }
 
-    /// Submits a command, or holds it. `Err` means neither, and no effect.
-    pub(super) fn admit(&mut self, now: Instant, ticket: Ticket, request: Request) -> Result<(), Refused> {
+    /// Submits a command, or holds it if it `may_wait`. `Err` means neither, and no effect.
+    pub(super) fn admit(
+        &mut self,
+        now: Instant,
+        ticket: Ticket,
+        request: Request,
+        may_wait: bool,
+    ) -> Result<(), Refused> {
         if !self.raft.has_links() && !self.admission.has_held() {
             return self.submit(now, ticket, &request.command());
         }
@@ -107,7 +113,7 @@ impl<S: StateMachine> Replica<S> {
         self.admission.enter(self.now.0 / self.period().0);
         let (bytes, raft) = (request.bytes(), &self.config.raft);
         let is_hopeless = self.raft.leader().is_none() || bytes > raft.command_bytes_max;
-        if is_hopeless || (!self.admission.has_held() && self.admission.has_room(bytes)) {
+        if is_hopeless || !may_wait || (!self.admission.has_held() && self.admission.has_room(bytes)) {
             return self.submit_admitted(ticket, &request);
         }
         self.check_room()?;

@@ -28,7 +28,7 @@ impl<S: StateMachine> Replica<S> {
     pub fn close_session(&mut self, now: Instant, session: SessionId) -> Ticket {
         let ticket = self.tickets.issue();
         let session = session.in_log(self.raft.identity().epoch);
-        let result = self.admit(now, ticket, Request::Close(session));
+        let result = self.admit(now, ticket, Request::Close(session), true);
         self.refuse_on_error(ticket, result)
     }
 
@@ -36,7 +36,7 @@ impl<S: StateMachine> Replica<S> {
     ///
     /// A command of a session is applied at most once, however often it is proposed under one sequence number.
     pub fn propose(&mut self, now: Instant, request: Option<SessionRequest>, command: S::Command) -> Ticket {
-        self.propose_encoded(now, request, encode_command::<S>(&command))
+        self.propose_encoded(now, request, encode_command::<S>(&command), true)
     }
 
     pub(super) fn propose_encoded(
@@ -44,12 +44,13 @@ impl<S: StateMachine> Replica<S> {
         now: Instant,
         request: Option<SessionRequest>,
         body: Result<Bytes, Refused>,
+        may_wait: bool,
     ) -> Ticket {
         let ticket = self.tickets.issue();
         let epoch = self.raft.identity().epoch;
         let request =
             request.map(|request| SessionRequest { session: request.session.in_log(epoch), ..request });
-        let result = body.and_then(|body| self.admit(now, ticket, Request::Command(request, body)));
+        let result = body.and_then(|body| self.admit(now, ticket, Request::Command(request, body), may_wait));
         self.refuse_on_error(ticket, result)
     }
 

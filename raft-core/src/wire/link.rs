@@ -48,7 +48,8 @@ const DOUBLINGS_MAX: u32 = 6;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LinkFigures {
-    /// Whether the peer answers in packets. If not, it is out of reach or has no links, and its messages are sent without one.
+    /// Whether the peer answers in packets. If not, it is out of reach or has no links. An idle link, such as one between two followers,
+    /// tells what it last knew.
     pub is_up: bool,
     /// The usual round trip, without the peer's disk. Zero before the first answer.
     pub round_trip: Span,
@@ -92,6 +93,8 @@ pub(super) struct Link {
     probe: (Option<Instant>, u32),
     is_probe_due: bool,
     is_up: bool,
+    /// It was given up for lack of an answer, and has had none since. It may be up all the same, if the path is cut in one direction.
+    is_unanswered: bool,
     packets_sent: u64,
 }
 
@@ -112,6 +115,7 @@ impl Link {
             probe: (None, 0),
             is_probe_due: false,
             is_up: false,
+            is_unanswered: false,
             packets_sent: 0,
         }
     }
@@ -184,7 +188,7 @@ impl Link {
             // What waits was meant for a process that has ended, and the new one lacks the beginning.
             self.outgoing.clear();
             self.incoming.clear();
-            self.receipts = Receipts::default();
+            (self.receipts, self.is_unanswered) = (Receipts::default(), false);
         }
         self.is_up = true;
         if let Some(acknowledgement) = packet.acknowledgement.filter(|it| it.link == self.id as u32) {
@@ -216,6 +220,7 @@ impl Link {
             outgoing.handle_arrival(&sent.pieces);
         });
         if is_news {
+            self.is_unanswered = false;
             self.find_losses(now);
         }
         // While the lanes wait, an answer to a short packet does not show that the path carries them.
@@ -250,6 +255,7 @@ impl Link {
         }
         if self.gives_up_at().is_some_and(|at| at <= now) {
             self.give_up();
+            self.is_unanswered = true;
         }
         if self.probe.0.take_if(|at| *at <= now).is_some() {
             (self.is_probe_due, self.probe.1) = (true, self.probe.1.saturating_add(1));
@@ -322,7 +328,7 @@ impl Link {
 
     pub(super) fn figures(&self) -> LinkFigures {
         LinkFigures {
-            is_up: self.is_up,
+            is_up: self.is_up && !self.is_unanswered,
             round_trip: self.delay.measured().unwrap_or_default(),
             window_bytes: self.congestion.window(),
             queue_bytes: self.outgoing.bytes() as u64,

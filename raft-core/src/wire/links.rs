@@ -70,7 +70,7 @@ struct Peer {
     link: Link,
     /// What the core was last told.
     room: Option<u64>,
-    /// That of the last message that came by the link.
+    /// That of the last message that came by the link, or else of the first one that came beside its offers.
     boot: Option<Boot>,
     offer_at: Instant,
     /// Its messages without a link since its last packet.
@@ -186,6 +186,8 @@ impl Links {
             // It has started again, and has offered no link.
             if peer.boot.is_some_and(|boot| boot < envelope.from_boot) {
                 peer.link.handle_later_start(now);
+            } else if peer.link.is_known() {
+                peer.boot.get_or_insert(envelope.from_boot);
             }
         }
         self.arrived.push_back(envelope);

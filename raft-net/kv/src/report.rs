@@ -237,6 +237,9 @@ pub(crate) struct ConnectionReport {
     pub(crate) session_age_ms: Option<u64>,
     /// Counters by name, such as the datagrams sent.
     pub(crate) counters: std::collections::BTreeMap<String, u64>,
+    /// It is not in the node's configuration: it has just left, or may be about to join.
+    #[serde(default)]
+    pub(crate) is_no_member: bool,
     #[serde(default)]
     pub(crate) link: LinkReport,
 }

@@ -16,6 +16,17 @@ async fn no_command_enters_the_log_after_one_that_was_refused() {
 }
 
 #[tokio::test]
+async fn a_sequence_goes_on_behind_a_burst() {
+    let cluster = Cluster::started(3).await;
+    let (node, sequence) = (&cluster.nodes[&cluster.settled().await], Sequence::default());
+    assert_eq!(node.client().propose("first".into()).await, Ok(1));
+    assert!(node.links().await.iter().any(|(_, link)| link.is_up));
+    let commands = ["x".repeat(500_000), "a".into(), "b".into()];
+    let [long, a, b] = commands.map(|command| node.propose_next(&sequence, None, command));
+    assert_eq!((long.await, a.await, b.await), (Ok(2), Ok(3), Ok(4)));
+}
+
+#[tokio::test]
 async fn a_follower_forwards_no_command_of_a_sequence() {
     let cluster = Cluster::started(3).await;
     let follower = &cluster.nodes[&cluster.followers(cluster.settled().await)[0]];

@@ -19,11 +19,13 @@ struct Door<'a> {
 }
 
 impl Door<'_> {
+    fn check_room(&self) -> Result<(), Refused> {
+        let is_full = self.room.refuses && !self.room.takes(0, || self.replica.disk_use());
+        if is_full { Err(Refused::Busy(Limit::DiskReserve)) } else { Ok(()) }
+    }
+
     fn try_once(&mut self, request: Option<SessionRequest>, command: &AnyCommand) -> Result<Ticket, Refused> {
-        if self.room.refuses && !self.room.takes(0, || self.replica.disk_use()) {
-            return Err(Refused::Busy(Limit::DiskReserve));
-        }
-        Ok(self.replica.propose_any(self.now, request, command))
+        self.check_room().map(|()| self.replica.propose_any(self.now, request, command))
     }
 }
 
@@ -59,7 +61,8 @@ impl Node {
         Door { now, replica: &mut self.replica, room: &self.room }.try_once(request, command)
     }
 
-    /// One try of the next command of a sequence. It is never forwarded: forwards may overtake each other.
+    /// One try of the next command of a sequence. It is never forwarded, since forwards may overtake each other; and never held, since
+    /// the next one must know whether it is in the log.
     ///
     /// # Errors
     /// As [`propose`](Node::propose); or this node does not lead, or the sequence has ended.
@@ -73,7 +76,9 @@ impl Node {
         let raft = self.replica.raft();
         let last = raft.standing().last;
         let goes_on = raft.is_leader() && sequence.goes_on_in(raft.term());
-        let ticket = if goes_on { self.propose(now, request, command) } else { Err(Refused::LeaderChanged) };
+        let door = Door { now, replica: &mut self.replica, room: &self.room };
+        let checked = if goes_on { door.check_room() } else { Err(Refused::LeaderChanged) };
+        let ticket = checked.map(|()| self.replica.propose_at_once(now, request, command));
         if self.replica.raft().standing().last == last {
             *sequence = Sequence::Ended;
         }

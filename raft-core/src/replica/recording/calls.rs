@@ -92,7 +92,7 @@ impl<S: StateMachine> Recorder<S> {
 
     /// See [`Replica::propose`](crate::replica::Replica::propose).
     pub fn propose(&mut self, now: Instant, request: Option<SessionRequest>, command: S::Command) -> Ticket {
-        self.propose_encoded(now, request, encode_command::<S>(&command))
+        self.propose_encoded(now, request, encode_command::<S>(&command), true)
     }
 
     pub(super) fn propose_encoded(
@@ -100,9 +100,13 @@ impl<S: StateMachine> Recorder<S> {
         now: Instant,
         request: Option<SessionRequest>,
         body: Result<Bytes, Refused>,
+        may_wait: bool,
     ) -> Ticket {
+        if !may_wait {
+            self.note(now, || Further::AtOnce.into());
+        }
         self.note(now, || Event::Propose(request, body.as_ref().ok().cloned()));
-        self.replica.propose_encoded(now, request, body)
+        self.replica.propose_encoded(now, request, body, may_wait)
     }
 
     /// See [`Replica::query`](crate::replica::Replica::query).

@@ -112,6 +112,17 @@ impl Recorder<Erased> {
         request: Option<SessionRequest>,
         command: &AnyCommand,
     ) -> Ticket {
-        self.propose_encoded(now, request, command.encode())
+        self.propose_encoded(now, request, command.encode(), true)
+    }
+
+    /// As [`propose_any`](Recorder::propose_any), but the command is not held behind a burst. So a leader appends or refuses it now.
+    #[inline]
+    pub fn propose_at_once(
+        &mut self,
+        now: Instant,
+        request: Option<SessionRequest>,
+        command: &AnyCommand,
+    ) -> Ticket {
+        self.propose_encoded(now, request, command.encode(), false)
     }
 }

@@ -102,10 +102,14 @@ pub enum Further {
     RepairSnapshot(u64),
     /// `handle_link`, with the room. The next event is no call: it is an [`Event::LeaderGone`] that only names the peer.
     Link(Option<u64>),
+    /// No call: the command of the next event is not held behind a burst.
+    AtOnce,
 }
 
 /// Further calls are [`Event::NoRoom`] with this number and above.
 const FURTHER: u64 = 1 << 63;
+/// The first number after those of [`Further::Worked`].
+const AT_ONCE: u64 = 2 + (1 << 32);
 /// The repairs of each kind of file have so many numbers.
 const FILES: u64 = 1 << 61;
 /// A larger room of a link makes no difference.
@@ -119,6 +123,7 @@ impl Event<'_> {
         match number.checked_sub(FURTHER)? {
             0 => Some(Further::Work),
             1 => Some(Further::ApplierFailed),
+            AT_ONCE => Some(Further::AtOnce),
             file if file / FILES == 1 => Some(Further::RepairSegment(file % FILES)),
             file if file / FILES == 2 => Some(Further::RepairSnapshot(file % FILES)),
             link if link / FILES == 3 && link % FILES <= ROOMS => {
@@ -135,6 +140,7 @@ impl From<Further> for Event<'_> {
             Further::Work => FURTHER,
             Further::ApplierFailed => FURTHER + 1,
             Further::Worked(steps) => FURTHER + 2 + u64::from(steps),
+            Further::AtOnce => FURTHER + AT_ONCE,
             Further::RepairSegment(number) => FURTHER + FILES + number % FILES,
             Further::RepairSnapshot(serial) => FURTHER + 2 * FILES + serial % FILES,
             Further::Link(room) => FURTHER + 3 * FILES + room.map_or(0, |room| 1 + room.min(ROOMS - 1)),
@@ -196,6 +202,7 @@ mod tests {
         for further in ends
             .chain([Further::Work, Further::ApplierFailed, Further::Worked(0), Further::Worked(u32::MAX)])
             .chain([None, Some(0), Some(ROOMS - 1)].map(Further::Link))
+            .chain([Further::AtOnce])
         {
             assert_eq!(Event::from(further).further(), Some(further));
         }

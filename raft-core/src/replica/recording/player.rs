@@ -23,6 +23,8 @@ pub struct Player<S: StateMachine> {
     outputs: Outputs,
     /// The room of a link, until the next event names its peer.
     room: Option<Option<u64>>,
+    /// Whether the next command may be held.
+    may_wait: bool,
     /// The work that the applier of a detached replica has. It is done when its result is due.
     /// Wrapped so that the auto traits of a `Player` ask nothing more of `S::Query`.
     work: Option<AssertUnwindSafe<Box<Work<S>>>>,
@@ -47,7 +49,7 @@ impl<S: StateMachine> fmt::Debug for Player<S> {
 
 impl<S: StateMachine<Query = ()>> Player<S> {
     pub(super) fn new(replica: Replica<S>) -> Player<S> {
-        Player { replica, outputs: Outputs::default(), room: None, work: None }
+        Player { replica, outputs: Outputs::default(), room: None, may_wait: true, work: None }
     }
 
     /// Makes the call of an event. `restored` is the state that came with it. Polls and checkpoints are left to the caller.
@@ -79,7 +81,8 @@ impl<S: StateMachine<Query = ()>> Player<S> {
             Event::Open => _ = replica.open_session(now),
             Event::Close(session) => _ = replica.close_session(now, session),
             Event::Propose(request, body) => {
-                let _ = replica.propose_encoded(now, request, body.ok_or(Refused::Unencodable));
+                let may_wait = core::mem::replace(&mut self.may_wait, true);
+                let _ = replica.propose_encoded(now, request, body.ok_or(Refused::Unencodable), may_wait);
             }
             Event::Query => _ = replica.query(now, ()),
             Event::ChangeMembership(target) => drop(replica.change_membership(now, target.into_owned())),
@@ -136,6 +139,7 @@ impl<S: StateMachine<Query = ()>> Player<S> {
                 self.replica.handle_applier_failed(now, StoreError::new("so the recording says"));
             }
             Further::Link(room) => self.room = Some(room),
+            Further::AtOnce => self.may_wait = false,
             Further::RepairSegment(number) => self.replica.repair_file(LogFile::Segment(number)),
             Further::RepairSnapshot(serial) => self.replica.repair_file(LogFile::Snapshot(serial)),
         }

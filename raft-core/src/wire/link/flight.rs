@@ -86,9 +86,10 @@ impl Flight {
         self.packets.push_back(sent);
     }
 
-    /// Nothing depends on the packets any more. They stay, so that a path that has become very long can be measured.
+    /// The packets count as lost, and nothing depends on them any more. They stay, so that a path that has become very long can be measured.
     pub(super) fn abandon(&mut self) {
         for sent in &mut self.packets {
+            self.lost += u64::from(core::mem::take(&mut sent.has_message));
             (sent.bytes, sent.is_awaited, sent.pieces) = (0, false, Vec::new());
         }
         (self.bytes, self.awaited) = (0, 0);

@@ -332,6 +332,36 @@ fn a_late_packet_brings_no_link_up_to_a_peer_that_has_come_back_without_one() {
 }
 
 #[test]
+fn a_link_that_has_carried_only_an_offer_ends_when_the_peer_comes_back_without_one() {
+    let (mut own, answer) = (links(0, 1), Envelope { from: member(1), to: member(0), ..heartbeat(1) });
+    let offered = transmitted(&mut links(1, 2), Instant(0), &answer);
+    let later = super::datagrams(&WireConfig::default(), &Envelope { from_boot: Boot(301), ..answer });
+    for (datagrams, is_up) in [(offered, true), (later, false)] {
+        datagrams.iter().for_each(|datagram| own.handle_datagram(Instant(0), member(1), datagram).unwrap());
+        assert_eq!(own.figures().next().unwrap().1.is_up, is_up);
+    }
+}
+
+#[test]
+fn a_path_that_is_cut_in_one_direction_shows_as_down_and_lossy() {
+    let mut pair = Pair::new(20);
+    let answer = Envelope { from: member(1), to: member(0), ..heartbeat(1) };
+    pair.loss_percent = 100;
+    for round in 0..160 {
+        pair.send(&heartbeat(round));
+        pair.run(50);
+        for datagram in transmitted(&mut pair.links[1], pair.now, &answer) {
+            pair.links[0].handle_datagram(pair.now, member(1), &datagram).unwrap();
+        }
+        assert!(round < 60 || !pair.figures().is_up, "round {round}");
+    }
+    assert!(pair.figures().packets_lost > 100, "{:?}", pair.figures());
+    pair.loss_percent = 0;
+    pair.send(&heartbeat(160));
+    pair.run_until(|pair| pair.figures().is_up);
+}
+
+#[test]
 fn a_message_that_is_too_long_for_its_receiver_holds_up_no_other() {
     let mut pair = Pair::new(20);
     pair.links[1] = links_with(WireConfig { message_bytes_max: 20_000, ..WireConfig::default() }, 1, 3);

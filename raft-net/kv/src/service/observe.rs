@@ -99,7 +99,12 @@ impl Service {
         let link = |peer: &Connection| {
             links.iter().find(|(member, _)| *member == peer.member).map(|(_, link)| *link)
         };
-        connections.iter().map(|peer| connection(peer, link(peer).unwrap_or_default())).collect()
+        let configuration = self.node.status().configuration;
+        let is_member = |peer: &Connection| configuration.members().any(|member| member == peer.member);
+        connections
+            .iter()
+            .map(|peer| connection(peer, is_member(peer), link(peer).unwrap_or_default()))
+            .collect()
     }
 
     /// `GET /log`: lines from an index on, or else the newest ones.
@@ -185,7 +190,7 @@ fn safety(proof: &SafetyProof) -> SafetyReport {
     }
 }
 
-fn connection(peer: &Connection, link: raft_net::LinkFigures) -> ConnectionReport {
+fn connection(peer: &Connection, is_member: bool, link: raft_net::LinkFigures) -> ConnectionReport {
     let (session, session_age_ms) = match peer.state {
         ConnectionState::Connected { boot, age } => (format!("with boot {}", boot.0), Some(age.0 / 1_000)),
         ConnectionState::Connecting => (format!("none: asked {} times", peer.attempts), None),
@@ -206,6 +211,7 @@ fn connection(peer: &Connection, link: raft_net::LinkFigures) -> ConnectionRepor
         session,
         session_age_ms,
         counters: counters.into_iter().map(|(name, count)| (String::from(name), count)).collect(),
+        is_no_member: !is_member,
         link: crate::report::LinkReport {
             is_up: link.is_up,
             round_trip_us: link.round_trip.0,

@@ -1,4 +1,4 @@
-//! `status --links`: the link of each node to each of its peers.
+//! `status --links`: the link of each node to each other member.
 
 use std::time::Duration;
 
@@ -35,7 +35,9 @@ pub(super) fn links_table(all: &[NodeLinks]) -> String {
     let mut rows = Vec::new();
     for NodeLinks { id, peers } in all {
         match peers {
-            Some(peers) => rows.extend(peers.iter().map(|peer| row(*id, peer))),
+            Some(peers) => {
+                rows.extend(peers.iter().filter(|peer| !peer.is_no_member).map(|peer| row(*id, peer)))
+            }
             None => rows.push(vec![id.to_string(), String::from("-"), String::from("no answer")]),
         }
     }
