@@ -51,7 +51,7 @@ fn row(node: u64, ConnectionReport { id, link, .. }: &ConnectionReport) -> Vec<S
     if link.is_up {
         row.extend([
             String::from("up"),
-            tenths(link.round_trip_us / 100, "ms"),
+            if link.round_trip_us == 0 { String::from("-") } else { tenths(link.round_trip_us / 100, "ms") },
             tenths(link.packets_lost.saturating_mul(1_000) / link.packets_sent.max(1), "%"),
             format!("{} KiB", link.window_bytes >> 10),
             format!("{} KiB", link.queue_bytes.div_ceil(1 << 10)),
