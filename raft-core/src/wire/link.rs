@@ -176,7 +176,7 @@ impl Link {
         arrived: &mut dyn FnMut(&[u8]),
     ) -> Origin {
         let Header { link, number, oldest, ask } = packet.header;
-        if self.former.is_some_and(|(id, at)| id == link && now.since(at) < ASK_AFTER) {
+        if self.is_late(now, packet.header) {
             packet.frames().filter_map(Frame::whole).for_each(arrived);
             return Origin::Former;
         }
@@ -205,6 +205,14 @@ impl Link {
             self.receipts.note(now, number, oldest, ask);
         }
         if is_new { Origin::New } else { Origin::Same }
+    }
+
+    /// Whether a packet is of a link that has ended, while its successor is alive. A new link has had no acknowledgement from here, and so
+    /// remembers its first packet.
+    fn is_late(&self, now: Instant, Header { link, oldest, .. }: Header) -> bool {
+        let is_alive = |at| now.since(at) < ASK_AFTER;
+        self.former.is_some_and(|(id, at)| id == link && is_alive(at))
+            || (oldest > 0 && self.heard.is_some_and(|(id, at)| id != link && is_alive(at)))
     }
 
     fn handle_acknowledgement(&mut self, now: Instant, acknowledgement: &packet::Acknowledgement<'_>) {

@@ -307,15 +307,19 @@ fn a_late_packet_of_an_earlier_start_resets_nothing() {
     pair.send(&append(0, 100));
     pair.run_until(|pair| pair.path.values().any(|(from, _)| *from == 1));
     let (_, (_, late)) = pair.path.pop_last().unwrap();
-    pair.links[1] = links(1, 3);
-    pair.run(500);
-    (pair.arrived, pair.sent_bytes) = (Vec::new(), 0);
-    pair.send(&forward(1, 1_000_000));
-    for _ in 0..20 {
-        pair.run(100);
-        pair.links[0].handle_datagram(pair.now, member(1), &late).unwrap();
+    for start in 3..6 {
+        pair.links[1] = links(1, start);
+        pair.send(&append(start, 100));
+        pair.run(500);
+        (pair.arrived, pair.sent_bytes) = (Vec::new(), 0);
+        pair.send(&forward(start, 1_000_000));
+        for _ in 0..20 {
+            pair.run(if pair.arrived.is_empty() { 100 } else { 0 });
+            pair.links[0].handle_datagram(pair.now, member(1), &late).unwrap();
+        }
+        assert!(pair.arrived == [forward(start, 1_000_000)], "start {start}");
+        assert!(pair.sent_bytes < 1_060_000, "start {start}: {}", pair.sent_bytes);
     }
-    assert!(pair.arrived == [forward(1, 1_000_000)] && pair.sent_bytes < 1_060_000, "{}", pair.sent_bytes);
 }
 
 #[test]

@@ -104,6 +104,10 @@ pub(crate) struct Office {
     hides_time: bool,
     /// Its applier had something to do at one of its ticks.
     was_applying: bool,
+    /// At each of its ticks since then, a follower had acknowledged more than its own disk had.
+    outrun_since: Option<u64>,
+    /// That has once lasted for an election timeout and an eighth of the time that a command may take.
+    was_outrun: bool,
 }
 
 impl Office {
@@ -264,7 +268,8 @@ impl Offices {
     }
 
     /// A leader asks its successor to campaign. If nobody asked the leader for that, and the successor has no higher priority, its state
-    /// must be damaged or have kept it waiting, or its disk must have stood still for [`STALL_QUARTERS`] of its patience.
+    /// must be damaged or have kept it waiting, or its disk must have stood still for [`STALL_QUARTERS`] of its patience, or have been
+    /// behind a follower's for long.
     fn check_reason(
         &mut self,
         scene: Scene<'_>,
@@ -296,7 +301,7 @@ impl Offices {
         if scene.is_removed(node) || office.is_excused || handovers.under_way(node).is_some() {
             return Ok(());
         }
-        if office.was_applying || is_applying(scene, node) {
+        if office.was_applying || office.was_outrun || is_applying(scene, node) {
             self.stalls += 1;
             return Ok(());
         }
@@ -318,6 +323,11 @@ impl Offices {
         let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
         let Some(office) = self.nodes[node].as_mut() else { return Ok(()) };
         office.was_applying |= is_applying(scene, node);
+        let durable = scene.cluster.oracles.durable_end(node);
+        let is_outrun = office.acknowledged.iter().any(|index| *index > durable);
+        office.outrun_since = is_outrun.then(|| office.outrun_since.unwrap_or(now));
+        let long = timeout + scene.env.setup.settings.proposal_timeout / 8;
+        office.was_outrun |= office.outrun_since.is_some_and(|since| clock.span(now - since) > long);
         // A quiet leader is ticked if a query waits for its state machine. Its time stands still.
         if office.is_excused || office.hides_time || running.is_quiet {
             return Ok(());
@@ -364,6 +374,8 @@ impl Offices {
                 is_excused: false,
                 hides_time: false,
                 was_applying: false,
+                outrun_since: None,
+                was_outrun: false,
             };
             self.nodes[node] = Some(before.filter(|office| office.term == change.term).unwrap_or(fresh));
             return Ok(());
