@@ -298,6 +298,7 @@ impl Leader {
             self.is_unfit = node.is_unfit();
             self.hand_over_if_behind(node);
         }
+        self.drop_silent_requesters(node);
         // What a change makes of the voters' speed turns with the time alone. It is judged at each heartbeat and message, and needs no timer.
         let is_late = || self.change_deadline(node).is_some_and(|at| at <= node.now);
         if self.change.is_some() && self.handover.is_none() && !is_new_round && !is_late() {
@@ -305,7 +306,6 @@ impl Leader {
         } else {
             self.take_next_steps(node);
         }
-        self.drop_silent_requesters(node);
         for (_, peer) in self.peers.iter_mut().filter(|(_, peer)| !peer.is_at_rest()) {
             peer.retransmit(node.now, &node.config);
         }

@@ -58,6 +58,13 @@ impl Scene<'_> {
             + further_tries * 4 * settings.retransmit_after.max(self.env.round_trip())
     }
 
+    /// On a new or idle link, so many bytes take a further round trip for each doubling of ten packets (RFC 6928). Pacing spreads the last
+    /// window over half of one more.
+    pub(crate) fn slow_start(&self, bytes: u64) -> u64 {
+        let doublings = if self.env.deployment.linked == 0 { 0 } else { (1 + bytes / 12_000).ilog2() };
+        u64::from(2 * doublings + doublings.min(1)) * self.env.round_trip() / 2
+    }
+
     /// The longest election timeout that a member may have.
     pub(crate) fn longest_timeout(&self) -> u64 {
         let may_differ = self.env.deployment.varied != 0 && self.env.setup.settings.lease_drift_ppm.is_none();

@@ -8,7 +8,7 @@
 //! commit notice: two round trips, and as much for the work that the answer waits for before. Each client has one request under
 //! way. With the smallest window, disk and apply bounds, the requests run one after the other: an entry each, two batches that
 //! began before, and the entries that are read back to be applied. One sync or read takes up to 32 times the mean. If followers
-//! get no commit notices, the next heartbeat brings the commit index.
+//! get no commit notices, the next heartbeat brings the commit index. Long commands have the slow starts of two links.
 
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::Ticket;
@@ -157,6 +157,7 @@ fn answer_bound(scene: Scene<'_>) -> u64 {
     4 * scene.env.round_trip()
         + (clients + 3) * scene.entry_span()
         + 32 * (disk.sync_latency + disk.read_latency)
+        + 2 * scene.slow_start(clients * scene.env.setup.entry_bytes_max())
         + news
 }
 

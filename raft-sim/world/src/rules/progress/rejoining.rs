@@ -166,19 +166,11 @@ fn is_held_up(scene: Scene<'_>, node: usize) -> bool {
     })
 }
 
-/// On a new link, a long message takes a round trip for each doubling of ten packets (RFC 6928). Pacing spreads its last window over
-/// half of one more.
-fn slow_start(scene: Scene<'_>) -> u64 {
-    let settings = &scene.env.setup.settings;
+fn check_unfed(scene: Scene<'_>, node: usize, waited: u64) -> Result<(), Breach> {
+    let (disk, settings) = (&scene.env.setup.disk, &scene.env.setup.settings);
     let longest =
         settings.append_bytes_max.max(settings.chunk_bytes_max).max(scene.env.setup.entry_bytes_max());
-    let halves = if scene.env.deployment.linked == 0 { 0 } else { 2 * (1 + longest / 12_000).ilog2() + 1 };
-    u64::from(halves) * scene.env.round_trip() / 2
-}
-
-fn check_unfed(scene: Scene<'_>, node: usize, waited: u64) -> Result<(), Breach> {
-    let disk = &scene.env.setup.disk;
-    let bound = scene.cycle() + 32 * (disk.sync_latency + disk.read_latency) + slow_start(scene);
+    let bound = scene.cycle() + 32 * (disk.sync_latency + disk.read_latency) + scene.slow_start(longest);
     if waited <= bound {
         return Ok(());
     }
