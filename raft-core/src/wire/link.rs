@@ -185,8 +185,10 @@ impl Link {
         self.former = before.filter(|_| is_new).or(self.former).map(|(id, _)| (id, now));
         self.former.take_if(|(id, _)| *id == link);
         if is_new {
-            // What waits was meant for a process that has ended, and the new one lacks the beginning.
-            self.outgoing.clear();
+            // What waits was meant for a process that has ended, and what that has not acknowledged says nothing of the path.
+            if before.is_some() {
+                self.give_up();
+            }
             self.incoming.clear();
             (self.receipts, self.is_unanswered) = (Receipts::default(), false);
         }

@@ -302,6 +302,24 @@ fn a_peer_that_starts_again_gets_new_messages() {
 }
 
 #[test]
+fn what_a_peer_has_missed_before_it_starts_again_is_no_congestion() {
+    let mut pair = Pair::new(200);
+    pair.send(&forward(0, 90_000));
+    pair.run_until(|pair| pair.arrived.len() == 1);
+    pair.run(200);
+    pair.loss_percent = 100;
+    pair.send(&forward(1, 200_000));
+    pair.run(1_000);
+    (pair.links[1], pair.loss_percent) = (links(1, 3), 0);
+    pair.send(&heartbeat(1));
+    pair.run(500);
+    pair.arrived.clear();
+    pair.send(&forward(2, 2_000_000));
+    let took = pair.run_until(|pair| !pair.arrived.is_empty());
+    assert!(took < 3_300, "{took} ms");
+}
+
+#[test]
 fn a_late_packet_of_an_earlier_start_resets_nothing() {
     let mut pair = Pair::new(20);
     pair.send(&append(0, 100));
