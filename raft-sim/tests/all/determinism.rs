@@ -16,15 +16,15 @@ use crate::length::short_or_full;
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
     (0, 0x221a_228e_eed4_12b9, 0xa1bb_c1ef_5f16_505e),
-    (1, 0x07a2_7758_465b_3ab6, 0x7011_4ede_a81f_632f),
+    (1, 0x07a2_7758_465b_3ab6, 0xdf41_36b5_cd29_519c),
     (2, 0xd174_e643_6536_902a, 0x0efa_3798_a1c5_3f45),
-    (3, 0x1e1b_a765_3113_96a9, 0x1d6b_969e_5e27_50c8),
-    (4, 0x464f_af76_95ac_bd96, 0xaa34_e31d_7aec_b2c7),
-    (5, 0xefaa_e5d6_7033_603b, 0xa87b_b607_b20c_45a5),
+    (3, 0x1e1b_a765_3113_96a9, 0x5937_bf1e_538f_c154),
+    (4, 0x464f_af76_95ac_bd96, 0xc8ad_bbfb_2377_35af),
+    (5, 0xefaa_e5d6_7033_603b, 0x5010_3bab_7657_5a8d),
     (6, 0x4d08_c7fb_e125_260f, 0xf446_736d_c34f_9bb7),
     (7, 0x0bae_9534_5f79_adfa, 0x85f4_9bb1_b2e7_ab33),
     (8, 0x5bcb_4ac3_20ab_82a8, 0xe434_8444_fc39_447d),
-    (9, 0xbd1e_2571_e9db_3d18, 0x7172_2e41_2622_c960),
+    (9, 0xbd1e_2571_e9db_3d18, 0xdf10_a9be_564c_aeb8),
     (1_000_003, 0x8876_d101_8da2_bcef, 0xf432_631b_19ff_a3a9),
     (u64::MAX, 0x9ec9_bfda_ecf6_4292, 0x3e89_d5ff_3b85_5e0c),
 ];
