@@ -300,8 +300,7 @@ impl Leader {
         }
         self.drop_silent_requesters(node);
         // What a change makes of the voters' speed turns with the time alone. It is judged at each heartbeat and message, and needs no timer.
-        let is_late = || self.change_deadline(node).is_some_and(|at| at <= node.now);
-        if self.change.is_some() && self.handover.is_none() && !is_new_round && !is_late() {
+        if !is_new_round && self.change_deadline(node).is_some_and(|at| node.now < at) {
             self.hand_over_if_unfit(node);
         } else {
             self.take_next_steps(node);

@@ -49,7 +49,7 @@ const DOUBLINGS_MAX: u32 = 6;
 #[non_exhaustive]
 pub struct LinkFigures {
     /// Whether the peer answers in packets. If not, it is out of reach or has no links. An idle link, such as one between two followers,
-    /// tells what it last knew.
+    /// tells what it last knew; one that carries only heartbeats is up while the peer is heard.
     pub is_up: bool,
     /// The usual round trip, without the peer's disk. Zero before the first answer.
     pub round_trip: Span,

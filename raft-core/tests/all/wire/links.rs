@@ -370,16 +370,16 @@ fn a_path_that_is_cut_in_one_direction_shows_as_down_and_lossy() {
     let answer = Envelope { from: member(1), to: member(0), ..heartbeat(1) };
     pair.loss_percent = 100;
     for round in 0..160 {
-        pair.send(&heartbeat(round));
+        pair.send(&append(round, 100));
         pair.run(50);
         for datagram in transmitted(&mut pair.links[1], pair.now, &answer) {
             pair.links[0].handle_datagram(pair.now, member(1), &datagram).unwrap();
         }
         assert!(round < 60 || !pair.figures().is_up, "round {round}");
     }
-    assert!(pair.figures().packets_lost > 100, "{:?}", pair.figures());
+    assert!(pair.figures().packets_lost > 50, "{:?}", pair.figures());
     pair.loss_percent = 0;
-    pair.send(&heartbeat(160));
+    pair.send(&append(160, 100));
     pair.run_until(|pair| pair.figures().is_up);
 }
 
