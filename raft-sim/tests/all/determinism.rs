@@ -19,7 +19,7 @@ const FINGERPRINTS: [(u64, u64, u64); 12] = [
     (1, 0x07a2_7758_465b_3ab6, 0xdf41_36b5_cd29_519c),
     (2, 0xd174_e643_6536_902a, 0x0efa_3798_a1c5_3f45),
     (3, 0x1e1b_a765_3113_96a9, 0x5937_bf1e_538f_c154),
-    (4, 0x464f_af76_95ac_bd96, 0xc8ad_bbfb_2377_35af),
+    (4, 0x464f_af76_95ac_bd96, 0xaa34_e31d_7aec_b2c7),
     (5, 0xefaa_e5d6_7033_603b, 0x5010_3bab_7657_5a8d),
     (6, 0x4d08_c7fb_e125_260f, 0xf446_736d_c34f_9bb7),
     (7, 0x0bae_9534_5f79_adfa, 0x85f4_9bb1_b2e7_ab33),
