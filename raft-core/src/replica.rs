@@ -67,6 +67,7 @@ use self::detached::Backlog;
 use self::digests::Digests;
 use self::expiry::Expiry;
 use self::forward::dedup::ForwardDedup;
+use self::forward::intake::Intake;
 use self::sessions::Sessions;
 use self::snapshots::Form;
 use self::store::Misfit;
@@ -110,6 +111,7 @@ pub struct Replica<S: StateMachine> {
     journal: Journal,
     tickets: Tickets<S::Query>,
     admission: Admission,
+    intake: Intake,
     dedup: ForwardDedup,
     digests: Digests,
     /// Actions that are ready to be polled. One event adds a limited number of them; a host that polls keeps the queue empty.
@@ -207,6 +209,7 @@ impl<S: StateMachine> Replica<S> {
             journal,
             tickets: Tickets::new(config.tickets_max),
             admission: Admission::new(),
+            intake: Intake::default(),
             dedup: ForwardDedup::default(),
             digests,
             out: VecDeque::new(),
@@ -241,7 +244,7 @@ impl<S: StateMachine> Replica<S> {
         let result = if let Message::Forward(forward) = &envelope.message {
             self.raft.admit(&envelope).map(|admitted| {
                 if admitted && !self.raft.is_silent() {
-                    self.handle_forward(now, &envelope, forward);
+                    self.handle_forward(&envelope, forward);
                 }
             })
         } else if let Message::ForwardAnswer(answer) = &envelope.message {
@@ -294,7 +297,8 @@ impl<S: StateMachine> Replica<S> {
         if self.stopped.is_some() {
             return None;
         }
-        let own = self.tickets.next_timer().into_iter().chain(self.next_wake()).min();
+        let own =
+            self.tickets.next_timer().into_iter().chain(self.next_wake()).chain(self.intake.deadline()).min();
         let own = own.map(|timer| self.reading.plus(timer.since(self.now)));
         self.raft.next_tick().into_iter().chain(own).min()
     }
@@ -372,7 +376,9 @@ impl<S: StateMachine> Replica<S> {
             if self.stopped.is_some() {
                 return None;
             }
-            if self.admission.has_held() && self.admit_held() {
+            if (self.admission.has_held() && self.admit_held())
+                || (!self.intake.is_empty() && self.poll_intake())
+            {
                 continue;
             }
             if self.tickets.has_sends()

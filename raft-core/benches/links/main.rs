@@ -57,6 +57,8 @@ fn paths() -> Vec<Path> {
         odd(Oddity::Reordering(10), Path::new(100, 100, 1)),
         odd(Oddity::Jitter(10), Path::new(100, 100, 1)),
         odd(Oddity::Jitter(10), Path::new(30, 100, 1)),
+        odd(Oddity::Jitter(20), Path::new(70, 100, 2)),
+        odd(Oddity::Reordering(6), Path::new(15, 100, 3)),
         odd(Oddity::Bursts(50), Path::new(100, 100, 2)),
         odd(Oddity::Reroute(120), Path::new(40, 100, 1)),
         odd(Oddity::Reroute(40), Path::new(120, 100, 1)),

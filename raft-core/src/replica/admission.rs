@@ -53,22 +53,12 @@ pub(super) struct Admission {
     held_bytes: u64,
     /// The commands of this term that were admitted and have not ended, with their bytes.
     open: FifoMap<Ticket, u64>,
-    open_bytes: u64,
-    /// The bytes that were done in the last period and in this one, and the number of this one.
-    done: [u64; 2],
-    period: u64,
+    budget: Budget,
 }
 
 impl Admission {
     pub(super) fn new() -> Admission {
-        Admission {
-            held: VecDeque::new(),
-            held_bytes: 0,
-            open: FifoMap::new(),
-            open_bytes: 0,
-            done: [0; 2],
-            period: 0,
-        }
+        Admission { held: VecDeque::new(), held_bytes: 0, open: FifoMap::new(), budget: Budget::default() }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -78,24 +68,57 @@ impl Admission {
     pub(super) fn has_held(&self) -> bool {
         !self.held.is_empty()
     }
+}
 
-    fn enter(&mut self, period: u64) {
-        if period != self.period {
-            self.done = [if period == self.period + 1 { self.done[1] } else { 0 }, 0];
-            self.period = period;
+/// The bytes of commands that are under way, and those that may be.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Budget {
+    open: u64,
+    /// The bytes that were done in a period and in the one before it, and its number.
+    done: [u64; 2],
+    period: u64,
+}
+
+impl Budget {
+    fn done_at(&self, period: u64) -> [u64; 2] {
+        match period.wrapping_sub(self.period) {
+            0 => self.done,
+            1 => [0, self.done[0]],
+            _ => [0; 2],
         }
     }
 
-    fn has_room(&self, bytes: u64) -> bool {
-        self.open_bytes == 0
-            || bytes == 0
-            || self.open_bytes + bytes <= OPEN_BYTES_MIN + self.done[0] + self.done[1]
+    pub(super) fn has_room(&self, period: u64, bytes: u64) -> bool {
+        let [now, before] = self.done_at(period);
+        self.open == 0 || bytes == 0 || self.open + bytes <= OPEN_BYTES_MIN + now + before
+    }
+
+    pub(super) fn open(&mut self, bytes: u64) {
+        self.open += bytes;
+    }
+
+    pub(super) fn end(&mut self, period: u64, bytes: u64, is_done: bool) {
+        (self.open, self.done, self.period) = (self.open - bytes, self.done_at(period), period);
+        self.done[0] += if is_done { bytes } else { 0 };
+    }
+
+    pub(super) fn forget_open(&mut self) {
+        self.open = 0;
     }
 }
 
 impl<S: StateMachine> Replica<S> {
     fn period(&self) -> Span {
         Span((self.config.raft.proposal_timeout.0 / PERIODS).max(1))
+    }
+
+    pub(super) fn period_now(&self) -> u64 {
+        self.now.0 / self.period().0
+    }
+
+    /// When a command that is held from now on is refused.
+    pub(super) fn held_until(&self) -> Instant {
+        self.now.plus(Span(HELD_PERIODS * self.period().0))
     }
 
     /// Submits a command, or holds it if it `may_wait`. `Err` means neither, and no effect.
@@ -110,18 +133,17 @@ impl<S: StateMachine> Replica<S> {
             return self.submit(now, ticket, &request.command());
         }
         self.advance(now);
-        self.admission.enter(self.now.0 / self.period().0);
         let (bytes, raft) = (request.bytes(), &self.config.raft);
         let is_hopeless = self.raft.leader().is_none() || bytes > raft.command_bytes_max;
-        if is_hopeless || !may_wait || (!self.admission.has_held() && self.admission.has_room(bytes)) {
+        let has_room = !self.admission.has_held() && self.admission.budget.has_room(self.period_now(), bytes);
+        if is_hopeless || !may_wait || has_room {
             return self.submit_admitted(ticket, &request);
         }
         self.check_room()?;
         if self.admission.held_bytes >= raft.uncommitted_bytes_max.saturating_mul(HELD_SHARES) {
             return Err(Refused::Busy(Limit::UncommittedBytes));
         }
-        let deadline = self.now.plus(Span(HELD_PERIODS * self.period().0));
-        self.tickets.insert(ticket, Waiting::Held { request, deadline });
+        self.tickets.insert(ticket, Waiting::Held { request, deadline: self.held_until() });
         self.admission.held.push_back((ticket, bytes));
         self.admission.held_bytes += bytes;
         Ok(())
@@ -130,15 +152,15 @@ impl<S: StateMachine> Replica<S> {
     fn submit_admitted(&mut self, ticket: Ticket, request: &Request) -> Result<(), Refused> {
         self.submit(self.reading, ticket, &request.command())?;
         self.admission.open.insert(ticket, request.bytes());
-        self.admission.open_bytes += request.bytes();
+        self.admission.budget.open(request.bytes());
         Ok(())
     }
 
     /// Submits the oldest held command, if there is room for it now. Returns whether there was.
     pub(super) fn admit_held(&mut self) -> bool {
-        let admission = &mut self.admission;
+        let (period, admission) = (self.period_now(), &mut self.admission);
         let Some((ticket, bytes)) =
-            admission.held.front().copied().filter(|(_, bytes)| admission.has_room(*bytes))
+            admission.held.front().copied().filter(|(_, bytes)| admission.budget.has_room(period, *bytes))
         else {
             return false;
         };
@@ -154,11 +176,9 @@ impl<S: StateMachine> Replica<S> {
 
     /// A request has ended.
     pub(super) fn note_ended(&mut self, ticket: Ticket, is_done: bool) {
-        self.admission.enter(self.now.0 / self.period().0);
-        let admission = &mut self.admission;
+        let (period, admission) = (self.period_now(), &mut self.admission);
         if let Some(bytes) = admission.open.remove(&ticket) {
-            admission.open_bytes -= bytes;
-            admission.done[1] += if is_done { bytes } else { 0 };
+            admission.budget.end(period, bytes, is_done);
         } else if let Ok(place) = admission.held.binary_search_by_key(&ticket, |(held, _)| *held) {
             admission.held_bytes -= admission.held.remove(place).map_or(0, |(_, bytes)| bytes);
         }
@@ -170,6 +190,7 @@ impl<S: StateMachine> Replica<S> {
         while let Some((ticket, _)) = self.admission.held.front() {
             self.give_up(*ticket, Refused::LeaderChanged);
         }
-        (self.admission.open, self.admission.open_bytes) = (FifoMap::new(), 0);
+        self.admission.open = FifoMap::new();
+        self.admission.budget.forget_open();
     }
 }

@@ -1,6 +1,7 @@
 //! Forwarding of commands to the leader: the follower's side and the leader's side.
 
 pub(super) mod dedup;
+pub(super) mod intake;
 
 use bytes::Bytes;
 
@@ -71,6 +72,7 @@ impl<S: StateMachine> Replica<S> {
         }
         self.term = term;
         self.refuse_held();
+        self.intake.forget_open();
         let wait = self.config.raft.heartbeat_interval;
         for ticket in self.tickets.unanswered() {
             if self.tickets.ask_deposed(ticket, self.now.plus(wait)) {
@@ -153,7 +155,7 @@ impl<S: StateMachine> Replica<S> {
 /// The leader's side. [`dedup`] explains why a refusal is certain.
 impl<S: StateMachine> Replica<S> {
     /// Handles a command that a follower forwarded.
-    pub(super) fn handle_forward(&mut self, now: Instant, envelope: &Envelope, forward: &Forward) {
+    pub(super) fn handle_forward(&mut self, envelope: &Envelope, forward: &Forward) {
         let request = Request {
             term: forward.term,
             from: envelope.from,
@@ -163,11 +165,16 @@ impl<S: StateMachine> Replica<S> {
         if forward.term > self.raft.term() {
             return; // This member can't be the leader of a term that it has not reached.
         }
+        self.take_in(request, &forward.command);
+    }
+
+    /// Without room, a request that is not decided yet is refused.
+    fn answer_forward(&mut self, request: Request, command: &Bytes, has_room: bool) {
         let decision = match self.dedup.lookup(request) {
             Known::Forgotten => return,
             Known::Decided(decision) => decision,
             Known::New => {
-                let Some(decision) = self.decide(now, request, &forward.command) else { return };
+                let Some(decision) = self.decide(request, command, has_room) else { return };
                 self.dedup.record(request, decision);
                 decision
             }
@@ -176,14 +183,14 @@ impl<S: StateMachine> Replica<S> {
             Decision::Accepted(id) => ForwardOutcome::Accepted(id),
             Decision::Refused(refusal) => ForwardOutcome::Refused(refusal),
         };
-        let answer = ForwardAnswer { term: self.raft.term(), request: forward.request, outcome };
-        let answer = self.envelope(envelope.from, envelope.from_boot, Message::ForwardAnswer(answer));
+        let answer = ForwardAnswer { term: self.raft.term(), request: request.number, outcome };
+        let answer = self.envelope(request.from, request.boot, Message::ForwardAnswer(answer));
         self.out.push_back(ReplicaAction::Send(answer));
     }
 
     /// Decides whether the first copy of a request enters the log. None if this member may have accepted the
     /// request in an earlier boot.
-    fn decide(&mut self, now: Instant, request: Request, command: &Bytes) -> Option<Decision> {
+    fn decide(&mut self, request: Request, command: &Bytes, has_room: bool) -> Option<Decision> {
         if !self.raft.is_leader() || self.raft.term() != request.term {
             // The sender followed this member in that term. If this boot did not lead it, an earlier one did, and may have accepted
             // the request. The term on the disk does not tell: the disk may have been set back.
@@ -193,9 +200,15 @@ impl<S: StateMachine> Replica<S> {
         if let Err(refusal) = self.check_forwarded(request, command) {
             return Some(Decision::Refused(refusal));
         }
-        let command = for_level(command, self.raft.feature_level());
-        Some(match self.check_pace().and_then(|()| self.propose_to_core(now, command)) {
-            Ok(id) => Decision::Accepted(id),
+        if !has_room {
+            return Some(Decision::Refused(ForwardRefusal::Busy));
+        }
+        let (bytes, command) = (command.len() as u64, for_level(command, self.raft.feature_level()));
+        Some(match self.check_pace().and_then(|()| self.propose_to_core(self.reading, command)) {
+            Ok(id) => {
+                self.note_accepted(id.index, bytes);
+                Decision::Accepted(id)
+            }
             Err(refused) => Decision::Refused(match refused {
                 Refused::NotLeader(_) | Refused::LeaderChanged => ForwardRefusal::NotLeader,
                 Refused::TooLarge { .. } => ForwardRefusal::TooLarge,

@@ -140,6 +140,11 @@ impl Link {
         self.congestion.expected_loss_percent = percent;
     }
 
+    /// The node has so many links.
+    pub(super) fn share_among(&mut self, links: usize) {
+        self.congestion.share_among(links);
+    }
+
     /// Asks the peer for a packet.
     pub(super) fn offer(&mut self) {
         self.is_probe_due = true;
@@ -220,7 +225,7 @@ impl Link {
     fn handle_acknowledgement(&mut self, now: Instant, acknowledgement: &packet::Acknowledgement<'_>) {
         let Link { flight, delay, congestion, outgoing, .. } = self;
         if let Some(took) = flight.round_trip_of(now, acknowledgement) {
-            let news = delay.measure(now, took);
+            let news = delay.measure(now, took, flight.bytes());
             congestion.handle_delay(now, delay, news);
         }
         let mut has_carried = false;

@@ -9,5 +9,6 @@ mod host;
 mod links;
 mod long_links;
 mod members;
+mod notebook;
 mod rollback;
 mod states;

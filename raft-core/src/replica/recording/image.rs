@@ -14,6 +14,7 @@ use crate::replica::detached::Backlog;
 use crate::replica::digests::Digests;
 use crate::replica::expiry::Expiry;
 use crate::replica::forward::dedup::ForwardDedup;
+use crate::replica::forward::intake::Intake;
 use crate::replica::snapshots::{Form, RestoredState, TooLong};
 use crate::replica::store::Owner;
 use crate::replica::tickets::Tickets;
@@ -33,6 +34,7 @@ pub(super) struct Image {
     journal: Journal,
     tickets: Tickets<()>,
     admission: Admission,
+    intake: Intake,
     dedup: ForwardDedup,
     digests: Digests,
     applied: Index,
@@ -72,6 +74,7 @@ impl Image {
             journal: replica.journal.clone(),
             tickets: replica.tickets.without_queries(),
             admission: replica.admission.clone(),
+            intake: replica.intake.clone(),
             dedup: replica.dedup.clone(),
             digests: replica.digests.clone(),
             applied: replica.applied,
@@ -116,6 +119,7 @@ impl Image {
             journal: self.journal,
             tickets: self.tickets,
             admission: self.admission,
+            intake: self.intake,
             dedup: self.dedup,
             digests: self.digests,
             out: VecDeque::new(),

@@ -16,6 +16,7 @@ use crate::types::{Instant, Span};
 const PACKET: u64 = 1_200;
 /// As in RFC 6928.
 const FIRST: u64 = 10 * PACKET;
+/// No loss cuts the window below this.
 const LEAST: u64 = 4 * PACKET;
 const MOST: u64 = 16 << 20;
 /// CUBIC's constant, in bytes for each second to the third power.
@@ -38,8 +39,10 @@ const CALM_ROUND_TRIPS: u64 = 16;
 
 #[derive(Clone, Debug)]
 pub(super) struct Congestion {
-    /// Invariant: from [`LEAST`] to [`MOST`].
+    /// Invariant: from [`PACKET`] to [`MOST`].
     window: u64,
+    /// The links of a node may share a line. So beyond two, each has only this part of the first window, and of the least one beside a queue.
+    shares: u64,
     /// None in a slow start.
     curve: Option<Curve>,
     /// What was sent before this time cuts the window no more.
@@ -82,6 +85,7 @@ impl Default for Congestion {
     fn default() -> Congestion {
         Congestion {
             window: FIRST,
+            shares: 1,
             curve: None,
             cut_at: Instant(0),
             before_cuts: None,
@@ -104,7 +108,26 @@ impl Congestion {
 
     /// Forgets what the path has carried.
     pub(super) fn restart(&mut self) {
-        *self = Congestion { expected_loss_percent: self.expected_loss_percent, ..Congestion::default() };
+        let Congestion { shares, expected_loss_percent, .. } = *self;
+        *self = Congestion {
+            window: self.share_of(FIRST),
+            shares,
+            expected_loss_percent,
+            ..Congestion::default()
+        };
+    }
+
+    /// The node has so many links.
+    pub(super) fn share_among(&mut self, links: usize) {
+        let is_unused = self.window == self.share_of(FIRST);
+        self.shares = links.max(2) as u64 - 1;
+        if is_unused {
+            self.window = self.share_of(FIRST);
+        }
+    }
+
+    fn share_of(&self, window: u64) -> u64 {
+        (window / self.shares).max(PACKET)
     }
 
     /// On a stream a packet can be long, and an urgent message waits for the one before it.
@@ -117,13 +140,16 @@ impl Congestion {
         if news != News::None {
             // An old window says nothing of the path, and the links on one line would all use theirs at once.
             if self.used_at.is_none_or(|at| now.since(at) > PERIOD.max(Span(2 * delay.usual().0))) {
-                (self.window, self.curve) = ((self.window / 2).max(FIRST), None);
+                (self.window, self.curve) = ((self.window / 2).max(FIRST.min(self.window)), None);
             }
             if news == News::LongerPath {
                 self.curve = None;
             }
             if let Some(window) = delay.window_without_queue(self.window) {
-                self.drain = ((window * 3 / 4).max(LEAST), now.plus(DRAIN).plus(Span(delay.queue_max())));
+                self.drain = (
+                    (window * 3 / 4).max(self.share_of(LEAST)),
+                    now.plus(DRAIN).plus(Span(delay.queue_max())),
+                );
             }
         }
     }
@@ -146,7 +172,9 @@ impl Congestion {
             self.queue_at = now;
             self.curve.get_or_insert(Curve { top: self.window, top_at: now, reno: self.window << 10 });
         }
-        if self.used_at.is_some_and(|at| at >= sent.at) && now >= self.drain.1 {
+        // On a slow line, a queue would double several times before it counts as the recent round trip.
+        let may_grow = now >= self.drain.1 && delay.latest().0 <= delay.accepted();
+        if may_grow && self.used_at.is_some_and(|at| at >= sent.at) {
             self.window = (self.window + self.growth(now, sent.bytes, delay)).min(MOST);
         }
     }
@@ -158,7 +186,7 @@ impl Congestion {
             delay.raise_base();
             (self.window, self.curve, self.before_cuts) = (window.min(2 * self.window), None, None);
         } else {
-            self.cut(now, self.window * delay.accepted() / delay.recent());
+            self.cut(now, self.window * delay.accepted() / delay.recent(), self.share_of(LEAST));
             self.before_cuts = Some((round_trip, window, cuts + 1));
         }
     }
@@ -178,7 +206,7 @@ impl Congestion {
         self.tally.1 += 1;
         self.chance.note(true, delay);
         if delay.has_queue() && !self.chance.explains(self.tally.1, self.tally.0 + self.tally.1) {
-            self.cut(now, self.window);
+            self.cut(now, self.window, LEAST);
         }
         self.judge_losses(now, delay);
     }
@@ -188,14 +216,15 @@ impl Congestion {
         if arrived + lost >= JUDGED_PACKETS && now.since(since) >= delay.usual() {
             self.tally = (0, 0, now);
             if lost * 100 > (arrived + lost) * (HEAVY_LOSS_PERCENT + u64::from(self.expected_loss_percent)) {
-                self.cut(now, self.window);
+                self.cut(now, self.window, LEAST);
             }
         }
     }
 
     /// The path has carried no more than `top`.
-    fn cut(&mut self, now: Instant, top: u64) {
-        (self.window, self.cut_at, self.tally) = ((top * 7 / 10).max(LEAST), now, (0, 0, now));
+    fn cut(&mut self, now: Instant, top: u64, least: u64) {
+        (self.window, self.cut_at, self.tally) =
+            ((top * 7 / 10).max(least.min(self.window)), now, (0, 0, now));
         self.queue_at = now;
         let millis = cube_root(top.saturating_sub(self.window) * 1_000_000_000 / CUBIC);
         self.curve =

@@ -16,6 +16,11 @@ const LONGEST: Span = Span::from_millis(30_000);
 const PRECISION: Span = Span::from_millis(1);
 /// A delay above the base is noise up to this, and up to an eighth of the base.
 const NOISE: Span = Span::from_millis(2);
+/// It is noise too up to so many times the jitter, but not beyond half of the base or of [`QUEUE_MAX`]. Where packets keep their order, each
+/// waits for the slowest one before it: the more are sent, the longer all take, as in a queue.
+const JITTERS: u64 = 4;
+/// The jitter is measured with at most so many bytes on the path. More would add the ups and downs of our own queue.
+const LIGHT_BYTES: u64 = 12_000;
 /// The longest queue that a link keeps by itself.
 const QUEUE_MAX: Span = Span::from_millis(50);
 /// The recent round trip is the shortest of two groups of so many measurements at least, so that jitter does not look like a queue.
@@ -38,6 +43,8 @@ pub(super) struct Delay {
     smoothed: u64,
     variation: u64,
     latest: u64,
+    /// The usual difference of two measurements in a row, as in RFC 3550. A queue changes more slowly.
+    jitter: u64,
     least: u64,
     raised: u64,
     period: u64,
@@ -50,11 +57,14 @@ pub(super) struct Delay {
 }
 
 impl Delay {
-    pub(super) fn measure(&mut self, now: Instant, took: Span) -> News {
+    pub(super) fn measure(&mut self, now: Instant, took: Span, in_flight: u64) -> News {
         let (took, period) = (took.0.clamp(1, LONGEST.0), now.0 / PERIOD.0);
         if self.smoothed == 0 {
             (self.smoothed, self.variation, self.least, self.period) = (took, took / 2, took, period);
-            (self.of_periods, self.of_groups) = ([took; 2], [took; 2]);
+            (self.of_periods, self.of_groups, self.latest) = ([took; 2], [took; 2], took);
+        }
+        if in_flight <= LIGHT_BYTES {
+            self.jitter = (15 * self.jitter + took.abs_diff(self.latest)) / 16;
         }
         self.variation = (3 * self.variation + took.abs_diff(self.smoothed)) / 4;
         (self.smoothed, self.latest) = ((7 * self.smoothed + took) / 8, took);
@@ -109,7 +119,8 @@ impl Delay {
 
     /// The longest round trip that shows no queue.
     fn without_queue(&self) -> u64 {
-        with_noise(self.base())
+        let base = self.base();
+        with_noise(base).max(base + (JITTERS * self.jitter).min(base.min(QUEUE_MAX.0) / 2))
     }
 
     /// The part of a window that is on the path, if another part may be in a queue. A raised base does not count here: it is only a guess.

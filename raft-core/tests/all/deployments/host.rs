@@ -9,92 +9,19 @@ use raft_core::journal::{
 };
 use raft_core::message::Envelope;
 use raft_core::replica::{
-    ActionOf, Outcome, OutcomeOf, Replica, ReplicaAction, ReplicaConfig, SessionRequest, StateMachine, Ticket,
+    ActionOf, Outcome, OutcomeOf, Replica, ReplicaAction, ReplicaConfig, SessionRequest, Ticket,
 };
-use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::wire::{Decoder, Encoder, Links, WireConfig};
 use raft_core::{
-    ChangeOutcome, ClusterId, Config, Configuration, Epoch, Identity, Incarnation, Index, Instant, Member,
-    NodeId, Refused, RestoreError, Restored, Span, Target, Violation,
+    ChangeOutcome, ClusterId, Config, Configuration, Epoch, Identity, Incarnation, Instant, Member, NodeId,
+    Refused, RestoreError, Restored, Span, Target, Violation,
 };
-use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_64;
 
+use super::notebook::{Command, Notebook, filler, note};
 use crate::replica::Dice;
 
 /// The time in which a test expects anything to happen, in milliseconds.
 const PATIENCE_MS: u64 = 30_000;
-
-/// The notes in the order of the log, and padding that makes snapshots long.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Notebook {
-    pub(super) notes: Vec<String>,
-    padding_kib: u64,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) enum Command {
-    /// Adds a note. The response repeats it.
-    Note(String),
-    /// Makes the state so many KiB longer.
-    Pad(u64),
-    /// Takes room in the log, and changes nothing.
-    Filler(String),
-}
-
-impl StateMachine for Notebook {
-    type Command = Command;
-    type Response = String;
-    type Query = ();
-    type Answer = Vec<String>;
-    type Image = Notebook;
-
-    fn apply(&mut self, _: Index, command: Command) -> String {
-        match command {
-            Command::Note(note) => {
-                self.notes.push(note.clone());
-                return note;
-            }
-            Command::Pad(kib) => self.padding_kib += kib,
-            Command::Filler(_) => {}
-        }
-        String::new()
-    }
-
-    fn query(&self, (): ()) -> Vec<String> {
-        self.notes.clone()
-    }
-
-    fn freeze(&self) -> Notebook {
-        self.clone()
-    }
-
-    fn write(image: &Notebook, out: &mut dyn Sink) {
-        out.write(&image.padding_kib.to_le_bytes());
-        (0..image.padding_kib).for_each(|_| out.write(&[1; 1_024]));
-        write_value(&image.notes, out);
-    }
-
-    fn restore(input: &mut dyn Source) -> Result<Notebook, SourceError> {
-        let mut head = [0; 8];
-        input.read(&mut head)?;
-        let padding_kib = u64::from_le_bytes(head);
-        (0..padding_kib).try_for_each(|_| input.read(&mut [0; 1_024]).map(|_| ()))?;
-        Ok(Notebook { padding_kib, notes: read_value(input)? })
-    }
-
-    fn digest(&self) -> Option<u64> {
-        Some(xxh3_64(self.notes.join("\n").as_bytes()) ^ self.padding_kib)
-    }
-}
-
-pub(super) fn note(text: &str) -> Command {
-    Command::Note(text.to_string())
-}
-
-pub(super) fn filler(bytes: usize) -> Command {
-    Command::Filler("-".repeat(bytes))
-}
 
 /// A server with its first disk.
 pub(super) fn member(id: u64) -> Member {
@@ -166,6 +93,10 @@ pub(super) struct Deployment {
     pub(super) datagram_loss_percent: Option<u64>,
     /// If set, each link carries so many bytes of datagrams in a millisecond, and queues so many.
     pub(super) rate_and_queue: Option<(u64, u64)>,
+    /// All links of a server share that rate and that queue.
+    pub(super) has_one_line: bool,
+    /// Each datagram takes up to so much longer, and waits for those before it.
+    pub(super) jitter: Span,
     /// The messages from this server and to it take so much longer.
     pub(super) far: Option<(u64, Span)>,
     /// Bytes of all datagrams, also of the lost ones.
@@ -177,6 +108,8 @@ pub(super) struct Deployment {
     network: VecDeque<(Instant, u64, Packet)>,
     /// When the queue of each link is empty.
     queues: BTreeMap<(u64, u64), Instant>,
+    /// When the last datagram of each link has had its jitter.
+    departures: BTreeMap<(u64, u64), Instant>,
     dice: Dice,
 }
 
@@ -212,12 +145,15 @@ impl Deployment {
             loses: |_| false,
             datagram_loss_percent: None,
             rate_and_queue: None,
+            has_one_line: false,
+            jitter: Span(0),
             far: None,
             datagram_bytes: 0,
             changes: Vec::new(),
             one_way: Span::from_millis(round_trip_ms / 2),
             network: VecDeque::new(),
             queues: BTreeMap::new(),
+            departures: BTreeMap::new(),
             dice: Dice(1),
         };
         for id in 1..=voters {
@@ -587,12 +523,17 @@ impl Deployment {
     fn transmit(&mut self, from: u64, to: u64, datagram: Vec<u8>) {
         let (now, bytes, sender) = (self.now, datagram.len() as u64, self.at(from).raft().identity().member);
         let (rate, queue) = self.rate_and_queue.unwrap_or((u64::MAX, u64::MAX));
-        let empty = self.queues.entry((from, to)).or_insert(now);
+        let empty = self.queues.entry((from, if self.has_one_line { from } else { to })).or_insert(now);
         self.datagram_bytes += bytes;
         let is_lost = self.dice.roll(100) < self.datagram_loss_percent.unwrap_or(0);
         if !is_lost && empty.since(now).0 * rate / 1_000 + bytes <= queue {
             *empty = now.max(*empty).plus(Span(bytes * 1_000 / rate));
-            let left = *empty;
+            let mut left = *empty;
+            if self.jitter > Span(0) {
+                let last = self.departures.entry((from, to)).or_default();
+                left = left.plus(Span(self.dice.roll(self.jitter.0))).max(*last);
+                *last = left;
+            }
             self.depart(left, from, to, Packet::Datagram(sender, datagram));
         }
     }

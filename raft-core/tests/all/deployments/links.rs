@@ -3,7 +3,8 @@
 use raft_core::replica::{Outcome, SessionRequest, Ticket};
 use raft_core::{Limit, Refused, Span};
 
-use super::host::{Command, Deployment, filler, note};
+use super::host::Deployment;
+use super::notebook::{Command, filler, note};
 
 /// Whether the link of one server to another is up.
 fn is_up(cluster: &Deployment, from: u64, to: u64) -> bool {
@@ -71,6 +72,99 @@ fn a_follower_that_catches_up_behind_a_slow_line_deposes_nobody() {
     wait_for_all(&mut cluster);
     assert!(cluster.now.since(start) < Span::from_millis(5_500), "{:?}", cluster.now.since(start));
     assert_eq!((cluster.leader(), cluster.at(3).raft().term()), (Some(1), term));
+}
+
+/// The line carries 1 Mbit/s, and its queue holds eight seconds. Between the commands, the links are idle.
+#[test]
+fn a_command_on_a_very_slow_line_that_all_links_share_deposes_nobody() {
+    for (voters, round_trip_ms) in [(3, 2), (3, 60), (5, 2), (5, 20), (5, 60), (7, 20)] {
+        let mut cluster = Deployment::linked(voters, round_trip_ms);
+        (cluster.rate_and_queue, cluster.has_one_line) = (Some((125, 1 << 20)), true);
+        let term = cluster.at(1).raft().term();
+        for pause_ms in [300, 7_000, 1_100, 0] {
+            let ticket = cluster.propose(1, filler(50_000));
+            assert_eq!(
+                cluster.outcome(1, ticket),
+                Outcome::Done(String::new()),
+                "{voters}, {round_trip_ms} ms"
+            );
+            cluster.run(pause_ms);
+        }
+        assert_eq!((cluster.leader(), cluster.at(1).raft().term()), (Some(1), term));
+    }
+}
+
+/// The leader's line of 10 Mbit/s needs 3.6 seconds for each of the commands.
+#[test]
+fn long_commands_at_all_replicas_are_done_or_refused_with_certainty() {
+    for (bytes_a_ms, done_least) in [(1_250, 2), (125_000, 5)] {
+        let mut cluster = Deployment::linked(5, 20);
+        (cluster.rate_and_queue, cluster.has_one_line) = (Some((bytes_a_ms, 1 << 20)), true);
+        let text = |id: u64| id.to_string().repeat(1_000_000);
+        let tickets = [1, 2, 3, 4, 5].map(|id| (id, cluster.propose(id, note(&text(id)))));
+        let mut done = Vec::new();
+        for (id, ticket) in tickets {
+            let outcome = cluster.outcome(id, ticket);
+            if outcome != Outcome::Refused(Refused::Busy(Limit::OfLeader)) {
+                assert!(outcome == Outcome::Done(text(id)), "at server {id}: {:.30}", format!("{outcome:?}"));
+                done.push(text(id));
+            }
+        }
+        cluster.run(10_000);
+        let mut notes = cluster.read(1).split_off(1);
+        notes.sort();
+        assert!(done.len() >= done_least && notes == done, "{} are done of {}", done.len(), notes.len());
+    }
+}
+
+#[test]
+fn a_leader_that_hands_over_refuses_the_forwards_that_it_holds() {
+    let mut cluster = Deployment::linked(3, 2);
+    cluster.syncs_take = (1..=3).map(|id| (id, Span::from_millis(60))).collect();
+    let tickets = [2, 3].map(|id| (id, cluster.propose(id, filler(300_000))));
+    cluster.run(40);
+    let now = cluster.now;
+    cluster.at(1).transfer_leadership(now, None).unwrap();
+    let [first, second] = tickets.map(|(id, ticket)| cluster.outcome(id, ticket));
+    assert_eq!(first, Outcome::Done(String::new()));
+    assert!(matches!(second, Outcome::Refused(_)), "{second:?}");
+}
+
+/// The path carries the state in 2.7 seconds.
+#[test]
+fn jitter_is_not_taken_for_a_queue() {
+    let mut cluster = Deployment::linked(3, 30);
+    cluster.crash(3);
+    cluster.pad_and_compact(16 << 10);
+    (cluster.datagram_loss_percent, cluster.jitter) = (Some(1), Span::from_millis(10));
+    cluster.rate_and_queue = Some((6_250, 625_000));
+    cluster.start(3);
+    let took_ms = cluster.run_until(|cluster| cluster.processes[&3].restores == 1);
+    assert!(took_ms < 4_900, "{took_ms} ms");
+}
+
+/// Only the follower forgets its links, so the leader's core is told nothing. No further command follows.
+#[test]
+fn what_a_reset_of_the_followers_links_has_lost_is_sent_again() {
+    for is_compacted in [false, true] {
+        let mut cluster = Deployment::linked(3, 20);
+        cluster.rate_and_queue = Some((1_250, 125_000));
+        if is_compacted {
+            cluster.crash(3);
+            cluster.pad_and_compact(1_024);
+            cluster.start(3);
+        } else {
+            cluster.propose(1, filler(1_000_000));
+        }
+        cluster.run(500);
+        for _ in 0..2 {
+            cluster.processes.get_mut(&3).unwrap().links.as_mut().unwrap().retain_peers(&|_| false);
+            cluster.run(1);
+        }
+        cluster.run(600);
+        wait_for_all(&mut cluster);
+        assert_eq!((cluster.leader(), cluster.processes[&3].restores), (Some(1), u64::from(is_compacted)));
+    }
 }
 
 /// A snapshot is under way at each of the restarts.

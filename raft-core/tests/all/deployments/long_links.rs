@@ -3,7 +3,8 @@
 use raft_core::replica::{Outcome, ReplicaConfig};
 use raft_core::{Advice, ChangeOutcome, Config, Epoch, Span};
 
-use super::host::{Deployment, filler, member, settings};
+use super::host::{Deployment, member, settings};
+use super::notebook::filler;
 
 /// One rack, two continents, and the longest link on earth. The last two are longer than `retransmit_after`.
 const ROUND_TRIPS_MS: [u64; 3] = [2, 120, 300];

@@ -7,7 +7,8 @@ use raft_core::{
     Refused, RestoreError, Span,
 };
 
-use super::host::{Deployment, directory, filler, involves, member, settings};
+use super::host::{Deployment, directory, involves, member, settings};
+use super::notebook::filler;
 
 const NO_QUORUM: Result<(), Refused> = Err(Refused::Membership(MembershipRefused::NoQuorum));
 

@@ -5,7 +5,8 @@ use raft_core::message::Message;
 use raft_core::replica::{Outcome, StopReason};
 use raft_core::{ChangeOutcome, Config, FeatureLevel, NodeId, Span};
 
-use super::host::{Deployment, involves, member, note, settings};
+use super::host::{Deployment, involves, member, settings};
+use super::notebook::note;
 
 fn is_set_back(cluster: &mut Deployment, id: u64) -> bool {
     matches!(cluster.at(id).stopped(), Some(StopReason::SetBack { .. }))

@@ -4,7 +4,8 @@ use raft_core::message::Message;
 use raft_core::replica::{ReplicaConfig, StopReason};
 use raft_core::{Advice, ChangeOutcome, Config, NodeId};
 
-use super::host::{Command, Deployment, filler, settings};
+use super::host::{Deployment, settings};
+use super::notebook::{Command, filler};
 
 fn damage_states(cluster: &mut Deployment, ids: &[u64]) {
     let now = cluster.now;
