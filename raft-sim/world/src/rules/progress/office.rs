@@ -106,8 +106,8 @@ pub(crate) struct Office {
     was_applying: bool,
     /// At each of its ticks since then, a follower had acknowledged more than its own disk had.
     outrun_since: Option<u64>,
-    /// That has once lasted for an election timeout and an eighth of the time that a command may take.
-    was_outrun: bool,
+    /// When that had last gone on for an election timeout and an eighth of the time that a command may take.
+    long_outrun_at: Option<u64>,
 }
 
 impl Office {
@@ -301,7 +301,9 @@ impl Offices {
         if scene.is_removed(node) || office.is_excused || handovers.under_way(node).is_some() {
             return Ok(());
         }
-        if office.was_applying || office.was_outrun || is_applying(scene, node) {
+        // A successor has about an election timeout to catch up.
+        let was_outrun = office.long_outrun_at.is_some_and(|at| clock.span(now - at) <= 2 * timeout);
+        if office.was_applying || was_outrun || is_applying(scene, node) {
             self.stalls += 1;
             return Ok(());
         }
@@ -327,7 +329,9 @@ impl Offices {
         let is_outrun = office.acknowledged.iter().any(|index| *index > durable);
         office.outrun_since = is_outrun.then(|| office.outrun_since.unwrap_or(now));
         let long = timeout + scene.env.setup.settings.proposal_timeout / 8;
-        office.was_outrun |= office.outrun_since.is_some_and(|since| clock.span(now - since) > long);
+        if office.outrun_since.is_some_and(|since| clock.span(now - since) > long) {
+            office.long_outrun_at = Some(now);
+        }
         // A quiet leader is ticked if a query waits for its state machine. Its time stands still.
         if office.is_excused || office.hides_time || running.is_quiet {
             return Ok(());
@@ -375,7 +379,7 @@ impl Offices {
                 hides_time: false,
                 was_applying: false,
                 outrun_since: None,
-                was_outrun: false,
+                long_outrun_at: None,
             };
             self.nodes[node] = Some(before.filter(|office| office.term == change.term).unwrap_or(fresh));
             return Ok(());
