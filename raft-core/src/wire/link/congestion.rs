@@ -106,15 +106,11 @@ impl Congestion {
         self.window
     }
 
-    /// Forgets what the path has carried.
+    /// Forgets what the path has carried beyond a first window.
     pub(super) fn restart(&mut self) {
         let Congestion { shares, expected_loss_percent, .. } = *self;
-        *self = Congestion {
-            window: self.share_of(FIRST),
-            shares,
-            expected_loss_percent,
-            ..Congestion::default()
-        };
+        let window = self.window.clamp(self.share_of(FIRST), FIRST);
+        *self = Congestion { window, shares, expected_loss_percent, ..Congestion::default() };
     }
 
     /// The node has so many links.

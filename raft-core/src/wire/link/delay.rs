@@ -45,6 +45,8 @@ pub(super) struct Delay {
     latest: u64,
     /// The usual difference of two measurements in a row, as in RFC 3550. A queue changes more slowly.
     jitter: u64,
+    /// It is the mean of the first so many differences, and later of about the last 16.
+    jitter_samples: u64,
     least: u64,
     raised: u64,
     period: u64,
@@ -61,10 +63,11 @@ impl Delay {
         let (took, period) = (took.0.clamp(1, LONGEST.0), now.0 / PERIOD.0);
         if self.smoothed == 0 {
             (self.smoothed, self.variation, self.least, self.period) = (took, took / 2, took, period);
-            (self.of_periods, self.of_groups, self.latest) = ([took; 2], [took; 2], took);
-        }
-        if in_flight <= LIGHT_BYTES {
-            self.jitter = (15 * self.jitter + took.abs_diff(self.latest)) / 16;
+            (self.of_periods, self.of_groups) = ([took; 2], [took; 2]);
+        } else if in_flight <= LIGHT_BYTES {
+            let before = self.jitter_samples;
+            self.jitter = (before * self.jitter + took.abs_diff(self.latest)) / (before + 1);
+            self.jitter_samples = (before + 1).min(15);
         }
         self.variation = (3 * self.variation + took.abs_diff(self.smoothed)) / 4;
         (self.smoothed, self.latest) = ((7 * self.smoothed + took) / 8, took);

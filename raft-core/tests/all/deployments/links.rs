@@ -130,17 +130,27 @@ fn a_leader_that_hands_over_refuses_the_forwards_that_it_holds() {
     assert!(matches!(second, Outcome::Refused(_)), "{second:?}");
 }
 
-/// The path carries the state in 2.7 seconds.
+/// The path carries the state in 2.7 seconds. A new link has had little time to measure the jitter.
 #[test]
 fn jitter_is_not_taken_for_a_queue() {
-    let mut cluster = Deployment::linked(3, 30);
-    cluster.crash(3);
-    cluster.pad_and_compact(16 << 10);
-    (cluster.datagram_loss_percent, cluster.jitter) = (Some(1), Span::from_millis(10));
-    cluster.rate_and_queue = Some((6_250, 625_000));
-    cluster.start(3);
-    let took_ms = cluster.run_until(|cluster| cluster.processes[&3].restores == 1);
-    assert!(took_ms < 4_900, "{took_ms} ms");
+    for (is_link_new, seed) in
+        [false, true].into_iter().flat_map(|is_new| [1, 2, 3].map(|seed| (is_new, seed)))
+    {
+        let mut cluster = Deployment::linked(3, 30);
+        cluster.jitter = Span::from_millis(10);
+        cluster.run(1_000 * seed);
+        cluster.crash(3);
+        cluster.pad_and_compact(16 << 10);
+        if is_link_new {
+            cluster.start(1);
+            cluster.start(2);
+            cluster.elect();
+        }
+        (cluster.datagram_loss_percent, cluster.rate_and_queue) = (Some(1), Some((6_250, 625_000)));
+        cluster.start(3);
+        let took_ms = cluster.run_until(|cluster| cluster.processes[&3].restores == 1);
+        assert!(took_ms < 4_900, "{took_ms} ms");
+    }
 }
 
 /// Only the follower forgets its links, so the leader's core is told nothing. No further command follows.

@@ -2,12 +2,14 @@
 
 use std::sync::{Arc, Mutex};
 
-use raft_core::replica::Applier;
-use raft_core::replica::recording::{Ending, Event, FormatError, Head, Part, Reader, Recorder};
+use raft_core::journal::{Files as Disk, JournalConfig, OnDamage, Recovery, initialise, perform};
+use raft_core::replica::erased::{AnyCommand, AnyMachine};
+use raft_core::replica::recording::{Ending, Event, FormatError, Head, Part, Reader, Recorder, Tape};
+use raft_core::replica::{Applier, ReplicaAction, ReplicaConfig, StateMachine};
 use raft_core::snapshot::Sink;
-use raft_core::{Boot, Span};
+use raft_core::{Boot, Configuration, Instant, Span};
 
-use super::world::{Counter, World, member};
+use super::world::{Command, Counter, World, identity, member};
 
 /// The recordings of a node, oldest first.
 pub(crate) type Files = Arc<Mutex<Vec<Vec<u8>>>>;
@@ -20,8 +22,7 @@ impl Sink for Into<'_> {
     }
 }
 
-/// Records a node that has just started.
-pub(crate) fn record(recorder: &mut Recorder<Counter>, applier: Option<&Applier<Counter>>, files: Files) {
+fn head_and_tape<S: StateMachine + 'static>(recorder: &Recorder<S>, files: Files) -> (Head, Tape<S::Image>) {
     let head = Head {
         program: "test".into(),
         version: "1".into(),
@@ -31,7 +32,7 @@ pub(crate) fn record(recorder: &mut Recorder<Counter>, applier: Option<&Applier<
         number: 0,
         clock_began_us: 0,
     };
-    let tape = Box::new(move |part: Part<Counter>| {
+    let tape = Box::new(move |part: Part<S::Image>| {
         let mut files = files.lock().unwrap();
         if part.is_start() {
             files.push(Vec::new());
@@ -39,6 +40,12 @@ pub(crate) fn record(recorder: &mut Recorder<Counter>, applier: Option<&Applier<
         part.write(&mut Into(files.last_mut().unwrap()));
         true
     });
+    (head, tape)
+}
+
+/// Records a node that has just started.
+pub(crate) fn record(recorder: &mut Recorder<Counter>, applier: Option<&Applier<Counter>>, files: Files) {
+    let (head, tape) = head_and_tape(recorder, files);
     match applier {
         Some(applier) => assert!(recorder.record_detached(head, tape, applier)),
         None => recorder.record(head, tape),
@@ -123,6 +130,38 @@ fn a_state_that_changes_by_itself_is_found() {
     let files = world.files[&leader].lock().unwrap().clone();
     let results: Vec<_> = files.iter().map(|file| replay(file)).collect();
     assert!(results.iter().any(Result::is_err), "{results:?}");
+}
+
+/// The burst is longer than a replica with links admits.
+#[test]
+fn commands_that_were_not_held_are_not_held_in_a_replay() {
+    let (mut disk, files, now) = (Disk::default(), Files::default(), Instant(1_000_000));
+    perform(&mut disk, &initialise(identity(1), &Configuration::of_voters([member(1)])));
+    let journal = JournalConfig { segment_bytes: 4 << 20, ..JournalConfig::default() };
+    let recovery = Recovery::start(journal, &disk, OnDamage::Refuse).unwrap();
+    let (journal, restored) = recovery.finish();
+    let machine = AnyMachine::new(Counter::default());
+    let (replica, applier) =
+        machine.detach(ReplicaConfig::default(), journal, restored, Instant(0), 1).unwrap();
+    let mut recorder = Recorder::new(replica);
+    let (head, tape) = head_and_tape(&recorder, files.clone());
+    assert!(recorder.record_any(head, tape, &applier));
+    recorder.handle_link(now, member(2), Some(1 << 20));
+    recorder.tick(now);
+    for commands in [0, 30_000] {
+        let (before, command) = (recorder.raft().standing().last.index, Command::Add(u64::MAX));
+        for _ in 0..commands {
+            _ = recorder.propose_at_once(now, None, &AnyCommand::new::<Counter>(command.clone()));
+        }
+        assert_eq!(recorder.raft().standing().last.index.0, before.0 + commands);
+        while let Some(action) = recorder.poll_action() {
+            if let ReplicaAction::Disk(_) = action {
+                recorder.handle_batch_done(now);
+            }
+        }
+    }
+    recorder.end();
+    assert!(replay(&files.lock().unwrap()[0]).unwrap().rounds > 1);
 }
 
 #[test]
