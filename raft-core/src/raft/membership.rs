@@ -160,7 +160,8 @@ impl Raft {
             Role::Follower(follower) => follower.leader.is_none(),
             Role::Candidate(_) | Role::Leader(_) => false,
         };
-        if !waits || self.node.questions != m.round {
+        // From far away, each answer comes after the next question has left.
+        if !waits || !self.node.pre_votes.has(m.round) {
             return;
         }
         self.node.note_committed(m.committed);

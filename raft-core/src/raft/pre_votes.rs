@@ -21,6 +21,10 @@ impl PreVotes {
         self.0.push_back((round, now, Span(0)));
     }
 
+    pub(super) fn has(&self, round: Round) -> bool {
+        self.0.iter().any(|(own, ..)| *own == round)
+    }
+
     pub(super) fn note_answer(&mut self, round: Round, now: Instant) {
         if let Some((_, began, took)) = self.0.iter_mut().find(|(own, ..)| *own == round) {
             *took = now.since(*began);

@@ -321,6 +321,22 @@ fn a_voter_that_is_too_far_for_an_election_does_not_get_the_leadership() {
     assert!(cluster.run_until(|cluster| cluster.leader() == Some(3)) < 5_000);
 }
 
+#[test]
+fn a_removed_server_that_is_further_than_an_election_timeout_stops_campaigning() {
+    let mut cluster = Deployment::local(3);
+    cluster.crash(3);
+    cluster.change_voters(1, &[1, 2]).unwrap();
+    cluster.run(1_000);
+    cluster.far = Some((3, Span::from_millis(400)));
+    cluster.start(3);
+    cluster.run(5_000);
+    (cluster.datagram_loss_percent, cluster.datagram_bytes) = (Some(0), 0);
+    cluster.crash(1);
+    cluster.crash(2);
+    cluster.run(2_000);
+    assert_eq!(cluster.datagram_bytes, 0);
+}
+
 /// A leader has one read under way for each follower. If it read one short append at a time, the reads would set the pace.
 #[test]
 fn losses_make_appends_short_and_reads_stay_long() {
