@@ -298,7 +298,7 @@ impl<S: StateMachine> Replica<S> {
             return None;
         }
         let own =
-            self.tickets.next_timer().into_iter().chain(self.next_wake()).chain(self.intake.deadline()).min();
+            self.tickets.next_timer().into_iter().chain(self.next_wake()).chain(self.intake_deadline()).min();
         let own = own.map(|timer| self.reading.plus(timer.since(self.now)));
         self.raft.next_tick().into_iter().chain(own).min()
     }

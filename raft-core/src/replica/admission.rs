@@ -116,11 +116,6 @@ impl<S: StateMachine> Replica<S> {
         self.now.0 / self.period().0
     }
 
-    /// When a command that is held from now on is refused.
-    pub(super) fn held_until(&self) -> Instant {
-        self.now.plus(Span(HELD_PERIODS * self.period().0))
-    }
-
     /// Submits a command, or holds it if it `may_wait`. `Err` means neither, and no effect.
     pub(super) fn admit(
         &mut self,
@@ -143,7 +138,8 @@ impl<S: StateMachine> Replica<S> {
         if self.admission.held_bytes >= raft.uncommitted_bytes_max.saturating_mul(HELD_SHARES) {
             return Err(Refused::Busy(Limit::UncommittedBytes));
         }
-        self.tickets.insert(ticket, Waiting::Held { request, deadline: self.held_until() });
+        let deadline = self.now.plus(Span(HELD_PERIODS * self.period().0));
+        self.tickets.insert(ticket, Waiting::Held { request, deadline });
         self.admission.held.push_back((ticket, bytes));
         self.admission.held_bytes += bytes;
         Ok(())

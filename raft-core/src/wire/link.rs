@@ -140,11 +140,6 @@ impl Link {
         self.congestion.expected_loss_percent = percent;
     }
 
-    /// The node has so many links.
-    pub(super) fn share_among(&mut self, links: usize) {
-        self.congestion.share_among(links);
-    }
-
     /// Asks the peer for a packet.
     pub(super) fn offer(&mut self) {
         self.is_probe_due = true;

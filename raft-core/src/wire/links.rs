@@ -260,7 +260,6 @@ impl Links {
     pub fn retain_peers(&mut self, is_peer: &dyn Fn(Member) -> bool) {
         self.peers.iter_mut().filter(|peer| !is_peer(peer.member)).for_each(|peer| peer.link.give_up());
         self.peers.retain(|peer| is_peer(peer.member) || peer.room.is_some());
-        self.share();
     }
 
     /// Each peer that a message was sent to, or that has sent a packet.
@@ -294,13 +293,7 @@ impl Links {
         link.expect_loss(self.encoder.loss_percent);
         let (room, boot, offer_at, unlinked_messages, ends) = Default::default();
         self.peers.push(Peer { member, link, room, boot, offer_at, unlinked_messages, ends });
-        self.share();
         Some(self.peers.len() - 1)
-    }
-
-    fn share(&mut self) {
-        let links = self.peers.len();
-        self.peers.iter_mut().for_each(|peer| peer.link.share_among(links));
     }
 }
 

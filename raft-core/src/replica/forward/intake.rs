@@ -1,8 +1,9 @@
 //! How many bytes of forwarded commands a leader with links has in its log, and not applied yet.
 //!
 //! Each replica [admits](crate::replica::admission) commands by itself, and one of any length. Together they may bring more than the leader's
-//! line carries in time. So the leader has the same kind of budget for all forwards, and holds the others in order. It has decided nothing
-//! about those: a further copy is held too, and gets the answer of the first.
+//! line carries in time. So the leader has the same kind of budget for all forwards, and holds the others in order. It refuses
+//! one that would not be done after five eighths of its sender's timeout, if it took as long as those before it. The rest of that time is for its way
+//! here, and for a sender that gets the entry later than a majority does.
 
 use alloc::collections::VecDeque;
 
@@ -12,18 +13,20 @@ use serde::{Deserialize, Serialize};
 use super::dedup::{Known, Request};
 use crate::replica::admission::Budget;
 use crate::replica::{Replica, StateMachine};
-use crate::types::{Index, Instant};
+use crate::types::{Index, Instant, Span};
 
 /// What a held forward costs beside its command.
 const OVERHEAD_BYTES: u64 = 128;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::replica) struct Intake {
-    /// The oldest first, each with the time of its refusal.
+    /// The oldest first, each with the time of its arrival.
     held: VecDeque<(Request, Bytes, Instant)>,
     held_bytes: u64,
-    /// The forwards that were accepted in this term and are not applied, with their bytes.
-    open: VecDeque<(Index, u64)>,
+    /// The forwards that were accepted in this term and are not applied, with their bytes and the time of that.
+    open: VecDeque<(Index, u64, Instant)>,
+    /// The longest that one of them has taken, since none was held.
+    took: Span,
     budget: Budget,
 }
 
@@ -32,8 +35,11 @@ impl Intake {
         self.held.is_empty() && self.open.is_empty()
     }
 
-    pub(in crate::replica) fn deadline(&self) -> Option<Instant> {
-        self.held.front().map(|(.., deadline)| *deadline)
+    /// A follower sends a forward again while it has no answer. Its new ones have higher numbers, so the search for those is short.
+    fn holds(&self, request: Request) -> bool {
+        let mut of_sender =
+            self.held.iter().rev().map(|(held, ..)| held).filter(|held| held.from == request.from);
+        of_sender.find(|held| held.number <= request.number) == Some(&request)
     }
 
     /// The entries of an earlier term may never be applied.
@@ -46,41 +52,58 @@ impl Intake {
 impl<S: StateMachine> Replica<S> {
     /// Answers a forward, or holds it.
     pub(super) fn take_in(&mut self, request: Request, command: &Bytes) {
-        if self.intake.held.is_empty() && !self.must_hold(request, command) {
+        if (self.intake.held.is_empty() && self.has_room_for(command)) || !self.is_undecided(request) {
             return self.answer_forward(request, command, true);
         }
+        if self.intake.holds(request) {
+            return;
+        }
         self.intake.held_bytes += command.len() as u64 + OVERHEAD_BYTES;
-        self.intake.held.push_back((request, command.clone(), self.held_until()));
+        self.intake.held.push_back((request, command.clone(), self.now));
         while self.intake.held_bytes > self.config.raft.uncommitted_bytes_max && self.intake.held.len() > 1 {
             self.answer_oldest(false);
         }
     }
 
-    fn must_hold(&self, request: Request, command: &Bytes) -> bool {
-        !self.intake.budget.has_room(self.period_now(), command.len() as u64)
-            && self.raft.is_leader()
-            && self.raft.term() == request.term
-            && self.dedup.lookup(request) == Known::New
+    fn has_room_for(&self, command: &Bytes) -> bool {
+        self.intake.budget.has_room(self.period_now(), command.len() as u64)
+    }
+
+    /// Whether a request could enter the log.
+    fn is_undecided(&self, request: Request) -> bool {
+        self.raft.is_leader() && self.raft.term() == request.term && self.dedup.lookup(request) == Known::New
+    }
+
+    /// When the oldest held forward is refused.
+    pub(in crate::replica) fn intake_deadline(&self) -> Option<Instant> {
+        let (.., arrived) = self.intake.held.front()?;
+        let timeout = self.config.raft.proposal_timeout.0;
+        Some(arrived.plus(Span((timeout / 8 * 5).saturating_sub(self.intake.took.0).min(timeout / 2))))
     }
 
     pub(super) fn note_accepted(&mut self, index: Index, bytes: u64) {
         if self.raft.has_links() {
-            self.intake.open.push_back((index, bytes));
+            self.intake.open.push_back((index, bytes, self.now));
             self.intake.budget.open(bytes);
         }
     }
 
     /// Answers the oldest held forward, if it has room now or has waited for long. Returns whether it did.
     pub(in crate::replica) fn poll_intake(&mut self) -> bool {
-        while let Some((_, bytes)) = self.intake.open.front().filter(|(index, _)| *index <= self.applied) {
+        while let Some((_, bytes, accepted)) =
+            self.intake.open.front().filter(|(index, ..)| *index <= self.applied)
+        {
             self.intake.budget.end(self.period_now(), *bytes, true);
+            if !self.intake.held.is_empty() {
+                self.intake.took = self.intake.took.max(self.now.since(*accepted));
+            }
             self.intake.open.pop_front();
         }
-        let Some((request, command, deadline)) = self.intake.held.front() else { return false };
-        let has_room = !self.must_hold(*request, command);
-        let is_due = has_room || *deadline <= self.now;
+        let Some((request, command, _)) = self.intake.held.front() else { return false };
+        let is_late = self.intake_deadline() <= Some(self.now);
+        let is_due = is_late || self.has_room_for(command) || !self.is_undecided(*request);
         if is_due {
-            self.answer_oldest(has_room);
+            self.answer_oldest(!is_late);
         }
         is_due
     }
@@ -89,7 +112,7 @@ impl<S: StateMachine> Replica<S> {
         let Some((request, command, _)) = self.intake.held.pop_front() else { return };
         self.intake.held_bytes -= command.len() as u64 + OVERHEAD_BYTES;
         if self.intake.held.is_empty() {
-            self.intake.held.shrink_to_fit();
+            (self.intake.held, self.intake.took) = Default::default();
         }
         self.answer_forward(request, &command, has_room);
     }

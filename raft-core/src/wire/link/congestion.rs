@@ -18,6 +18,8 @@ const PACKET: u64 = 1_200;
 const FIRST: u64 = 10 * PACKET;
 /// No loss cuts the window below this.
 const LEAST: u64 = 4 * PACKET;
+/// A long queue does. On a slow line, the least windows of a few links would keep it long, and it would count as that of other senders.
+const LEAST_IN_QUEUE: u64 = 2 * PACKET;
 const MOST: u64 = 16 << 20;
 /// CUBIC's constant, in bytes for each second to the third power.
 const CUBIC: u64 = PACKET * 4 / 10;
@@ -39,10 +41,8 @@ const CALM_ROUND_TRIPS: u64 = 16;
 
 #[derive(Clone, Debug)]
 pub(super) struct Congestion {
-    /// Invariant: from [`PACKET`] to [`MOST`].
+    /// Invariant: from [`LEAST_IN_QUEUE`] to [`MOST`].
     window: u64,
-    /// The links of a node may share a line. So beyond two, each has only this part of the first window, and of the least one beside a queue.
-    shares: u64,
     /// None in a slow start.
     curve: Option<Curve>,
     /// What was sent before this time cuts the window no more.
@@ -85,7 +85,6 @@ impl Default for Congestion {
     fn default() -> Congestion {
         Congestion {
             window: FIRST,
-            shares: 1,
             curve: None,
             cut_at: Instant(0),
             before_cuts: None,
@@ -106,24 +105,9 @@ impl Congestion {
         self.window
     }
 
-    /// Forgets what the path has carried beyond a first window.
+    /// Forgets what the path has carried.
     pub(super) fn restart(&mut self) {
-        let Congestion { shares, expected_loss_percent, .. } = *self;
-        let window = self.window.clamp(self.share_of(FIRST), FIRST);
-        *self = Congestion { window, shares, expected_loss_percent, ..Congestion::default() };
-    }
-
-    /// The node has so many links.
-    pub(super) fn share_among(&mut self, links: usize) {
-        let is_unused = self.window == self.share_of(FIRST);
-        self.shares = links.max(2) as u64 - 1;
-        if is_unused {
-            self.window = self.share_of(FIRST);
-        }
-    }
-
-    fn share_of(&self, window: u64) -> u64 {
-        (window / self.shares).max(PACKET)
+        *self = Congestion { expected_loss_percent: self.expected_loss_percent, ..Congestion::default() };
     }
 
     /// On a stream a packet can be long, and an urgent message waits for the one before it.
@@ -136,14 +120,14 @@ impl Congestion {
         if news != News::None {
             // An old window says nothing of the path, and the links on one line would all use theirs at once.
             if self.used_at.is_none_or(|at| now.since(at) > PERIOD.max(Span(2 * delay.usual().0))) {
-                (self.window, self.curve) = ((self.window / 2).max(FIRST.min(self.window)), None);
+                (self.window, self.curve) = ((self.window / 2).max(FIRST), None);
             }
             if news == News::LongerPath {
                 self.curve = None;
             }
             if let Some(window) = delay.window_without_queue(self.window) {
                 self.drain = (
-                    (window * 3 / 4).max(self.share_of(LEAST)),
+                    (window * 3 / 4).max(LEAST.min(self.window)),
                     now.plus(DRAIN).plus(Span(delay.queue_max())),
                 );
             }
@@ -182,7 +166,7 @@ impl Congestion {
             delay.raise_base();
             (self.window, self.curve, self.before_cuts) = (window.min(2 * self.window), None, None);
         } else {
-            self.cut(now, self.window * delay.accepted() / delay.recent(), self.share_of(LEAST));
+            self.cut(now, self.window * delay.accepted() / delay.recent(), LEAST_IN_QUEUE);
             self.before_cuts = Some((round_trip, window, cuts + 1));
         }
     }

@@ -16,7 +16,7 @@ const LONGEST: Span = Span::from_millis(30_000);
 const PRECISION: Span = Span::from_millis(1);
 /// A delay above the base is noise up to this, and up to an eighth of the base.
 const NOISE: Span = Span::from_millis(2);
-/// It is noise too up to so many times the jitter, but not beyond half of the base or of [`QUEUE_MAX`]. Where packets keep their order, each
+/// It is noise too up to so many times the jitter, but not beyond half of the base. Where packets keep their order, each
 /// waits for the slowest one before it: the more are sent, the longer all take, as in a queue.
 const JITTERS: u64 = 4;
 /// The jitter is measured with at most so many bytes on the path. More would add the ups and downs of our own queue.
@@ -123,7 +123,7 @@ impl Delay {
     /// The longest round trip that shows no queue.
     fn without_queue(&self) -> u64 {
         let base = self.base();
-        with_noise(base).max(base + (JITTERS * self.jitter).min(base.min(QUEUE_MAX.0) / 2))
+        with_noise(base).max(base + (JITTERS * self.jitter).min(base / 2))
     }
 
     /// The part of a window that is on the path, if another part may be in a queue. A raised base does not count here: it is only a guess.

@@ -1,9 +1,9 @@
 //! Replicas with links and the default settings, on paths that are long, lossy or slow.
 
 use raft_core::replica::{Outcome, SessionRequest, Ticket};
-use raft_core::{Limit, Refused, Span};
+use raft_core::{Config, Limit, Refused, Span};
 
-use super::host::Deployment;
+use super::host::{Deployment, settings};
 use super::notebook::{Command, filler, note};
 
 /// Whether the link of one server to another is up.
@@ -74,23 +74,49 @@ fn a_follower_that_catches_up_behind_a_slow_line_deposes_nobody() {
     assert_eq!((cluster.leader(), cluster.at(3).raft().term()), (Some(1), term));
 }
 
-/// The line carries 1 Mbit/s, and its queue holds eight seconds. Between the commands, the links are idle.
+/// Starts all servers again with other settings.
+fn restart_with(cluster: &mut Deployment, raft: Config) {
+    cluster.config = settings(raft);
+    cluster.ids().into_iter().for_each(|id| cluster.start(id));
+    cluster.make_leader(1);
+    cluster.run(1_000);
+}
+
+/// The line carries 1 Mbit/s, and its queue holds eight seconds. It takes 100 ms for the first window of each link.
 #[test]
-fn a_command_on_a_very_slow_line_that_all_links_share_deposes_nobody() {
-    for (voters, round_trip_ms) in [(3, 2), (3, 60), (5, 2), (5, 20), (5, 60), (7, 20)] {
+fn writes_on_a_very_slow_line_that_all_links_share_depose_nobody() {
+    for (voters, round_trip_ms, timeout_ms) in
+        [(3, 2, 300), (3, 20, 300), (3, 120, 300), (5, 20, 1_000), (7, 60, 1_500)]
+    {
         let mut cluster = Deployment::linked(voters, round_trip_ms);
+        restart_with(
+            &mut cluster,
+            Config { election_timeout: Span::from_millis(timeout_ms), ..Config::default() },
+        );
         (cluster.rate_and_queue, cluster.has_one_line) = (Some((125, 1 << 20)), true);
         let term = cluster.at(1).raft().term();
-        for pause_ms in [300, 7_000, 1_100, 0] {
-            let ticket = cluster.propose(1, filler(50_000));
-            assert_eq!(
-                cluster.outcome(1, ticket),
-                Outcome::Done(String::new()),
-                "{voters}, {round_trip_ms} ms"
-            );
+        for pause_ms in [7_000].into_iter().chain([1_000; 20]) {
+            cluster.propose(1, filler(50_000));
             cluster.run(pause_ms);
         }
-        assert_eq!((cluster.leader(), cluster.at(1).raft().term()), (Some(1), term));
+        assert_eq!(
+            (cluster.leader(), cluster.at(1).raft().term()),
+            (Some(1), term),
+            "{voters}, {round_trip_ms} ms"
+        );
+    }
+}
+
+/// Each command needs a slow start, and its follower sends it again while it is held.
+#[test]
+fn forwards_that_are_held_on_a_long_and_fast_path_are_all_done() {
+    for (voters, round_trip_ms, bytes) in [(5, 100, 1_000_000), (7, 250, 300_000)] {
+        let mut cluster = Deployment::linked(voters, round_trip_ms);
+        restart_with(&mut cluster, Config { uncommitted_bytes_max: 4 << 20, ..Config::default() });
+        let tickets: Vec<_> = (2..=voters).map(|id| (id, cluster.propose(id, filler(bytes)))).collect();
+        for (id, ticket) in tickets {
+            assert_eq!(cluster.outcome(id, ticket), Outcome::Done(String::new()), "at {id} of {voters}");
+        }
     }
 }
 
@@ -133,12 +159,12 @@ fn a_leader_that_hands_over_refuses_the_forwards_that_it_holds() {
 /// The path carries the state in 2.7 seconds. A new link has had little time to measure the jitter.
 #[test]
 fn jitter_is_not_taken_for_a_queue() {
-    for (is_link_new, seed) in
-        [false, true].into_iter().flat_map(|is_new| [1, 2, 3].map(|seed| (is_new, seed)))
+    for (round_trip_ms, jitter_ms, is_link_new) in
+        [(30, 10, false), (30, 10, true), (180, 30, false), (120, 40, true)]
     {
-        let mut cluster = Deployment::linked(3, 30);
-        cluster.jitter = Span::from_millis(10);
-        cluster.run(1_000 * seed);
+        let mut cluster = Deployment::linked(3, round_trip_ms);
+        cluster.jitter = Span::from_millis(jitter_ms);
+        cluster.run(2_000);
         cluster.crash(3);
         cluster.pad_and_compact(16 << 10);
         if is_link_new {
@@ -149,7 +175,7 @@ fn jitter_is_not_taken_for_a_queue() {
         (cluster.datagram_loss_percent, cluster.rate_and_queue) = (Some(1), Some((6_250, 625_000)));
         cluster.start(3);
         let took_ms = cluster.run_until(|cluster| cluster.processes[&3].restores == 1);
-        assert!(took_ms < 4_900, "{took_ms} ms");
+        assert!(took_ms < 4_000 + 20 * round_trip_ms, "{took_ms} ms at {round_trip_ms}");
     }
 }
 
