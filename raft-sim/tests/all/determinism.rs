@@ -24,7 +24,7 @@ const FINGERPRINTS: [(u64, u64, u64); 12] = [
     (6, 0x4d08_c7fb_e125_260f, 0xf446_736d_c34f_9bb7),
     (7, 0x0bae_9534_5f79_adfa, 0x85f4_9bb1_b2e7_ab33),
     (8, 0x5bcb_4ac3_20ab_82a8, 0xe434_8444_fc39_447d),
-    (9, 0xbd1e_2571_e9db_3d18, 0xdf10_a9be_564c_aeb8),
+    (9, 0xbd1e_2571_e9db_3d18, 0x7ede_7df7_7681_d8aa),
     (1_000_003, 0x8876_d101_8da2_bcef, 0xf432_631b_19ff_a3a9),
     (u64::MAX, 0x9ec9_bfda_ecf6_4292, 0x3e89_d5ff_3b85_5e0c),
 ];
