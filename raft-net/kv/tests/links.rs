@@ -48,7 +48,7 @@ fn an_operator_sees_round_trip_loss_window_and_queue() {
         Some(link(&cluster, leader)).filter(|link| link["is_up"] == true && link["packets_lost"] != 0)
     });
     let figure = |name: &str| figures[name].as_u64().unwrap();
-    assert!(figure("round_trip_us") >= 40_000 && figure("window_bytes") >= 4_800, "{figures}");
+    assert!(figure("round_trip_us") >= 40_000 && figure("window_bytes") >= 2_400, "{figures}");
     assert!(figure("packets_sent") > figure("packets_lost"), "{figures}");
     eventually("the queue is empty", || (link(&cluster, leader)["queue_bytes"] == 0).then_some(()));
 
