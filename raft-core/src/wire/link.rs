@@ -87,6 +87,8 @@ pub(super) struct Link {
     incoming: Incoming,
     /// The peer's id before that one, and when its successor was last heard. Ids have no order, so the successor may be the one that is late.
     former: Option<(u64, Instant)>,
+    /// The number of the first packet that has left since the peer's id last changed. A link that had ended by then can't acknowledge it.
+    first_since_change: u64,
     /// Since then a packet waits for an acknowledgement, and nothing has got through.
     waits_since: Option<Instant>,
     /// When the peer is asked for one, and how often it was in vain.
@@ -111,6 +113,7 @@ impl Link {
             receipts: Receipts::default(),
             incoming: Incoming::new(bytes_max, message_bytes_max),
             former: None,
+            first_since_change: 0,
             waits_since: None,
             probe: (None, 0),
             is_probe_due: false,
@@ -163,7 +166,7 @@ impl Link {
     pub(super) fn handle_later_start(&mut self, now: Instant) {
         if self.heard.is_some() {
             self.give_up();
-            self.receipts = Receipts::default();
+            (self.receipts, self.first_since_change) = (Receipts::default(), self.flight.next());
         }
         self.former = self.heard.take().or(self.former).map(|(id, _)| (id, now));
     }
@@ -176,7 +179,9 @@ impl Link {
         arrived: &mut dyn FnMut(&[u8]),
     ) -> Origin {
         let Header { link, number, oldest, ask } = packet.header;
-        if self.is_late(now, packet.header) {
+        let acknowledgement = packet.acknowledgement.filter(|it| it.link == self.id as u32);
+        let is_fresh = acknowledgement.is_some_and(|it| it.newest >= self.first_since_change);
+        if !is_fresh && self.is_late(now, packet.header) {
             packet.frames().filter_map(Frame::whole).for_each(arrived);
             return Origin::Former;
         }
@@ -188,12 +193,14 @@ impl Link {
             // What waits was meant for a process that has ended, and what that has not acknowledged says nothing of the path.
             if before.is_some() {
                 self.give_up();
+                self.is_probe_due = true; // If this packet is the late one, the link that is alive answers.
             }
+            self.first_since_change = self.flight.next();
             self.incoming.clear();
             (self.receipts, self.is_unanswered) = (Receipts::default(), false);
         }
         self.is_up = true;
-        if let Some(acknowledgement) = packet.acknowledgement.filter(|it| it.link == self.id as u32) {
+        if let Some(acknowledgement) = acknowledgement {
             self.handle_acknowledgement(now, &acknowledgement);
         }
         let mut is_kept = true;
@@ -209,7 +216,7 @@ impl Link {
         if is_new { Origin::New } else { Origin::Same }
     }
 
-    /// Whether a packet is of a link that has ended, while its successor is alive. A new link has had no acknowledgement from here, and so
+    /// Whether a packet seems to be of a link that has ended, while its successor is alive. A new link has had no acknowledgement from here, and so
     /// remembers its first packet.
     fn is_late(&self, now: Instant, Header { link, oldest, .. }: Header) -> bool {
         let is_alive = |at| now.since(at) < ASK_AFTER;

@@ -67,6 +67,11 @@ impl Flight {
         self.lost
     }
 
+    /// The number that the next packet will have.
+    pub(super) fn next(&self) -> u64 {
+        self.next
+    }
+
     /// The number for a new packet, and the oldest one of which an acknowledgement is of use.
     pub(super) fn next_number(&mut self, now: Instant) -> (u64, u64) {
         while let Some(old) = self.packets.front().filter(|sent| sent.bytes == 0)

@@ -340,6 +340,19 @@ fn a_late_packet_of_an_earlier_start_resets_nothing() {
     }
 }
 
+/// That packet looks like a new start.
+#[test]
+fn the_late_first_packet_of_an_earlier_start_costs_two_round_trips() {
+    for start in 3..6 {
+        let mut pair = Pair::new(20);
+        let late = transmitted(&mut links(0, start), pair.now, &heartbeat(0)).remove(0);
+        pair.links[1].handle_datagram(pair.now, member(0), &late).unwrap();
+        pair.send(&append(0, 100));
+        let took_ms = pair.run_until(|pair| pair.arrived.contains(&append(0, 100)));
+        assert!(took_ms <= 2 * 20 + 10 + 5, "{took_ms} ms");
+    }
+}
+
 #[test]
 fn a_late_packet_brings_no_link_up_to_a_peer_that_has_come_back_without_one() {
     let mut pair = Pair::new(20);
