@@ -11,6 +11,9 @@ use crate::message::{Message, PreVote, RequestVote};
 use crate::types::{Index, Instant, Member, Round};
 use crate::write::WriteNumber;
 
+/// A round trip is long from this part of an election timeout on.
+const LONG_PART: u64 = 8;
+
 /// A node that asks whether it would be elected, and changes neither its term nor its vote (thesis §9.6).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct PreCandidate {
@@ -33,10 +36,16 @@ pub(super) struct PreCandidate {
 pub(super) enum Rivalry {
     Insists,
     MayYield,
-    Yielded,
+    Outranked,
 }
 
 impl PreCandidate {
+    /// Whether it leaves the term to a rival. In a node's first round, only the answers show that the links are long.
+    pub(super) fn yields(&self, node: &Node) -> bool {
+        self.rivalry == Rivalry::Outranked
+            && node.pre_votes.round_trip().0 > node.config.election_timeout.0 / LONG_PART
+    }
+
     /// The next question.
     pub(super) fn poll_question(&mut self, node: &Node) -> Option<(Member, Message)> {
         let member = self.to_ask.pop_front()?;

@@ -17,9 +17,6 @@ use crate::heard::Heard;
 use crate::message::{Message, PreVote, PreVoteAnswer, RequestVote, VoteAnswer, VoteDecision};
 use crate::types::{Index, Instant, LogId, Member, Span, Term};
 
-/// A round trip is long from this part of an election timeout on.
-const LONG_PART: u64 = 8;
-
 impl Raft {
     /// Becomes a follower in a higher term, in which it has not voted. The leader of that term is not known yet.
     pub(super) fn adopt_term(&mut self, term: Term) {
@@ -137,12 +134,11 @@ impl Raft {
             Role::PreCandidate(candidate) => candidate.confirmed,
             Role::Candidate(_) | Role::Leader(_) => Index(0),
         };
-        let has_yielded = matches!(&self.role, Role::PreCandidate(last) if last.rivalry == Rivalry::Yielded);
+        let has_yielded = matches!(&self.role, Role::PreCandidate(last) if last.yields(&self.node));
         let node = &mut self.node;
-        let is_far = node.pre_votes.round_trip().0 > node.config.election_timeout.0 / LONG_PART;
         node.reads.ask_again();
         self.role = Role::PreCandidate(PreCandidate {
-            rivalry: if is_far && !has_yielded { Rivalry::MayYield } else { Rivalry::Insists },
+            rivalry: if has_yielded { Rivalry::Insists } else { Rivalry::MayYield },
             election_deadline: node.random_deadline(),
             round: node.next_question(),
             confirmed,
@@ -161,7 +157,7 @@ impl Raft {
             && decision.is_granted()
             && (m.last, from.member) > (self.node.log.last(), self.node.identity.member)
         {
-            own.rivalry = Rivalry::Yielded;
+            own.rivalry = Rivalry::Outranked;
         }
         let answer = PreVoteAnswer { term: self.node.hard_state.term, round: m.round, decision };
         let not_member = self.node.not_member(from.member, m).filter(|_| !decision.is_granted());
@@ -182,7 +178,7 @@ impl Raft {
 
     fn count_pre_votes(&mut self) {
         if let Role::PreCandidate(candidate) = &self.role
-            && candidate.rivalry != Rivalry::Yielded
+            && !candidate.yields(&self.node)
             && candidate.votes.elect(self.node.configuration())
         {
             self.start_election(false);

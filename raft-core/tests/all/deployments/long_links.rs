@@ -59,6 +59,22 @@ fn rivals_on_long_links_split_few_votes() {
     }
 }
 
+/// No follower has timed a pre-vote when the leader fails.
+#[test]
+fn rivals_that_ask_for_the_first_time_split_no_vote() {
+    for seed in 0..20 {
+        let mut cluster = Deployment::new(7, 100, ReplicaConfig::default());
+        cluster.seed = seed << 32;
+        (1..=7).for_each(|id| cluster.start(id));
+        let first = cluster.elect();
+        cluster.run(1_000);
+        let term = cluster.at(first).raft().term();
+        (0..3).for_each(|further| cluster.crash((first + further - 1) % 7 + 1));
+        let second = cluster.elect();
+        assert_eq!(cluster.at(second).raft().term(), term.next(), "seed {seed}");
+    }
+}
+
 /// Server 4 has the highest id, and never learns that the others would elect it.
 #[test]
 fn a_rival_that_hears_nothing_prevents_no_election() {
