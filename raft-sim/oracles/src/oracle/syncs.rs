@@ -116,6 +116,12 @@ impl Oracles {
         self.models[self.places[node]].image.log.end()
     }
 
+    /// The length of a node's durable snapshot; 0 if it has none.
+    #[doc(hidden)]
+    pub fn snapshot_bytes(&self, node: usize) -> u64 {
+        self.models[self.places[node]].image.snapshot.as_ref().map_or(0, |snapshot| snapshot.length)
+    }
+
     /// Whether a node abstains by its newest durable hard state.
     #[must_use]
     pub fn abstains(&self, node: usize) -> bool {
@@ -127,6 +133,22 @@ impl Oracles {
     /// # Errors
     /// The recovery lost a promise, or found data that is not on the medium.
     pub fn recovered(
+        &mut self,
+        node: usize,
+        restored: &Restored,
+        report: &RecoveryReport,
+        medium: &impl Medium,
+    ) -> Result<(), Failure> {
+        // A run may go on after a loss that nobody could notice. The rule for rollbacks still has to know what this start has.
+        self.check_recovery(node, restored, report, medium).inspect_err(|_| {
+            let image = &mut self.models[self.places[node]].image;
+            let sequence = image.hard.map_or(0, |hard| hard.sequence);
+            image.hard = Some(HardRecord { sequence, boot: restored.boot(), state: restored.hard_state() });
+            image.log = Log::ending_with(restored.last());
+        })
+    }
+
+    fn check_recovery(
         &mut self,
         node: usize,
         restored: &Restored,

@@ -48,6 +48,15 @@ impl Scene<'_> {
         entries * self.entry_span() - short * self.long_command_span()
     }
 
+    /// The round trips that the settings demand for one transfer of the longest snapshot.
+    pub(crate) fn snapshot_span(&self) -> u64 {
+        let settings = &self.env.setup.settings;
+        let longest =
+            (0..self.cluster.nodes.len()).map(|node| self.cluster.oracles.snapshot_bytes(node)).max();
+        let window = settings.chunk_bytes_max.saturating_mul(settings.chunks_in_flight_max).max(1);
+        longest.unwrap_or(0) / window * self.env.round_trip()
+    }
+
     /// What the longest command takes beyond another entry.
     fn long_command_span(&self) -> u64 {
         let (network, settings) = (&self.env.setup.network, &self.env.setup.settings);

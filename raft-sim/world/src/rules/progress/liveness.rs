@@ -8,7 +8,7 @@ use crate::cluster::Scene;
 use crate::cluster::phase::Leadership;
 use crate::schedule::nodes_of;
 
-/// Continues to wait, unless the time is up.
+/// Continues to wait, unless the time is up. A snapshot adds to it, and may have been taken after the deadline was set.
 pub(crate) fn still_waits(
     scene: Scene<'_>,
     clients: &Clients<'_>,
@@ -16,7 +16,7 @@ pub(crate) fn still_waits(
     core: u16,
     how: &str,
 ) -> Result<bool, Breach> {
-    if scene.env.now <= deadline {
+    if scene.env.now <= deadline || scene.env.now <= deadline + scene.snapshot_span() {
         return Ok(false);
     }
     let (state, clients) = (scene.state_of(core), clients.unfinished());
