@@ -187,14 +187,15 @@ impl Link {
         }
         let before = self.heard.replace((link, now));
         let is_new = before.is_none_or(|(id, _)| id != link);
+        let is_back = is_fresh && self.former.is_some_and(|(id, _)| id == link);
         self.former = before.filter(|_| is_new).or(self.former).map(|(id, _)| (id, now));
         self.former.take_if(|(id, _)| *id == link);
         if is_new {
             // What waits was meant for a process that has ended, and what that has not acknowledged says nothing of the path.
-            if before.is_some() {
+            if before.is_some() && !is_back {
                 self.give_up();
-                self.is_probe_due = true; // If this packet is the late one, the link that is alive answers.
             }
+            self.is_probe_due |= before.is_some(); // If this packet is the late one, the link that is alive answers.
             self.first_since_change = self.flight.next();
             self.incoming.clear();
             (self.receipts, self.is_unanswered) = (Receipts::default(), false);

@@ -354,6 +354,16 @@ fn the_late_first_packet_of_an_earlier_start_costs_two_round_trips() {
 }
 
 #[test]
+fn such_a_packet_loses_no_message_that_its_receiver_sends_after_it() {
+    let (mut pair, answer) = (Pair::new(20), Envelope { from: member(1), to: member(0), ..heartbeat(0) });
+    let late = transmitted(&mut links(1, 3), pair.now, &answer).remove(0);
+    pair.links[0].handle_datagram(pair.now, member(1), &late).unwrap();
+    let sent = pair.send_appends(10);
+    pair.run(1_000);
+    assert!(pair.arrived == sent, "{} have arrived", pair.arrived.len());
+}
+
+#[test]
 fn a_late_packet_brings_no_link_up_to_a_peer_that_has_come_back_without_one() {
     let mut pair = Pair::new(20);
     let answer = Envelope { from: member(1), to: member(0), ..heartbeat(1) };
