@@ -18,7 +18,7 @@ impl<S: StateMachine> Replica<S> {
         let rules = Rules::of(&self.config);
         for entry in entries {
             let applied = self.applier_mut().apply(entry, rules);
-            if let Err(reason) = applied.and_then(|applied| self.note_applied(applied)) {
+            if let Err(reason) = applied.and_then(|applied| self.note_applied(entry, applied)) {
                 self.stop(reason);
                 return;
             }
@@ -32,6 +32,7 @@ impl<S: StateMachine> Replica<S> {
     /// Ends the requests that an applied entry decides, and compares its digest.
     pub(super) fn note_applied(
         &mut self,
+        entry: &Entry,
         applied: Applied<S::Response, S::Answer>,
     ) -> Result<(), StopReason> {
         let Applied { id, is_command, outcome, digest } = applied;
@@ -43,7 +44,7 @@ impl<S: StateMachine> Replica<S> {
             if let Outcome::Opened(session) = &mut outcome {
                 *session = session.for_clients(self.raft.identity().epoch);
             }
-            self.answer_waiter(id, origin, outcome);
+            self.answer_waiter(entry, origin, outcome);
         }
         self.end_displaced(id);
         digest.map_or(Ok(()), |digest| self.take_digest(digest))
@@ -51,10 +52,11 @@ impl<S: StateMachine> Replica<S> {
 
     /// Ends the request that waits for this entry. The proposer finds it by term and index. A member that forwarded the
     /// command finds it by the origin in the entry.
-    fn answer_waiter(&mut self, id: LogId, origin: Option<Origin>, outcome: OutcomeOf<S>) {
+    fn answer_waiter(&mut self, entry: &Entry, origin: Option<Origin>, outcome: OutcomeOf<S>) {
         let here = origin
             .filter(|origin| origin.member == self.raft.identity().member && origin.boot == self.raft.boot());
         let forwarded = here.and_then(|origin| self.tickets.forwarded(origin.request));
+        let (id, forwarded) = (entry.id(), forwarded.filter(|(_, forwarded)| forwarded.is_in(entry)));
         let waiter = self.tickets.by_log(id).or(forwarded.map(|(ticket, _)| ticket));
         if let Some(ticket) = waiter {
             self.end(ticket, outcome);

@@ -283,12 +283,12 @@ impl<S: StateMachine> Replica<S> {
         }
         for mut applied in entries {
             let next = self.backlog.as_mut().and_then(Backlog::pop);
-            assert!(next.is_some_and(|next| next.id() == applied.id), "the result is of the last work");
+            let entry = next.filter(|next| next.id() == applied.id).expect("the result is of the last work");
             if self.is_damaged {
                 applied.digest = None;
                 applied.outcome.iter_mut().for_each(|(_, outcome)| *outcome = Outcome::Unknown);
             }
-            self.note_applied(applied)?;
+            self.note_applied(&entry, applied)?;
         }
         // A snapshot that replaces a damaged state may end at this very index. The core must not take it for restored.
         if has_entries {

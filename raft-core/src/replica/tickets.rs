@@ -13,6 +13,7 @@ use super::Ticket;
 use super::admission::Request;
 use super::forward::dedup::FORWARD_WINDOW;
 use crate::action::ReadBasis;
+use crate::entry::{Entry, Payload};
 use crate::types::{Index, Instant, LogId, Member, ReadId, Span, Term};
 
 /// The wait for the answer to a forward doubles at most this many times.
@@ -74,6 +75,15 @@ pub(super) struct Forwarded {
     pub(super) retry_at: Instant,
     /// It is given up at this moment.
     pub(super) deadline: Instant,
+}
+
+impl Forwarded {
+    /// Whether an entry with this origin is this forward. After a rollback that nobody has noticed, an earlier start has used the same boot and
+    /// numbers. The leader may put a stamp before a command, and change its first byte.
+    pub(super) fn is_in(&self, entry: &Entry) -> bool {
+        let own = self.command.get(1..).unwrap_or_default();
+        entry.term == self.term && matches!(&entry.payload, Payload::Command(bytes) if bytes.ends_with(own))
+    }
 }
 
 /// How far a forwarded command has come.
