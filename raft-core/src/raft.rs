@@ -7,6 +7,7 @@ mod advice;
 mod applying;
 mod candidate;
 mod checkpoints;
+mod commit_lag;
 mod decay;
 mod diagnose;
 mod durability;

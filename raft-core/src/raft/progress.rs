@@ -5,6 +5,7 @@ use alloc::boxed::Box;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::commit_lag::CommitLag;
 use super::link::{snapshot_window_bytes, window_bytes};
 use super::rtt::RoundTrip;
 use super::transfer::Transfer;
@@ -82,6 +83,7 @@ pub(crate) struct Progress {
     pub(crate) feature_level: FeatureLevel,
     /// The highest commit index sent.
     pub(crate) commit_told: Index,
+    pub(crate) commit_lag: CommitLag,
     /// When the peer last answered; before its first answer, when the term started.
     pub(crate) heard: Instant,
     /// It has said that it is unfit, and that counts until then.
@@ -114,6 +116,7 @@ impl Progress {
             quiet: Round(0),
             feature_level: FeatureLevel::default(),
             commit_told: Index(0),
+            commit_lag: CommitLag::default(),
             heard: now,
             unfit_until: Instant(0),
             advanced: None,

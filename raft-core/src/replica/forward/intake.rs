@@ -3,9 +3,10 @@
 //! Each replica [admits](crate::replica::admission) commands by itself, and one of any length. Together they may bring more than the leader's
 //! line carries in time. So the leader has the same kind of budget for all forwards, and holds the others in order. It refuses
 //! one that would not be done after five eighths of its sender's timeout, if it took as long as those before it. The rest of that time is for its way
-//! here, and for a sender that gets the entry later than a majority does.
+//! here, and for a sender that gets the entry later than a majority does. So it also refuses those of a sender that is far behind.
 
 use alloc::collections::VecDeque;
+use core::cmp::Ordering;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -35,11 +36,19 @@ impl Intake {
         self.held.is_empty() && self.open.is_empty()
     }
 
-    /// A follower sends a forward again while it has no answer. Its new ones have higher numbers, so the search for those is short.
-    fn holds(&self, request: Request) -> bool {
-        let mut of_sender =
-            self.held.iter().rev().map(|(held, ..)| held).filter(|held| held.from == request.from);
-        of_sender.find(|held| held.number <= request.number) == Some(&request)
+    /// The place for a forward, which keeps those of its sender in order; none if it is held already. A follower sends one again while
+    /// it has no answer. Its new ones have higher numbers, so the search for those is short.
+    fn place_of(&self, request: Request) -> Option<usize> {
+        let (order, mut place) = (|it: Request| (it.term, it.boot, it.number), self.held.len());
+        for (at, (held, ..)) in self.held.iter().enumerate().rev().filter(|(_, it)| it.0.from == request.from)
+        {
+            match order(*held).cmp(&order(request)) {
+                Ordering::Greater => place = at,
+                Ordering::Equal => return None,
+                Ordering::Less => break,
+            }
+        }
+        Some(place)
     }
 
     /// The entries of an earlier term may never be applied.
@@ -53,13 +62,12 @@ impl<S: StateMachine> Replica<S> {
     /// Answers a forward, or holds it.
     pub(super) fn take_in(&mut self, request: Request, command: &Bytes) {
         if (self.intake.held.is_empty() && self.has_room_for(command)) || !self.is_undecided(request) {
-            return self.answer_forward(request, command, true);
+            return self.answer_forward(request, command, self.is_in_time(request, self.now));
         }
-        if self.intake.holds(request) {
-            return;
-        }
+        let Some(place) = self.intake.place_of(request) else { return };
+        let arrived = self.intake.held.get(place).map_or(self.now, |(.., arrived)| *arrived);
         self.intake.held_bytes += command.len() as u64 + OVERHEAD_BYTES;
-        self.intake.held.push_back((request, command.clone(), self.now));
+        self.intake.held.insert(place, (request, command.clone(), arrived));
         while self.intake.held_bytes > self.config.raft.uncommitted_bytes_max && self.intake.held.len() > 1 {
             self.answer_oldest(false);
         }
@@ -67,6 +75,14 @@ impl<S: StateMachine> Replica<S> {
 
     fn has_room_for(&self, command: &Bytes) -> bool {
         self.intake.budget.has_room(self.period_now(), command.len() as u64)
+    }
+
+    /// Whether the sender of a forward would get its entry in time. Its lag is known only afterwards: at half the pace of the majority, it
+    /// may be four times as long for this entry.
+    fn is_in_time(&self, request: Request, arrived: Instant) -> bool {
+        let lag = self.raft.commit_lag(request.from).0.saturating_mul(4);
+        let until_commit = self.now.since(arrived).0.saturating_add(self.intake.took.0);
+        lag == 0 || lag.saturating_add(until_commit) <= self.config.raft.proposal_timeout.0 / 8 * 7
     }
 
     /// Whether a request could enter the log.
@@ -109,7 +125,8 @@ impl<S: StateMachine> Replica<S> {
     }
 
     fn answer_oldest(&mut self, has_room: bool) {
-        let Some((request, command, _)) = self.intake.held.pop_front() else { return };
+        let Some((request, command, arrived)) = self.intake.held.pop_front() else { return };
+        let has_room = has_room && self.is_in_time(request, arrived);
         self.intake.held_bytes -= command.len() as u64 + OVERHEAD_BYTES;
         if self.intake.held.is_empty() {
             (self.intake.held, self.intake.took) = Default::default();

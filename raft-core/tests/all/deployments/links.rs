@@ -1,5 +1,6 @@
 //! Replicas with links and the default settings, on paths that are long, lossy or slow.
 
+use raft_core::message::Message;
 use raft_core::replica::{Outcome, SessionRequest, Ticket};
 use raft_core::{Config, Limit, Refused, Span};
 
@@ -140,6 +141,44 @@ fn long_commands_at_all_replicas_are_done_or_refused_with_certainty() {
         let mut notes = cluster.read(1).split_off(1);
         notes.sort();
         assert!(done.len() >= done_least && notes == done, "{} are done of {}", done.len(), notes.len());
+    }
+}
+
+/// More is offered than the leader's line carries. Its links get unequal shares of that, so one follower falls ever further behind.
+#[test]
+fn lasting_overload_at_all_replicas_has_no_unknown_outcome() {
+    for (voters, round_trip_ms, bytes_a_ms) in [(3, 100, 1_250), (5, 40, 1_250), (7, 60, 2_500)] {
+        let mut cluster = Deployment::linked(voters, round_trip_ms);
+        (cluster.rate_and_queue, cluster.has_one_line) = (Some((bytes_a_ms, 1 << 20)), true);
+        let (pause_ms, mut tickets) = (25_000 / bytes_a_ms, Vec::new());
+        for _ in 0..40_000 / pause_ms {
+            tickets.extend((1..=voters).map(|id| (id, cluster.propose(id, filler(10_000)))));
+            cluster.run(pause_ms);
+        }
+        let outcomes: Vec<_> = tickets.into_iter().map(|(id, ticket)| cluster.outcome(id, ticket)).collect();
+        let done = outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Done(_))).count() as u64;
+        assert!(!outcomes.contains(&Outcome::Unknown), "{voters} voters, {round_trip_ms} ms");
+        assert!(done * 10_000 * (voters - 1) > 30_000 * bytes_a_ms, "{done} are done");
+    }
+}
+
+/// The first forward of each follower is lost, and comes again behind the others. All of them fit the leader's limit once.
+#[test]
+fn copies_of_held_forwards_take_no_room() {
+    let mut cluster = Deployment::linked(5, 20);
+    restart_with(&mut cluster, Config { uncommitted_bytes_max: 1_200_000, ..Config::default() });
+    (cluster.rate_and_queue, cluster.has_one_line) = (Some((1_250, 1 << 20)), true);
+    cluster.propose(2, filler(600_000));
+    cluster.run(700);
+    cluster.loses = |envelope| matches!(envelope.message, Message::Forward(_));
+    let mut tickets = Vec::new();
+    for _ in 0..20 {
+        tickets.extend((3..=5).map(|id| (id, cluster.propose(id, filler(12_000)))));
+        cluster.run(5);
+        cluster.loses = |_| false;
+    }
+    for (id, ticket) in tickets {
+        assert_eq!(cluster.outcome(id, ticket), Outcome::Done(String::new()), "at server {id}");
     }
 }
 
