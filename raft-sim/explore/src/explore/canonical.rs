@@ -28,6 +28,8 @@ impl Matters {
             ("Node", "config")
             // Copies of entries that the log has too.
             | ("Log", "recent")
+            // Only for peers with a link, and here none has one.
+            | ("Progress", "commit_lag")
             // The random part of timeouts: the search lets every timer end at any moment.
             | ("Node", "jitter")
             | ("Follower", "election_deadline")
@@ -39,6 +41,7 @@ impl Matters {
             | ("Loads", "last_number")
             // Only for advice, for servers with a priority (here none has one), and to leave out a campaign on long links.
             | ("Node", "pre_votes" | "leaderships_lost")
+            | ("PreCandidate", "rivalry")
             | ("Leader", "overtaken" | "claimant") => false,
             ("Heard", "term" | "acknowledged" | "voted") | ("Node", "has_heard_news") => self.promises,
             ("RoundTrip", "heartbeats") => self.links,
