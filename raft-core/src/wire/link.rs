@@ -26,6 +26,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use self::congestion::Congestion;
+pub(super) use self::congestion::Line;
 use self::delay::Delay;
 use self::flight::{Flight, Sent};
 use self::incoming::Incoming;
@@ -143,6 +144,14 @@ impl Link {
         self.congestion.expected_loss_percent = percent;
     }
 
+    pub(super) fn add_to(&self, line: Line) -> Line {
+        self.congestion.add_to(line)
+    }
+
+    pub(super) fn share_line(&mut self, line: Line) {
+        self.congestion.share_line(line);
+    }
+
     /// Asks the peer for a packet.
     pub(super) fn offer(&mut self) {
         self.is_probe_due = true;
@@ -208,7 +217,10 @@ impl Link {
         for frame in packet.frames() {
             match frame {
                 Frame::Whole(message) => arrived(message),
-                Frame::Part(part, bytes) => is_kept &= self.incoming.handle_part(part, bytes, arrived),
+                Frame::Part(part, bytes) => {
+                    self.delay.note_bulk_of_peer(now);
+                    is_kept &= self.incoming.handle_part(part, bytes, arrived);
+                }
             }
         }
         if is_kept {
@@ -227,8 +239,8 @@ impl Link {
 
     fn handle_acknowledgement(&mut self, now: Instant, acknowledgement: &packet::Acknowledgement<'_>) {
         let Link { flight, delay, congestion, outgoing, .. } = self;
-        if let Some(took) = flight.round_trip_of(now, acknowledgement) {
-            let news = delay.measure(now, took, flight.bytes());
+        if let Some(sample) = flight.sample_of(now, acknowledgement) {
+            let news = delay.measure(now, sample);
             congestion.handle_delay(now, delay, news);
         }
         let mut has_carried = false;

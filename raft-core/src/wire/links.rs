@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::datagram::{self, CHECKSUM_BYTES, Datagram, PREFIX_BYTES};
-use super::link::{Delivery, Lane, Link, LinkFigures, Origin, Packet};
+use super::link::{Delivery, Lane, Line, Link, LinkFigures, Origin, Packet};
 use super::{Decoder, Encoder, WireConfig, WireError, canonical, from_bytes};
 use crate::config::ConfigError;
 use crate::message::{Envelope, Message, MessageClass};
@@ -199,6 +199,8 @@ impl Links {
             return Err(WireError::Inconsistent);
         }
         let Some(place) = self.place_of(from) else { return Ok(()) };
+        let line = self.peers.iter().fold(Line::default(), |line, peer| peer.link.add_to(line));
+        self.peers[place].link.share_line(line);
         let (peer, mut boot, bytes_max) =
             (&mut self.peers[place], None, self.encoder.config.message_bytes_max);
         let mut result = if packet.longest > bytes_max { Err(WireError::TooLarge) } else { Ok(()) };

@@ -14,12 +14,15 @@ use crate::types::{Instant, Span};
 
 /// The unit of the window, whatever the size of a datagram.
 const PACKET: u64 = 1_200;
-/// As in RFC 6928.
-const FIRST: u64 = 10 * PACKET;
-/// No loss cuts the window below this.
+/// What a link may send at once after a pause, if it has had so large a window (RFC 6928).
+const BURST_BYTES: u64 = 10 * PACKET;
+/// The first windows of all links of a node together. They may share a slow line, in which heartbeats wait behind them.
+const ALL_FIRST: u64 = 16 * PACKET;
+/// No loss cuts the window below this. A long queue does, down to a link's share of it: on a slow line more would keep that queue long,
+/// and it would count as that of other senders.
 const LEAST: u64 = 4 * PACKET;
-/// A long queue does. On a slow line, the least windows of a few links would keep it long, and it would count as that of other senders.
-const LEAST_IN_QUEUE: u64 = 2 * PACKET;
+/// Smaller shares of those two would be mostly headers.
+const SHARES_MAX: u64 = 8;
 const MOST: u64 = 16 << 20;
 /// CUBIC's constant, in bytes for each second to the third power.
 const CUBIC: u64 = PACKET * 4 / 10;
@@ -41,8 +44,10 @@ const CALM_ROUND_TRIPS: u64 = 16;
 
 #[derive(Clone, Debug)]
 pub(super) struct Congestion {
-    /// Invariant: from [`LEAST_IN_QUEUE`] to [`MOST`].
+    /// Invariant: from `LEAST / SHARES_MAX` to [`MOST`].
     window: u64,
+    /// Invariant: from 2 to [`SHARES_MAX`]. So many links may share the line.
+    shares: u64,
     /// None in a slow start.
     curve: Option<Curve>,
     /// What was sent before this time cuts the window no more.
@@ -58,6 +63,8 @@ pub(super) struct Congestion {
     /// Packets that have arrived, packets that were lost, and since when.
     tally: (u64, u64, Instant),
     chance: Chance,
+    /// That of all links of the node.
+    chance_of_all: Chance,
     /// The bytes that pacing allows, and when that was so. A packet may overdraw them.
     credit: (i64, Instant),
     /// Bytes since the peer was last asked for an acknowledgement at once.
@@ -81,10 +88,18 @@ struct Chance {
     lost: u64,
 }
 
+/// What all links of a node know together. They may share a line.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::wire) struct Line {
+    links: u64,
+    chance: Chance,
+}
+
 impl Default for Congestion {
     fn default() -> Congestion {
         Congestion {
-            window: FIRST,
+            window: ALL_FIRST / 2,
+            shares: 2,
             curve: None,
             cut_at: Instant(0),
             before_cuts: None,
@@ -93,7 +108,8 @@ impl Default for Congestion {
             drain: (0, Instant(0)),
             tally: (0, 0, Instant(0)),
             chance: Chance::default(),
-            credit: (FIRST as i64, Instant(0)),
+            chance_of_all: Chance::default(),
+            credit: (BURST_BYTES as i64, Instant(0)),
             unasked: 0,
             expected_loss_percent: 0,
         }
@@ -107,12 +123,29 @@ impl Congestion {
 
     /// Forgets what the path has carried.
     pub(super) fn restart(&mut self) {
-        *self = Congestion { expected_loss_percent: self.expected_loss_percent, ..Congestion::default() };
+        let Congestion { shares, expected_loss_percent, .. } = *self;
+        *self =
+            Congestion { window: ALL_FIRST / shares, shares, expected_loss_percent, ..Congestion::default() };
+    }
+
+    /// Counts this link too.
+    pub(super) fn add_to(&self, Line { links, chance }: Line) -> Line {
+        let chance =
+            Chance { packets: chance.packets + self.chance.packets, lost: chance.lost + self.chance.lost };
+        Line { links: links + 1, chance }
+    }
+
+    /// Takes what all links know, this one included.
+    pub(super) fn share_line(&mut self, line: Line) {
+        (self.shares, self.chance_of_all) = (line.links.clamp(2, SHARES_MAX), line.chance);
+        if self.used_at.is_none() {
+            self.window = ALL_FIRST / self.shares;
+        }
     }
 
     /// On a stream a packet can be long, and an urgent message waits for the one before it.
     pub(super) fn packet_bytes_max(&self) -> usize {
-        (self.window / 4) as usize
+        (self.window / 4).max(PACKET / 2) as usize
     }
 
     /// A round trip was measured.
@@ -120,14 +153,14 @@ impl Congestion {
         if news != News::None {
             // An old window says nothing of the path, and the links on one line would all use theirs at once.
             if self.used_at.is_none_or(|at| now.since(at) > PERIOD.max(Span(2 * delay.usual().0))) {
-                (self.window, self.curve) = ((self.window / 2).max(FIRST), None);
+                (self.window, self.curve) = ((self.window / 2).max(BURST_BYTES.min(self.window)), None);
             }
             if news == News::LongerPath {
                 self.curve = None;
             }
             if let Some(window) = delay.window_without_queue(self.window) {
                 self.drain = (
-                    (window * 3 / 4).max(LEAST.min(self.window)),
+                    (window * 3 / 4).max((2 * LEAST / self.shares).min(self.window)),
                     now.plus(DRAIN).plus(Span(delay.queue_max())),
                 );
             }
@@ -153,7 +186,7 @@ impl Congestion {
             self.curve.get_or_insert(Curve { top: self.window, top_at: now, reno: self.window << 10 });
         }
         // On a slow line, a queue would double several times before it counts as the recent round trip.
-        let may_grow = now >= self.drain.1 && delay.latest().0 <= delay.accepted();
+        let may_grow = now >= self.drain.1 && delay.latest().0 <= delay.accepted() + delay.on_way_back();
         if may_grow && self.used_at.is_some_and(|at| at >= sent.at) {
             self.window = (self.window + self.growth(now, sent.bytes, delay)).min(MOST);
         }
@@ -166,7 +199,7 @@ impl Congestion {
             delay.raise_base();
             (self.window, self.curve, self.before_cuts) = (window.min(2 * self.window), None, None);
         } else {
-            self.cut(now, self.window * delay.accepted() / delay.recent(), LEAST_IN_QUEUE);
+            self.cut(now, self.window * delay.accepted() / delay.recent(), LEAST / self.shares);
             self.before_cuts = Some((round_trip, window, cuts + 1));
         }
     }
@@ -185,7 +218,11 @@ impl Congestion {
         }
         self.tally.1 += 1;
         self.chance.note(true, delay);
-        if delay.has_queue() && !self.chance.explains(self.tally.1, self.tally.0 + self.tally.1) {
+        // Links that have found their line lossy keep a queue in it. Another one would never find that out, and would yield to them.
+        let (lost, packets) = (self.tally.1, self.tally.0 + self.tally.1);
+        let is_usual = self.chance.explains(lost, packets)
+            || (self.chance.packets < 3 * LOSSY_FROM && self.chance_of_all.explains(lost, packets));
+        if delay.has_queue() && !is_usual {
             self.cut(now, self.window, LEAST);
         }
         self.judge_losses(now, delay);
@@ -220,7 +257,7 @@ impl Congestion {
     /// Whether a packet may follow so many bytes now.
     pub(super) fn may_send(&mut self, now: Instant, in_flight: u64, delay: &Delay) -> bool {
         let rate = self.rate(delay);
-        let burst = (rate * BURST.0 / 1_000_000).max(FIRST);
+        let burst = (rate * BURST.0 / 1_000_000).max(BURST_BYTES);
         let earned = (u128::from(rate) * u128::from(now.since(self.credit.1).0) / 1_000_000)
             .min(u128::from(2 * burst));
         if earned > 0 || now < self.credit.1 {

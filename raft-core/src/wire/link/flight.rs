@@ -6,7 +6,7 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use super::delay::Delay;
+use super::delay::{Delay, Sample};
 use super::outgoing::Piece;
 use super::packet::Acknowledgement;
 use super::shrink_if_empty;
@@ -101,12 +101,17 @@ impl Flight {
         self.doubted.clear();
     }
 
-    /// The round trip that an acknowledgement measures, if any.
-    pub(super) fn round_trip_of(&self, now: Instant, acknowledgement: &Acknowledgement<'_>) -> Option<Span> {
-        let Acknowledgement { newest, held, .. } = *acknowledgement;
+    /// What an acknowledgement measures, if anything.
+    pub(super) fn sample_of(&self, now: Instant, acknowledgement: &Acknowledgement<'_>) -> Option<Sample> {
+        let Acknowledgement { newest, arrived_at, held, .. } = *acknowledgement;
         let sent = self.packets.get(self.packets.partition_point(|sent| sent.number < newest))?;
         let took = now.since(sent.at).0.checked_sub(held)?;
-        (sent.number == newest && held <= HELD_MAX.0).then_some(Span(took))
+        let sample = Sample {
+            took: Span(took),
+            there: arrived_at.wrapping_sub(sent.at.0 as u32),
+            in_flight: self.bytes,
+        };
+        (sent.number == newest && held <= HELD_MAX.0).then_some(sample)
     }
 
     /// Gives `arrived` each packet that is acknowledged for the first time. Returns whether the acknowledgement has news.

@@ -44,7 +44,9 @@ pub(super) struct Acknowledgement<'a> {
     /// The lower half of their id.
     pub(super) link: u32,
     pub(super) newest: u64,
-    /// Microseconds between the arrival of the newest and this packet.
+    /// When that has arrived, in microseconds of the receiver's clock. It wraps.
+    pub(super) arrived_at: u32,
+    /// Microseconds between then and this packet.
     pub(super) held: u64,
     count: u8,
     /// Invariant: `count` valid ranges.
@@ -151,13 +153,14 @@ impl<'a> Reader<'a> {
     }
 
     fn acknowledgement(&mut self) -> Option<Acknowledgement<'a>> {
-        let (link, newest, held) = (u32::from_le_bytes(self.array()?), self.number()?, self.number()?);
+        let (link, newest) = (u32::from_le_bytes(self.array()?), self.number()?);
+        let (arrived_at, held) = (u32::from_le_bytes(self.array()?), self.number()?);
         let [count] = self.array().filter(|[count]| usize::from(*count) <= RANGES_MAX)?;
         let (ranges, mut below) = (self.0, newest + 1);
         for _ in 0..count {
             self.range(&mut below)?;
         }
-        Some(Acknowledgement { link, newest, held, count, ranges })
+        Some(Acknowledgement { link, newest, arrived_at, held, count, ranges })
     }
 
     fn frame(&mut self) -> Option<Frame<'a>> {
@@ -204,12 +207,13 @@ pub(super) fn set_ask(out: &mut [u8], flags: usize, ask: Ask) {
 pub(super) fn write_acknowledgement(
     out: &mut Vec<u8>,
     (flags, bytes_max): (usize, usize),
-    (link, newest, held): (u64, u64, u64),
+    (link, newest, arrived_at, held): (u64, u64, u64, u64),
     ranges: &mut dyn Iterator<Item = &Range<u64>>,
 ) {
     out[flags] |= HAS_ACKNOWLEDGEMENT;
     out.extend_from_slice(&(link as u32).to_le_bytes());
     write_number(out, newest);
+    out.extend_from_slice(&(arrived_at as u32).to_le_bytes());
     write_number(out, held.min(NUMBER_MAX - 1));
     let (count, mut below) = (out.len(), newest + 1);
     out.push(0);

@@ -77,7 +77,7 @@ impl Receipts {
     ) {
         self.due_at = None;
         if let Some(newest) = self.ranges.back().filter(|_| core::mem::take(&mut self.has_news)) {
-            let about = (link, newest.end - 1, now.since(self.newest_at).0);
+            let about = (link, newest.end - 1, self.newest_at.0, now.since(self.newest_at).0);
             packet::write_acknowledgement(out, (flags, bytes_max), about, &mut self.ranges.iter().rev());
         }
     }

@@ -228,6 +228,19 @@ fn a_heartbeat_waits_little_behind_a_deep_queue() {
     assert!(pair.figures().queue_bytes > 0);
 }
 
+/// The first node keeps a queue in its line. The way of the second one has no bottleneck, and loses packets by chance.
+#[test]
+fn the_queue_of_the_opposite_direction_slows_no_link() {
+    let mut pair = Pair::new(60);
+    pair.send_appends(3_000);
+    pair.run(3_000);
+    pair.loss_percent = 1;
+    let back = Envelope { from: member(1), to: member(0), ..forward(1, 2_000_000) };
+    pair.links[1].send(pair.now, &back).unwrap();
+    let took_ms = pair.run_until(|pair| pair.links[1].figures().all(|(_, it)| it.queue_bytes == 0));
+    assert!(took_ms < 1_500, "{took_ms} ms");
+}
+
 #[test]
 fn a_short_queue_drops_little() {
     let mut pair = Pair::new(100);
