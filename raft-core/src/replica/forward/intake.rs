@@ -77,12 +77,11 @@ impl<S: StateMachine> Replica<S> {
         self.intake.budget.has_room(self.period_now(), command.len() as u64)
     }
 
-    /// Whether the sender of a forward would get its entry in time. Its lag is known only afterwards: at half the pace of the majority, it
-    /// may be four times as long for this entry.
+    /// Whether the sender of a forward would get its entry in time.
     fn is_in_time(&self, request: Request, arrived: Instant) -> bool {
-        let lag = self.raft.commit_lag(request.from).0.saturating_mul(4);
-        let until_commit = self.now.since(arrived).0.saturating_add(self.intake.took.0);
-        lag == 0 || lag.saturating_add(until_commit) <= self.config.raft.proposal_timeout.0 / 8 * 7
+        let needs = self.raft.time_for_next_entry(request.from).0;
+        needs == 0
+            || needs.saturating_add(self.now.since(arrived).0) <= self.config.raft.proposal_timeout.0 / 8 * 7
     }
 
     /// Whether a request could enter the log.

@@ -95,6 +95,8 @@ pub(super) struct Deployment {
     pub(super) rate_and_queue: Option<(u64, u64)>,
     /// All links of a server share that rate and that queue.
     pub(super) has_one_line: bool,
+    /// The paths to this server have this rate instead.
+    pub(super) narrow: Option<(u64, u64)>,
     /// Each datagram takes up to so much longer, and waits for those before it.
     pub(super) jitter: Span,
     /// The messages from this server and to it take so much longer.
@@ -146,6 +148,7 @@ impl Deployment {
             datagram_loss_percent: None,
             rate_and_queue: None,
             has_one_line: false,
+            narrow: None,
             jitter: Span(0),
             far: None,
             datagram_bytes: 0,
@@ -523,6 +526,7 @@ impl Deployment {
     fn transmit(&mut self, from: u64, to: u64, datagram: Vec<u8>) {
         let (now, bytes, sender) = (self.now, datagram.len() as u64, self.at(from).raft().identity().member);
         let (rate, queue) = self.rate_and_queue.unwrap_or((u64::MAX, u64::MAX));
+        let rate = self.narrow.filter(|(id, _)| *id == to).map_or(rate, |(_, rate)| rate);
         let empty = self.queues.entry((from, if self.has_one_line { from } else { to })).or_insert(now);
         self.datagram_bytes += bytes;
         let is_lost = self.dice.roll(100) < self.datagram_loss_percent.unwrap_or(0);

@@ -83,11 +83,11 @@ fn restart_with(cluster: &mut Deployment, raft: Config) {
     cluster.run(1_000);
 }
 
-/// The line carries 1 Mbit/s, and its queue holds eight seconds. It takes 100 ms for the first window of each link.
+/// The line carries 1 Mbit/s, and its queue holds eight seconds. It takes 150 ms for the first windows of the links.
 #[test]
 fn writes_on_a_very_slow_line_that_all_links_share_depose_nobody() {
     for (voters, round_trip_ms, timeout_ms) in
-        [(3, 2, 300), (3, 20, 300), (3, 120, 300), (5, 20, 1_000), (7, 60, 1_500)]
+        [(3, 2, 300), (3, 120, 300), (4, 20, 300), (5, 2, 300), (5, 120, 300), (7, 2, 600), (9, 200, 600)]
     {
         let mut cluster = Deployment::linked(voters, round_trip_ms);
         restart_with(
@@ -144,21 +144,90 @@ fn long_commands_at_all_replicas_are_done_or_refused_with_certainty() {
     }
 }
 
+/// Each replica takes a command of 10 kB after each pause. Returns how many are done at each; none may have an unknown outcome.
+#[track_caller]
+fn offer_at_all(cluster: &mut Deployment, pause_ms: u64, seconds: u64) -> Vec<u64> {
+    let (ids, mut tickets) = (cluster.ids(), Vec::new());
+    for _ in 0..seconds * 1_000 / pause_ms {
+        tickets.extend(ids.iter().map(|id| (*id, cluster.propose(*id, filler(10_000)))));
+        cluster.run(pause_ms);
+    }
+    let mut done = vec![0; ids.len()];
+    for (id, ticket) in tickets {
+        let outcome = cluster.outcome(id, ticket);
+        assert_ne!(outcome, Outcome::Unknown, "at server {id}");
+        done[id as usize - 1] += u64::from(matches!(outcome, Outcome::Done(_)));
+    }
+    done
+}
+
 /// More is offered than the leader's line carries. Its links get unequal shares of that, so one follower falls ever further behind.
 #[test]
 fn lasting_overload_at_all_replicas_has_no_unknown_outcome() {
-    for (voters, round_trip_ms, bytes_a_ms) in [(3, 100, 1_250), (5, 40, 1_250), (7, 60, 2_500)] {
+    for (voters, round_trip_ms, bytes_a_ms) in
+        [(3, 100, 1_250), (5, 40, 1_250), (7, 20, 1_250), (7, 120, 2_080)]
+    {
         let mut cluster = Deployment::linked(voters, round_trip_ms);
         (cluster.rate_and_queue, cluster.has_one_line) = (Some((bytes_a_ms, 1 << 20)), true);
-        let (pause_ms, mut tickets) = (25_000 / bytes_a_ms, Vec::new());
-        for _ in 0..40_000 / pause_ms {
-            tickets.extend((1..=voters).map(|id| (id, cluster.propose(id, filler(10_000)))));
-            cluster.run(pause_ms);
+        let done: u64 = offer_at_all(&mut cluster, 25_000 / bytes_a_ms, 30).iter().sum();
+        assert!(done * 10_000 * (voters - 1) > 23_000 * bytes_a_ms, "{done} are done");
+    }
+}
+
+/// Each link must tell chance from congestion, though the others keep a queue in the line.
+#[test]
+fn the_links_on_one_lossy_line_get_like_shares() {
+    for (voters, round_trip_ms, loss_percent) in [(3, 60, 1), (8, 120, 1), (8, 120, 2)] {
+        let mut cluster = Deployment::linked(voters, round_trip_ms);
+        (cluster.rate_and_queue, cluster.has_one_line) = (Some((3_000, 1 << 20)), true);
+        cluster.datagram_loss_percent = Some(loss_percent);
+        for _ in 0..1_600 {
+            cluster.propose(1, filler(32_000));
+            cluster.run(12);
         }
-        let outcomes: Vec<_> = tickets.into_iter().map(|(id, ticket)| cluster.outcome(id, ticket)).collect();
-        let done = outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Done(_))).count() as u64;
-        assert!(!outcomes.contains(&Outcome::Unknown), "{voters} voters, {round_trip_ms} ms");
-        assert!(done * 10_000 * (voters - 1) > 30_000 * bytes_a_ms, "{done} are done");
+        let applied: Vec<u64> = (2..=voters).map(|id| cluster.at(id).applied().0).collect();
+        assert!(applied.iter().all(|its| applied.iter().all(|other| 2 * its > *other)), "{applied:?}");
+    }
+}
+
+#[test]
+fn a_follower_behind_a_narrow_path_has_no_unknown_outcome_and_holds_up_nobody() {
+    for (round_trip_ms, narrow) in [(20, 1_250), (20, 800), (100, 500)] {
+        let mut cluster = Deployment::linked(3, round_trip_ms);
+        (cluster.rate_and_queue, cluster.narrow) = (Some((2_500, 1 << 20)), Some((3, narrow)));
+        let done = offer_at_all(&mut cluster, 12, 15);
+        assert!(done[0] > 1_100 && done[1] > 1_100 && done[2] > 30, "{done:?}");
+    }
+}
+
+/// Its link needs a slow start for each burst, and so it is behind for a while. For a moment that looks like a narrow path.
+#[test]
+fn a_far_follower_is_seldom_refused_beside_bursts_at_the_leader() {
+    let mut cluster = Deployment::linked(3, 2);
+    (cluster.rate_and_queue, cluster.far) = (Some((12_500, 1 << 20)), Some((3, Span::from_millis(100))));
+    let mut tickets = Vec::new();
+    for _ in 0..3 {
+        for _ in 0..300 {
+            tickets.push(cluster.propose(3, filler(100)));
+            cluster.run(10);
+        }
+        (0..3_000).for_each(|_| _ = cluster.propose(1, filler(500)));
+    }
+    let mut outcomes: Vec<_> = tickets.into_iter().map(|ticket| cluster.outcome(3, ticket)).collect();
+    outcomes.retain(|outcome| *outcome != Outcome::Done(String::new()));
+    let is_certain =
+        outcomes.iter().all(|outcome| *outcome == Outcome::Refused(Refused::Busy(Limit::OfLeader)));
+    assert!(is_certain && outcomes.len() < 45, "{} of 900 are not done", outcomes.len());
+}
+
+/// The leader's own clients offer all that its paths carry. The follower's link sees the leader's queue in its round trips.
+#[test]
+fn forwards_get_a_share_while_the_opposite_direction_is_full() {
+    for round_trip_ms in [2, 120] {
+        let mut cluster = Deployment::linked(3, round_trip_ms);
+        cluster.rate_and_queue = Some((2_500, 1 << 20));
+        let done = offer_at_all(&mut cluster, 4, 10);
+        assert!(done.iter().all(|done| *done > 200), "{done:?}");
     }
 }
 
@@ -216,6 +285,23 @@ fn jitter_is_not_taken_for_a_queue() {
         let took_ms = cluster.run_until(|cluster| cluster.processes[&3].restores == 1);
         assert!(took_ms < 4_000 + 20 * round_trip_ms, "{took_ms} ms at {round_trip_ms}");
     }
+}
+
+/// A link measures the jitter only while it carries little, and so takes this one for a queue. TCP would get a twentieth of this path.
+#[test]
+fn a_jitter_that_begins_under_load_leaves_a_fifth_of_the_path() {
+    let mut cluster = Deployment::linked(3, 120);
+    (cluster.datagram_loss_percent, cluster.rate_and_queue) = (Some(1), Some((2_500, 250_000)));
+    let [_, percent] = [(4, 0), (20, 40)].map(|(seconds, jitter_ms)| {
+        cluster.jitter = Span::from_millis(jitter_ms);
+        let before = cluster.at(2).applied().0;
+        for _ in 0..250 * seconds {
+            cluster.propose(1, filler(10_000));
+            cluster.run(4);
+        }
+        100 * (cluster.at(2).applied().0 - before) / (250 * seconds)
+    });
+    assert!(percent >= 20, "{percent} %");
 }
 
 /// Only the follower forgets its links, so the leader's core is told nothing. No further command follows.
