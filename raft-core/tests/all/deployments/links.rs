@@ -2,7 +2,7 @@
 
 use raft_core::message::Message;
 use raft_core::replica::{Outcome, SessionRequest, Ticket};
-use raft_core::{Config, Limit, Refused, Span};
+use raft_core::{ChangeOutcome, Config, Epoch, Limit, Refused, Span};
 
 use super::host::{Deployment, settings};
 use super::notebook::{Command, filler, note};
@@ -73,6 +73,39 @@ fn a_follower_that_catches_up_behind_a_slow_line_deposes_nobody() {
     wait_for_all(&mut cluster);
     assert!(cluster.now.since(start) < Span::from_millis(5_500), "{:?}", cluster.now.since(start));
     assert_eq!((cluster.leader(), cluster.at(3).raft().term()), (Some(1), term));
+}
+
+/// All that the leader sends takes one line, whose queue holds 1,000 datagrams. The newcomer's answers count for no majority.
+#[test]
+fn a_voter_joins_behind_one_slow_line_while_each_write_is_done() {
+    for (bytes_a_ms, is_compacted, seconds) in [(2_500, false, 10), (1_250, true, 40)] {
+        let mut cluster = Deployment::linked(3, 10);
+        if is_compacted {
+            cluster.pad_and_compact(32 << 10);
+        } else {
+            (0..1_200).for_each(|_| _ = cluster.propose(1, filler(10_000)));
+            cluster.run(2_000);
+        }
+        (cluster.rate_and_queue, cluster.has_one_line) = (Some((bytes_a_ms, 1_200_000)), true);
+        let term = cluster.at(1).raft().term();
+        cluster.join(4, Epoch(0));
+        cluster.change_voters(1, &[1, 2, 3, 4]).unwrap();
+        for _ in 0..10 * seconds {
+            let ticket = cluster.propose(1, filler(10));
+            cluster.run(100);
+            assert_eq!(cluster.outcome(1, ticket), Outcome::Done(String::new()));
+        }
+        assert_eq!((cluster.at(4).raft().term(), &cluster.changes[..]), (term, &[ChangeOutcome::Done][..]));
+    }
+}
+
+#[test]
+fn twelve_long_commands_at_a_follower_cross_a_lossy_path() {
+    let mut cluster = Deployment::linked(3, 2);
+    cluster.datagram_loss_percent = Some(1);
+    for ticket in [(); 12].map(|()| cluster.propose(2, filler(900_000))) {
+        assert_eq!(cluster.outcome(2, ticket), Outcome::Done(String::new()));
+    }
 }
 
 /// Starts all servers again with other settings.
