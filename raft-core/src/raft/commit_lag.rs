@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Raft;
+use super::node::Node;
 use super::role::Role;
 use crate::types::{Index, Instant, Member, Span};
 
@@ -16,31 +17,41 @@ const REACH: u64 = 10;
 pub(crate) struct CommitLag {
     /// Zero while it is not behind.
     awaited: Index,
-    /// What it had, and when, as the wait for the index before began, and that for this one.
-    marks: [(Index, Instant); 2],
+    /// When the wait for the index before began, and that for this one; and its place in the log then, or once that was known.
+    marks: [(Instant, Option<u64>); 2],
+}
+
+/// The bytes of the log that a follower has. A new leader does not know them, nor one that has evicted the follower's next entry.
+fn place_of(node: &Node, matched: Index) -> Option<u64> {
+    node.log.bytes_through(matched).filter(|_| matched > Index(0))
 }
 
 impl CommitLag {
     /// A round of heartbeats begins. The time in which a follower is silent says nothing of its pace.
-    pub(super) fn note(&mut self, now: Instant, matched: Index, commit: Index, is_heard: bool) {
-        if matched >= commit || !is_heard {
+    pub(super) fn note(&mut self, node: &Node, matched: Index, is_heard: bool) {
+        if matched >= node.commit || !is_heard {
             self.awaited = Index(0);
-        } else if matched >= self.awaited {
-            let before = if self.awaited == Index(0) { (matched, now) } else { self.marks[1] };
-            (self.awaited, self.marks) = (commit, [before, (matched, now)]);
+            return;
         }
+        let mark = (node.now, place_of(node, matched));
+        if matched >= self.awaited {
+            let before = if self.awaited == Index(0) { mark } else { self.marks[1] };
+            (self.awaited, self.marks) = (node.commit, [before, mark]);
+        }
+        self.marks.iter_mut().for_each(|(_, place)| *place = place.or(mark.1));
     }
 
-    /// At half of that pace, since the share of a line changes.
-    fn time_for(&self, now: Instant, matched: Index, index: Index) -> Span {
-        if self.awaited == Index(0) {
-            return Span(0);
-        }
-        let (had, since) = self.marks[0];
-        // It may have nearly all of the next entry.
-        let (got, lacks) = (matched.0.saturating_sub(had.0) + 1, index.0.saturating_sub(matched.0));
-        let took = now.since(since).0;
-        Span((took.saturating_mul(2).saturating_mul(lacks) / got).min(took.saturating_mul(REACH)))
+    /// At half of that pace, since the share of a line changes. Without a known pace, the forecast is the longest one.
+    fn time_for_log(&self, node: &Node, matched: Index) -> Span {
+        let (since, had) = self.marks[0];
+        let took = if self.awaited == Index(0) { 0 } else { node.now.since(since).0 };
+        let forecast = had.zip(place_of(node, matched)).and_then(|(had, has)| {
+            // It may have nearly all of the next entry, which may be long.
+            let [coming, lacking] = [matched.next(), node.log.last().index]
+                .map(|through| node.log.bytes_between(matched.next(), through));
+            took.saturating_mul(2).saturating_mul(lacking).checked_div(has.saturating_sub(had) + coming)
+        });
+        Span(forecast.unwrap_or(u64::MAX).min(took.saturating_mul(REACH)))
     }
 }
 
@@ -49,7 +60,6 @@ impl Raft {
     pub(crate) fn time_for_next_entry(&self, member: Member) -> Span {
         let Role::Leader(leader) = &self.role else { return Span(0) };
         let peer = leader.peer(member).filter(|peer| peer.room.is_some() && peer.matched < self.node.commit);
-        let next = self.node.log.last().index.next();
-        peer.map_or(Span(0), |peer| peer.commit_lag.time_for(self.node.now, peer.matched, next))
+        peer.map_or(Span(0), |peer| peer.commit_lag.time_for_log(&self.node, peer.matched))
     }
 }

@@ -194,6 +194,11 @@ impl Log {
         self.sum_of(self.count_before(through.next())).saturating_sub(self.sum_of(self.count_before(from)))
     }
 
+    /// The bytes of all entries through this one, counted from any beginning; none unless all later ones are in memory.
+    pub(crate) fn bytes_through(&self, index: Index) -> Option<u64> {
+        (index.next() >= self.cached_from()).then(|| self.sum_of(self.count_before(index.next())))
+    }
+
     /// The last entry that more than so many bytes of the log begin with, if the entries in memory show that.
     pub(crate) fn before_last_bytes(&self, bytes: u64) -> Option<Index> {
         let above = self.bytes().checked_sub(bytes).filter(|above| *above > 0)?;

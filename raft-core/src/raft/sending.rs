@@ -85,7 +85,7 @@ impl Leader {
         peer.round_trip.heartbeats.start(round, node.now);
         peer.commit_told = commit;
         let is_heard = node.now.since(peer.heard) < node.config.election_timeout;
-        peer.commit_lag.note(node.now, peer.matched, commit, is_heard);
+        peer.commit_lag.note(node, peer.matched, is_heard);
         let heartbeat = Heartbeat { term, round, commit };
         let is_idle = self.quiet_from.is_some();
         Some((*member, if is_idle { Message::Quiesce(heartbeat) } else { Message::Heartbeat(heartbeat) }))

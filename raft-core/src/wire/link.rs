@@ -144,8 +144,13 @@ impl Link {
         self.congestion.expected_loss_percent = percent;
     }
 
+    /// Whether a part of a long message waits for a packet.
+    pub(super) fn has_bulk(&self) -> bool {
+        self.outgoing.has_bulk()
+    }
+
     pub(super) fn add_to(&self, line: Line) -> Line {
-        self.congestion.add_to(line)
+        self.congestion.add_to(line, self.outgoing.bytes() > 0)
     }
 
     pub(super) fn share_line(&mut self, line: Line) {

@@ -199,8 +199,6 @@ impl Links {
             return Err(WireError::Inconsistent);
         }
         let Some(place) = self.place_of(from) else { return Ok(()) };
-        let line = self.peers.iter().fold(Line::default(), |line, peer| peer.link.add_to(line));
-        self.peers[place].link.share_line(line);
         let (peer, mut boot, bytes_max) =
             (&mut self.peers[place], None, self.encoder.config.message_bytes_max);
         let mut result = if packet.longest > bytes_max { Err(WireError::TooLarge) } else { Ok(()) };
@@ -237,6 +235,10 @@ impl Links {
     pub fn poll_transmit(&mut self, now: Instant) -> Option<(Member, &[u8])> {
         let (now, bytes_max) = (self.advance(now), self.encoder.config.datagram_bytes_max - CHECKSUM_BYTES);
         datagram::start_packet(&mut self.datagram);
+        if self.peers.iter().any(|peer| peer.link.has_bulk()) {
+            let line = self.peers.iter().fold(Line::default(), |line, peer| peer.link.add_to(line));
+            self.peers.iter_mut().for_each(|peer| peer.link.share_line(line));
+        }
         // The urgent messages to all peers come first: the links may share a line.
         let urgent = self.peers.iter().position(|peer| peer.link.has_urgent());
         let mut places = urgent.into_iter().chain(0..self.peers.len());

@@ -14,9 +14,9 @@ use crate::types::{Instant, Span};
 
 /// The unit of the window, whatever the size of a datagram.
 const PACKET: u64 = 1_200;
-/// What a link may send at once after a pause, if it has had so large a window (RFC 6928).
-const BURST_BYTES: u64 = 10 * PACKET;
-/// The first windows of all links of a node together. They may share a slow line, in which heartbeats wait behind them.
+/// As in RFC 6928.
+const FIRST: u64 = 10 * PACKET;
+/// The first windows of several busy links of a node together. They may share a slow line, in which heartbeats wait behind them.
 const ALL_FIRST: u64 = 16 * PACKET;
 /// No loss cuts the window below this. A long queue does, down to a link's share of it: on a slow line more would keep that queue long,
 /// and it would count as that of other senders.
@@ -91,14 +91,15 @@ struct Chance {
 /// What all links of a node know together. They may share a line.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::wire) struct Line {
-    links: u64,
+    /// Those with bulk to carry.
+    busy_links: u64,
     chance: Chance,
 }
 
 impl Default for Congestion {
     fn default() -> Congestion {
         Congestion {
-            window: ALL_FIRST / 2,
+            window: FIRST,
             shares: 2,
             curve: None,
             cut_at: Instant(0),
@@ -109,7 +110,7 @@ impl Default for Congestion {
             tally: (0, 0, Instant(0)),
             chance: Chance::default(),
             chance_of_all: Chance::default(),
-            credit: (BURST_BYTES as i64, Instant(0)),
+            credit: (FIRST as i64, Instant(0)),
             unasked: 0,
             expected_loss_percent: 0,
         }
@@ -123,23 +124,21 @@ impl Congestion {
 
     /// Forgets what the path has carried.
     pub(super) fn restart(&mut self) {
-        let Congestion { shares, expected_loss_percent, .. } = *self;
-        *self =
-            Congestion { window: ALL_FIRST / shares, shares, expected_loss_percent, ..Congestion::default() };
+        *self = Congestion { expected_loss_percent: self.expected_loss_percent, ..Congestion::default() };
     }
 
     /// Counts this link too.
-    pub(super) fn add_to(&self, Line { links, chance }: Line) -> Line {
-        let chance =
-            Chance { packets: chance.packets + self.chance.packets, lost: chance.lost + self.chance.lost };
-        Line { links: links + 1, chance }
+    pub(super) fn add_to(&self, line: Line, is_busy: bool) -> Line {
+        let Chance { packets, lost } = line.chance;
+        let chance = Chance { packets: packets + self.chance.packets, lost: lost + self.chance.lost };
+        Line { busy_links: line.busy_links + u64::from(is_busy), chance }
     }
 
     /// Takes what all links know, this one included.
     pub(super) fn share_line(&mut self, line: Line) {
-        (self.shares, self.chance_of_all) = (line.links.clamp(2, SHARES_MAX), line.chance);
+        (self.shares, self.chance_of_all) = (line.busy_links.clamp(2, SHARES_MAX), line.chance);
         if self.used_at.is_none() {
-            self.window = ALL_FIRST / self.shares;
+            self.window = if line.busy_links > 1 { ALL_FIRST / self.shares } else { FIRST };
         }
     }
 
@@ -153,7 +152,7 @@ impl Congestion {
         if news != News::None {
             // An old window says nothing of the path, and the links on one line would all use theirs at once.
             if self.used_at.is_none_or(|at| now.since(at) > PERIOD.max(Span(2 * delay.usual().0))) {
-                (self.window, self.curve) = ((self.window / 2).max(BURST_BYTES.min(self.window)), None);
+                (self.window, self.curve) = ((self.window / 2).max(FIRST.min(self.window)), None);
             }
             if news == News::LongerPath {
                 self.curve = None;
@@ -257,7 +256,7 @@ impl Congestion {
     /// Whether a packet may follow so many bytes now.
     pub(super) fn may_send(&mut self, now: Instant, in_flight: u64, delay: &Delay) -> bool {
         let rate = self.rate(delay);
-        let burst = (rate * BURST.0 / 1_000_000).max(BURST_BYTES);
+        let burst = (rate * BURST.0 / 1_000_000).max(FIRST);
         let earned = (u128::from(rate) * u128::from(now.since(self.credit.1).0) / 1_000_000)
             .min(u128::from(2 * burst));
         if earned > 0 || now < self.credit.1 {

@@ -1,11 +1,11 @@
 //! Replicas with links and the default settings, on paths that are long, lossy or slow.
 
 use raft_core::message::Message;
-use raft_core::replica::{Outcome, SessionRequest, Ticket};
+use raft_core::replica::{Outcome, OutcomeOf, SessionRequest, Ticket};
 use raft_core::{ChangeOutcome, Config, Epoch, Limit, Refused, Span};
 
 use super::host::{Deployment, settings};
-use super::notebook::{Command, filler, note};
+use super::notebook::{Command, Notebook, filler, note};
 
 /// Whether the link of one server to another is up.
 fn is_up(cluster: &Deployment, from: u64, to: u64) -> bool {
@@ -233,6 +233,39 @@ fn a_follower_behind_a_narrow_path_has_no_unknown_outcome_and_holds_up_nobody() 
     }
 }
 
+/// The leader takes 10 kB each 10 ms, and server 3 a short command each 100 ms. Returns the outcomes of those.
+fn outcomes_beside_a_load(cluster: &mut Deployment, seconds: u64) -> Vec<OutcomeOf<Notebook>> {
+    let mut tickets = Vec::new();
+    for step in 0..100 * seconds {
+        cluster.propose(cluster.leader().unwrap(), filler(10_000));
+        tickets.extend((step % 10 == 0).then(|| cluster.propose(3, filler(100))));
+        cluster.run(10);
+    }
+    tickets.into_iter().map(|ticket| cluster.outcome(3, ticket)).collect()
+}
+
+/// Neither the log that the follower has at a new leader's first answer, nor many short entries, may count as its pace.
+#[test]
+fn a_follower_that_is_far_behind_stays_refused() {
+    for hands_over in [true, false] {
+        let mut cluster = Deployment::linked(3, 20);
+        outcomes_beside_a_load(&mut cluster, 4);
+        (cluster.rate_and_queue, cluster.narrow) = (Some((2_500, 1 << 20)), Some((3, 400)));
+        outcomes_beside_a_load(&mut cluster, 12);
+        if hands_over {
+            cluster.make_leader(2);
+        } else {
+            (0..20_000).for_each(|_| _ = cluster.propose(1, filler(10)));
+        }
+        outcomes_beside_a_load(&mut cluster, 2);
+        let outcomes = outcomes_beside_a_load(&mut cluster, 50);
+        assert!(
+            outcomes.iter().all(|it| *it == Outcome::Refused(Refused::Busy(Limit::OfLeader))),
+            "{hands_over}"
+        );
+    }
+}
+
 /// Its link needs a slow start for each burst, and so it is behind for a while. For a moment that looks like a narrow path.
 #[test]
 fn a_far_follower_is_seldom_refused_beside_bursts_at_the_leader() {
@@ -251,6 +284,21 @@ fn a_far_follower_is_seldom_refused_beside_bursts_at_the_leader() {
     let is_certain =
         outcomes.iter().all(|outcome| *outcome == Outcome::Refused(Refused::Busy(Limit::OfLeader)));
     assert!(is_certain && outcomes.len() < 45, "{} of 900 are not done", outcomes.len());
+}
+
+#[test]
+fn one_long_command_gets_no_far_follower_refused() {
+    let mut cluster = Deployment::linked(3, 2);
+    cluster.far = Some((3, Span::from_millis(100)));
+    cluster.run(5_000);
+    cluster.propose(1, filler(1_000_000));
+    let tickets = [(); 200].map(|()| {
+        cluster.run(10);
+        cluster.propose(3, filler(100))
+    });
+    for ticket in tickets {
+        assert_eq!(cluster.outcome(3, ticket), Outcome::Done(String::new()));
+    }
 }
 
 /// The leader's own clients offer all that its paths carry. The follower's link sees the leader's queue in its round trips.
