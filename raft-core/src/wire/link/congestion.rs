@@ -16,7 +16,7 @@ use crate::types::{Instant, Span};
 const PACKET: u64 = 1_200;
 /// As in RFC 6928.
 const FIRST: u64 = 10 * PACKET;
-/// The first windows of several busy links of a node together. They may share a slow line, in which heartbeats wait behind them.
+/// The first windows of the links of a node that begin together. They may share a slow line, in which heartbeats wait behind them.
 const ALL_FIRST: u64 = 16 * PACKET;
 /// No loss cuts the window below this. A long queue does, down to a link's share of it: on a slow line more would keep that queue long,
 /// and it would count as that of other senders.
@@ -91,8 +91,8 @@ struct Chance {
 /// What all links of a node know together. They may share a line.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::wire) struct Line {
-    /// Those with bulk to carry.
-    busy_links: u64,
+    /// Those with bulk to carry, whose paths have not shown more than a first window.
+    slow_links: u64,
     chance: Chance,
 }
 
@@ -131,14 +131,14 @@ impl Congestion {
     pub(super) fn add_to(&self, line: Line, is_busy: bool) -> Line {
         let Chance { packets, lost } = line.chance;
         let chance = Chance { packets: packets + self.chance.packets, lost: lost + self.chance.lost };
-        Line { busy_links: line.busy_links + u64::from(is_busy), chance }
+        Line { slow_links: line.slow_links + u64::from(is_busy && self.window <= FIRST), chance }
     }
 
     /// Takes what all links know, this one included.
     pub(super) fn share_line(&mut self, line: Line) {
-        (self.shares, self.chance_of_all) = (line.busy_links.clamp(2, SHARES_MAX), line.chance);
+        (self.shares, self.chance_of_all) = (line.slow_links.clamp(2, SHARES_MAX), line.chance);
         if self.used_at.is_none() {
-            self.window = if line.busy_links > 1 { ALL_FIRST / self.shares } else { FIRST };
+            self.window = if line.slow_links > 1 { ALL_FIRST / self.shares } else { FIRST };
         }
     }
 
