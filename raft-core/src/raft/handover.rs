@@ -207,9 +207,12 @@ impl Leader {
 
     /// Hands over if the state machine or the disk is far behind, and that of a voter is not.
     pub(super) fn hand_over_if_behind(&mut self, node: &Node) {
-        self.trailed = if self.trails(node) { self.trailed.saturating_add(1) } else { 0 };
-        let trailing = node.config.heartbeat_interval.0.saturating_mul(self.trailed.saturating_sub(1).into());
-        let is_far = node.lag == Lag::Far || trailing > node.far().0;
+        // Commands are admitted as others end, so a disk that is too slow for the load still catches up now and then.
+        let rounds = u16::try_from(node.far().0 / node.config.heartbeat_interval.0)
+            .unwrap_or(u16::MAX)
+            .saturating_add(2);
+        self.trailed = self.trailed.saturating_add_signed(if self.trails(node) { 1 } else { -1 }).min(rounds);
+        let is_far = node.lag == Lag::Far || self.trailed == rounds;
         if !is_far || self.handover.is_some() || node.now < self.yield_at {
             return;
         }
@@ -223,10 +226,11 @@ impl Leader {
         }
     }
 
-    /// Whether a write has waited for an election timeout, while a majority without this node has most of what this disk lacks.
+    /// Whether a write has waited for an election timeout, or follows one that has, while a majority without this node has most of what this disk lacks.
     fn trails(&self, node: &Node) -> bool {
         let middle = node.durability.log_durable().0.midpoint(node.log.last().index.0);
-        node.oldest_write().is_some_and(|age| age > node.config.election_timeout)
+        node.oldest_write()
+            .is_some_and(|age| age.max(node.durability.last_took()) > node.config.election_timeout)
             && self.agreed(node, Index(0)).0 > middle
     }
 

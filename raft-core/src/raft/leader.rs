@@ -56,7 +56,7 @@ pub(super) struct Leader {
     pub(super) reliefs: u8,
     /// When it may look for one because its state machine is far behind. The followers first need time to say how they are.
     pub(super) yield_at: Instant,
-    /// So many heartbeats in a row have found its disk far behind those of a majority.
+    /// So many heartbeats have found its disk far behind those of a majority. Each other one takes one back.
     pub(super) trailed: u16,
     /// It was unfit at its last heartbeat. Between two of them, that makes no step due.
     pub(super) is_unfit: bool,
