@@ -117,6 +117,7 @@ fn restart_with(cluster: &mut Deployment, raft: Config) {
 }
 
 /// The line carries 1 Mbit/s, and its queue holds eight seconds. It takes 150 ms for the first windows of the links.
+/// The last two rows need a longer timeout than the default: that is a known defect.
 #[test]
 fn writes_on_a_very_slow_line_that_all_links_share_depose_nobody() {
     for (voters, round_trip_ms, timeout_ms) in
@@ -198,12 +199,12 @@ fn offer_at_all(cluster: &mut Deployment, pause_ms: u64, seconds: u64) -> Vec<u6
 #[test]
 fn lasting_overload_at_all_replicas_has_no_unknown_outcome() {
     for (voters, round_trip_ms, bytes_a_ms) in
-        [(3, 100, 1_250), (5, 40, 1_250), (7, 20, 1_250), (7, 120, 2_080)]
+        [(3, 100, 1_250), (5, 40, 1_250), (7, 20, 1_250), (7, 60, 2_500), (7, 120, 2_080)]
     {
         let mut cluster = Deployment::linked(voters, round_trip_ms);
         (cluster.rate_and_queue, cluster.has_one_line) = (Some((bytes_a_ms, 1 << 20)), true);
-        let done: u64 = offer_at_all(&mut cluster, 25_000 / bytes_a_ms, 30).iter().sum();
-        assert!(done * 10_000 * (voters - 1) > 23_000 * bytes_a_ms, "{done} are done");
+        let done: u64 = offer_at_all(&mut cluster, 25_000 / bytes_a_ms, 40).iter().sum();
+        assert!(done * 10_000 * (voters - 1) > 30_000 * bytes_a_ms, "{done} are done");
     }
 }
 
@@ -368,7 +369,7 @@ fn jitter_is_not_taken_for_a_queue() {
     }
 }
 
-/// A link measures the jitter only while it carries little, and so takes this one for a queue. TCP would get a twentieth of this path.
+/// A link measures the jitter only while it carries little, and so takes this one for a queue.
 #[test]
 fn a_jitter_that_begins_under_load_leaves_a_fifth_of_the_path() {
     let mut cluster = Deployment::linked(3, 120);
