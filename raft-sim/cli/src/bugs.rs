@@ -10,8 +10,10 @@ use raft_sim_oracles::failure::FailureKind;
 use super::checkout::source_root;
 use super::workspace::{Build, Planted, Rejected, Workspace};
 use super::{EXIT_OK, hint, out, parse_duration};
-use catalogue::{Bug, read_catalogue};
+use catalogue::Bug;
+pub(crate) use catalogue::read_catalogue;
 use simulator::Catch;
+pub(crate) use simulator::check_ended;
 use table::{Row, Table};
 
 mod catalogue;

@@ -6,6 +6,7 @@ mod bugs;
 mod bundle;
 mod check;
 mod checkout;
+mod coverage;
 mod diff;
 mod explore;
 mod failures;
@@ -84,6 +85,8 @@ enum Command {
     Bugs(bugs::BugsArguments),
     /// Mutation testing: measures how many of the changes that cargo-mutants makes to the core are caught.
     Mutants(mutants::MutantsArguments),
+    /// Lists the code of the core that no seed of a hunt executes, and the code that few do.
+    Coverage(coverage::CoverageArguments),
 }
 
 /// Parses the command line and runs the command.
@@ -105,6 +108,7 @@ pub fn main() -> ExitCode {
         Command::Check(arguments) => check::main(&arguments),
         Command::Bugs(arguments) => bugs::main(&arguments),
         Command::Mutants(arguments) => mutants::main(&arguments),
+        Command::Coverage(arguments) => coverage::main(&arguments),
     };
     ExitCode::from(result.unwrap_or_else(|error| {
         complain(&format!("raft-sim: {error}"));

@@ -2,12 +2,13 @@
 //! what nobody thought of.
 //!
 //! cargo-mutants makes the changes, as `.cargo/mutants.toml` says. A short hunt judges each one, and then the tests of the core judge what
-//! the hunt missed.
+//! the hunt missed. `--patches` judges a sample of mistakes in the same way.
 
 mod watchdog;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -15,6 +16,7 @@ use raft_sim_oracles::failure::FailureKind;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::bugs::read_catalogue;
 use super::checkout::source_root;
 use super::shard::Shard;
 use super::workspace::{Change, Planted, Workspace, cargo};
@@ -33,6 +35,9 @@ pub(crate) struct MutantsArguments {
     /// Every N-th mutant, from number I on: 0/25 is a sample of 4 %
     #[arg(long, value_name = "I/N", default_value = "0/1")]
     shard: Shard,
+    /// Judge the patches in this folder instead, as in raft-sim/bugs/sample-1. A text is the name of one of them
+    #[arg(long, value_name = "FOLDER", conflicts_with = "shard")]
+    patches: Option<PathBuf>,
     /// The hunt for each mutant; coverage below its minimum counts as a catch
     #[arg(long, value_parser = parse_seeds, value_name = "A..B", default_value = "0..60")]
     seeds: Range<u64>,
@@ -79,13 +84,13 @@ impl Fate {
 type Catch = (Fate, String);
 
 pub(crate) fn main(arguments: &MutantsArguments) -> Result<u8, String> {
-    let mutants = arguments.list()?;
     let workspace = Workspace::new("mutants")?;
-    let change = |Mutant { name, file, diff }: &Mutant| match workspace.patched(file, diff) {
-        Ok(text) => Ok(Change::from([(file.clone(), text)])),
-        Err(error) => Err(format!("{name}: {error}")),
-    };
-    let changes = mutants.iter().map(change).collect::<Result<Vec<Change>, String>>()?;
+    let (names, changes): (Vec<String>, Vec<Change>) = match &arguments.patches {
+        Some(folder) => arguments.read_patches(folder, &workspace)?,
+        None => arguments.make_mutants(&workspace)?,
+    }
+    .into_iter()
+    .unzip();
     let build = workspace.build(&changes)?;
     let mut clean = Vec::new();
     if let Some((_, how)) = arguments.judge(&build.control(), &mut clean)? {
@@ -99,7 +104,7 @@ pub(crate) fn main(arguments: &MutantsArguments) -> Result<u8, String> {
             let changed = runs.iter().zip(&clean).filter(|(run, clean)| run != clean).count();
             (Fate::Missed, format!("changes {changed} of {} runs", clean.len()))
         });
-        out!("{:<7} {}  [{how}]", fate.words().0, mutants[number].name);
+        out!("{:<7} {}  [{how}]", fate.words().0, names[number]);
         *fates.entry(fate).or_insert(0) += 1;
         Ok(())
     })?;
@@ -107,7 +112,7 @@ pub(crate) fn main(arguments: &MutantsArguments) -> Result<u8, String> {
     if judged == 0 {
         return Err("none of these mutants compiles; take more of them".to_owned());
     }
-    out!("\n{judged} of {} mutants compile. Of these:", mutants.len());
+    out!("\n{judged} of {} mutants compile. Of these:", names.len());
     for (fate, count) in &fates {
         out!("{count:>7} {:>4} %  {}", (count * 100 + judged / 2) / judged, fate.words().1);
     }
@@ -115,6 +120,22 @@ pub(crate) fn main(arguments: &MutantsArguments) -> Result<u8, String> {
 }
 
 impl MutantsArguments {
+    fn read_patches(&self, folder: &Path, workspace: &Workspace) -> Result<Vec<(String, Change)>, String> {
+        let bugs = read_catalogue(folder, &self.patterns)?;
+        if bugs.is_empty() {
+            return Err(format!("{} has no file that ends in .patch", folder.display()));
+        }
+        bugs.iter().map(|bug| Ok((format!("{}: {}", bug.name, bug.title), bug.change(workspace)?))).collect()
+    }
+
+    fn make_mutants(&self, workspace: &Workspace) -> Result<Vec<(String, Change)>, String> {
+        let change = |Mutant { name, file, diff }| match workspace.patched(&file, &diff) {
+            Ok(text) => Ok((name, Change::from([(file, text)]))),
+            Err(error) => Err(format!("{name}: {error}")),
+        };
+        self.list()?.into_iter().map(change).collect()
+    }
+
     fn list(&self) -> Result<Vec<Mutant>, String> {
         let output = cargo()
             .current_dir(source_root()?)

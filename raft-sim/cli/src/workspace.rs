@@ -1,4 +1,5 @@
-//! A copy of the source in which the core is changed on purpose, and the programs that are built from it. `bugs` and `mutants` use it.
+//! A copy of the source in which the core is changed on purpose, and the programs that are built from it. `bugs`, `mutants` and
+//! `coverage` use it.
 
 mod lock;
 mod switches;
@@ -45,6 +46,8 @@ pub(super) struct Workspace {
     folder: PathBuf,
     /// The package whose program is the simulator.
     pub(super) package: &'static str,
+    /// For the compiler.
+    flags: &'static str,
     _lock: Lock,
 }
 
@@ -81,7 +84,8 @@ impl Workspace {
                 folder.display()
             ));
         };
-        let workspace = Workspace { root: folder.join("clean"), folder, package: "raft-sim", _lock: lock };
+        let (root, flags) = (folder.join("clean"), "--cap-lints allow");
+        let workspace = Workspace { root, folder, package: "raft-sim", flags, _lock: lock };
         copy_sources(&source, &workspace.root, &Change::new())?;
         Ok(workspace)
     }
@@ -113,11 +117,19 @@ impl Workspace {
         Ok(build)
     }
 
+    /// Builds the unchanged simulator with a counter for each region of its source.
+    pub(super) fn build_counting(&mut self) -> Result<PathBuf, String> {
+        self.flags = "--cap-lints allow -C instrument-coverage";
+        let built = self.build_simulator(&Change::new())?;
+        built.map_err(|errors| format!("the source does not compile:\n{}", Rejected::by(&errors[0]).0))
+    }
+
     fn read(&self, file: &str) -> Result<String, String> {
         fs::read_to_string(self.root.join(file)).map_err(|error| format!("can't read {file}: {error}"))
     }
 
-    fn tree(&self) -> PathBuf {
+    /// The source that is built.
+    pub(super) fn tree(&self) -> PathBuf {
         self.folder.join("tree")
     }
 
@@ -139,7 +151,9 @@ impl Workspace {
             .args(arguments)
             .args(["--locked", "--quiet", "--profile", "fast", "--message-format", "json", "--target-dir"])
             .arg(self.folder.join("build"))
-            .env("RUSTFLAGS", "--cap-lints allow")
+            .env("RUSTFLAGS", self.flags)
+            // Build scripts and macros count too.
+            .env("LLVM_PROFILE_FILE", self.folder.join("build.profraw"))
             .output();
         bar.finish_and_clear();
         let output = output.map_err(|error| format!("can't run cargo: {error}"))?;

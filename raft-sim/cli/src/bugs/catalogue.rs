@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use crate::workspace::{Change, Workspace};
 
 /// One planted bug: a patch with a header of `key: value` lines.
-pub(super) struct Bug {
-    pub(super) name: String,
-    pub(super) title: String,
+pub(crate) struct Bug {
+    pub(crate) name: String,
+    pub(crate) title: String,
     /// Oracles that may be the first to catch it. They were chosen before its first hunt.
     pub(super) expected: Vec<String>,
     /// The arguments of `explore` for a world in which the bug breaks a rule.
@@ -20,7 +20,7 @@ pub(super) struct Bug {
 
 impl Bug {
     /// The files that it changes, with their new texts.
-    pub(super) fn change(&self, workspace: &Workspace) -> Result<Change, String> {
+    pub(crate) fn change(&self, workspace: &Workspace) -> Result<Change, String> {
         let patched = |diff: &str| {
             let file = diff
                 .lines()
@@ -33,7 +33,7 @@ impl Bug {
     }
 }
 
-pub(super) fn read_catalogue(folder: &Path, names: &[String]) -> Result<Vec<Bug>, String> {
+pub(crate) fn read_catalogue(folder: &Path, names: &[String]) -> Result<Vec<Bug>, String> {
     let entries =
         fs::read_dir(folder).map_err(|error| format!("can't read {}: {error}", folder.display()))?;
     let mut paths: Vec<PathBuf> = entries.filter_map(Result::ok).map(|entry| entry.path()).collect();
@@ -65,8 +65,10 @@ fn read_bug(path: &Path) -> Result<Bug, String> {
         impossible: field("impossible"),
         patch: patch.to_owned(),
     };
-    if bug.impossible.is_none() && (bug.patch.is_empty() || bug.expected.is_empty()) {
-        return Err(missing("expect` line and a patch, or an `impossible"));
+    // The writer of a sample knows no rule, and says what harm the mistake does.
+    let is_explained = !bug.expected.is_empty() || field("harm").is_some();
+    if bug.impossible.is_none() && (bug.patch.is_empty() || !is_explained) {
+        return Err(format!("{} needs a patch, after a line `expect: ...` or `harm: ...`", path.display()));
     }
     Ok(bug)
 }

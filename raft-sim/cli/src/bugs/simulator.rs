@@ -165,7 +165,7 @@ impl Planted<'_> {
 }
 
 /// A simulator that was killed, or refused its work, has proved nothing, and its files may be those of the bug before.
-pub(super) fn check_ended(output: &Output) -> Result<(), String> {
+pub(crate) fn check_ended(output: &Output) -> Result<(), String> {
     match output.status.code() {
         Some(0 | 3..=9) => Ok(()),
         Some(_) | None => Err(format!(
