@@ -14,7 +14,7 @@ use changes::OpenChanges;
 use node::Node;
 use phase::{LostQuorum, Phase};
 use raft_core::message::Envelope;
-use raft_core::{ClusterId, Epoch, Instant, Member};
+use raft_core::{ClusterId, Epoch, Instant, Member, MembershipRefused, Refused};
 use raft_sim_oracles::oracle::Oracles;
 use roll::Roll;
 use versions::Versions;
@@ -103,6 +103,24 @@ impl Scene<'_> {
     /// The id of our cluster.
     fn cluster(&self) -> ClusterId {
         ClusterId(self.env.setup.seed | 1)
+    }
+
+    /// Whether a leader of a later term than that of this node has committed.
+    pub(crate) fn is_replaced(&self, node: usize) -> bool {
+        let term = self.cluster.nodes[node].running().map(|running| running.replica.raft().term());
+        term < Some(self.cluster.oracles.committing_term())
+    }
+
+    /// Whether other members are refused for the length of their addresses. Each node may be named twice: with its old disk, and with a
+    /// new one.
+    pub(crate) fn is_overfilled(&self, why: &Refused) -> bool {
+        matches!(why, Refused::Membership(MembershipRefused::TooLarge))
+            && self.env.deployment.may_overfill(2 * self.cluster.nodes.len() as u64)
+    }
+
+    /// The limit of the deployment for snapshots, until the operator has raised it.
+    pub(crate) fn snapshot_limit(&self) -> Option<u64> {
+        self.env.deployment.snapshot_bytes_max.filter(|_| !self.cluster.has_raised_limit)
     }
 
     /// Whether nothing ever gives a reason for a repeat or a second election.

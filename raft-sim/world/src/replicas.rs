@@ -1,7 +1,9 @@
 //! Our own `Replica` on each machine, with the simulator as its host.
 //!
 //! ```text
-//!   closing/  the stages after the healing  ->  faults/  what only a replica can suffer  ->  host/  runs the replicas
+//!   closing/            ->  faults/              ->  host/              -- facts -->  observers/
+//!   the stages after        what only a replica      runs the replicas                judge, count
+//!   the healing             can suffer                                                and record
 //! ```
 //!
 //! Each folder names only those to its right. This file joins them to the world.
@@ -9,16 +11,19 @@
 mod closing;
 mod faults;
 mod host;
+mod observers;
 
 use std::rc::Rc;
 
 use closing::{Stages, healing};
 use faults::{Faults, Host, capacity};
 use host::{Cue, State};
+use observers::Observers;
 use raft_core::replica::SessionRequest;
 use raft_sim_oracles::failure::Breach;
 
 use crate::clients::{Asker, Clients, Request, Servers};
+use crate::cluster::Scene;
 use crate::cluster::phase::{Phase, Stage};
 use crate::env::{Crash, Env, Event};
 use crate::erased::Program;
@@ -34,6 +39,7 @@ pub(crate) struct Replicas<'s> {
     state: State<'s>,
     faults: Faults<'s>,
     stages: Stages,
+    observers: Observers,
 }
 
 impl<'s> Replicas<'s> {
@@ -43,6 +49,7 @@ impl<'s> Replicas<'s> {
             state: State::new(env, program),
             faults: Faults::new(&env.deployment, &mut env.choices),
             stages: Stages::new(&mut env.choices),
+            observers: Observers::new(env.machines.len()),
         }
     }
 
@@ -52,7 +59,7 @@ impl<'s> Replicas<'s> {
     }
 
     fn host<'a>(&'a mut self, env: &'a mut Env, clients: &'a mut Clients<'s>) -> Host<'a, 's> {
-        self.state.host(env, clients, &mut self.faults)
+        self.state.host(env, clients, &mut self.faults, &mut self.observers)
     }
 }
 
@@ -75,11 +82,11 @@ impl Servers for Replicas<'_> {
         operation: OperationHandle,
         request: Option<SessionRequest>,
     ) -> u64 {
-        self.state.note_attempt(asker, operation, request)
+        self.observers.rules.note_attempt(asker, operation, request)
     }
 
     fn note_answered(&mut self, env: &Env) {
-        self.state.note_answered(env);
+        self.observers.note_answered(Scene { env, cluster: self.state.cluster() });
     }
 }
 
@@ -127,7 +134,7 @@ impl<'s> Hosts<'s> for Replicas<'s> {
     }
 
     fn begin_event(&mut self) {
-        self.state.begin_event();
+        self.observers.begin_event();
     }
 
     fn start(&mut self, env: &mut Env, clients: &mut Clients<'s>, node: usize) -> Result<(), Breach> {
@@ -164,10 +171,10 @@ impl<'s> Hosts<'s> for Replicas<'s> {
 
     fn look(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<(), Breach> {
         let mut host = self.host(env, clients);
-        host.note_advice();
+        host.note(Fact::Listened);
         capacity::enlarge_disks(&mut host);
         host.retry_snapshots()?;
-        host.check(Fact::LookedInChaos)?;
+        host.tell(Fact::LookedInChaos)?;
         host.cue(Cue::Looked)
     }
 
@@ -176,9 +183,9 @@ impl<'s> Hosts<'s> for Replicas<'s> {
     }
 
     fn has_settled(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<bool, Breach> {
-        let mut host = self.state.host(env, clients, &mut self.faults);
+        let mut host = self.state.host(env, clients, &mut self.faults, &mut self.observers);
         if closing::advance_closing(&mut host, &mut self.stages)? {
-            host.finish().map(|()| true)
+            host.tell(Fact::Finished).map(|()| true)
         } else {
             Ok(false)
         }
@@ -193,6 +200,6 @@ impl<'s> Hosts<'s> for Replicas<'s> {
     }
 
     fn findings(self, env: &mut Env) -> Findings {
-        self.state.findings(env)
+        self.observers.findings(env, &self.state.cluster().phase)
     }
 }

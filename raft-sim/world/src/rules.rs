@@ -99,12 +99,6 @@ impl Rules {
         self.show(fact, scene, watch).map_err(|breach| attribute(breach, fact))
     }
 
-    /// The same, where the host can't stop: no rule fails on such a fact. If a new one does, the panic fails the run.
-    #[inline(always)]
-    pub(crate) fn note(&mut self, fact: Fact<'_>, scene: Scene<'_>, watch: &mut Watch) {
-        self.check(fact, scene, watch).expect("no rule fails on a fact that is only noted");
-    }
-
     /// A client sends a command. Returns the number of the attempt, which travels with it.
     pub(crate) fn note_attempt(
         &mut self,

@@ -28,6 +28,11 @@ pub(crate) struct Roll {
 }
 
 impl Roll {
+    /// Whether a log of this node has lost the configuration that was its latest one.
+    pub(crate) fn is_truncated(&self, node: usize, log: &[Placed]) -> bool {
+        log[0].0 < self.latest[node].0 && !log.contains(&self.latest[node])
+    }
+
     /// `members` has the member of each node. A founder knows the founding configuration, and the other nodes know none.
     pub(crate) fn new(founding: &Configuration, members: &[Member]) -> Roll {
         let known = |member: &Member| {

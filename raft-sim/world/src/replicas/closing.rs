@@ -66,7 +66,7 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
         return Ok(false);
     };
     let members = host.cluster().members_of(core);
-    host.note_advice();
+    host.note(Fact::Listened);
     host.await_rest(!matches!(stage, Stage::Asking { .. }) || host.clients.are_finished())?;
     advice::follow_advice(host, core)?;
     host.retry_snapshots()?;
@@ -80,7 +80,7 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
         });
         return Ok(false);
     }
-    host.check(Fact::Looked { members, since })?;
+    host.tell(Fact::Looked { members, since })?;
     let next = match stage {
         Stage::Resting { deadline } => {
             // A client waits for its whole timeout if its node's process ends. Disks therefore have room before clients send

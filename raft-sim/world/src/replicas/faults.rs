@@ -1,12 +1,13 @@
 //! The faults that only a replica can have, and its operator. Those of any subject are in [`crate::faults`].
 //!
 //! A fault is a file. Its function `handle` gets each [`Cue`]. It acts on the environment, and asks the [`Host`] for what a program around
-//! a replica could do. It can read the cluster, and can't write it.
+//! a replica could do. It can read the cluster, and can't write it; it tells the observers what it has done.
 
 #![allow(clippy::wildcard_enum_match_arm, reason = "each fault needs a few cues of many")]
 
 pub(super) mod capacity;
 pub(super) mod clock_back;
+mod crashes;
 pub(super) mod divergence;
 pub(super) mod flaky;
 pub(super) mod foreign;
@@ -26,6 +27,7 @@ pub(super) mod racing;
 pub(super) mod read_errors;
 pub(super) mod rot;
 pub(super) mod set_back;
+mod slow;
 pub(super) mod slow_clock;
 pub(super) mod state_damage;
 pub(super) mod tails;
@@ -49,7 +51,7 @@ use set_back::SetBacks;
 use slow_clock::SlowClock;
 use tails::Tails;
 
-use super::host::{self, Cue, Hooks};
+use super::host::{self, Cue, Fact, Hooks, Window};
 use crate::choices::Choices;
 use crate::swarm::Deployment;
 
@@ -120,10 +122,23 @@ impl<'s> Hooks<'s> for Faults<'s> {
         lost_store::handle(host, cue)?;
         flaky::handle(host, cue)?;
         versions::handle(host, cue)?;
-        Ok(())
+        slow::handle(host, cue);
+        crashes::handle(host, cue)
     }
 
-    fn loses_message(host: &Host<'_, 's>, node: usize, message: &Message) -> bool {
+    fn crashes(host: &mut Host<'_, 's>, node: usize, window: Window) -> Result<bool, Breach> {
+        crashes::crash_in(host, node, window)
+    }
+
+    fn read_ends(host: &mut Host<'_, 's>, node: usize, state_bytes: Option<u64>) -> u64 {
+        slow::read_ends(host, node, state_bytes)
+    }
+
+    fn work_takes(host: &mut Host<'_, 's>, node: usize, is_restore: bool) -> u64 {
+        slow::work_takes(host, node, is_restore)
+    }
+
+    fn loses_message(host: &mut Host<'_, 's>, node: usize, message: &Message) -> bool {
         lost_handover::loses_handover(host, node, message)
     }
 

@@ -1,6 +1,6 @@
-//! The host of our replicas: it performs their actions, keeps the [`Cluster`] up to date, and shows the rules what happens.
+//! The host of our replicas: it performs their actions, keeps the [`Cluster`] up to date, and tells the observers what happens.
 //!
-//! Architecture Invariant: only this folder can write the cluster, the oracles and the rules. It names no fault and no stage.
+//! Architecture Invariant: it judges, counts and records nothing, and names no fault and no stage.
 
 mod actions;
 mod applying;
@@ -10,17 +10,14 @@ mod datagrams;
 mod disks;
 mod drills;
 mod epochs;
-mod excuses;
 mod hooks;
 mod lifecycle;
 mod links;
 mod operations;
 mod quiescence;
 mod receiving;
-mod records;
 mod releases;
 mod requests;
-mod rollbacks;
 mod room;
 mod scrubbing;
 mod settings;
@@ -30,40 +27,29 @@ mod stores;
 
 use std::rc::Rc;
 
-use excuses::Excuses;
-use raft_core::replica::SessionRequest;
 use raft_core::{Configuration, Epoch, Incarnation, Member, NodeId};
-use raft_sim_oracles::failure::{Act, Breach, blame};
+use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::oracle::Oracles;
-use rollbacks::Rollbacks;
 use settings::Overrides;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::clients::{Asker, Clients};
+use super::observers::Observers;
+use crate::clients::Clients;
 use crate::cluster::changes::OpenChanges;
 use crate::cluster::node::{Node, Process, initialised};
 use crate::cluster::phase::Phase;
 use crate::cluster::roll::Roll;
 use crate::cluster::versions::Versions;
 use crate::cluster::{Cluster, Scene};
-use crate::counts::Effect;
 use crate::env::{Env, Event};
 use crate::erased::Program;
-use crate::exemptions::Exemption;
 use crate::kv::release::{self, Release};
-use crate::marks::Watch;
 use crate::rules::Rules;
-use crate::rules::fact::Fact;
-use crate::rules::notes::Figures;
 use crate::schedule::{Target, nodes_of};
-use crate::swarm;
 use crate::swarm::{Deployment, Further};
-use crate::workload::OperationHandle;
-use crate::world::Findings;
 
-pub(super) use hooks::{Cue, Hooks};
-pub(super) use records::decided;
-pub(super) use rollbacks::OldDisk;
+pub(super) use crate::rules::fact::{Fact, OldDisk, Order, Until};
+pub(super) use hooks::{Cue, Hooks, Window};
 pub(super) use settings::filler;
 
 /// The id of the first learner that never runs.
@@ -73,12 +59,7 @@ pub(super) const ABSENT: u64 = 100;
 #[derive(Clone, Debug)]
 pub(super) struct State<'s> {
     cluster: Cluster<'s>,
-    rules: Rules,
-    /// What has struck that no Raft can survive.
-    excuses: Excuses,
-    rollbacks: Rollbacks,
     overrides: Overrides,
-    watch: Watch,
     /// Starts replicas with the empty state machine.
     program: Rc<dyn Program + 's>,
 }
@@ -88,11 +69,8 @@ pub(super) struct Host<'a, 's, F> {
     pub(super) env: &'a mut Env,
     pub(super) clients: &'a mut Clients<'s>,
     pub(super) faults: &'a mut F,
-    pub(super) watch: &'a mut Watch,
     cluster: &'a mut Cluster<'s>,
-    rules: &'a mut Rules,
-    excuses: &'a mut Excuses,
-    rollbacks: &'a mut Rollbacks,
+    observers: &'a mut Observers,
     overrides: &'a mut Overrides,
     program: &'a (dyn Program + 's),
     release: release::Running,
@@ -147,15 +125,7 @@ impl<'s> State<'s> {
             has_raised_limit: false,
             release: if has_releases { Release::Earlier } else { Release::Only },
         };
-        State {
-            cluster,
-            rules: Rules::default(),
-            excuses: Excuses::default(),
-            rollbacks: Rollbacks::default(),
-            overrides: Overrides::new(deployment),
-            watch: Watch::new(count),
-            program,
-        }
+        State { cluster, overrides: Overrides::new(deployment), program }
     }
 
     pub(super) fn cluster(&self) -> &Cluster<'s> {
@@ -177,62 +147,11 @@ impl<'s> State<'s> {
         env: &'a mut Env,
         clients: &'a mut Clients<'s>,
         faults: &'a mut F,
+        observers: &'a mut Observers,
     ) -> Host<'a, 's, F> {
-        let State { cluster, rules, excuses, rollbacks, overrides, watch, program } = self;
+        let State { cluster, overrides, program } = self;
         let release = release::Running::new(cluster.release);
-        Host {
-            env,
-            clients,
-            faults,
-            watch,
-            cluster,
-            rules,
-            excuses,
-            rollbacks,
-            overrides,
-            program: &**program,
-            release,
-        }
-    }
-
-    pub(super) fn begin_event(&mut self) {
-        self.watch.marks.begin_event();
-    }
-
-    /// A client sends a command. Returns the number of the attempt.
-    pub(super) fn note_attempt(
-        &mut self,
-        asker: Asker,
-        operation: OperationHandle,
-        request: Option<SessionRequest>,
-    ) -> u64 {
-        self.rules.note_attempt(asker, operation, request)
-    }
-
-    /// A client got the answer to an operation.
-    pub(super) fn note_answered(&mut self, env: &Env) {
-        self.rules.note(Fact::ClientAnswered, Scene { env, cluster: &self.cluster }, &mut self.watch);
-    }
-
-    /// The run is over.
-    pub(super) fn findings(self, env: &mut Env) -> Findings {
-        let (transfers, counts) = (self.watch.transfers, &mut env.counts);
-        let Figures { counts: of_rules, exemptions, measures, longest_still } = self.rules.into_figures();
-        counts.add_all(&of_rules);
-        exemptions.into_iter().for_each(|exemption| counts.exempt(exemption));
-        counts.add_many(Effect::TransfersOfTen, transfers.begun);
-        counts.add_many(Effect::TransfersInterrupted, transfers.interrupted);
-        counts.add_many(Effect::TransfersFinished, transfers.finished);
-        if counts.get(Effect::StaleReads) > 0 {
-            counts.exempt(Exemption::ClocksBeyondBound);
-        }
-        swarm::pairs::tally(counts);
-        let took = match self.cluster.phase {
-            Phase::Faults => 0,
-            Phase::Closing { since, converged, .. } => converged.unwrap_or(env.now) - since,
-        };
-        let converged_in = took * 100 / env.setup.settings.election_timeout;
-        Findings { marks: self.watch.marks, measures, longest_still, converged_in }
+        Host { env, clients, faults, cluster, observers, overrides, program: &**program, release }
     }
 }
 
@@ -243,24 +162,12 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// For the verdicts that the stages after the healing wait for.
     pub(super) fn rules(&self) -> &Rules {
-        self.rules
+        &self.observers.rules
     }
 
     /// A stage after the healing begins, or goes on.
     pub(super) fn enter(&mut self, phase: Phase) {
         self.cluster.phase = phase;
-    }
-
-    /// The final checks of a run.
-    pub(super) fn finish(&mut self) -> Result<(), Breach> {
-        self.cluster.oracles.survey()?;
-        for (node, machine) in self.env.machines.iter().enumerate() {
-            self.cluster
-                .oracles
-                .finish_node(node, &machine.disk)
-                .map_err(blame(node, || Act::new("stored")))?;
-        }
-        self.check(Fact::Finished)
     }
 
     #[inline(always)]
@@ -272,17 +179,26 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         Scene { env: self.env, cluster: self.cluster }
     }
 
-    /// Shows a fact to the rules.
+    /// Tells a fact that most events have. Each call has its own copy of the observers, without all that ignores the fact.
     #[inline(always)]
-    pub(super) fn check(&mut self, fact: Fact<'_>) -> Result<(), Breach> {
-        let checked = self.rules.check(fact, Scene { env: self.env, cluster: self.cluster }, self.watch);
-        checked.or_else(|breach| self.tolerate(breach))
+    fn tell_often(&mut self, fact: Fact<'_>) -> Result<(), Breach> {
+        self.observers.of(self.env, self.clients, self.cluster).see(fact)
     }
 
-    /// The same, for a fact that breaks no rule by itself.
-    #[inline(always)]
+    /// Tells any other fact.
+    #[inline(never)]
+    pub(super) fn tell(&mut self, fact: Fact<'_>) -> Result<(), Breach> {
+        self.tell_often(fact)
+    }
+
+    /// The same, where the host can't stop: no rule fails on such a fact. If a new one does, the panic fails the run.
     pub(super) fn note(&mut self, fact: Fact<'_>) {
-        self.rules.note(fact, Scene { env: self.env, cluster: self.cluster }, self.watch);
+        self.tell(fact).expect("no rule fails on a fact that is only noted");
+    }
+
+    /// Whether an exemption covers this failure. It is counted then.
+    pub(super) fn excuses(&mut self, failure: &Breach) -> bool {
+        self.observers.of(self.env, self.clients, self.cluster).excuses(failure)
     }
 
     #[allow(clippy::wildcard_enum_match_arm, reason = "the world handles the others")]

@@ -1,151 +1,362 @@
-//! What the host tells the rules.
+//! What the host tells its observers.
 
-use raft_core::journal::DiskOp;
+use std::fmt::{Debug, Display};
+
+use raft_core::journal::{DamagedFile, DiskOp, RecoveryReport};
 use raft_core::message::{Envelope, Message};
-use raft_core::replica::{Now, StopReason, Ticket};
+use raft_core::replica::{DetachError, Now, StopReason, Ticket};
 use raft_core::{
-    ChangeId, ChangeOutcome, Config, Configuration, FeatureLevel, Index, Instant, LogId, Refused, Restored,
-    RoleChange, Span, Term, Violation,
+    Boot, ChangeId, ChangeOutcome, Config, Configuration, Epoch, FeatureLevel, Index, Instant, Loaded, LogId,
+    Member, NodeId, Nonce, Refused, Restored, RoleChange, Span, Standing, Target, Term, Violation,
 };
 use raft_sim_oracles::failure::Act;
 
 use super::reads::Reads;
 use crate::acts;
 use crate::clients::{Asker, OutcomeOf};
+use crate::counts::Effect;
 use crate::erased::Action;
+use crate::exemptions::Exemption;
 use crate::machine::Applied;
+use crate::store::Mishap;
 
-/// Something that has happened. `node` is where, counted from 0.
+/// Makes [`Fact`] from two lists.
+macro_rules! facts {
+    (
+        of_node { $($(#[$doc:meta])* $name:ident { node $(, $field:ident: $type:ty)* },)* }
+        of_cluster { $($(#[$its_doc:meta])* $whole:ident $({ $($part:ident: $part_type:ty),* })?,)* }
+    ) => {
+        /// Something that has happened. `node` is where, counted from 0.
+        #[derive(Clone, Copy)]
+        pub(crate) enum Fact<'a> {
+            $($(#[$doc])* $name { node: usize $(, $field: $type)* },)*
+            $($(#[$its_doc])* $whole $({ $($part: $part_type),* })?,)*
+        }
+
+        impl Fact<'_> {
+            /// The node to which it has happened; none if it is about the whole cluster.
+            #[inline(always)]
+            pub(crate) fn node(self) -> Option<usize> {
+                match self {
+                    $(Fact::$name { node, .. })|* => Some(node),
+                    $(Fact::$whole { .. })|* => None,
+                }
+            }
+        }
+    };
+}
+
+facts! {
+    of_node {
+        // Processes.
+        /// A process is about to read its disk.
+        Starts { node },
+        /// A recovery has refused a damaged disk, and is asked to abstain.
+        MetDamage { node },
+        /// A failed read has ended a start.
+        Unreadable { node },
+        /// A recovery has read a disk on which each sector of these files is damaged.
+        ReadRuin { node, files: &'a [&'a str], starts: bool },
+        /// A recovery has read the disk, and begins to repair it.
+        Repairs { node, report: &'a RecoveryReport },
+        /// The recovery of a disk is done. The oracles have not seen it yet. `is_resumed`: it has kept a part of a snapshot.
+        Recovers { node, restored: &'a Restored, is_resumed: bool },
+        /// The same, for the oracles. Its process may still refuse to run.
+        Recovered { node, restored: &'a Restored, report: &'a RecoveryReport },
+        /// It does refuse, and no fault of this start explains that.
+        Refuses { node, error: &'a DetachError },
+        /// A process runs. All that was known of the one before is void.
+        Started { node, config: &'a Config },
+        /// The host is about to read the configurations that its disk has kept.
+        Resumes { node },
+        /// Its store has the state through this index. Its snapshot ends at `covered`, and is this checkpoint unless it has content.
+        Opened { node, index: Index, covered: Index, checkpoint: Option<Index> },
+        /// A process is about to end, if there is one.
+        Crashes { node },
+        /// It has ended, perhaps before it could run.
+        Crashed { node },
+        /// A process has stopped by itself. Further facts say what explains that.
+        Stops { node, reason: &'a StopReason },
+        /// It has stopped, or does not start, for a cause that the host has checked.
+        StopExplained { node, by: StopCause },
+        /// A process has stopped for a reason that neither its version, its epoch nor its state explains.
+        Stopped { node, reason: &'a StopReason },
+        /// A process has stopped after a read of its disk.
+        StoppedAtRead { node, reason: &'a StopReason, has_failed: bool },
+        /// A process has stopped because its state differs from that of a majority.
+        StoppedForDifference { node },
+
+        // Actions and timers.
+        /// A process is asked for an action. `number` counts these questions from 0, until it has no action left.
+        Polled { node, number: u32 },
+        /// It has answered, and its action is not performed yet.
+        Acts { node },
+        /// It has no action left. If it has stopped, its host does not know yet.
+        Exhausted { node },
+        /// All actions of a node are performed. It may have stopped.
+        Drained { node },
+        /// After that, the host has read its configurations. `has_told`: one of the actions told another node to wake.
+        Rests { node, has_told: bool },
+        /// A process has handled something that is no message. Its actions are not performed yet.
+        Moved { node, by: Input, before: &'a Standing },
+        /// A tick was due, and all actions are performed.
+        Ticked { node },
+        /// A tick that was not due has led to an action.
+        ActedEarly { node, due: Option<Instant>, action: &'a Action<'a> },
+        /// A process has fallen quiet.
+        FellQuiet { node },
+        /// A quiet process has woken by itself.
+        Woke { node },
+        /// The clock of a machine was set back.
+        ClockWentBack { node },
+        /// A process runs on that machine.
+        ClockSetBack { node },
+        /// The time that a node counted is not visible any more. If the node leads, it may step down at any time.
+        Excused { node },
+
+        // Messages.
+        /// A process wants to send a message.
+        Sent { node, envelope: &'a Envelope },
+        /// The same, of a node that runs on an old copy of its disk. Only the rules see this, and before the oracles.
+        SentAfterRollback { node, message: &'a Message },
+        /// A message of any process on this machine leaves, with this number in the trace.
+        Leaves { node, to: usize, number: u32, envelope: &'a Envelope },
+        /// It is lost at once.
+        Lost { node, number: u32, why: Effect },
+        /// It is too long to leave.
+        Unencodable { node, message: &'a Message, error: &'a dyn Debug },
+        /// A process has taken a datagram, or has refused it.
+        Decoded { node, packet: u32, is_corrupted: bool, is_taken: bool },
+        /// A datagram has completed a message on a link.
+        Joined { node, packet: u32, envelope: &'a Envelope },
+        /// A datagram or its message has reached a machine in vain.
+        Dropped { node, packet: u32, why: Effect },
+        /// A datagram has brought a message to a process that can read it.
+        Received { node, packet: u32, envelope: &'a Envelope },
+        /// A process is about to handle any message.
+        Takes { node, envelope: &'a Envelope },
+        /// That message is of a present member of the cluster.
+        Arrives { node, from: usize, envelope: &'a Envelope },
+        /// A process has handled any message. Its actions are not performed yet.
+        Took { node, from: usize, envelope: &'a Envelope, result: &'a Result<(), Violation>, before: &'a Standing },
+        /// A datagram has reached a node, and all actions are performed.
+        Handled { node },
+        /// A link has come up, or was given up.
+        Link { node, peer: Member, is_up: bool },
+        /// A host has dropped its links.
+        LinksReset { node },
+
+        // Requests.
+        /// A process has accepted the request of a client.
+        Asked { node, ticket: Ticket, timeout: Span, is_query: bool },
+        /// It has accepted a query of a steady load.
+        OfferedQuery { node, ticket: Ticket },
+        /// It has accepted so many commands of a steady load.
+        OfferedCommands { node, count: u64 },
+        /// It has answered a read under a lease that the clocks had outlived. The client gets no answer.
+        OutlivedLease { node },
+        /// A process ends a request, which is still among its open ones.
+        Replied { node, ticket: Ticket, outcome: &'a OutcomeOf<'a> },
+        /// No such request was open.
+        RepliedTwice { node, ticket: Ticket },
+        /// The outcome of a request leaves for a client that waits for it.
+        Answers { node, asker: Asker, outcome: &'a OutcomeOf<'a> },
+
+        // States.
+        /// An applier has done some work.
+        Worked { node },
+        /// The state of a node is another one. Further facts say why.
+        StateChanged { node },
+        /// A state machine has applied a command.
+        Applied { node, applied: &'a Applied },
+        /// An entry has moved the time of a state machine.
+        Advanced { node, now: Now },
+        /// A snapshot is about to be read into the state.
+        Restores { node },
+        /// A snapshot has replaced the state, which had applied the entries through `before`. `was_lost`: it was damaged.
+        Restored { node, before: Index, was_lost: bool },
+        /// The state of a node is wrong from now on.
+        Diverged { node },
+        /// It is lost, and the host has asked for that of the leader.
+        StateLost { node, refusal: Option<&'a Refused> },
+        /// A fault has struck a store.
+        StoreStruck { node, mishap: Mishap },
+        /// A store has lost power, and with it so many sectors.
+        StoreTorn { node, lost: u64, torn: u64 },
+        /// A store is empty.
+        StoreLost { node },
+
+        // Roles and members.
+        /// A process announces another role, term or leader. Its host still knows the old ones.
+        RoleAnnounced { node, change: &'a RoleChange },
+        /// A process that did not lead was elected.
+        Elected { node, term: Term },
+        /// A process begins a campaign with a pre-vote.
+        Campaigns { node },
+        /// The host has taken the announcement.
+        RoleChanged { node, change: &'a RoleChange },
+        /// A process has answered an order of the operator.
+        Ordered { node, order: Order<'a>, refusal: Option<&'a Refused> },
+        /// A leader has accepted a transfer.
+        HandsOver { node },
+        /// The transfer that a leader has just accepted is its last one.
+        StepsDown { node },
+        /// A host has told its process that the leader is gone.
+        ToldLeaderGone { node },
+        /// The latest configuration of a log is another one. The host still knows the old one.
+        Configures { node },
+        /// The host has read the configurations of a log, which had news. `is_other`: the latest configuration is another one.
+        Configured { node, is_other: bool },
+        /// A leader has a configuration without the member of the node `member`.
+        Removed { node, member: usize },
+        /// A leader has appended a joint configuration.
+        Joint { node },
+        /// A leader ends a change, which is still among those under way.
+        ChangeEnded { node, id: ChangeId, outcome: ChangeOutcome },
+        /// A leader has accepted to change the feature level of its configuration.
+        LevelAccepted { node, present: &'a Configuration, to: FeatureLevel },
+        /// The next process of a node has this version.
+        VersionInstalled { node, version: FeatureLevel },
+        /// A process refuses settings that are valid.
+        SettingsRefused { node, error: &'a dyn Display },
+
+        // Disks.
+        /// A process hands a batch to its disk.
+        BatchBegun { node, ops: &'a [DiskOp], is_of_log: bool },
+        /// The batch of a process is synced.
+        BatchEnded { node, is_of_log: bool },
+        /// An operation of any job has ended.
+        Performed { node, op: &'a DiskOp, has_failed: bool },
+        /// That was a sync of the directory in a batch or a recovery.
+        DirectorySynced { node },
+        /// An operation fails, since the disk is too small by so many bytes.
+        DiskFull { node, shortfall: u64 },
+        /// A failed operation ends the process.
+        DiskFailed { node, why: Effect },
+        /// A host seals its journal.
+        SealAsked { node },
+        /// After that, all actions are performed.
+        Sealed { node },
+        /// Entries or a piece of a snapshot were read back. `asked_in` is the term in which the node led when it asked for them.
+        Loaded { node, reads: &'a Reads, loaded: &'a Loaded, asked_in: Option<Term> },
+        /// A scrubber has reported a file that is in use.
+        FoundDamage { node, damaged: &'a DamagedFile, has_failed: bool },
+        /// A fault has damaged a disk.
+        Damaged { node, kind: Effect, how: &'a str, until: Until<'a> },
+        /// A disk has lost the end of its log, and nothing on it may show that.
+        Shortened { node },
+        /// A fault has taken a part of a log, and not its store.
+        LogLost { node },
+        /// The disk of a node that is down was set back or cloned.
+        RolledBack { node, old: OldDisk },
+        /// A fault is about to take the whole disk of a node.
+        Wipes { node },
+        /// A node has lost its disk, and is a new member.
+        Replaced { node },
+        /// The others may have needed that disk.
+        Wiped { node },
+
+        // Snapshots.
+        /// A host has asked for a snapshot.
+        SnapshotAsked { node },
+        /// The process has begun to take it.
+        SnapshotGranted { node },
+        /// A process begins to write its own snapshot.
+        SnapshotBegun { node, ops: &'a [DiskOp], last: LogId, length: u64 },
+        /// It goes on without that snapshot, for which the disk has no room.
+        SnapshotPutOff { node, bytes: u64 },
+        /// It goes on without an incoming one.
+        NoRoom { node },
+        /// It has written a snapshot that is longer than the limit.
+        SnapshotTooLong { node, last: Index },
+        /// It has written a snapshot that replaces nothing.
+        SnapshotRefused { node },
+        /// Its new snapshot has replaced the previous one.
+        SnapshotReplaced { node, before: LogId },
+
+        // The operator and the stages.
+        /// A drill has ended attempts with so many crashes.
+        Attempted { node, crashes: u64 },
+        /// A drill has made a new cluster of a backup or of a copy of the disk. `is_salvaged`: it has more than a start would find.
+        Drilled { node, is_backup: bool, is_salvaged: bool },
+        /// The cluster is founded anew in the chaos, and this is what its first process will start from.
+        Founds { node, restored: &'a Restored },
+        /// The cluster was founded anew after the healing.
+        FoundedAtLast { node, epoch: Epoch },
+        /// A node is outside of the healed core from now on.
+        Outside { node },
+    }
+    of_cluster {
+        /// A client got the answer to an operation.
+        ClientAnswered,
+        /// The operator has raised the limit for snapshots.
+        LimitRaised,
+        /// The processes that start from now on are of the next release.
+        Released,
+        /// The cluster was founded anew in the chaos, and all other disks are empty.
+        Founded,
+        /// The operator has done what no Raft can survive.
+        Beyond { exemption: Exemption },
+        /// Now and then in the chaos and after it, before the operator acts.
+        Listened,
+        /// Now and then in the chaos.
+        LookedInChaos,
+        /// The chaos is over, and nothing is healed yet.
+        ChaosEnded,
+        /// The core is drawn, and its links are healed.
+        Healed,
+        /// Now and then after the healing, which was at `since`. `members` are those of the core, as bits.
+        Looked { members: u16, since: u64 },
+        /// The last stage is over.
+        Finished,
+    }
+}
+
+/// What a process has handled.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Input {
+    Tick,
+    BatchDone,
+    ReceiveDone,
+}
+
+/// What the operator has asked for.
 #[derive(Clone, Copy)]
-pub(crate) enum Fact<'a> {
-    /// The recovery of a disk is done. The oracles have not seen it yet.
-    Recovers { node: usize, restored: &'a Restored },
-    /// A recovery has read a disk on which each sector of these files is damaged.
-    ReadRuin { node: usize, files: &'a [&'a str], starts: bool },
-    /// The cluster is founded anew in the chaos, and this is what its first process will start from.
-    Founds { node: usize, restored: &'a Restored },
-    /// A process has taken a datagram, or has refused it.
-    Decoded { node: usize, is_corrupted: bool, is_taken: bool },
-    /// A process is asked for an action. `number` counts these questions from 0, until it has no action left.
-    Polled { node: usize, number: u32 },
-    /// A process has stopped for a reason that neither its version, its epoch nor its state explains.
-    Stopped { node: usize, reason: &'a StopReason },
-    /// A process has stopped after a read of its disk.
-    StoppedAtRead { node: usize, reason: &'a StopReason, has_failed: bool },
-    /// The oracles have seen a recovery. Its process may still refuse to run.
-    Recovered { node: usize, restored: &'a Restored },
-    /// A process runs. All that was known of the one before is void.
-    Started { node: usize, config: &'a Config },
-    /// Its store has the state through this index. Its snapshot is this checkpoint, unless it has content.
-    Opened { node: usize, index: Index, checkpoint: Option<Index> },
-    /// A message of a present member of the cluster reaches a process, which has not handled it yet.
-    Arrives { from: usize, node: usize, envelope: &'a Envelope },
-    /// A process has handled any message. Its actions are not performed yet.
-    Took { from: usize, node: usize, envelope: &'a Envelope, result: &'a Result<(), Violation> },
-    /// A datagram has reached a node, and all actions are performed.
-    Handled { node: usize },
-    /// A message is about to leave. The oracles have seen it.
-    Sent { node: usize, envelope: &'a Envelope },
-    /// The same, of a node that runs on an old copy of its disk. The oracles have not seen it yet.
-    SentAfterRollback { node: usize, message: &'a Message },
-    /// A process has accepted the request of a client.
-    Asked { node: usize, ticket: Ticket, timeout: Span, is_query: bool },
-    /// A process ends a request, which is still among its open ones.
-    Replied { node: usize, ticket: Ticket, outcome: &'a OutcomeOf<'a> },
-    /// The outcome of a request leaves for a client that waits for it.
-    Answers { node: usize, asker: Asker, outcome: &'a OutcomeOf<'a> },
-    /// A state machine has applied a command.
-    Applied { node: usize, applied: &'a Applied },
-    /// An entry has moved the time of a state machine.
-    Advanced { node: usize, now: Now },
-    /// A process announces another role, term or leader. Its host still knows the old ones.
-    RoleAnnounced { node: usize, change: &'a RoleChange },
-    /// A process that did not lead was elected.
-    Elected { node: usize, term: Term },
-    /// A process begins a campaign with a pre-vote.
-    Campaigns { node: usize },
-    /// The host has taken the announcement.
-    RoleChanged { node: usize, change: &'a RoleChange },
-    /// A leader has accepted a transfer.
-    HandsOver { node: usize },
-    /// The transfer that a leader has just accepted is its last one.
-    StepsDown { node: usize },
-    /// A leader has a configuration without the member of the node `member`.
-    Removed { node: usize, member: usize },
-    /// A leader has appended a joint configuration.
-    Joint { node: usize },
-    /// A leader refuses to change the members.
-    ChangeRefused { node: usize, why: &'a Refused, is_forced: bool },
-    /// A leader ends a change, which is still among those under way.
-    ChangeEnded { node: usize, id: ChangeId, outcome: ChangeOutcome },
-    /// A leader has accepted to change the feature level of its configuration.
-    LevelAccepted { node: usize, present: &'a Configuration, to: FeatureLevel },
-    /// All actions of a node are performed. It may have stopped.
-    Drained { node: usize },
-    /// After that, the host has read its configurations. `has_told`: one of the actions told another node to wake.
-    Rests { node: usize, has_told: bool },
-    /// A tick was due, and all actions are performed.
-    Ticked { node: usize },
-    /// A tick that was not due has led to an action.
-    ActedEarly { node: usize, due: Option<Instant>, action: &'a Action<'a> },
-    /// A quiet process has woken by itself.
-    Woke { node: usize },
-    /// The clock of a process was set back.
-    ClockSetBack { node: usize },
-    /// The time that a node counted is not visible any more. If the node leads, it may step down at any time.
-    Excused { node: usize },
-    /// A host has told its process that the leader is gone.
-    ToldLeaderGone { node: usize },
-    /// A host seals its journal.
-    SealAsked { node: usize },
-    /// A process hands a batch to its disk.
-    BatchBegun { node: usize, ops: &'a [DiskOp], is_of_log: bool },
-    /// The batch of a process is synced.
-    BatchEnded { node: usize, is_of_log: bool },
-    /// An operation fails, since the disk is too small by so many bytes.
-    DiskFull { node: usize, shortfall: u64 },
-    /// A file was created.
-    FileCreated { node: usize },
-    /// Entries or a piece of a snapshot were read back.
-    Loaded { node: usize, reads: &'a Reads, is_empty: bool },
-    /// A scrubber has reported a file that is in use.
-    FoundDamage { node: usize, damaged: &'a raft_core::journal::DamagedFile, has_failed: bool },
-    /// A host has asked for a snapshot.
-    SnapshotAsked { node: usize },
-    /// A process begins to write its own snapshot.
-    SnapshotBegun { node: usize, ops: &'a [DiskOp], last: LogId, length: u64 },
-    /// It has written a snapshot that is longer than the limit.
-    SnapshotTooLong { node: usize, last: Index },
-    /// Its new snapshot has replaced the previous one.
-    SnapshotReplaced { node: usize, before: LogId },
-    /// A snapshot is about to be read into the state.
-    Restores { node: usize },
-    /// A snapshot has replaced the state.
-    Restored { node: usize },
-    /// The state of a node is wrong from now on.
-    Diverged { node: usize },
-    /// A process has stopped because its state differs from that of a majority.
-    StoppedForDifference { node: usize },
-    /// A node has lost its disk, and is a new member.
-    Replaced { node: usize },
-    /// A node is outside of the healed core from now on.
-    Outside { node: usize },
-    /// A client got the answer to an operation.
-    ClientAnswered,
-    /// The operator has raised the limit for snapshots.
-    LimitRaised,
-    /// The cluster was founded anew in the chaos, and all other disks are empty.
-    Founded,
-    /// Now and then in the chaos.
-    LookedInChaos,
-    /// The chaos is over, and nothing is healed yet.
-    ChaosEnded,
-    /// The core is drawn, and its links are healed.
-    Healed,
-    /// Now and then after the healing, which was at `since`. `members` are those of the core, as bits.
-    Looked { members: u16, since: u64 },
-    /// The last stage is over.
-    Finished,
+pub(crate) enum Order<'a> {
+    Transfer(Option<NodeId>),
+    StepDown,
+    Members(&'a Target),
+    Level(FeatureLevel),
+    Cancel,
+}
+
+/// Why a process is right to stop.
+#[derive(Clone, Copy)]
+pub(crate) enum StopCause {
+    /// It leads, and nobody can send it a state.
+    NoState,
+    EpochOver,
+    OldVersion,
+}
+
+/// How long a disk counts as damaged at least.
+#[derive(Clone, Copy)]
+pub(crate) enum Until<'a> {
+    /// Its process is about to end.
+    Restart,
+    /// A recovery has read it.
+    Read,
+    /// The same, unless its process removes this file before.
+    ReadOrRemoved(&'a str),
+}
+
+/// What was done with an old copy of a disk.
+#[derive(Clone, Copy)]
+pub(crate) enum OldDisk {
+    /// It has replaced the disk of the node.
+    Restored { is_damaged: bool },
+    /// Another process has started from it, and has asked the others with this boot and nonce.
+    Cloned(Option<(Boot, Nonce)>),
 }
 
 impl Fact<'_> {
@@ -175,75 +386,5 @@ impl Fact<'_> {
             Fact::Decoded { .. } => Act::new("received"),
             _ => return None,
         })
-    }
-
-    /// The node to which it has happened; none if it is about the whole cluster.
-    pub(super) fn node(self) -> Option<usize> {
-        match self {
-            Fact::Recovered { node, .. }
-            | Fact::Recovers { node, .. }
-            | Fact::ReadRuin { node, .. }
-            | Fact::Founds { node, .. }
-            | Fact::Decoded { node, .. }
-            | Fact::Polled { node, .. }
-            | Fact::Stopped { node, .. }
-            | Fact::StoppedAtRead { node, .. }
-            | Fact::Started { node, .. }
-            | Fact::Opened { node, .. }
-            | Fact::Arrives { node, .. }
-            | Fact::Took { node, .. }
-            | Fact::Handled { node }
-            | Fact::Sent { node, .. }
-            | Fact::SentAfterRollback { node, .. }
-            | Fact::Asked { node, .. }
-            | Fact::Replied { node, .. }
-            | Fact::Answers { node, .. }
-            | Fact::Applied { node, .. }
-            | Fact::Advanced { node, .. }
-            | Fact::RoleAnnounced { node, .. }
-            | Fact::Elected { node, .. }
-            | Fact::Campaigns { node }
-            | Fact::RoleChanged { node, .. }
-            | Fact::HandsOver { node }
-            | Fact::StepsDown { node }
-            | Fact::Removed { node, .. }
-            | Fact::Joint { node }
-            | Fact::ChangeRefused { node, .. }
-            | Fact::ChangeEnded { node, .. }
-            | Fact::LevelAccepted { node, .. }
-            | Fact::Drained { node }
-            | Fact::Rests { node, .. }
-            | Fact::Ticked { node }
-            | Fact::ActedEarly { node, .. }
-            | Fact::Woke { node }
-            | Fact::ClockSetBack { node }
-            | Fact::Excused { node }
-            | Fact::ToldLeaderGone { node }
-            | Fact::SealAsked { node }
-            | Fact::BatchBegun { node, .. }
-            | Fact::BatchEnded { node, .. }
-            | Fact::DiskFull { node, .. }
-            | Fact::FileCreated { node }
-            | Fact::Loaded { node, .. }
-            | Fact::FoundDamage { node, .. }
-            | Fact::SnapshotAsked { node }
-            | Fact::SnapshotBegun { node, .. }
-            | Fact::SnapshotTooLong { node, .. }
-            | Fact::SnapshotReplaced { node, .. }
-            | Fact::Restores { node }
-            | Fact::Restored { node }
-            | Fact::Diverged { node }
-            | Fact::StoppedForDifference { node }
-            | Fact::Replaced { node }
-            | Fact::Outside { node } => Some(node),
-            Fact::ClientAnswered
-            | Fact::LimitRaised
-            | Fact::Founded
-            | Fact::LookedInChaos
-            | Fact::ChaosEnded
-            | Fact::Healed
-            | Fact::Looked { .. }
-            | Fact::Finished => None,
-        }
     }
 }

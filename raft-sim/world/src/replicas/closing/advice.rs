@@ -11,7 +11,7 @@ pub(super) fn follow_advice(host: &mut Host<'_, '_>, core: u16) -> Result<(), Br
         let advice = host.cluster().nodes[node].running().and_then(|running| running.replica.advice());
         advice.and_then(|advice| advice.setting()) == Some("snapshot_bytes_max")
     };
-    if host.snapshot_limit().is_none() || !nodes_of(core).any(advises) {
+    if host.scene().snapshot_limit().is_none() || !nodes_of(core).any(advises) {
         return Ok(());
     }
     host.env.trace(None, "snapshot_bytes_max is raised", String::new);

@@ -24,7 +24,7 @@ const BACK_MAX: u64 = 1 << 40;
 /// # Errors
 /// An oracle or a check failed.
 pub(in crate::replicas) fn heal(host: &mut Host<'_, '_>) -> Result<(), Breach> {
-    host.check(Fact::ChaosEnded)?;
+    host.tell(Fact::ChaosEnded)?;
     let late_voter = late_news::late_voter(host);
     let core = draw_core(host, late_voter);
     host.env.record_healing(core);

@@ -52,7 +52,7 @@ fn bring_back(host: &mut Host<'_, '_>, known: LostQuorum) {
     host.note_lost_quorum(LostQuorum { back: Some(host.env.now), ..known });
     let asks_first = host.config(0).raft.recall_timeout.0 > 0;
     if !asks_first || host.env.round_trip() > host.env.setup.settings.election_timeout {
-        host.excuse_all(Exemption::TwoEpochs);
+        host.note(Fact::Beyond { exemption: Exemption::TwoEpochs });
     }
     nodes_of(known.lost).for_each(|node| host.bring_up(node));
 }
@@ -103,7 +103,7 @@ pub(super) fn disturb_regrowth(host: &mut Host<'_, '_>, members: u16) -> Result<
         0 => {
             // Those who come back may find nobody who tells them that their epoch is over.
             if !are_there {
-                host.excuse_all(Exemption::TwoEpochs);
+                host.note(Fact::Beyond { exemption: Exemption::TwoEpochs });
             }
             bring_back(host, lost);
         }

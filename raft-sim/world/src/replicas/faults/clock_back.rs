@@ -4,7 +4,6 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
 use crate::counts::Effect;
-use crate::marks::Situation;
 use crate::schedule::FaultKind;
 
 /// A clock that is set back by this many election timeouts would not catch up while the healed core must converge.
@@ -29,7 +28,6 @@ pub(in crate::replicas) fn set_back(host: &mut Host<'_, '_>, node: usize, by: u6
     if by == 0 {
         return;
     }
-    host.watch.overlaps.cancel(Situation::Transfer, node);
     if !host.clock_went_back(node) {
         return;
     }

@@ -7,10 +7,11 @@
 
 use raft_sim_oracles::failure::Breach;
 
-use super::{Cue, Host, state_damage};
+use super::{Cue, Fact, Host, state_damage};
 use crate::cluster::ByNode;
 use crate::counts::{Effect, Tally};
 use crate::disk_ops::SNAPSHOTS;
+use crate::replicas::host::Until;
 use crate::schedule::{FaultKind, Target, nodes_of};
 
 /// The nodes whose states were wrong.
@@ -53,7 +54,12 @@ fn remove_snapshots(host: &mut Host<'_, '_>, node: usize) {
     let snapshots: Vec<String> =
         disk.names().filter(|name| name.starts_with(SNAPSHOTS)).map(str::to_owned).collect();
     if snapshots.iter().filter(|name| disk.lose(name)).count() > 0 {
-        host.note_unread_damage(node, Effect::FilesGone, "the operator removes its snapshots");
+        host.note(Fact::Damaged {
+            node,
+            kind: Effect::FilesGone,
+            how: "the operator removes its snapshots",
+            until: Until::Read,
+        });
     }
 }
 

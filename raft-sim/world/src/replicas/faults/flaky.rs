@@ -4,9 +4,10 @@ use raft_core::journal::DiskOp;
 use raft_core::journal::read::HARD_STATE_FILES;
 use raft_sim_oracles::failure::Breach;
 
-use super::{Cue, Host, rot};
+use super::{Cue, Fact, Host, rot};
 use crate::counts::{Effect, Tally};
 use crate::disk::SECTOR;
+use crate::replicas::host::Until;
 
 /// One of so many operations on a directory fails.
 const FAILS: u64 = 256;
@@ -43,7 +44,7 @@ fn tear_sector(host: &mut Host<'_, '_>, node: usize) {
     let Some(file) = disk.names().find(is_written).map(str::to_owned) else { return };
     if disk.tear(&file, host.env.choices.below(stream, SECTOR as u64) as usize) {
         host.env.counts.tally(Tally::TornSectors);
-        host.note_unread_damage(node, Effect::Rot, "half a sector");
+        host.note(Fact::Damaged { node, kind: Effect::Rot, how: "half a sector", until: Until::Read });
     }
 }
 

@@ -5,7 +5,7 @@
 use raft_core::journal::{FoundedAnew, OnDamage, Recovery, found_anew};
 use raft_sim_oracles::failure::Breach;
 
-use super::{Host, operator};
+use super::{Fact, Host, operator};
 use crate::counts::{Effect, Tally};
 use crate::disk_ops::{SNAPSHOTS, perform};
 use crate::env::{Crash, Event};
@@ -38,7 +38,7 @@ pub(in crate::replicas) fn found_on(
     perform_all(&anew.ops);
     host.env.machines[node].disk = disk;
     if lacks_snapshots {
-        host.note_lost_log(node);
+        host.note(Fact::LogLost { node });
     }
     host.note_epoch(anew.epoch);
     host.env.counts.add(Effect::FoundedAnew);

@@ -8,13 +8,12 @@ use raft_core::message::{Envelope, Message, VoteDecision};
 use raft_core::{ChangeOutcome, FeatureLevel, Member, MemberSet, NodeId, Term};
 use raft_sim_oracles::failure::Breach;
 
-use super::{Cue, Host, versions, wipe};
+use super::{Cue, Fact, Host, versions, wipe};
 use crate::choices::{Choices, Stream};
 use crate::cluster::changes::UnderWay;
 use crate::counts::Effect;
 use crate::env::{Crash, Event};
-use crate::marks::Mark;
-use crate::replicas::host::{ABSENT, address_of, decided};
+use crate::replicas::host::{self, ABSENT, address_of};
 use crate::schedule::{Change, FaultKind, Shape, Target, first_of, members_after, nodes_of};
 
 /// The number of the order for the voters of the new epoch. The faults of a schedule have lower ones.
@@ -266,17 +265,11 @@ fn any_leader(host: &mut Host<'_, '_>) -> Option<usize> {
 fn ask_for_leader(host: &mut Host<'_, '_>, leader: usize, to: Option<u8>) -> bool {
     let to = to.map(|node| NodeId(u64::from(node) + 1));
     let Some(answer) = host.transfer_leadership(leader, to) else { return false };
-    host.env.trace(Some(leader), "transfer", || {
-        let to = to.map_or_else(|| "to the best successor".to_owned(), |to| format!("to {to}"));
-        format!("{to}: {}", decided(&answer))
+    host.note(Fact::Ordered {
+        node: leader,
+        order: host::Order::Transfer(to),
+        refusal: answer.as_ref().err(),
     });
-    match &answer {
-        Ok(()) => {
-            host.env.counts.add(Effect::HandoversAsked);
-            host.watch.marks.see(Mark::HandoverInChange, host.cluster().changes.waits_for(1 << leader));
-        }
-        Err(why) => host.note_refusal(why),
-    }
     answer.is_ok()
 }
 

@@ -6,12 +6,12 @@ use raft_core::message::VoteDecision;
 use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::oracle::is_quorum;
 
-use super::{Cue, Host};
+use super::{Cue, Fact, Host};
 use crate::counts::{Effect, Tally};
 use crate::disk::SECTOR;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::env::Crash;
-use crate::replicas::host::first_member;
+use crate::replicas::host::{Until, first_member};
 use crate::schedule::{FaultKind, Target};
 
 /// How many sectors at the end of the log count as the last writes.
@@ -53,10 +53,15 @@ pub(in crate::replicas) fn rot(
         }
         let file = rotting_file(host, node, pick);
         if lose_file(host, node, file.as_deref(), pick) {
-            host.note_damage(node, Effect::FilesGone, "a file is gone");
+            host.note(Fact::Damaged {
+                node,
+                kind: Effect::FilesGone,
+                how: "a file is gone",
+                until: Until::Restart,
+            });
             host.crash(node, Crash::Kill { down: Some(down) })?;
         } else if rot_sector(host, node, file, pick) {
-            host.note_damage(node, Effect::Rot, "");
+            host.note(Fact::Damaged { node, kind: Effect::Rot, how: "", until: Until::Restart });
             host.crash(node, Crash::Kill { down: Some(down) })?;
         }
     }
@@ -69,7 +74,12 @@ fn rot_unnoticed(host: &mut Host<'_, '_>, target: Target, pick: u64) {
         let runs = host.cluster().nodes[node].running().is_some();
         let Some(file) = rotting_read_file(host, node, pick) else { continue };
         if runs && may_rot(host, node) && rot_sector(host, node, Some(file.clone()), pick) {
-            host.note_decayed_file(node, file);
+            host.note(Fact::Damaged {
+                node,
+                kind: Effect::RotUnnoticed,
+                how: "unnoticed",
+                until: Until::ReadOrRemoved(&file),
+            });
         }
     }
 }
@@ -164,7 +174,7 @@ fn vanishing(host: &Host<'_, '_>, node: usize, file: &str) -> Option<bool> {
 fn note_silent_loss(host: &mut Host<'_, '_>, node: usize, has_struck: bool) {
     if has_struck {
         host.env.counts.tally(Tally::SilentLosses);
-        host.note_silent_loss(node);
+        host.note(Fact::Shortened { node });
     }
 }
 

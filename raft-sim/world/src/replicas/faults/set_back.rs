@@ -4,7 +4,7 @@ use raft_core::Member;
 use raft_core::message::VoteDecision;
 use raft_sim_oracles::failure::Breach;
 
-use super::{Cue, Host, twin};
+use super::{Cue, Fact, Host, twin};
 use crate::counts::{Effect, Tally};
 use crate::disk::VirtualDisk;
 use crate::env::{Crash, Event};
@@ -102,7 +102,7 @@ fn set_disks_back(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
             host.env.counts.tally_many(Tally::DamagedBackups, is_damaged.into());
             OldDisk::Restored { is_damaged }
         };
-        host.note_rollback(node, old);
+        host.note(Fact::RolledBack { node, old });
     }
     Ok(())
 }

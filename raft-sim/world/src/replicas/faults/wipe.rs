@@ -3,10 +3,9 @@
 use raft_core::message::VoteDecision;
 use raft_sim_oracles::failure::Breach;
 
-use super::{Cue, Host, flaky, operator};
+use super::{Cue, Fact, Host, flaky, operator};
 use crate::counts::Effect;
 use crate::env::Crash;
-use crate::marks::Mark;
 use crate::schedule::{FaultKind, Target};
 
 #[inline(always)]
@@ -27,11 +26,11 @@ pub(super) fn wipe(host: &mut Host<'_, '_>, target: Target, down: u64) -> Result
             host.env.counts.add(Effect::WipesSkipped);
             continue;
         }
-        host.watch.marks.see(Mark::WipedInChange, host.cluster().changes.is_busy());
+        host.note(Fact::Wipes { node });
         host.crash(node, Crash::Kill { down: Some(down) })?;
         flaky::ruin(host, node)?;
         host.replace_disk(node);
-        host.note_quorum();
+        host.note(Fact::Wiped { node });
         is_lost = true;
     }
     Ok(is_lost)

@@ -3,12 +3,8 @@
 use raft_sim_oracles::failure::Breach;
 
 use super::{Hooks, Host};
-use crate::counts::{Effect, Tally};
 use crate::env::{Crash, Event};
 use crate::rules::fact::Fact;
-
-/// One work in so many takes up to the whole time of the deployment, and the others up to this share of it.
-const LONG: (u64, u64) = (16, 256);
 
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Hands the next work to the applier, if there is one.
@@ -20,17 +16,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let Some(is_restore) = running.replica.begin_work() else {
             return;
         };
-        let (stream, most) = (self.env.machines[node].disk_stream, self.env.deployment.work_time);
-        let mut takes = 1;
-        if most > 0 && !self.env.is_closing() {
-            self.env.counts.tally(if is_restore { Tally::SlowRestores } else { Tally::SlowCommands });
-            let is_long = self.env.choices.below(stream, LONG.0) == LONG.0 - 1;
-            takes += self.env.choices.below(stream, if is_long { most } else { 1 + most / LONG.1 });
-            self.env
-                .counts
-                .tally_many(Tally::LongWorks, (takes > self.env.setup.settings.election_timeout).into());
-        }
+        let takes = F::work_takes(self, node, is_restore);
         let (at, generation) = (self.env.now + takes, self.env.machines[node].generation);
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return };
         (running.work, running.is_work_slow) = (Some(is_restore), takes > 1);
         self.env.plan(at, Event::WorkDone { node: node as u8, generation });
     }
@@ -66,13 +54,13 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         else {
             return Ok(());
         };
-        if is_restore {
-            self.check(Fact::StoppedAtRead { node, reason: &reason, has_failed })?;
-            self.env.counts.add(if has_failed { Effect::ReadErrors } else { Effect::RotRead });
+        let reason = &reason;
+        self.tell(Fact::Stops { node, reason })?;
+        self.tell(if is_restore {
+            Fact::StoppedAtRead { node, reason, has_failed }
         } else {
-            self.check(Fact::Stopped { node, reason: &reason })?;
-        }
-        self.env.trace(Some(node), "stopped", || reason.to_string());
+            Fact::Stopped { node, reason }
+        })?;
         self.crash(node, Crash::Kill { down: None })
     }
 
@@ -83,7 +71,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if let Some(running) = self.cluster.nodes[node].running_mut() {
             running.replica.run_work(&self.env.machines[node].disk, steps);
         }
-        self.update_view(node);
-        self.report_applied(node)
+        self.tell(Fact::Worked { node })?;
+        self.report_applied(node).map(drop)
     }
 }

@@ -1,40 +1,16 @@
-//! Faults tell the host what they have done to a disk or a clock, and ask it to damage what only a process has: its memory.
+//! Faults ask the host to damage what only a process has: its memory, and its timers.
 
 use raft_core::Refused;
 use raft_core::journal::{OnDamage, Recovery};
 use raft_sim_oracles::failure::Breach;
 
-use super::records::decided;
 use super::{Hooks, Host};
 use crate::cluster::node::Running;
-use crate::counts::{Effect, Tally};
 use crate::disk::VirtualDisk;
 use crate::env::Event;
 use crate::rules::fact::Fact;
 
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
-    /// The disk of a node is damaged, and its process is about to end.
-    pub(in crate::replicas) fn note_damage(&mut self, node: usize, effect: Effect, how: &str) {
-        self.env.counts.tally_many(Tally::SecondDamages, self.cluster.nodes[node].damaged.into());
-        (self.cluster.nodes[node].damaged, self.cluster.nodes[node].has_lost_log) = (true, true);
-        self.note_quorum();
-        self.env.counts.add(effect);
-        self.cluster.oracles.rotted(node);
-        self.env.trace(Some(node), "rot", || how.to_owned());
-    }
-
-    /// The disk of a node is damaged, and counts as such until a recovery has read it.
-    pub(in crate::replicas) fn note_unread_damage(&mut self, node: usize, effect: Effect, how: &str) {
-        self.cluster.nodes[node].rot_unread = true;
-        self.note_damage(node, effect, how);
-    }
-
-    /// The same, for a file of a running node. A repair may remove it before.
-    pub(in crate::replicas) fn note_decayed_file(&mut self, node: usize, file: String) {
-        self.cluster.nodes[node].rotten.push(file);
-        self.note_unread_damage(node, Effect::RotUnnoticed, "unnoticed");
-    }
-
     /// Tries to start a node from a disk on which each sector of these files is damaged.
     pub(in crate::replicas) fn start_from_ruin(
         &mut self,
@@ -43,7 +19,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         files: &[&str],
     ) -> Result<(), Breach> {
         let starts = Recovery::start(self.env.setup.settings.journal(), disk, OnDamage::Abstain).is_ok();
-        self.check(Fact::ReadRuin { node, files, starts })
+        self.tell(Fact::ReadRuin { node, files, starts })
     }
 
     /// The state of a node differs by this number from now on. Returns whether the node runs.
@@ -53,10 +29,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if self.env.deployment.has_wrong_answers {
             running.replica.lose_data();
         }
-        self.env.counts.add(Effect::Divergences);
         self.cluster.has_diverged = true;
         self.note(Fact::Diverged { node });
-        self.env.trace(Some(node), "diverged", String::new);
         true
     }
 
@@ -75,22 +49,14 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         replica.observations_mut().forget();
         replica.lose_data();
         let answer = replica.request_snapshot(now);
-        self.env.trace(Some(node), "state damaged, and a snapshot wanted", || decided(&answer));
+        self.tell(Fact::StateLost { node, refusal: answer.as_ref().err() })?;
         Ok(Some(answer))
-    }
-
-    /// A host reads its clock now, whether or not a tick is due.
-    pub(in crate::replicas) fn read_clock(&mut self, node: usize) {
-        let shown = self.scene().reading(node);
-        let Some(running) = self.cluster.nodes[node].running_mut() else { return };
-        let before = running.replica.raft().standing();
-        running.replica.tick(shown);
-        self.watch.ticked(&before, &running.replica.raft().standing());
     }
 
     /// Ticks that were planned by the old clock are void. The host ticks the replica soon, as a host does that can't trust its clock, and
     /// then plans the next tick anew. Returns whether the node runs.
     pub(in crate::replicas) fn clock_went_back(&mut self, node: usize) -> bool {
+        self.note(Fact::ClockWentBack { node });
         let (at, generation) = (self.env.now + 1, self.env.machines[node].generation);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return false };
         (running.is_set_back, running.lost_time) = (true, true);

@@ -1,15 +1,14 @@
 //! Disk operations take time, can fail, and can be interrupted.
 
 use raft_core::journal::DiskOp;
-use raft_sim_oracles::failure::{Act, Breach, blame};
+use raft_sim_oracles::failure::Breach;
 
-use super::{Cue, Hooks, Host};
+use super::{Cue, Hooks, Host, Window};
 use crate::cluster::node::Process;
 use crate::counts::Effect;
-use crate::disk::SECTOR;
-use crate::disk_ops::{SEGMENTS, bytes_of, fault_of, interrupt, is_sync, perform, record, shortfall};
+use crate::disk_ops::{SEGMENTS, bytes_of, fault_of, interrupt, is_sync, perform, shortfall};
 use crate::env::{Crash, Event};
-use crate::rules::fact::Fact;
+use crate::rules::fact::{Fact, Input};
 use crate::rules::replica::errors;
 
 /// Whether a batch holds a part of the log.
@@ -29,51 +28,18 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         Ok(())
     }
 
-    /// Checks that the files that a batch made obsolete are gone, unless a job beside the batches is still to remove them.
-    fn check_files(&mut self, node: usize) -> Result<(), Breach> {
-        let (nodes, oracles) = (&self.cluster.nodes, &mut self.cluster.oracles);
-        let Some(running) = nodes[node].running().filter(|running| running.receiving.is_none()) else {
-            return Ok(());
-        };
-        let created = |op: &DiskOp| match op {
-            DiskOp::Create { file, .. } => Some(file.clone()),
-            DiskOp::Write { .. } | DiskOp::Sync { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => {
-                None
-            }
-        };
-        let writing = running.writing.as_ref().and_then(|writing| writing.job.ops.iter().find_map(created));
-        oracles
-            .files_removed(node, &self.env.machines[node].disk, writing.as_deref(), &running.incoming)
-            .map_err(blame(node, || Act::new("removed")))
-            .or_else(|breach| self.tolerate(breach))?;
-        Ok(())
-    }
-
-    /// A host sealed its journal. If nothing is left to write, the whole journal must be vouched for.
-    pub(super) fn check_sealed(&mut self, node: usize) -> Result<(), Breach> {
-        if self.cluster.nodes[node].running().is_some_and(|running| running.replica.is_disk_idle()) {
-            self.cluster
-                .oracles
-                .sealed(node, &self.env.machines[node].disk)
-                .map_err(blame(node, || Act::new("sealed")))
-                .or_else(|breach| self.tolerate(breach))?;
-        }
-        Ok(())
-    }
-
     pub(super) fn disk_done(&mut self, node: usize, generation: u32, event: Event) -> Result<(), Breach> {
         if !self.env.is_op_over(node, generation, event) {
             return Ok(());
         }
         self.env.count_event(event, generation.into());
-        if self.crashes_at_disk_op(node)? {
+        if F::crashes(self, node, Window::Batch)? {
             return Ok(());
         }
         let Some(mut job) = self.cluster.nodes[node].job.take() else { return Ok(()) };
         let ended = self.end_op(node, &job.ops[job.next])?;
         if ended.is_none() && job.ops[job.next] == DiskOp::SyncDirectory {
-            self.check_files(node)?;
-            self.note_removed_files(node);
+            self.tell(Fact::DirectorySynced { node })?;
         }
         job.next += 1;
         self.cluster.nodes[node].job = Some(job);
@@ -90,46 +56,22 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(super) fn end_op(&mut self, node: usize, op: &DiskOp) -> Result<Option<Effect>, Breach> {
         let shortfall = shortfall(self.env, node, op);
         if shortfall > 0 {
-            self.check(Fact::DiskFull { node, shortfall })?;
+            self.tell(Fact::DiskFull { node, shortfall })?;
             let is_too_small = self.env.now >= self.env.machines[node].condition.full_until;
             self.cue(Cue::DiskUsed { node, is_too_small })?;
         }
         let is_flaky = F::fails_op(self, node, op);
         let failed =
             if is_flaky && shortfall == 0 { Some(Effect::WriteErrors) } else { fault_of(self.env, node, op) };
-        if let Some(effect) = failed {
-            record(self.env, node, op, true);
-            return Ok(Some(effect));
+        if failed.is_none() {
+            perform(&mut self.env.machines[node].disk, op)
+                .map_err(|error| errors::invalid_op(node, op, &error))?;
         }
-        perform(&mut self.env.machines[node].disk, op)
-            .map_err(|error| errors::invalid_op(node, op, &error))?;
-        record(self.env, node, op, false);
-        self.cue(Cue::DiskUsed { node, is_too_small: false })?;
-        let disk = &self.env.machines[node].disk;
-        match op {
-            DiskOp::Sync { file } => {
-                self.env.counts.add(Effect::Syncs);
-                self.cluster
-                    .oracles
-                    .synced(node, file, disk)
-                    .map_err(blame(node, || Act::new("synced")))
-                    .or_else(|breach| self.tolerate(breach))?;
-            }
-            DiskOp::SyncDirectory => self
-                .cluster
-                .oracles
-                .directory_synced(node, disk)
-                .map_err(blame(node, || Act::new("synced")))
-                .or_else(|breach| self.tolerate(breach))?,
-            DiskOp::Remove { file }
-                if file.starts_with(SEGMENTS) && self.cluster.nodes[node].running().is_some() =>
-            {
-                self.env.counts.add(Effect::SegmentsRemoved);
-            }
-            DiskOp::Create { .. } => self.check(Fact::FileCreated { node })?,
-            DiskOp::Write { .. } | DiskOp::Remove { .. } => {}
+        self.tell_often(Fact::Performed { node, op, has_failed: failed.is_some() })?;
+        if failed.is_none() {
+            self.cue(Cue::DiskUsed { node, is_too_small: false })?;
         }
-        Ok(None)
+        Ok(failed)
     }
 
     fn job_done(&mut self, node: usize) -> Result<(), Breach> {
@@ -146,16 +88,14 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 let before = running.replica.raft().standing();
                 running.seal_from = Some(self.env.now);
                 running.replica.handle_batch_done(now);
-                self.watch.batch_done(&before, &running.replica.raft().standing());
-                Ok(())
+                self.tell_often(Fact::Moved { node, by: Input::BatchDone, before: &before })
             }
         }
     }
 
     /// The disk reported an error. The replica must send nothing more, and its process ends.
     pub(super) fn disk_failed(&mut self, node: usize, effect: Effect) -> Result<(), Breach> {
-        self.env.counts.add(effect);
-        self.cluster.nodes[node].was_full = effect == Effect::DiskFull;
+        self.tell(Fact::DiskFailed { node, why: effect })?;
         self.cluster.nodes[node].job = None;
         let now = self.scene().reading(node);
         if let Some(running) = self.cluster.nodes[node].running_mut() {
@@ -163,26 +103,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             self.drain(node)?;
         }
         self.crash(node, Crash::Kill { down: None })
-    }
-
-    fn crashes_at_disk_op(&mut self, node: usize) -> Result<bool, Breach> {
-        let crash = &self.env.setup.crash;
-        let recovering = matches!(self.cluster.nodes[node].process, Process::Recovering(_));
-        let ppm = if recovering { crash.recovery_ppm } else { crash.disk_ppm };
-        // The middle of a write is the hottest window.
-        let hot = self.cluster.nodes[node].job.as_ref().is_some_and(|job| match job.ops.get(job.next) {
-            Some(DiskOp::Write { bytes, .. }) => bytes.len() > SECTOR,
-            Some(DiskOp::Create { .. } | DiskOp::Sync { .. } | DiskOp::Remove { .. })
-            | Some(DiskOp::SyncDirectory)
-            | None => false,
-        });
-        let ppm = if hot { ppm.saturating_mul(crash.hot) } else { ppm };
-        if !self.env.crashes(node, ppm) {
-            return Ok(false);
-        }
-        self.env.counts.add(Effect::CrashAtDiskOp);
-        self.crash(node, Crash::Drawn)?;
-        Ok(true)
     }
 
     /// A process ends during the operation that is under way, if there is one.

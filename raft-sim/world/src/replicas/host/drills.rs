@@ -13,10 +13,9 @@ use raft_core::{Configuration, Epoch, Index, RestoreError, Restored};
 use raft_sim_oracles::failure::Breach;
 
 use self::trial::Spare;
-use super::{Hooks, Host};
+use super::{Fact, Hooks, Host};
 use crate::choices::Draw;
 use crate::cluster::node::initialised;
-use crate::counts::Tally;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS, perform};
 use crate::erased::WayBack;
@@ -70,7 +69,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Spare { disk, store: self.env.deployment.is_on_disk.then(Default::default), timer: self.timer() };
         let way = WayBack::Backup { bytes: &backup, now: TIME_OF_DAY };
         self.attempt(node, &mut spare, way, config)?.map_err(|error| restore::refused(node, &error))?;
-        self.env.counts.tally(Tally::BackupsRestored);
+        self.tell(Fact::Drilled { node, is_backup: true, is_salvaged: false })?;
         self.try_out(node, spare, config, (due, self.cluster.oracles.committed()))
     }
 
@@ -117,9 +116,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Err(error) => return Err(restore::refused(node, &error)),
         };
         restore::check_kept(node, last.index, whole)?;
-        self.env.counts.tally(Tally::CopiesRestored);
         let is_salvaged = last.index > after.map_or(Index(0), |after| after.last().index);
-        self.env.counts.tally_many(Tally::CopiesSalvaged, is_salvaged.into());
+        self.tell(Fact::Drilled { node, is_backup: false, is_salvaged })?;
         let digest = self.cluster.oracles.state_after(last).filter(|_| !self.cluster.has_diverged);
         self.try_out(node, spare, config, (Likeness { digest, time: None }, ahead))
     }
@@ -156,7 +154,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 Ok(_) | Err(_) => {}
             }
         };
-        self.env.counts.tally_many(Tally::RestoresRepeated, survived);
+        self.tell(Fact::Attempted { node, crashes: survived })?;
         Ok(result.map(|()| kept.unwrap_or_default()))
     }
 

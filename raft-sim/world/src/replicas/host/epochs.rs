@@ -7,8 +7,6 @@ use super::{Hooks, Host};
 use crate::cluster::changes::OpenChanges;
 use crate::cluster::phase::LostQuorum;
 use crate::cluster::roll::Roll;
-use crate::counts::Tally;
-use crate::exemptions::Exemption;
 use crate::rules::fact::Fact;
 
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
@@ -20,14 +18,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// That was in the chaos, on the disk of this node, and all other disks are empty.
     pub(in crate::replicas) fn begin_epoch(&mut self, left: usize) -> Result<(), Breach> {
         let (_, restored) = self.recovery_of(&self.env.machines[left].disk, left)?.finish();
-        self.check(Fact::Founds { node: left, restored: &restored })?;
-        if !self.cluster.oracles.begin_epoch(left, &restored, &self.env.machines[left].disk) {
-            self.env.counts.tally(Tally::FoundedWithLoss);
-            self.cut_history(Exemption::WritesLost)?;
-        }
+        self.tell(Fact::Founds { node: left, restored: &restored })?;
         self.note(Fact::Founded);
         self.cluster.nodes[left].forget_damage();
-        self.rollbacks.end(left);
         self.cluster.roll =
             Roll::founded(restored.last().index, restored.configuration(), &self.cluster.members);
         self.cluster.changes = OpenChanges::default();
@@ -37,7 +30,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// That was after the healing, or what is known of the lost members has changed since.
     pub(in crate::replicas) fn note_lost_quorum(&mut self, lost: LostQuorum) {
         if self.cluster.lost_quorum.replace(lost).is_none() {
-            self.cluster.oracles.founded_anew(lost.founder, lost.epoch);
+            self.note(Fact::FoundedAtLast { node: lost.founder, epoch: lost.epoch });
         }
     }
 }

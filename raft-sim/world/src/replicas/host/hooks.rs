@@ -30,6 +30,10 @@ pub(in crate::replicas) enum Cue<'a> {
     Elected { node: usize, term: Term },
     /// A leader has a new configuration.
     Configured { leader: usize },
+    /// A process has performed its actions, and has applied so many commands.
+    Drained { node: usize, commands: u64 },
+    /// A process has handled a piece of a long transfer.
+    Piece { from: usize, node: usize },
     /// A process has taken a snapshot.
     SnapshotTaken { node: usize },
     /// A process is done with its own snapshot, whatever has become of it.
@@ -46,13 +50,33 @@ pub(in crate::replicas) enum Cue<'a> {
     TooOld { node: usize },
 }
 
+/// A moment at which a process may crash.
+#[derive(Clone, Copy)]
+pub(in crate::replicas) enum Window {
+    /// Before an action.
+    Action,
+    /// In an operation of a batch or a recovery.
+    Batch,
+    /// In an operation on a snapshot.
+    Snapshot,
+}
+
 /// The state of all faults. The host may give further cues while a fault acts, so a fault reaches its state through the host.
 pub(in crate::replicas) trait Hooks<'s>: Sized {
     /// Gives a cue to all faults.
     fn cue(host: &mut Host<'_, 's, Self>, cue: Cue<'_>) -> Result<(), Breach>;
 
+    /// Whether a process has crashed just now.
+    fn crashes(host: &mut Host<'_, 's, Self>, node: usize, window: Window) -> Result<bool, Breach>;
+
+    /// When a read ends that begins now. `state_bytes` are those of a snapshot that is restored.
+    fn read_ends(host: &mut Host<'_, 's, Self>, node: usize, state_bytes: Option<u64>) -> u64;
+
+    /// How long a work of an applier takes.
+    fn work_takes(host: &mut Host<'_, 's, Self>, node: usize, is_restore: bool) -> u64;
+
     /// Whether a message of a node is lost before it reaches a link.
-    fn loses_message(host: &Host<'_, 's, Self>, node: usize, message: &Message) -> bool;
+    fn loses_message(host: &mut Host<'_, 's, Self>, node: usize, message: &Message) -> bool;
 
     /// Whether an operation fails that the disk would take.
     fn fails_op(host: &mut Host<'_, 's, Self>, node: usize, op: &DiskOp) -> bool;

@@ -1,23 +1,19 @@
 //! Hosts with links. Each message is followed by its packets at once, so that faults which aim at a kind of message find them.
 
 use raft_core::message::Envelope;
-use raft_core::wire::{Links, to_bytes};
+use raft_core::wire::Links;
 use raft_core::{Member, Raft};
 use raft_sim_oracles::failure::Breach;
-use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Hooks, Host};
+use super::{Fact, Hooks, Host};
 use crate::cluster::node::Linked;
 use crate::cluster::versions::EARLIER;
-use crate::counts::Tally;
 use crate::env::Event;
-use crate::env::network::{NO_MESSAGE, Outgoing};
+use crate::env::network::{NO_MESSAGE, Outgoing, PACKET};
 use crate::schedule::message_kind;
 
 /// The kind of a packet that follows no message. Only a cut of all kinds is sure to drop it.
 const NO_KIND: u8 = 31;
-/// How a packet of a link begins.
-const PACKET: [u8; 3] = [1, 0, 4];
 
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(super) fn new_links(&self, node: usize, raft: &Raft) -> Option<Box<Linked>> {
@@ -43,15 +39,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Sends a message, which has this number in the trace.
     pub(super) fn send_on_link(&mut self, node: usize, envelope: &Envelope, message: u32) {
         let now = self.scene().reading(node);
-        if self.env.trace.is_on() {
-            self.cluster.carried.insert(xxh3_64(&to_bytes(envelope)), message);
-        }
         let Some(running) = self.cluster.nodes[node].running_mut() else { return };
         let Some(linked) = &mut running.linked else { return };
         linked.links.handle_feature_level(running.replica.raft().feature_level());
         if let Err(error) = linked.links.send(now, envelope) {
-            let what = || format!("n{}: {} can't be encoded: {error:?}", node + 1, envelope.message.name());
-            self.env.note_violation(Some(node), what);
+            self.note(Fact::Unencodable { node, message: &envelope.message, error: &error });
         }
         self.transmit(node, Some((envelope, message)));
     }
@@ -63,6 +55,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         else {
             return;
         };
+        let mut lost = Vec::new();
         while let Some((member, bytes)) = linked.links.poll_transmit(now) {
             let Some(to) = self.cluster.members.iter().position(|present| present.id == member.id) else {
                 continue;
@@ -73,17 +66,19 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 after.and_then(|(envelope, _)| envelope.message.confirmed_round()).unwrap_or_default().0;
             let message =
                 after.filter(|_| !bytes.starts_with(&PACKET)).map_or(NO_MESSAGE, |(_, message)| message);
-            if let Some(effect) =
-                self.env.send(&Outgoing { from, to, kind, generation, round, message, bytes })
-            {
-                self.env.record_lost(node, message, effect);
-            }
+            let why = self.env.send(&Outgoing { from, to, kind, generation, round, message, bytes });
+            lost.extend(why.filter(|_| message != NO_MESSAGE).map(|why| Fact::Lost {
+                node,
+                number: message,
+                why,
+            }));
         }
         let at = linked.links.next_tick().map(|due| clock.when(due.0).max(self.env.now));
         if let Some(at) = at.filter(|at| linked.tick_at.is_none_or(|planned| *at < planned)) {
             linked.tick_at = Some(at);
             self.env.plan(at, Event::Links { node: node as u8, generation });
         }
+        lost.into_iter().for_each(|fact| self.note(fact));
     }
 
     /// Tells the replica what its links have room for.
@@ -106,27 +101,19 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         };
         up.retain(|member| *member != peer);
         up.extend(is_up.then_some(peer));
-        self.env.counts.tally(if is_up { Tally::LinksUp } else { Tally::LinksGivenUp });
-        self.env
-            .trace(Some(node), "link", || format!("to {peer} is {}", if is_up { "up" } else { "given up" }));
+        self.note(Fact::Link { node, peer, is_up });
     }
 
     /// The next message that this datagram has completed. A cut of some kinds strikes here too, or the link would repair it.
     pub(super) fn next_of_links(&mut self, node: usize, id: u32) -> Result<Option<Envelope>, Breach> {
         self.tell_rooms(node)?;
         while let Some(envelope) = self.linked(node).and_then(|linked| linked.links.poll_message()) {
-            let packet = self.env.network.packet(id);
-            let ends = (usize::from(packet.from), node);
-            if self.env.trace.is_on() && packet.bytes.starts_with(&PACKET) {
-                let message = self.cluster.carried.get(&xxh3_64(&to_bytes(&envelope)));
-                self.env.network.name_message(id, message.copied().unwrap_or(NO_MESSAGE));
-            }
-            let Some(effect) = self.env.network.cuts(self.env.now, ends, message_kind(&envelope.message))
-            else {
+            self.tell_often(Fact::Joined { node, packet: id, envelope: &envelope })?;
+            let ends = (usize::from(self.env.network.packet(id).from), node);
+            let Some(why) = self.env.network.cuts(self.env.now, ends, message_kind(&envelope.message)) else {
                 return Ok(Some(envelope));
             };
-            self.env.counts.add(effect);
-            self.env.record_fate(id, effect);
+            self.tell(Fact::Dropped { node, packet: id, why })?;
         }
         Ok(None)
     }
@@ -157,7 +144,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         let Some(linked) = self.linked(node) else { return Ok(()) };
         linked.links.retain_peers(&|_| false);
-        self.env.counts.tally(Tally::LinksReset);
+        self.note(Fact::LinksReset { node });
         self.tell_rooms(node)?;
         self.linked(node).into_iter().for_each(|linked| linked.links.retain_peers(&|_| false));
         Ok(())

@@ -8,34 +8,16 @@
 
 use super::{Hooks, Host};
 use crate::cluster::phase::Phase;
-use crate::counts::Effect;
-use crate::env::Event;
 use crate::rules::fact::Fact;
 
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
-    /// Notes that a node fell quiet, or what woke it.
-    pub(super) fn note_quiet(&mut self, node: usize) {
+    /// Tells that a node has fallen quiet, or has woken.
+    pub(super) fn follow_quiescence(&mut self, node: usize) {
         let Some(running) = self.cluster.nodes[node].running_mut() else { return };
         let is_quiet = running.replica.raft().is_quiet();
-        if std::mem::replace(&mut running.is_quiet, is_quiet) == is_quiet {
-            return;
+        if std::mem::replace(&mut running.is_quiet, is_quiet) != is_quiet {
+            self.note(if is_quiet { Fact::FellQuiet { node } } else { Fact::Woke { node } });
         }
-        let leads = running.leads;
-        if !is_quiet {
-            self.note(Fact::Woke { node });
-        }
-        let cause = self.env.present;
-        let is_operator = matches!(cause, Event::FaultBegins { .. } | Event::FaultGoesOn { .. });
-        if is_quiet {
-            self.env.counts.add_many(Effect::FellQuiet, u64::from(leads));
-        } else if matches!(cause, Event::Request { .. }) {
-            self.env.counts.add(Effect::WokenByClients);
-        } else if matches!(cause, Event::Deliver { .. }) {
-            self.env.counts.add(Effect::WokenByPeers);
-        } else if is_operator {
-            self.env.counts.add(Effect::WokenByOperator);
-        }
-        self.env.trace(Some(node), if is_quiet { "quiet" } else { "woken" }, String::new);
     }
 
     /// The hosts of the healed core know that something was wrong, and wake their nodes: a quiet cluster would not notice that its leader

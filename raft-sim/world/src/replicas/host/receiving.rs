@@ -3,12 +3,12 @@
 use raft_core::journal::{DiskOp, ReceiveJob};
 use raft_sim_oracles::failure::Breach;
 
-use super::{Hooks, Host};
+use super::{Hooks, Host, Window};
 use crate::cluster::node::Job;
 use crate::counts::Effect;
 use crate::disk_ops::{bytes_of, is_sync};
-use crate::env::{Crash, Event};
-use crate::marks::Mark;
+use crate::env::Event;
+use crate::rules::fact::{Fact, Input};
 
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// A replica requests operations on files that no batch uses. Each operation takes its time.
@@ -43,10 +43,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return Ok(());
         }
         self.env.count_event(event, generation.into());
-        let hot = self.env.setup.crash.disk_ppm.saturating_mul(self.env.setup.crash.hot);
-        if self.env.crashes(node, hot) {
-            self.env.counts.add(Effect::CrashAtDiskOp);
-            return self.crash(node, Crash::Drawn);
+        if F::crashes(self, node, Window::Snapshot)? {
+            return Ok(());
         }
         let Some(mut job) =
             self.cluster.nodes[node].running_mut().and_then(|running| running.receiving.take())
@@ -58,7 +56,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             None => {}
             // A full disk is the only failure that does not stop the node: it goes on without this snapshot.
             Some(Effect::DiskFull) => {
-                self.env.counts.add(Effect::NoRoom);
+                self.tell(Fact::NoRoom { node })?;
                 if let Some(running) = self.cluster.nodes[node].running_mut() {
                     // The written part of the snapshot is removed.
                     if let Some(DiskOp::Create { file, .. } | DiskOp::Write { file, .. }) =
@@ -82,12 +80,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         let before = running.replica.raft().standing();
         running.replica.handle_receive_done(now);
-        let after = running.replica.raft().standing();
-        if after.snapshot.index > before.snapshot.index {
-            self.env.counts.add(Effect::Installs);
-            self.watch.marks.see(Mark::InstalledInChange, self.cluster.changes.is_busy());
-        }
-        self.watch.installed(node, &before, &after);
+        self.tell(Fact::Moved { node, by: Input::ReceiveDone, before: &before })?;
         self.drain(node)
     }
 

@@ -2,8 +2,7 @@
 
 use raft_sim_oracles::failure::Breach;
 
-use super::{Hooks, Host};
-use crate::counts::Tally;
+use super::{Fact, Hooks, Host};
 use crate::env::Crash;
 use crate::kv::release::Release;
 
@@ -16,8 +15,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         self.cluster.release = Release::Later;
         self.release.replace(Release::Later);
-        self.cluster.oracles.responses_changed();
-        self.env.counts.tally(Tally::Releases);
-        Ok(())
+        self.tell(Fact::Released)
     }
 }

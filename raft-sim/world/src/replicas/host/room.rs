@@ -2,8 +2,7 @@
 
 use raft_sim_oracles::failure::Breach;
 
-use super::{Cue, Hooks, Host};
-use crate::counts::Tally;
+use super::{Cue, Fact, Hooks, Host};
 
 /// The host keeps this part of its disk in reserve.
 const RESERVE_PART: u64 = 8;
@@ -33,8 +32,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// A host goes on without its snapshot of so many bytes.
     pub(super) fn put_off_snapshot(&mut self, node: usize, bytes: u64) -> Result<(), Breach> {
-        self.env.counts.tally(Tally::SnapshotsPutOff);
-        self.env.trace(Some(node), "snapshot put off", || format!("no room for {bytes} bytes"));
+        self.tell(Fact::SnapshotPutOff { node, bytes })?;
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         running.replica.handle_snapshot_put_off();
         running.put_off = Some(bytes);

@@ -7,7 +7,6 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Hooks, Host};
 use crate::cluster::node::{SCRUB_BYTES_PER_SECOND, Scrubbing};
-use crate::counts::Tally;
 use crate::disk_ops::Unreadable;
 use crate::env::Event;
 use crate::rules::fact::Fact;
@@ -44,20 +43,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.env.plan(next, event);
         if let Some(damaged) = damaged {
             running.has_found_damage = true;
-            self.env.trace(Some(node), "scrubbed", || damaged.to_string());
-            self.check(Fact::FoundDamage { node, damaged: &damaged, has_failed })?;
+            self.tell(Fact::FoundDamage { node, damaged: &damaged, has_failed })?;
         }
         self.drain(node)
-    }
-
-    /// A node has removed files. Without those that decayed under it, its disk is whole, and each start must find it so.
-    pub(super) fn note_removed_files(&mut self, node: usize) {
-        let (one, disk) = (&mut self.cluster.nodes[node], &self.env.machines[node].disk);
-        let has_found = one.running().is_some_and(|running| running.has_found_damage);
-        if has_found && !one.rotten.is_empty() && one.rotten.iter().all(|file| disk.durable(file).is_none()) {
-            one.rotten.clear();
-            one.rot_unread = false;
-            self.env.counts.tally(Tally::ScrubRepairs);
-        }
     }
 }

@@ -36,7 +36,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let mut config = self.env.setup.settings.replica();
         config.raft.priority = self.scene().priority(node);
         config.raft.feature_level = self.cluster.versions.of(node);
-        if let Some(bytes) = self.snapshot_limit() {
+        if let Some(bytes) = self.scene().snapshot_limit() {
             config.raft.snapshot_bytes_max = bytes;
         }
         if self.env.is_closing() {
@@ -52,12 +52,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         config
     }
 
-    /// The limit of the deployment for snapshots, until the operator has raised it.
-    pub(in crate::replicas) fn snapshot_limit(&self) -> Option<u64> {
-        self.env.deployment.snapshot_bytes_max.filter(|_| !self.cluster.has_raised_limit)
-    }
-
-    /// That limit does not hold for the settings from now on.
+    /// The limit of the deployment for snapshots does not hold for the settings from now on.
     pub(in crate::replicas) fn raise_snapshot_limit(&mut self) {
         self.cluster.has_raised_limit = true;
         self.note(Fact::LimitRaised);
@@ -82,7 +77,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let now = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         if let Err(error) = running.replica.reconfigure(now, config) {
-            self.env.note_violation(Some(node), || format!("n{} refuses its settings: {error}", node + 1));
+            self.tell(Fact::SettingsRefused { node, error: &error })?;
         }
         self.drain(node)
     }

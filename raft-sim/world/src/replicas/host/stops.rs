@@ -5,19 +5,15 @@ use raft_core::{Index, Raft};
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Hooks, Host};
-use crate::cluster::node::Running;
 use crate::cluster::phase::LostQuorum;
 use crate::cluster::versions::EARLIER;
-use crate::counts::{Effect, Tally};
 use crate::env::Crash;
-use crate::exemptions::Exemption;
-use crate::marks::Situation;
-use crate::rules::fact::Fact;
+use crate::rules::fact::{Fact, StopCause};
 
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// A node has stopped itself. That is right if its disk was set back. Faults of disks are other causes, and whoever injects one
     /// expects it.
-    pub(super) fn note_stop(&mut self, node: usize) -> Result<(), Breach> {
+    pub(super) fn end_if_stopped(&mut self, node: usize) -> Result<(), Breach> {
         let reason =
             self.cluster.nodes[node].running().and_then(|running| running.replica.stopped().cloned());
         // A sole voter stops before it has said that it leads.
@@ -25,7 +21,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             .running()
             .is_some_and(|running| running.replica.raft().is_leader() && running.replica.is_damaged());
         if is_stateless && matches!(reason, Some(StopReason::Snapshot { .. })) {
-            self.env.counts.tally(Tally::DamagedLeadersStopped);
+            self.tell(Fact::StopExplained { node, by: StopCause::NoState })?;
             return self.crash(node, Crash::Kill { down: None });
         }
         let Some(
@@ -39,7 +35,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         else {
             return Ok(());
         };
-        self.env.trace(Some(node), "stopped", || reason.to_string());
+        self.tell(Fact::Stops { node, reason: &reason })?;
         if self.note_end_of_epoch(node, &reason) {
             return self.crash(node, Crash::Kill { down: None });
         }
@@ -48,38 +44,19 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return self.crash(node, Crash::Kill { down: None });
         }
         if matches!(reason, StopReason::Differs { .. }) {
-            return self.stopped_for_difference(node);
+            self.tell(Fact::StoppedForDifference { node })?;
+            self.crash(node, Crash::Kill { down: None })?;
+            return self.cue(Cue::StoppedForDifference { node });
         }
-        // A member that was down until now may have heard a boot number that the node has taken again since.
-        if matches!(reason, StopReason::SetBack { .. }) && self.cluster.nodes[node].repeats_boots {
-            (self.cluster.nodes[node].damaged, self.cluster.nodes[node].was_set_back) = (true, true);
-            self.note_quorum();
-        }
-        self.check(Fact::Stopped { node, reason: &reason })?;
-        let is_news = self.rollbacks.end(node);
-        self.watch.ended(Situation::SetBack, node);
-        self.env.counts.add_many(Effect::SetBacksNoticed, is_news.into());
+        self.tell(Fact::Stopped { node, reason: &reason })?;
         self.crash(node, Crash::Kill { down: None })
-    }
-
-    /// A node has stopped because its state differs from that of a majority.
-    fn stopped_for_difference(&mut self, node: usize) -> Result<(), Breach> {
-        let is_outvoted =
-            |running: &Running<'_>| self.rules.divergence.is_outvoted_by_right(&*running.replica);
-        if !self.scene().differs(node) && self.cluster.nodes[node].running().is_some_and(is_outvoted) {
-            self.excuse_all(Exemption::WrongMajority);
-        }
-        self.check(Fact::StoppedForDifference { node })?;
-        self.env.counts.add(Effect::DivergencesNoticed);
-        self.crash(node, Crash::Kill { down: None })?;
-        self.cue(Cue::StoppedForDifference { node })
     }
 
     /// A node does not start from its disk, or has stopped, and says that its version is too old. Returns whether that is true.
     pub(super) fn is_too_old(&mut self, node: usize) -> Result<bool, Breach> {
         let is_true = self.cluster.versions.is_raised && self.cluster.versions.of(node) == EARLIER;
         if is_true {
-            self.env.counts.add(Effect::OldVersionsStopped);
+            self.tell(Fact::StopExplained { node, by: StopCause::OldVersion })?;
             self.cue(Cue::TooOld { node })?;
         }
         Ok(is_true)
@@ -103,7 +80,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if !self.cluster.lost_quorum.as_ref().is_some_and(is_over) {
             return false;
         }
-        self.env.counts.add(Effect::EpochsOver);
+        self.note(Fact::StopExplained { node, by: StopCause::EpochOver });
         self.env.machines[node].condition.abandoned = self.env.choices.below(self.env.fault_stream, 2) == 0;
         self.cluster.nodes[node].damaged = true; // Its disk is marked.
         true

@@ -143,7 +143,7 @@ impl Elections {
             Fact::Sent { node, envelope: Envelope { message: Message::PreVote(question), .. } } => {
                 self.nodes[node].asked = Some(question.round)
             }
-            Fact::Took { from, node, envelope, result } => {
+            Fact::Took { from, node, envelope, result, .. } => {
                 self.check_took(scene, (from, node), envelope, result.is_ok())?
             }
             // It may campaign at once.

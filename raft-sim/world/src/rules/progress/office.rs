@@ -238,7 +238,7 @@ impl Offices {
                     node,
                     Some(*to).filter(|to| scene.is_above(*to, node)),
                 )?,
-            Fact::Took { from, node, envelope, result } => {
+            Fact::Took { from, node, envelope, result, .. } => {
                 self.note_took(scene, (from, node), envelope, result.is_ok())
             }
             Fact::BatchBegun { node, .. } => self.batches[node].begin(scene.env.now),

@@ -8,6 +8,7 @@
 //! has what lies between two snapshots twice, since a follower may need it, and the trailing entries; and whatever the node has not
 //! applied yet. In the worst case each entry of 32 bytes has a batch of its own, of three sectors.
 
+use raft_core::journal::DiskOp;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::Scene;
@@ -42,7 +43,9 @@ impl Room {
                 self.longest_snapshot = self.longest_snapshot.max(length * 9 / 8 + (16 << 10))
             }
             Fact::DiskFull { node, shortfall } => check_full_start(scene, notes, node, shortfall)?,
-            Fact::FileCreated { node } => self.check_disk_use(scene, node)?,
+            Fact::Performed { node, op: DiskOp::Create { .. }, has_failed: false } => {
+                self.check_disk_use(scene, node)?
+            }
             _ => {}
         }
         Ok(())

@@ -12,7 +12,7 @@
 //! | snapshots begun anew | always | no new snapshot replaces one that a live follower is receiving, before `pinned_bytes_max` were applied after the old one |
 
 use raft_core::message::{Envelope, Message};
-use raft_core::{Boot, Index, LogId, Term};
+use raft_core::{Boot, Index, Loaded, LogId, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::sorted::Map;
 
@@ -243,7 +243,7 @@ impl Waste {
             Fact::Removed { node, member } => self.removed(node, member),
             Fact::Replaced { node } => self.replaced(node),
             Fact::SnapshotReplaced { node, before } => self.check_replaced(scene, node, before)?,
-            Fact::Loaded { node, is_empty: true, .. } => {
+            Fact::Loaded { node, loaded, .. } if is_empty(loaded) => {
                 return Err(wasted(format!("n{} read nothing from its disk", node + 1)));
             }
             Fact::Loaded { node, reads, .. } => check_reads(scene, notes, node, reads)?,
@@ -399,6 +399,14 @@ fn check_reads(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize, reads: &Rea
     }
     let what = format!("n{} read {again} bytes twice in {} reads of one load", node + 1, reads.count);
     Err(wasted(what))
+}
+
+fn is_empty(loaded: &Loaded) -> bool {
+    match loaded {
+        Loaded::Entries(entries) => entries.is_empty(),
+        Loaded::Chunk(bytes) => bytes.is_empty(),
+        Loaded::Gone | Loaded::Damaged => false,
+    }
 }
 
 pub(crate) fn wasted(what: String) -> Breach {

@@ -21,10 +21,12 @@ impl Damage {
     ) -> Result<(), Breach> {
         let nodes = &scene.cluster.nodes;
         let (rule, node, does) = match fact {
-            Fact::Decoded { node, is_corrupted: true, is_taken: true } => {
+            Fact::Decoded { node, is_corrupted: true, is_taken: true, .. } => {
                 ("wire-checksum", node, "took a datagram with a flipped bit".to_owned())
             }
-            Fact::Recovers { node, restored } if restored.hard_state().abstaining && !nodes[node].damaged => {
+            Fact::Recovers { node, restored, .. }
+                if restored.hard_state().abstaining && !nodes[node].damaged =>
+            {
                 ("abstaining", node, "abstains, and its disk is whole".to_owned())
             }
             // It might have voted.

@@ -64,7 +64,7 @@ impl Divergence {
                 }
             }
             Fact::Handled { node } => self.check_outvoted(scene, node)?,
-            Fact::Restored { node } | Fact::Opened { node, .. } => self.note_new_state(scene, node),
+            Fact::Restored { node, .. } | Fact::Opened { node, .. } => self.note_new_state(scene, node),
             Fact::StoppedForDifference { node } => {
                 self.stops += u64::from(scene.env.is_healed());
                 if self.stops > STOPS_MAX {

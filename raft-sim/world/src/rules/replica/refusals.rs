@@ -11,7 +11,7 @@ use raft_sim_oracles::sorted::Map;
 use super::stalls::Stalls;
 use crate::cluster::{ByNode, Scene};
 use crate::counts::Tally;
-use crate::rules::fact::Fact;
+use crate::rules::fact::{Fact, Order};
 use crate::rules::notes::Notes;
 
 /// So many forwarded commands may wait for an answer, says [`Limit::Forwards`].
@@ -71,8 +71,10 @@ impl Refusals {
                 self.deadlines[node].remove(&ticket);
                 self.held[node].remove(&ticket);
             }
-            Fact::ChangeRefused { node, why, is_forced } => {
-                check_refused_change(scene, node, why, is_forced)?
+            Fact::Ordered { node, order: Order::Members(target), refusal: Some(why) }
+                if !scene.is_overfilled(why) =>
+            {
+                check_refused_change(scene, node, why, target.is_forced)?
             }
             Fact::Rests { node, .. } => self.check_deadlines(scene, node)?,
             _ => {}

@@ -41,7 +41,7 @@ impl RollbackChecks {
         _: &mut Notes<'_>,
     ) -> Result<(), Breach> {
         match fact {
-            Fact::Recovered { node, restored } => {
+            Fact::Recovered { node, restored, .. } => {
                 let is_used = restored.knowledge().heard.iter().any(|(_, heard)| heard.nonce != Nonce(0));
                 // A sole voter needs nobody.
                 self.must_ask[node] =
@@ -55,7 +55,7 @@ impl RollbackChecks {
                 self.questions[node][from] = Question::Settled;
             }
             // Who has left is asked no more, even if it is added again.
-            Fact::Took { from, node, envelope, result } if !scene.env.has_changes => {
+            Fact::Took { from, node, envelope, result, .. } if !scene.env.has_changes => {
                 if let Question::Open(at) = self.questions[node][from] {
                     let is_up = result.is_ok()
                         && matches!(

@@ -29,7 +29,7 @@ impl Stores {
     ) -> Result<(), Breach> {
         match fact {
             Fact::Started { node, .. } => self.opened[node] = None,
-            Fact::Opened { node, index, checkpoint } => {
+            Fact::Opened { node, index, checkpoint, .. } => {
                 self.opened[node] = Some(index);
                 checkpoint.map_or(Ok(()), |checkpoint| check_durable(scene, node, index, checkpoint))?;
             }

@@ -1,4 +1,4 @@
-//! The host follows a node that runs on an old copy of its disk, and tells the oracles what it can know.
+//! Follows a node that runs on an old copy of its disk, and tells the oracles what it can know.
 //!
 //! The other members remember what the node has promised, and it must not promise anything before it has asked them. If one of them
 //! has heard more, the node marks its disk, and starts again like a node with a damaged disk.
@@ -8,25 +8,17 @@
 //! loss gets no exemption. A disk that loses the end of its log without a trace is an old copy too.
 
 use raft_core::message::{Envelope, Message, Recall};
-use raft_core::{Boot, FeatureLevel, LogId, Nonce, Restored, Term};
+use raft_core::replica::store::Misfit;
+use raft_core::{Boot, FeatureLevel, Index, LogId, Nonce, Restored, Term};
 use raft_sim_oracles::failure::{Breach, blame};
 
-use super::{Hooks, Host};
+use super::Audit;
 use crate::acts;
 use crate::cluster::ByNode;
 use crate::counts::{Effect, Tally};
 use crate::exemptions::Exemption;
 use crate::marks::Situation;
-use crate::rules::fact::Fact;
-
-/// What was done with an old copy of a disk.
-#[derive(Clone, Copy)]
-pub(in crate::replicas) enum OldDisk {
-    /// It has replaced the disk of the node.
-    Restored { is_damaged: bool },
-    /// Another process has started from it, and has asked the others with this boot and nonce.
-    Cloned(Option<(Boot, Nonce)>),
-}
+use crate::rules::fact::{Fact, OldDisk};
 
 /// A node that runs on an old copy of its disk, until it has noticed.
 #[derive(Clone, Debug, Default)]
@@ -82,13 +74,8 @@ impl Rollbacks {
     }
 
     /// A node has noticed, or its disk is whole by definition. Returns whether it ran on an old copy until now.
-    pub(super) fn end(&mut self, node: usize) -> bool {
+    fn end(&mut self, node: usize) -> bool {
         self.nodes[node].take().is_some()
-    }
-
-    /// A node has a new disk.
-    pub(super) fn forget(&mut self, node: usize) {
-        (self.nodes[node], self.shortened[node]) = (None, false);
     }
 
     /// Whether a node has gone on after a rollback. What it promises now must not hide what it has promised before.
@@ -97,9 +84,57 @@ impl Rollbacks {
     }
 }
 
-impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
+impl Audit<'_, '_> {
+    /// What the oracles and the rules must know before they see this fact.
+    #[inline(always)]
+    pub(super) fn explain_rollbacks(&mut self, fact: Fact<'_>) -> Result<(), Breach> {
+        match fact {
+            Fact::RolledBack { node, old } => self.note_rollback(node, old),
+            Fact::Shortened { node } => self.rollbacks.shortened[node] = true,
+            Fact::Starts { node } => self.note_shortened(node),
+            Fact::Opened { node, .. } => self.note_shown_loss(node),
+            Fact::Sent { node, envelope } => {
+                self.note_telling(node, envelope);
+                if self.rollbacks.is_unnoticed(node) {
+                    self.check_going_on(node, envelope)?;
+                }
+            }
+            Fact::Received { packet, envelope, .. } => self.note_late_promise(packet, &envelope.message),
+            Fact::Took { from, node, envelope, result: Ok(()), .. } if self.env.has_set_backs => {
+                self.note_promise((from, node), envelope)
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// What follows from a fact that has broken no rule.
+    #[inline(always)]
+    pub(super) fn follow_rollbacks(&mut self, fact: Fact<'_>) {
+        match fact {
+            Fact::Arrives { from, node, envelope } => {
+                self.note_hello(from, node, envelope);
+                self.note_told((from, node), envelope);
+            }
+            // A crash may come before a node that was set back could stop.
+            Fact::Recovered { node, restored, .. } if restored.hard_state().abstaining => {
+                self.env.counts.add_many(Effect::SetBacksNoticed, self.rollbacks.end(node).into())
+            }
+            Fact::Recovered { node, restored, .. } => self.note_old_start(node, restored),
+            Fact::Stopped { node, .. } => {
+                self.env.counts.add_many(Effect::SetBacksNoticed, self.rollbacks.end(node).into());
+                self.watch.ended(Situation::SetBack, node);
+            }
+            Fact::Founds { node, .. } => _ = self.rollbacks.end(node),
+            Fact::Replaced { node } => {
+                (self.rollbacks.nodes[node], self.rollbacks.shortened[node]) = (None, false)
+            }
+            _ => {}
+        }
+    }
+
     /// The disk of a node that is down was set back or cloned.
-    pub(in crate::replicas) fn note_rollback(&mut self, node: usize, old: OldDisk) {
+    fn note_rollback(&mut self, node: usize, old: OldDisk) {
         self.rollbacks.rolled_back[node] = self.env.machines[node].generation;
         self.cluster.oracles.set_back(node);
         let one = &mut self.cluster.nodes[node];
@@ -126,21 +161,21 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.watch.overlaps.begin(Situation::SetBack, node);
     }
 
-    /// The disk of a node has lost the end of its log, and nothing on it may show that.
-    pub(in crate::replicas) fn note_silent_loss(&mut self, node: usize) {
-        self.rollbacks.shortened[node] = true;
-    }
-
     /// A process is about to read its disk.
-    pub(super) fn note_shortened(&mut self, node: usize) {
+    fn note_shortened(&mut self, node: usize) {
         if std::mem::take(&mut self.rollbacks.shortened[node]) {
             self.note_rollback(node, OldDisk::Restored { is_damaged: true });
             self.rollbacks.nodes[node].iter_mut().for_each(|set_back| set_back.is_shortened = true);
         }
     }
 
-    /// A process has opened a store with entries that its log lacks.
-    pub(super) fn note_shown_loss(&mut self, node: usize) {
+    /// A process has opened its store, which may have entries that its log lacks.
+    fn note_shown_loss(&mut self, node: usize) {
+        let one = &self.cluster.nodes[node];
+        let misfit = one.running().and_then(|running| running.replica.misfit());
+        if !one.has_lost_log || !matches!(misfit, Some(Misfit::Ahead { .. })) {
+            return;
+        }
         self.env.counts.tally(Tally::StoresAhead);
         self.rollbacks.nodes[node].iter_mut().for_each(|set_back| set_back.is_shown = true);
         self.cluster.nodes[node].damaged = true;
@@ -148,7 +183,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// A process starts from this disk, which may be an old one.
-    pub(super) fn note_old_start(&mut self, node: usize, restored: &Restored) {
+    fn note_old_start(&mut self, node: usize, restored: &Restored) {
         let Some(set_back) = &mut self.rollbacks.nodes[node] else { return };
         set_back.start = LogId { term: restored.hard_state().term, index: restored.last().index };
         (set_back.is_shown, set_back.asked) = (false, 0);
@@ -160,11 +195,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// A node has taken a message. One of a leader says that the leader's disk has the committed entries.
-    pub(super) fn note_promise(
-        &mut self,
-        (from, to): (usize, usize),
-        message: Option<(Term, raft_core::Index)>,
-    ) {
+    fn note_promise(&mut self, (from, to): (usize, usize), envelope: &Envelope) {
+        let is_present = self.cluster.members[from] == envelope.from && !self.scene().is_foreign(envelope);
+        if !is_present || envelope.message.promised_term().is_none() {
+            return;
+        }
         if let Some(set_back) = &mut self.rollbacks.nodes[from] {
             if set_back.promised >> to & 1 == 0 {
                 set_back.first_promise = (to, self.env.events);
@@ -174,7 +209,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let Some(raft) = self.cluster.nodes[to].running().map(|running| running.replica.raft()) else {
             return;
         };
-        let Some((term, commit)) = message.filter(|(term, _)| *term == raft.term()) else { return };
+        let Some((term, commit)) = commit_index(&envelope.message).filter(|(term, _)| *term == raft.term())
+        else {
+            return;
+        };
         let is_followed = raft.leader() == Some(self.cluster.members[from])
             && raft.configuration().names(self.cluster.members[from]);
         let is_own = raft.id_at(commit).is_some_and(|entry| entry.term == term);
@@ -189,8 +227,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
     }
 
-    /// A message of a node's process with this generation arrives. If a rollback came in between, the node can't know of its promise.
-    pub(super) fn note_late_promise(&mut self, from: usize, generation: u32, message: &Message) {
+    /// A message arrives. If a rollback of its sender came in between, that node can't know of its promise.
+    fn note_late_promise(&mut self, packet: u32, message: &Message) {
+        let packet = self.env.network.packet(packet);
+        let (from, generation) = (usize::from(packet.from), packet.generation);
         if generation < self.rollbacks.rolled_back[from] && message.promised_term().is_some() {
             self.env.counts.tally(Tally::LatePromises);
             self.excuse_all(self.exemption_of(from));
@@ -199,7 +239,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// A node sends a message, which may say what it has heard of another one.
     #[inline]
-    pub(super) fn note_telling(&mut self, node: usize, envelope: &Envelope) {
+    fn note_telling(&mut self, node: usize, envelope: &Envelope) {
         if let Message::RecallAnswer(_) = envelope.message
             && let Some(to) = self.cluster.members.iter().position(|member| *member == envelope.to)
             && let Some(set_back) = &mut self.rollbacks.nodes[to]
@@ -220,7 +260,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// A member tells a node what it has heard of it.
-    pub(super) fn note_told(&mut self, (from, to): (usize, usize), envelope: &Envelope) {
+    fn note_told(&mut self, (from, to): (usize, usize), envelope: &Envelope) {
         self.note_end_of_log(to);
         let Message::RecallAnswer(answer) = &envelope.message else { return };
         let Some(running) = self.cluster.nodes[to].running() else { return };
@@ -250,7 +290,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// A node sends a message. If its disk was set back, anything but the rollback check shows that it goes on.
-    pub(super) fn check_going_on(&mut self, node: usize, envelope: &Envelope) -> Result<(), Breach> {
+    fn check_going_on(&mut self, node: usize, envelope: &Envelope) -> Result<(), Breach> {
         let message = &envelope.message;
         let Some(set_back) = &mut self.rollbacks.nodes[node] else { return Ok(()) };
         if set_back.is_shown {
@@ -308,7 +348,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// A node hears a start of another one. It remembers the first start with a boot number.
-    pub(super) fn note_hello(&mut self, from: usize, to: usize, envelope: &Envelope) {
+    fn note_hello(&mut self, from: usize, to: usize, envelope: &Envelope) {
         let Message::Recall(Recall { nonce, .. }) = envelope.message else { return };
         let is_named = self.cluster.nodes[to]
             .running()
@@ -336,4 +376,13 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             .iter()
             .any(|twin| twin.node == of && Some(twin.boot) == boot && twin.heard_by.contains(&heard))
     }
+}
+
+/// The term and the commit index that a leader tells.
+fn commit_index(message: &Message) -> Option<(Term, Index)> {
+    if let Message::Append(append) = message {
+        return Some((append.term, append.commit));
+    }
+    let (Message::Heartbeat(heartbeat) | Message::Quiesce(heartbeat)) = message else { return None };
+    Some((heartbeat.term, heartbeat.commit))
 }

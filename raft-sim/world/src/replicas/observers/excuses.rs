@@ -2,12 +2,17 @@
 //! fails that the exemption covers does the run end without a failure. After a loss that nobody could notice it goes on even then, since
 //! the members that know better must still act on what they know.
 
+use raft_core::replica::store::Misfit;
+use raft_core::replica::{DetachError, Outcome};
+use raft_core::{Index, RestoreError, Restored};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::oracle::Oracles;
 
-use super::{Hooks, Host};
-use crate::cluster::node::Node;
+use super::Audit;
+use crate::cluster::node::{Node, Running};
+use crate::counts::Tally;
 use crate::exemptions::Exemption;
+use crate::rules::fact::Fact;
 
 /// Rules that each node can keep by itself, whatever the others have lost.
 const OF_ONE_NODE: [&str; 13] = [
@@ -45,9 +50,81 @@ pub(super) struct Excuses {
     is_advised: bool,
 }
 
-impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
+impl Audit<'_, '_> {
+    /// What has struck before the rules see this fact.
+    #[inline(always)]
+    pub(super) fn explain_excuses(&mut self, fact: Fact<'_>) {
+        match fact {
+            Fact::Beyond { exemption } => self.excuse_all(exemption),
+            Fact::Listened => self.note_advice(),
+            Fact::Wiped { .. } => self.note_quorum(),
+            Fact::Refuses { node, error } => self.note_refused_start(node, error),
+            Fact::StoppedForDifference { node } => self.note_majority(node),
+            _ => {}
+        }
+    }
+
+    /// What follows from a fact that has broken no rule.
+    #[inline(always)]
+    pub(super) fn follow_excuses(&mut self, fact: Fact<'_>) -> Result<(), Breach> {
+        match fact {
+            Fact::Joint { .. } => self.note_quorum(),
+            Fact::Answers { node, outcome: Outcome::Done(_) | Outcome::Answer(..), .. } => {
+                self.note_answer_from_state(node)?
+            }
+            Fact::Founds { node, restored } => self.note_founding(node, restored)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn note_refused_start(&mut self, node: usize, error: &DetachError) {
+        let one = &self.cluster.nodes[node];
+        match error {
+            DetachError::Misfit(Misfit::Behind { .. }) if one.has_lost_store => {
+                self.excuse_all(Exemption::LostState)
+            }
+            DetachError::Misfit(Misfit::Ahead { .. }) if one.has_lost_log => {
+                self.excuse_all(Exemption::LostState)
+            }
+            DetachError::Restore(RestoreError::Config(_))
+                if self.env.deployment.may_overfill(self.cluster.nodes.len() as u64) =>
+            {
+                self.excuse_all(Exemption::RefusedFounding)
+            }
+            _ => {}
+        }
+    }
+
+    /// A node has stopped because its state differs from that of a majority, which may be wrong.
+    fn note_majority(&mut self, node: usize) {
+        let is_outvoted =
+            |running: &Running<'_>| self.rules.divergence.is_outvoted_by_right(&*running.replica);
+        if !self.scene().differs(node) && self.cluster.nodes[node].running().is_some_and(is_outvoted) {
+            self.excuse_all(Exemption::WrongMajority);
+        }
+    }
+
+    /// A node answers a client from its state. If that is wrong, the history is judged up to this answer.
+    fn note_answer_from_state(&mut self, node: usize) -> Result<(), Breach> {
+        if !self.scene().is_really_wrong(self.scene().differs(node)) {
+            return Ok(());
+        }
+        self.env.counts.tally(Tally::WrongAnswers);
+        self.cut_history(Exemption::WrongAnswers)
+    }
+
+    /// The disk on which the cluster is founded anew may lack committed entries.
+    fn note_founding(&mut self, node: usize, restored: &Restored) -> Result<(), Breach> {
+        if self.cluster.oracles.begin_epoch(node, restored, &self.env.machines[node].disk) {
+            return Ok(());
+        }
+        self.env.counts.tally(Tally::FoundedWithLoss);
+        self.cut_history(Exemption::WritesLost)
+    }
+
     /// From now on, any rule about the cluster may fail.
-    pub(in crate::replicas) fn excuse_all(&mut self, exemption: Exemption) {
+    pub(super) fn excuse_all(&mut self, exemption: Exemption) {
         if self.excuses.all.is_none() {
             self.env.trace(None, "outside the fault model", || format!("{exemption:?}"));
             self.excuses.all = Some(exemption);
@@ -76,7 +153,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// Judges the history of the clients now, and never again.
-    pub(super) fn cut_history(&mut self, exemption: Exemption) -> Result<(), Breach> {
+    fn cut_history(&mut self, exemption: Exemption) -> Result<(), Breach> {
         self.env.counts.exempt(exemption);
         self.clients.check_history(self.env)?;
         self.clients.cut_history();
@@ -84,19 +161,14 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// A fault has struck disks or members. Notes if no leader can be elected any more, even with all nodes in reach.
-    pub(in crate::replicas) fn note_quorum(&mut self) {
+    pub(super) fn note_quorum(&mut self) {
         if !self.scene().can_elect_among(self.scene().reachable()) {
-            self.excuse_progress();
+            self.excuses.is_quorum_lost = true;
         }
     }
 
-    /// The cluster may never have a leader again.
-    pub(super) fn excuse_progress(&mut self) {
-        self.excuses.is_quorum_lost = true;
-    }
-
     /// Listens to what the nodes say about timeouts that are too short.
-    pub(in crate::replicas) fn note_advice(&mut self) {
+    fn note_advice(&mut self) {
         let (settings, disk, round_trip) =
             (&self.env.setup.settings, &self.env.setup.disk, self.env.round_trip());
         let syncs = 4 * (disk.sync_steady + disk.sync_latency);
@@ -121,6 +193,19 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     fn has_wrong_data(&self) -> bool {
         (0..self.cluster.nodes.len()).any(|node| self.scene().is_really_wrong(self.scene().differs(node)))
+    }
+
+    /// Whether a node in reach needs a state that no voter in reach can make.
+    fn is_state_lost(&self) -> bool {
+        let (scene, nodes) = (self.scene(), &self.cluster.nodes);
+        let reached = || crate::schedule::nodes_of(scene.reachable());
+        let can_make = |node: usize, through: Index| {
+            let votes = self.cluster.roll.live().all(|live| live.is_voter(self.cluster.members[node]));
+            let is_whole = nodes[node].lacks_state.is_none() && !nodes[node].damaged;
+            votes && is_whole && self.cluster.oracles.durable_end(node) >= through
+        };
+        let mut lacking = reached().filter_map(|node| nodes[node].lacks_state);
+        lacking.any(|through| !reached().any(|node| can_make(node, through)))
     }
 
     /// Whether an exemption covers this failure. It is counted then.

@@ -1,0 +1,234 @@
+//! Counts the effects.
+
+use raft_core::journal::{DiskOp, RecoveryReport};
+use raft_core::message::{Envelope, Message};
+use raft_core::{ChangeOutcome, Index, Loaded, RoleName, Standing, Term};
+
+use super::Audit;
+use crate::cluster::node::{Process, Running};
+use crate::cluster::versions::EARLIER;
+use crate::counts::{Effect, Tally};
+use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
+use crate::env::Event;
+use crate::rules::fact::{Fact, Input, Order, StopCause};
+
+impl<'s> Audit<'_, 's> {
+    #[inline(always)]
+    pub(super) fn count(&mut self, fact: Fact<'_>) {
+        let counts = &mut self.env.counts;
+        match fact {
+            Fact::Starts { node } => {
+                counts.add_many(Effect::Restarts, self.cluster.nodes[node].started.into())
+            }
+            Fact::MetDamage { .. } => counts.add(Effect::RotNoticed),
+            Fact::Unreadable { .. } => counts.add(Effect::ReadErrorsAtStart),
+            Fact::Repairs { node, report } => self.count_report(node, report),
+            Fact::Recovers { is_resumed, .. } => counts.tally_many(Tally::Resumed, is_resumed.into()),
+            Fact::Recovered { node, .. } => {
+                counts.add_many(
+                    Effect::RoomAgain,
+                    std::mem::take(&mut self.cluster.nodes[node].was_full).into(),
+                );
+                counts.tally_many(Tally::VariedStarts, (self.env.deployment.varied >> node & 1).into());
+            }
+            Fact::Resumes { node } => self.count_return(node),
+            Fact::Opened { node, .. } => {
+                let is_repaired = self.is(node, |running| running.replica.misfit().is_some());
+                self.env.counts.tally(if is_repaired { Tally::StoresRepaired } else { Tally::StoresResumed });
+            }
+            Fact::Crashes { node } => match &self.cluster.nodes[node].process {
+                Process::Down => counts.add(Effect::PowerLossAfterKill),
+                Process::Recovering(_) => counts.add(Effect::CrashInRecovery),
+                Process::Running(it) => {
+                    counts.add_many(Effect::SnapshotsInterrupted, it.writing.is_some().into())
+                }
+            },
+            Fact::StopExplained { by: StopCause::NoState, .. } => counts.tally(Tally::DamagedLeadersStopped),
+            Fact::StopExplained { by: StopCause::EpochOver, .. } => counts.add(Effect::EpochsOver),
+            Fact::StopExplained { by: StopCause::OldVersion, .. } => counts.add(Effect::OldVersionsStopped),
+            Fact::StoppedAtRead { has_failed: true, .. } => counts.add(Effect::ReadErrors),
+            Fact::StoppedAtRead { has_failed: false, .. } => counts.add(Effect::RotRead),
+            Fact::StoppedForDifference { .. } => counts.add(Effect::DivergencesNoticed),
+            Fact::Moved { node, by: Input::ReceiveDone, before } => self.count_installation(node, before),
+            Fact::FellQuiet { node } => {
+                self.count_if(Effect::FellQuiet, self.is(node, |running| running.leads))
+            }
+            Fact::Woke { .. } => match self.env.present {
+                Event::Request { .. } => counts.add(Effect::WokenByClients),
+                Event::Deliver { .. } => counts.add(Effect::WokenByPeers),
+                Event::FaultBegins { .. } | Event::FaultGoesOn { .. } => counts.add(Effect::WokenByOperator),
+                _ => {}
+            },
+            Fact::Sent { envelope: Envelope { message: Message::Append(append), .. }, .. } => {
+                counts.add_many(Effect::LongAppends, (append.entries.len() > 1).into())
+            }
+            Fact::Decoded { packet, is_corrupted, is_taken, .. } => {
+                self.count_datagram(packet);
+                // Datagrams of two boots may contradict each other, and a packet may be for another link.
+                self.count_if(
+                    if is_corrupted { Effect::CorruptRefused } else { Effect::Violations },
+                    !is_taken,
+                );
+            }
+            Fact::Dropped { why, .. } | Fact::DiskFailed { why, .. } | Fact::Damaged { kind: why, .. } => {
+                counts.add(why)
+            }
+            Fact::Took { node, envelope, result, before, .. } => {
+                self.count_message(node, envelope, result.is_ok(), before)
+            }
+            Fact::Link { is_up, .. } => {
+                counts.tally(if is_up { Tally::LinksUp } else { Tally::LinksGivenUp })
+            }
+            Fact::LinksReset { .. } => counts.tally(Tally::LinksReset),
+            Fact::OfferedQuery { .. } => counts.tally(Tally::SteadyQueries),
+            Fact::OfferedCommands { count, .. } => counts.tally_many(Tally::SteadyCommands, count),
+            Fact::OutlivedLease { .. } => counts.add(Effect::StaleReads),
+            Fact::Applied { .. } => counts.add(Effect::Applied),
+            Fact::Restored { node, before, was_lost } => self.count_restore(node, before, was_lost),
+            Fact::Diverged { .. } => counts.add(Effect::Divergences),
+            Fact::StoreStruck { .. } => counts.tally(Tally::StoreFaults),
+            Fact::RoleAnnounced { node, change } => self.count_if(
+                Effect::Elections,
+                change.role == RoleName::Leader && self.is(node, |it| !it.leads),
+            ),
+            Fact::Ordered { node, order, refusal: None } => self.count_order(node, order),
+            Fact::ToldLeaderGone { .. } => counts.add(Effect::LeadersReportedGone),
+            Fact::Configures { node } => self.count_configurations(node),
+            Fact::ChangeEnded { outcome, .. } => counts.add(match outcome {
+                ChangeOutcome::Done => Effect::ChangesDone,
+                ChangeOutcome::Cancelled => Effect::ChangesCancelled,
+                ChangeOutcome::TimedOut => Effect::ChangesTimedOut,
+                ChangeOutcome::LeaderChanged => Effect::ChangesCutOff,
+            }),
+            Fact::Performed { op: DiskOp::Sync { .. }, has_failed: false, .. } => counts.add(Effect::Syncs),
+            Fact::Performed { node, op: DiskOp::Remove { file }, has_failed: false } => {
+                self.count_if(Effect::SegmentsRemoved, file.starts_with(SEGMENTS) && self.is(node, |_| true))
+            }
+            Fact::SealAsked { .. } => counts.add(Effect::Seals),
+            Fact::Loaded { node, loaded, asked_in, .. } => self.count_load(node, loaded, asked_in),
+            Fact::Replaced { .. } => counts.add(Effect::Wiped),
+            Fact::SnapshotGranted { .. } => counts.add(Effect::SnapshotsAsked),
+            Fact::SnapshotBegun { node, length, .. } => {
+                counts.add(Effect::SnapshotsFrozen);
+                let is_copy = length > 0 && self.is(node, |running| running.replica.is_on_disk());
+                self.env.counts.tally_many(Tally::StatesCopied, is_copy.into());
+            }
+            Fact::SnapshotPutOff { .. } => counts.tally(Tally::SnapshotsPutOff),
+            Fact::NoRoom { .. } => counts.add(Effect::NoRoom),
+            Fact::SnapshotTooLong { .. } => counts.tally(Tally::SnapshotsTooLong),
+            Fact::SnapshotRefused { .. } => counts.add(Effect::SnapshotsRefused),
+            Fact::SnapshotReplaced { .. } => counts.add(Effect::SnapshotsTaken),
+            Fact::Attempted { crashes, .. } => counts.tally_many(Tally::RestoresRepeated, crashes),
+            Fact::Drilled { is_backup, is_salvaged, .. } => {
+                counts.tally(if is_backup { Tally::BackupsRestored } else { Tally::CopiesRestored });
+                counts.tally_many(Tally::CopiesSalvaged, is_salvaged.into());
+            }
+            Fact::Released => counts.tally(Tally::Releases),
+            _ => {}
+        }
+    }
+
+    /// Whether a node has a process that runs, and this holds for it.
+    fn is(&self, node: usize, holds: impl FnOnce(&Running<'s>) -> bool) -> bool {
+        self.cluster.nodes[node].running().is_some_and(holds)
+    }
+
+    fn count_if(&mut self, effect: Effect, has_happened: bool) {
+        self.env.counts.add_many(effect, has_happened.into());
+    }
+
+    fn count_report(&mut self, node: usize, report: &RecoveryReport) {
+        self.env.counts.add_many(Effect::TornRead, report.torn);
+        self.env.counts.add_many(Effect::Rewritten, report.rewritten);
+        self.env.counts.add_many(Effect::HardStateCopyRead, report.hard_state_copies_damaged);
+        self.env.counts.add_many(Effect::Orphans, report.orphans);
+        let on_snapshot = report.damaged_at.as_ref().is_some_and(|(file, _)| file.starts_with(SNAPSHOTS));
+        self.count_if(Effect::SnapshotsDamaged, on_snapshot);
+        if report.damaged_at.is_some() {
+            self.env.counts.add(Effect::AbstentionsEntered);
+        } else if self.cluster.nodes[node].damaged && report.hard_state_copies_damaged > 0 {
+            self.env.counts.add(Effect::RotNoticed);
+        }
+    }
+
+    fn count_return(&mut self, node: usize) {
+        let me = self.cluster.members[node];
+        let votes = self.is(node, |running| running.replica.raft().configuration().is_voter(me));
+        let is_named = self.cluster.roll.live().any(|live| live.names(me));
+        self.count_if(Effect::BackAfterRemoval, votes && !is_named);
+    }
+
+    fn count_datagram(&mut self, packet: u32) {
+        let (packet, counts) = (self.env.network.packet(packet), &mut self.env.counts);
+        counts.add(Effect::Delivered);
+        counts.add_many(Effect::DuplicateDelivered, packet.duplicate.into());
+        let is_old = packet.generation != self.env.machines[usize::from(packet.from)].generation;
+        counts.add_many(Effect::EarlierBoot, is_old.into());
+    }
+
+    fn count_message(&mut self, node: usize, envelope: &Envelope, is_taken: bool, before: &Standing) {
+        self.env.counts.add(Effect::Messages);
+        self.count_if(Effect::OtherClusters, self.scene().is_foreign(envelope));
+        match &envelope.message {
+            Message::StateDigest(digest) if is_taken => {
+                let is_compared = self.is(node, |it| it.replica.digest_at(digest.last.index).is_some());
+                self.count_if(Effect::DigestsCompared, is_compared);
+            }
+            _ => self.count_installation(node, before),
+        }
+    }
+
+    fn count_installation(&mut self, node: usize, before: &Standing) {
+        let is_newer = self.is(node, |it| it.replica.raft().snapshot_last().index > before.snapshot.index);
+        self.count_if(Effect::Installs, is_newer);
+    }
+
+    fn count_restore(&mut self, node: usize, before: Index, was_lost: bool) {
+        self.count_if(Effect::StatesReplaced, was_lost);
+        self.env.counts.tally_many(Tally::WrongStatesCopied, self.scene().differs(node).into());
+        self.env.counts.add(if before.0 == 0 { Effect::RestoredAtStart } else { Effect::RestoredRunning });
+    }
+
+    fn count_order(&mut self, node: usize, order: Order<'_>) {
+        self.env.counts.add(match order {
+            Order::Transfer(_) => Effect::HandoversAsked,
+            Order::StepDown => Effect::StepDownsAsked,
+            Order::Members(_) => Effect::ChangesBegun,
+            Order::Level(EARLIER) => Effect::LevelsLowered,
+            Order::Level(_) => Effect::LevelsRaised,
+            Order::Cancel => return,
+        });
+        let is_change = matches!(order, Order::Members(_) | Order::Level(_));
+        self.env
+            .counts
+            .tally_many(Tally::ChangesAtOldLeaders, (is_change && self.scene().is_replaced(node)).into());
+    }
+
+    fn count_configurations(&mut self, node: usize) {
+        let Some(log) = self.cluster.nodes[node].running().map(|it| it.replica.raft().configurations())
+        else {
+            return;
+        };
+        let (before, latest) = (&self.cluster.roll.latest[node], &log[log.len() - 1]);
+        let is_left = before.1.is_joint() && !latest.1.is_joint() && latest.0 > before.0;
+        let is_later = |running: &Running<'_>| {
+            let raft = running.replica.raft();
+            raft.is_leader() && raft.id_at(before.0).is_some_and(|entry| entry.term < raft.term())
+        };
+        let is_truncated = self.cluster.roll.is_truncated(node, log);
+        self.count_if(Effect::JointLeftLater, is_left && self.is(node, is_later));
+        self.count_if(Effect::ConfigurationsTruncated, is_truncated);
+    }
+
+    fn count_load(&mut self, node: usize, loaded: &Loaded, asked_in: Option<Term>) {
+        let leads_again =
+            |term| self.is(node, |running| running.leads && running.replica.raft().term() > term);
+        self.count_if(Effect::LoadsLate, asked_in.is_some_and(leads_again));
+        self.env.counts.add(match loaded {
+            Loaded::Entries(_) => Effect::EntriesLoaded,
+            Loaded::Chunk(_) => Effect::ChunksLoaded,
+            Loaded::Gone => Effect::LoadsGone,
+            Loaded::Damaged => Effect::LoadsDamaged,
+        });
+    }
+}

@@ -1,0 +1,170 @@
+//! Finds the named situations.
+
+use raft_core::message::{Envelope, Message};
+use raft_core::replica::Outcome;
+use raft_core::{ChangeOutcome, ReadBasis, RoleChange, RoleName, Standing};
+
+use super::Audit;
+use crate::cluster::node::Node;
+use crate::marks::{Heard, Mark, Situation};
+use crate::rules::fact::{Fact, Input, Order};
+use crate::schedule::nodes_of;
+
+/// What may be there when a leader answers alone.
+const LEASE_OVERLAPS: [(Situation, Mark); 4] = [
+    (Situation::Installation, Mark::LeaseAndInstallation),
+    (Situation::Abstention, Mark::LeaseAndAbstention),
+    (Situation::Renewal, Mark::LeaseAndRenewal),
+    (Situation::Versions, Mark::LeaseAndVersions),
+];
+
+impl Audit<'_, '_> {
+    #[inline(always)]
+    pub(super) fn mark(&mut self, fact: Fact<'_>) {
+        let (watch, changes) = (&mut *self.watch, &self.cluster.changes);
+        match fact {
+            Fact::Recovered { node, restored, .. } => {
+                watch.started(node);
+                if restored.hard_state().abstaining {
+                    watch.overlaps.begin(Situation::Abstention, node);
+                }
+            }
+            Fact::Crashes { node } if self.cluster.nodes[node].running().is_some_and(|it| it.leads) => {
+                watch.marks.see(Mark::LeaderCrashedInChange, changes.waits_for(1 << node))
+            }
+            Fact::Crashed { node } => watch.crashed(node),
+            Fact::Moved { node, by, before } => self.mark_move(node, by, before),
+            Fact::ClockWentBack { node } => watch.overlaps.cancel(Situation::Transfer, node),
+            Fact::Sent { node, envelope: envelope @ Envelope { message: Message::TimeoutNow(_), .. } } => {
+                self.mark_handover(node, envelope)
+            }
+            Fact::Took { node, envelope, before, .. } => self.mark_message(node, envelope, before),
+            Fact::Asked { node, is_query: true, .. } => self.mark_query(node),
+            Fact::Replied { node, outcome: Outcome::Answer(_, ReadBasis::Lease), .. } => {
+                self.mark_lease(node)
+            }
+            Fact::Replied { outcome: Outcome::Expired, .. } => {
+                watch.marks.see(Mark::ExpiryAndChange, changes.is_busy())
+            }
+            Fact::RoleAnnounced { node, change } => self.mark_role(node, change),
+            Fact::Ordered { node, order: Order::Transfer(_), refusal: None } => {
+                watch.marks.see(Mark::HandoverInChange, changes.waits_for(1 << node))
+            }
+            Fact::Ordered { node, order: Order::Members(_) | Order::Level(_), refusal: None } => {
+                watch.overlaps.begin(Situation::Change, node)
+            }
+            Fact::Configures { node } => self.mark_configurations(node),
+            Fact::Configured { node, is_other } => self.mark_members(node, is_other),
+            Fact::ChangeEnded { node, outcome, .. } => self.mark_change(node, outcome),
+            Fact::VersionInstalled { .. } => {
+                let all = self.env.all();
+                if [0, all].contains(&(self.cluster.versions.newer & all)) {
+                    watch.ended(Situation::Versions, 0);
+                } else {
+                    watch.overlaps.begin(Situation::Versions, 0);
+                }
+            }
+            Fact::Wipes { .. } => watch.marks.see(Mark::WipedInChange, changes.is_busy()),
+            Fact::Replaced { node } => {
+                for over in [Situation::Abstention, Situation::Rollback, Situation::SetBack] {
+                    watch.overlaps.cancel(over, node);
+                }
+                watch.overlaps.begin(Situation::Renewal, node);
+            }
+            _ => {}
+        }
+    }
+
+    fn mark_move(&mut self, node: usize, by: Input, before: &Standing) {
+        let Some(running) = self.cluster.nodes[node].running() else { return };
+        let after = &running.replica.raft().standing();
+        match by {
+            Input::Tick => self.watch.ticked(before, after),
+            Input::BatchDone => self.watch.batch_done(before, after),
+            Input::ReceiveDone => {
+                if after.snapshot.index > before.snapshot.index {
+                    self.watch.marks.see(Mark::InstalledInChange, self.cluster.changes.is_busy());
+                }
+                self.watch.installed(node, before, after);
+            }
+        }
+    }
+
+    fn mark_handover(&mut self, node: usize, envelope: &Envelope) {
+        let (is_removed, is_above) =
+            (self.scene().is_removed(node), self.scene().is_above(envelope.to, node));
+        self.watch.marks.see(Mark::HandoverByRemoved, is_removed);
+        self.watch.marks.see(Mark::GaveWay, is_above);
+    }
+
+    fn mark_message(&mut self, node: usize, envelope: &Envelope, before: &Standing) {
+        let Some(raft) = self.cluster.nodes[node].running().map(|it| it.replica.raft()) else { return };
+        self.watch.took_envelope(node, envelope, raft.boot(), before.role == RoleName::Leader);
+        self.watch.took(node, &Heard::of(envelope), before, raft);
+    }
+
+    fn mark_query(&mut self, node: usize) {
+        if self.cluster.nodes[node].running().is_some_and(|running| running.replica.raft().is_leader()) {
+            let is_replaced = self.scene().is_replaced(node);
+            self.watch.marks.see(Mark::ReadAtOldLeader, is_replaced);
+        }
+    }
+
+    fn mark_lease(&mut self, node: usize) {
+        let (marks, overlaps) = (&mut self.watch.marks, &self.watch.overlaps);
+        marks.see(Mark::LeaseInChange, overlaps.has(Situation::Change, node));
+        marks.see(Mark::LeaseInTransfer, overlaps.has(Situation::Transfer, node));
+        LEASE_OVERLAPS
+            .into_iter()
+            .for_each(|(situation, mark)| marks.see(mark, overlaps.is_there(situation)));
+    }
+
+    fn mark_role(&mut self, node: usize, change: &RoleChange) {
+        let running = self.cluster.nodes[node].running();
+        let Some(elected) = running.filter(|it| change.role == RoleName::Leader && !it.leads) else { return };
+        let mut others =
+            self.cluster.nodes.iter().filter_map(Node::running).map(|other| other.replica.raft());
+        let has_older = others.any(|other| other.is_leader() && other.term() < change.term);
+        let configuration = elected.replica.raft().configuration();
+        self.watch.marks.see(Mark::ElectedInJoint, configuration.is_joint());
+        self.watch.marks.see(Mark::ElectedOutside, !configuration.is_voter(self.cluster.members[node]));
+        self.watch.elected(&elected.replica.status(), has_older);
+    }
+
+    fn mark_configurations(&mut self, node: usize) {
+        let Some(log) = self.cluster.nodes[node].running().map(|it| it.replica.raft().configurations())
+        else {
+            return;
+        };
+        let ((_, before), (_, latest)) = (&self.cluster.roll.latest[node], &log[log.len() - 1]);
+        if self.cluster.roll.is_truncated(node, log) {
+            self.watch.marks.see(Mark::JointTruncated, before.is_joint());
+            self.watch.marks.see(Mark::LevelTruncated, before.feature_level != latest.feature_level);
+            self.watch.ended(Situation::Rollback, node);
+        }
+    }
+
+    fn mark_members(&mut self, node: usize, is_other: bool) {
+        if is_other {
+            self.watch.overlaps.cancel(Situation::Rollback, node);
+            self.watch.overlaps.begin(Situation::Rollback, node);
+        }
+        for (other, member) in self.cluster.members.iter().enumerate() {
+            if self.cluster.roll.committed.1.names(*member)
+                && self.watch.overlaps.has(Situation::Renewal, other)
+            {
+                self.watch.ended(Situation::Renewal, other);
+            }
+        }
+    }
+
+    fn mark_change(&mut self, node: usize, outcome: ChangeOutcome) {
+        let abstains = |node: usize| self.scene().view(node).is_some_and(|view| view.abstains);
+        let has_abstainer = nodes_of(self.cluster.members_of(self.env.all())).any(abstains);
+        self.watch.marks.see(Mark::AbstainerInChange, has_abstainer);
+        if outcome == ChangeOutcome::Done {
+            self.watch.ended(Situation::Change, node);
+        }
+        self.watch.overlaps.cancel(Situation::Change, node);
+    }
+}
