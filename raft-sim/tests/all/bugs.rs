@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 84] = [
+const ORACLES: [&str; 88] = [
     "advice",
     "availability",
     "membership-change",
@@ -48,7 +48,11 @@ const ORACLES: [&str; 84] = [
     "batch-synced",
     "busy-loop",
     "change-ended",
+    "core",
+    "damage-read",
     "deadline",
+    "diagnosis",
+    "intact-datagram",
     "disk-operation",
     "disk-reserve",
     // A replica with another state than the others goes on.
@@ -192,7 +196,9 @@ fn every_header_says_what_who_and_where_from() {
             let value = patch.field(key);
             assert!(value.is_some_and(|value| !value.trim().is_empty()), "{}: no `{key}: ...`", patch.name);
         }
-        let is_expected = patch.field("expect").is_some_and(|oracles| !oracles.trim().is_empty());
+        // The writer of a sample knows no rule.
+        let is_expected =
+            patch.field("expect").or(patch.field("harm")).is_some_and(|it| !it.trim().is_empty());
         let (has_diff, is_planted) = (!patch.diff.is_empty(), !patch.is_impossible());
         assert!(
             is_expected == is_planted && has_diff == is_planted,

@@ -206,6 +206,16 @@ impl<'s> Clients<'s> {
         }
     }
 
+    /// Clients that pause go on at once, and turn to this node. Each bit of `spared` leaves every 32nd client alone.
+    pub(crate) fn hurry(&mut self, env: &mut Env, node: usize, spared: u64) {
+        for (client, one) in (0..).zip(&mut self.all) {
+            if matches!(one.doing, Doing::Thinking) && spared >> (client % 32) & 1 == 0 {
+                one.node = if one.sticks { one.node } else { node };
+                env.plan(env.now, Event::Client { client, token: one.next_token() });
+            }
+        }
+    }
+
     /// Clients wait no longer for answers than at first.
     pub(crate) fn forget_waits(&mut self) {
         self.all.iter_mut().for_each(|client| client.vain = 0);

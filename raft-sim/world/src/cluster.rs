@@ -131,6 +131,7 @@ impl Scene<'_> {
             && faults.is_empty()
             && (*catch_up_bytes, *steady, *steady_reads, *apply_time) == (0, 0, 0, 0)
             && self.env.deployment.disk_bytes.is_none()
+            && self.env.deployment.aimed_ppm == 0
             && !self.env.deployment.has_flaky_disks
             && !self.env.deployment.has_failing_stores
     }

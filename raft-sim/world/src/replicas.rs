@@ -47,7 +47,7 @@ impl<'s> Replicas<'s> {
     pub(crate) fn new(env: &mut Env, program: Rc<dyn Program + 's>) -> Replicas<'s> {
         Replicas {
             state: State::new(env, program),
-            faults: Faults::new(&env.deployment, &mut env.choices),
+            faults: Faults::new(env),
             stages: Stages::new(&mut env.choices),
             observers: Observers::new(env.machines.len()),
         }

@@ -11,14 +11,14 @@
 //! name.
 
 use bytes::Bytes;
-use raft_core::replica::{Outcome, SessionRequest};
+use raft_core::replica::{Outcome, SessionId, SessionRequest};
 use raft_core::{Limit, ReadBasis, Refused};
 
 use super::client::{Asking, Doing};
 use super::records::record_reply;
 use super::{Body, Clients, OutcomeOf, Reply, Request, Servers};
 use crate::choices::{Draw, Stream};
-use crate::counts::Effect;
+use crate::counts::{Effect, Tally};
 use crate::env::{Env, Event, Period};
 use crate::erased::{AnswerOf, AskOf};
 use crate::exemptions::Exemption;
@@ -82,9 +82,10 @@ impl<'s> Turn<'_, 's> {
             return self.next_closing(client);
         }
         let one = &self.clients.all[client];
-        if !one.sessionless && one.session.is_none() {
+        if !one.sessionless && one.session.is_none() && !self.share_session(client) {
             return self.open_session(client);
         }
+        let one = &self.clients.all[client];
         let mut draw = Draw::new(&mut self.env.choices, one.stream).at(self.env.now);
         if let Some(session) = one.session.filter(|_| draw.below(CLOSES) == CLOSES - 1) {
             self.clients.all[client].doing = Doing::Closing;
@@ -109,16 +110,39 @@ impl<'s> Turn<'_, 's> {
         let one = &mut self.clients.all[client];
         let operation = self.clients.workload.invoked(one.process, &ask, at);
         self.clients.record_called(self.env, client, operation, &ask);
-        let one = &mut self.clients.all[client];
-        let request = match (&ask, one.session) {
-            (Ask::Command(_), Some(session)) if !closing => {
-                one.sequence += 1;
-                Some(SessionRequest { session, sequence: one.sequence, unanswered: one.sequence })
-            }
-            (Ask::Command(_) | Ask::Query(_), _) => None,
-        };
+        let session = self.clients.all[client].session.filter(|_| matches!(ask, Ask::Command(_)) && !closing);
+        let request = session.map(|session| self.next_request(session));
         let asking = Asking { ask, operation, request, attempts: 0, maybe: false, resting: false, closing };
         self.attempt(client, Box::new(asking));
+    }
+
+    /// The next number in a session, and the lowest one for which one of its clients still waits.
+    fn next_request(&mut self, session: SessionId) -> SessionRequest {
+        let (mut sequence, mut unanswered) = (0, u64::MAX);
+        for one in &mut self.clients.all {
+            if one.session == Some(session) {
+                one.sequence += 1;
+                sequence = one.sequence;
+            }
+            if let Doing::Asking(asking) = &one.doing
+                && let Some(request) = asking.request.filter(|request| request.session == session)
+            {
+                unanswered = unanswered.min(request.sequence);
+            }
+        }
+        self.env.counts.tally_many(Tally::SharedCommands, (unanswered < sequence).into());
+        SessionRequest { session, sequence, unanswered: unanswered.min(sequence) }
+    }
+
+    /// A client without a session may take that of another one, as the tasks of one program do. Returns whether it has.
+    fn share_session(&mut self, client: usize) -> bool {
+        if !self.env.deployment.shares_sessions {
+            return false;
+        }
+        let all = &mut self.clients.all;
+        let other = self.env.choices.below(all[client].stream, all.len() as u64) as usize;
+        (all[client].session, all[client].sequence) = (all[other].session, all[other].sequence);
+        all[client].session.is_some()
     }
 
     fn attempt(&mut self, client: usize, mut asking: Box<Asking<'s>>) {
@@ -277,7 +301,12 @@ impl<'s> Turn<'_, 's> {
             }
             Outcome::Expired => {
                 self.env.counts.add(Effect::OpsExpired);
-                self.clients.all[client].session = None;
+                // The others of its session learn that from it.
+                let session = self.clients.all[client].session;
+                self.clients
+                    .all
+                    .iter_mut()
+                    .for_each(|one| _ = one.session.take_if(|own| Some(*own) == session));
                 self.give_up(client, &asking);
             }
             Outcome::Opened(_) | Outcome::Closed => {

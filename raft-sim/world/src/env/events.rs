@@ -106,6 +106,8 @@ pub(crate) enum Event {
     Scrub { node: u8, generation: u32 },
     /// The timer of a process's links is due.
     Links { node: u8, generation: u32 },
+    /// Something that was aimed at a node, and is no fault of the schedule.
+    Aimed { node: u8, what: u8 },
 }
 
 impl Event {
@@ -133,6 +135,7 @@ impl Event {
             | Event::WorkDone { .. }
             | Event::Scrub { .. }
             | Event::Links { .. }
+            | Event::Aimed { .. }
             | Event::Compact { .. } => None,
         }
     }
@@ -162,6 +165,7 @@ impl Event {
             Event::WorkDone { node, .. } => (20, node.into()),
             Event::Scrub { node, .. } => (21, node.into()),
             Event::Links { node, .. } => (22, node.into()),
+            Event::Aimed { node, .. } => (23, node.into()),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The links between nodes. Datagrams can be late, lost, duplicated, old, corrupted, misdirected or cut off.
 
+mod held;
 mod kept;
 
 use std::collections::VecDeque;
@@ -9,6 +10,8 @@ use crate::counts::{Counts, Effect};
 use crate::schedule::{Shape, kinds};
 use crate::swarm::{NetworkSetup, Noise};
 
+pub(crate) use held::Catch;
+use held::Held;
 use kept::{Kept, KeptDatagram, PIECES_KEPT, keep};
 
 /// The number in the trace of a packet of a link. Its loss is not that of a message.
@@ -66,6 +69,7 @@ pub(crate) struct Network {
     free: Vec<u32>,
     cuts: Vec<Cut>,
     holds: Vec<Hold>,
+    held: Held,
     stretches: Vec<Stretch>,
     /// By receiver: the last answers that were sent to it. Empty unless the schedule delivers old answers again.
     kept: Vec<Kept>,
@@ -170,8 +174,22 @@ impl Network {
         let kept = if keeps { vec![Kept::default(); nodes] } else { Vec::new() };
         let (packets, free, cuts, holds) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let pieces = if setup.old_ppm > 0 { vec![VecDeque::new(); nodes] } else { Vec::new() };
-        let (quiet, stretches) = (setup.healed(), Vec::new());
-        Network { setup, nodes, links, packets, free, cuts, holds, stretches, kept, pieces, healed: 0, quiet }
+        let (quiet, stretches, held) = (setup.healed(), Vec::new(), Held::default());
+        Network {
+            setup,
+            nodes,
+            links,
+            packets,
+            free,
+            cuts,
+            holds,
+            held,
+            stretches,
+            kept,
+            pieces,
+            healed: 0,
+            quiet,
+        }
     }
 
     /// Sends a datagram: calls `deliver(time, packet)` for each copy that will arrive. Returns an effect if it is lost at once.
@@ -246,7 +264,9 @@ impl Network {
         {
             *byte ^= 1 << (bit % 8);
         }
-        deliver(at, id);
+        if !self.is_caught(id) {
+            deliver(at, id);
+        }
         None
     }
 

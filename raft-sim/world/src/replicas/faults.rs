@@ -5,6 +5,7 @@
 
 #![allow(clippy::wildcard_enum_match_arm, reason = "each fault needs a few cues of many")]
 
+mod aims;
 pub(super) mod capacity;
 pub(super) mod clock_back;
 mod crashes;
@@ -35,6 +36,7 @@ pub(super) mod twin;
 pub(super) mod versions;
 pub(super) mod wipe;
 
+use aims::Aims;
 use capacity::Capacity;
 use divergence::Divergences;
 use foreign::Foreign;
@@ -52,8 +54,7 @@ use slow_clock::SlowClock;
 use tails::Tails;
 
 use super::host::{self, Cue, Fact, Hooks, Window};
-use crate::choices::Choices;
-use crate::swarm::Deployment;
+use crate::env::Env;
 
 /// The host with these faults.
 pub(super) type Host<'a, 's> = host::Host<'a, 's, Faults<'s>>;
@@ -61,6 +62,7 @@ pub(super) type Host<'a, 's> = host::Host<'a, 's, Faults<'s>>;
 /// The state of each fault that has one. Its fields are private to the file of the fault.
 #[derive(Clone, Debug)]
 pub(super) struct Faults<'s> {
+    aims: Aims,
     pub(super) capacity: Capacity,
     pub(super) divergence: Divergences,
     pub(super) foreign: Foreign,
@@ -76,11 +78,12 @@ pub(super) struct Faults<'s> {
 }
 
 impl<'s> Faults<'s> {
-    pub(super) fn new(deployment: &Deployment, choices: &mut Choices) -> Faults<'s> {
+    pub(super) fn new(Env { setup, deployment, choices, .. }: &mut Env) -> Faults<'s> {
         Faults {
             load: Load::new(deployment, choices),
             operator: Operator::new(choices),
             foreign: Foreign::new(choices),
+            aims: Aims::new(deployment, &setup.faults, choices),
             capacity: Capacity::default(),
             divergence: Divergences::default(),
             forgotten: Forgotten::default(),
@@ -98,6 +101,7 @@ impl<'s> Hooks<'s> for Faults<'s> {
     /// Another order is another run. All is inlined, so a fault that ignores the cue costs nothing.
     #[inline(always)]
     fn cue(host: &mut Host<'_, 's>, cue: Cue<'_>) -> Result<(), Breach> {
+        aims::handle(host, cue)?;
         further::handle(host, cue)?;
         load::handle(host, cue)?;
         capacity::handle(host, cue)?;
@@ -124,6 +128,11 @@ impl<'s> Hooks<'s> for Faults<'s> {
         versions::handle(host, cue)?;
         slow::handle(host, cue);
         crashes::handle(host, cue)
+    }
+
+    #[inline(always)]
+    fn see(host: &mut Host<'_, 's>, fact: Fact<'_>) {
+        aims::see(host, fact);
     }
 
     fn crashes(host: &mut Host<'_, 's>, node: usize, window: Window) -> Result<bool, Breach> {

@@ -182,7 +182,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Tells a fact that most events have. Each call has its own copy of the observers, without all that ignores the fact.
     #[inline(always)]
     fn tell_often(&mut self, fact: Fact<'_>) -> Result<(), Breach> {
-        self.observers.of(self.env, self.clients, self.cluster).see(fact)
+        self.observers.of(self.env, self.clients, self.cluster).see(fact)?;
+        F::see(self, fact);
+        Ok(())
     }
 
     /// Tells any other fact.
@@ -214,7 +216,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Event::Scrub { node, generation } => self.scrub(node.into(), generation, event),
             Event::Links { node, generation } => self.tick_links(node.into(), generation, event),
             Event::Tick { node, generation } => self.tick(node.into(), generation, event),
-            Event::FaultGoesOn { .. } | Event::Further { .. } | Event::Compact { .. } => {
+            Event::FaultGoesOn { .. }
+            | Event::Further { .. }
+            | Event::Compact { .. }
+            | Event::Aimed { .. } => {
                 self.env.count_event(event, 0);
                 self.cue(Cue::Due(event))
             }

@@ -5,6 +5,7 @@ use std::fmt::{Debug, Display};
 use raft_core::journal::{DamagedFile, DiskOp, RecoveryReport};
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::{DetachError, Now, StopReason, Ticket};
+use raft_core::wire::WireError;
 use raft_core::{
     Boot, ChangeId, ChangeOutcome, Config, Configuration, Epoch, FeatureLevel, Index, Instant, Loaded, LogId,
     Member, NodeId, Nonce, Refused, Restored, RoleChange, Span, Standing, Target, Term, Violation,
@@ -34,6 +35,15 @@ macro_rules! facts {
         }
 
         impl Fact<'_> {
+            /// Its number and its name.
+            pub(crate) fn kind(self) -> (u64, &'static str) {
+                enum Number { $($name,)* $($whole,)* }
+                match self {
+                    $(Fact::$name { .. } => (Number::$name as u64, stringify!($name)),)*
+                    $(Fact::$whole { .. } => (Number::$whole as u64, stringify!($whole)),)*
+                }
+            }
+
             /// The node to which it has happened; none if it is about the whole cluster.
             #[inline(always)]
             pub(crate) fn node(self) -> Option<usize> {
@@ -126,7 +136,7 @@ facts! {
         /// It is too long to leave.
         Unencodable { node, message: &'a Message, error: &'a dyn Debug },
         /// A process has taken a datagram, or has refused it.
-        Decoded { node, packet: u32, is_corrupted: bool, is_taken: bool },
+        Decoded { node, packet: u32, is_corrupted: bool, error: Option<&'a WireError> },
         /// A datagram has completed a message on a link.
         Joined { node, packet: u32, envelope: &'a Envelope },
         /// A datagram or its message has reached a machine in vain.

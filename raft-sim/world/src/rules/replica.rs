@@ -2,6 +2,7 @@
 
 pub(crate) mod changes;
 pub(crate) mod damage;
+pub(crate) mod diagnosis;
 pub(crate) mod divergence;
 pub(crate) mod epoch;
 pub(crate) mod errors;

@@ -89,6 +89,12 @@ pub struct Deployment {
     pub(crate) damages_again: bool,
     /// The operator asks leaders that may be replaced for the members, and adds a voter after the healing.
     pub(crate) is_managed: bool,
+    /// In so many of a million cases, a kind of fact that occurs in the chaos has a fault aimed at it.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) aimed_ppm: u32,
+    /// Clients share sessions, so that a session has several commands under way.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) shares_sessions: bool,
     /// Further faults, in order of time.
     pub(crate) faults: Vec<FurtherFault>,
 }
@@ -145,6 +151,7 @@ impl Deployment {
             (self.faults.len() <= 1_000, "deployment.faults", "must be at most 1,000"),
             (self.loss_percent <= LOSS_PERCENT_MAX, "deployment.loss_percent", "must be at most 25"),
             (self.long_ppm <= 1_000_000, "deployment.long_ppm", "must be at most 1,000,000"),
+            (self.aimed_ppm <= 1_000_000, "deployment.aimed_ppm", "must be at most 1,000,000"),
             (self.state_bytes <= STATE_BYTES_MAX, "deployment.state_bytes", bytes),
             (self.catch_up_bytes <= STATE_BYTES_MAX, "deployment.catch_up_bytes", bytes),
             (self.snapshot_bytes_max != Some(0), "deployment.snapshot_bytes_max", "must be above zero"),
@@ -231,6 +238,8 @@ impl Deployment {
         add("damage beyond repair", &|it| it.is_reckless = false);
         add("damage before repair", &|it| it.damages_again = false);
         add("further changes of the members", &|it| it.is_managed = false);
+        add("aimed faults", &|it| it.aimed_ppm = 0);
+        add("shared sessions", &|it| it.shares_sessions = false);
         for (place, fault) in self.faults.iter().enumerate() {
             add(fault.what.words(), &|it| _ = it.faults.remove(place));
         }

@@ -18,11 +18,6 @@ use crate::schedule::{self, Fault, FaultKind, Target};
 /// The longest round trip, in microseconds: between continents.
 const ROUND_TRIP_MAX: u64 = 300_000;
 
-/// In each of these seeds, the state machines run beside their replicas.
-const ALL_DETACHED: std::ops::Range<u64> = 7_000_000_000..8_000_000_000;
-/// In each of these, hosts add parity to long messages.
-const WITH_PARITY: std::ops::Range<u64> = 8_000_000_000..9_000_000_000;
-
 /// Where the environment of a seed comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
@@ -54,10 +49,12 @@ pub(super) fn many_voters(choices: &mut Choices, origin: Origin, wishes: &Wishes
 /// Draws the deployment of a seed, after all of its setup, and replaces the parts of the setup that were fitted to the settings.
 pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wishes: &Wishes) -> Deployment {
     let mut deployment = Deployment::default();
-    if WITH_PARITY.contains(&setup.seed) {
-        let stream = choices.stream("environment", 5, 0);
-        deployment.loss_percent = choices.log_uniform(stream, 1, LOSS_PERCENT_MAX.into()) as u8;
+    let stream = choices.stream("environment", 5, 0);
+    let d = &mut Draw::new(choices, stream);
+    if one_in(d, 4) && !wishes.is_users && !matches!(setup.mode, Mode::Losses | Mode::Jam) {
+        deployment.loss_percent = d.log_uniform(1, LOSS_PERCENT_MAX.into()) as u8;
     }
+    deployment.shares_sessions = one_in(d, 3) && !wishes.is_users;
     let stream = choices.stream("links", 0, 0);
     deployment.linked = draw_hosts(setup, &mut Draw::new(choices, stream));
     if matches!(setup.mode, Mode::Losses | Mode::Jam) {
@@ -132,6 +129,8 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
         draw_drills(setup, &mut deployment, &mut d.of(stream));
         let stream = d.stream("releases", 0, 0);
         draw_release(setup, &mut deployment, &mut d.of(stream));
+        let stream = d.stream("aims", 0, 0);
+        deployment.aimed_ppm = draw_aims(setup, &mut d.of(stream));
     }
     let stream = d.stream("scrubbing", 0, 0);
     deployment.scrub_pause = draw_scrubbing(setup, &mut d.of(stream));
@@ -141,6 +140,15 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     schedule::sort(&mut setup.faults);
     deployment.faults.sort_by_key(|fault| fault.at);
     deployment
+}
+
+/// Three seeds of four aim faults. A short life meets a kind of fact once, so it gets fewer.
+fn draw_aims(setup: &Setup, d: &mut Draw<'_>) -> u32 {
+    if d.below(4) == 0 {
+        0
+    } else {
+        d.log_uniform(16_000, 250_000) as u32 / if setup.lives > 1 { 4 } else { 1 }
+    }
 }
 
 /// In half of the seeds no host has links, and in an eighth only some have.
@@ -274,7 +282,7 @@ fn draw_long_transfers(setup: &mut Setup, deployment: &mut Deployment, d: &mut D
 
 /// A quarter of the state machines run beside their replicas, and half of those are on disk. A user's state is where the user has it.
 fn draw_applier(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>, wishes: &Wishes) {
-    if !one_in(d, 4) && !wishes.has_store && !ALL_DETACHED.contains(&setup.seed) {
+    if !one_in(d, 4) && !wishes.has_store {
         return;
     }
     let timeout = setup.settings.election_timeout;

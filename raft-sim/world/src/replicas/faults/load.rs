@@ -15,8 +15,13 @@ use crate::erased::Value;
 use crate::machine::Padded;
 use crate::replicas::host::filler;
 use crate::schedule::nodes_of;
-use crate::swarm::Deployment;
+use crate::swarm::{Deployment, USUAL_PADDING};
 use crate::workload::Ask;
+
+/// The bounds of a burst: the padding of a command, the appends that it takes, and its bytes.
+const BURST_PADDING_MAX: u64 = 16 << 10;
+const BURST_APPENDS_MAX: u64 = 32;
+const BURST_BYTES_MAX: u64 = 640 << 10;
 
 /// The steady load of a run.
 #[derive(Clone, Debug)]
@@ -86,13 +91,19 @@ fn offer_reads(host: &mut Host<'_, '_>) -> Result<(), Breach> {
     host.env.count_event(Event::Reads, 0);
     host.env.plan(host.env.now + host.env.deployment.steady_reads, Event::Reads);
     learn_requests(host);
-    for node in nodes_of(host.cluster().addressed()) {
-        let is_awake = host.env.now >= host.env.machines[node].condition.paused_until;
-        if let Some(query) = host.faults.load.query.clone().filter(|_| is_awake) {
-            host.offer_query(node, &query)?;
-        }
-    }
-    Ok(())
+    nodes_of(host.cluster().addressed()).try_for_each(|node| offer_known_query(host, node))
+}
+
+/// A node gets one such query.
+pub(super) fn offer_query(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
+    learn_requests(host);
+    offer_known_query(host, node)
+}
+
+fn offer_known_query(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
+    let is_awake = host.env.now >= host.env.machines[node].condition.paused_until;
+    let query = host.faults.load.query.clone().filter(|_| is_awake);
+    query.map_or(Ok(()), |query| host.offer_query(node, &query))
 }
 
 /// Commands come to a leader that is about to hand over, if the run has had a load.
@@ -125,6 +136,21 @@ fn offer_load(host: &mut Host<'_, '_>, round: u32, event: Event) -> Result<(), B
         return Ok(());
     };
     host.offer_commands(node, &Padded { command, attempt: 0, padding }, count)
+}
+
+/// A node gets many commands at once: more than its limits admit, or than a link carries in a round trip.
+pub(super) fn offer_burst(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
+    let is_awake = host.env.now >= host.env.machines[node].condition.paused_until;
+    let Some(command) = any_command(host).filter(|_| is_awake) else { return Ok(()) };
+    let env = &mut *host.env;
+    let padding = env.setup.load.padding.min(BURST_PADDING_MAX);
+    // A burst must not use up the events of the run.
+    let at_once = (env.setup.settings.append_bytes_max / (padding + 64)).max(1);
+    let most = (BURST_APPENDS_MAX * at_once).min(BURST_BYTES_MAX / (padding + 1_024));
+    let count = env.choices.between(host.faults.load.stream, most / 8, most);
+    env.long_commands += if padding > USUAL_PADDING { count } else { 0 };
+    env.counts.tally(Tally::Bursts);
+    host.offer_commands(node, &Padded { command, attempt: 0, padding: filler(padding) }, count)
 }
 
 fn any_command<'s>(host: &mut Host<'_, 's>) -> Option<Value<'s>> {

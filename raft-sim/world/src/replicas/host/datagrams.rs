@@ -93,8 +93,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Some(linked) => linked.links.handle_datagram(now, sender, &packet.bytes).map(|()| None),
             None => running.decoder.handle_datagram(now, &packet.bytes),
         };
-        let (is_corrupted, is_taken) = (packet.corrupted, decoded.is_ok());
-        self.tell_often(Fact::Decoded { node, packet: id, is_corrupted, is_taken })?;
+        let (is_corrupted, error) = (packet.corrupted, decoded.as_ref().err());
+        self.tell_often(Fact::Decoded { node, packet: id, is_corrupted, error })?;
         Ok(decoded.unwrap_or(None))
     }
 

@@ -5,7 +5,7 @@ use raft_core::message::{Envelope, Message};
 use raft_core::{ChangeOutcome, Term};
 use raft_sim_oracles::failure::Breach;
 
-use super::Host;
+use super::{Fact, Host};
 use crate::env::Event;
 use crate::schedule::FaultKind;
 
@@ -65,6 +65,9 @@ pub(in crate::replicas) enum Window {
 pub(in crate::replicas) trait Hooks<'s>: Sized {
     /// Gives a cue to all faults.
     fn cue(host: &mut Host<'_, 's, Self>, cue: Cue<'_>) -> Result<(), Breach>;
+
+    /// Shows a fact to the faults. They may plan, and must not ask the host for anything.
+    fn see(host: &mut Host<'_, 's, Self>, fact: Fact<'_>);
 
     /// Whether a process has crashed just now.
     fn crashes(host: &mut Host<'_, 's, Self>, node: usize, window: Window) -> Result<bool, Breach>;

@@ -62,12 +62,12 @@ impl<'s> Audit<'_, 's> {
             Fact::Sent { envelope: Envelope { message: Message::Append(append), .. }, .. } => {
                 counts.add_many(Effect::LongAppends, (append.entries.len() > 1).into())
             }
-            Fact::Decoded { packet, is_corrupted, is_taken, .. } => {
+            Fact::Decoded { packet, is_corrupted, error, .. } => {
                 self.count_datagram(packet);
                 // Datagrams of two boots may contradict each other, and a packet may be for another link.
                 self.count_if(
                     if is_corrupted { Effect::CorruptRefused } else { Effect::Violations },
-                    !is_taken,
+                    error.is_some(),
                 );
             }
             Fact::Dropped { why, .. } | Fact::DiskFailed { why, .. } | Fact::Damaged { kind: why, .. } => {

@@ -52,7 +52,7 @@ impl Audit<'_, '_> {
             }
             Fact::Lost { node, number, why } => return env.record_lost(node, number, why),
             Fact::Dropped { packet, why, .. } => return env.record_fate(packet, why),
-            Fact::Decoded { packet, is_corrupted, is_taken: false, .. } => {
+            Fact::Decoded { packet, is_corrupted, error: Some(_), .. } => {
                 let why = if is_corrupted { Effect::CorruptRefused } else { Effect::Violations };
                 return env.record_fate(packet, why);
             }

@@ -4,16 +4,22 @@
 //! are set back are no exceptions. In the others, clocks break the bound, and some reads are stale. They are found and counted, and their
 //! clients ask again. Everything else holds there as well: a lease decides about reads alone. In an edited setup, a stale read fails the run.
 
-use raft_core::Term;
+use raft_core::replica::{Outcome, Ticket};
+use raft_core::{ReadBasis, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
-use crate::cluster::Scene;
+use crate::cluster::{ByNode, Scene};
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
 /// No two leaders answer reads at one time.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Leases;
+pub(crate) struct Leases {
+    /// The highest term of this epoch in which a node was elected.
+    elected: Term,
+    /// The queries that a process has got while it was in an earlier term.
+    late: ByNode<Vec<(Ticket, Term)>>,
+}
 
 impl Leases {
     #[inline(always)]
@@ -23,10 +29,46 @@ impl Leases {
         scene: Scene<'_>,
         _: &mut Notes<'_>,
     ) -> Result<(), Breach> {
-        if let Fact::Elected { node, term } = fact {
-            check_leases(scene, node, term)?;
+        match fact {
+            Fact::Elected { node, term } => {
+                self.elected = self.elected.max(term);
+                check_leases(scene, node, term)?
+            }
+            Fact::Asked { node, ticket, is_query: true, .. } | Fact::OfferedQuery { node, ticket }
+                if scene.view(node).is_some_and(|view| view.leads && view.term < self.elected) =>
+            {
+                self.late[node].push((ticket, self.elected))
+            }
+            Fact::Replied { node, ticket, outcome } if !self.late[node].is_empty() => self.check_answer(
+                scene,
+                node,
+                ticket,
+                matches!(outcome, Outcome::Answer(_, ReadBasis::Lease)),
+            )?,
+            Fact::Started { node, .. } => self.late[node].clear(),
+            Fact::Founded | Fact::FoundedAtLast { .. } => *self = Leases::default(),
+            _ => {}
         }
         Ok(())
+    }
+
+    /// A query that came after the election of a later leader is not answered alone, even if that one has written nothing yet.
+    fn check_answer(
+        &mut self,
+        scene: Scene<'_>,
+        node: usize,
+        ticket: Ticket,
+        is_alone: bool,
+    ) -> Result<(), Breach> {
+        let Some(place) = self.late[node].iter().position(|(late, _)| *late == ticket) else { return Ok(()) };
+        let (_, later) = self.late[node].swap_remove(place);
+        let is_replaced = scene.view(node).is_some_and(|view| view.leads && view.term < later);
+        if !is_alone || !is_replaced || !scene.env.setup.keeps_leases() {
+            return Ok(());
+        }
+        let what =
+            format!("n{} answers under a lease, and was asked after the election of {later}", node + 1);
+        Err(Breach::new(FailureKind::Invariant, "lease", what))
     }
 }
 

@@ -1,10 +1,10 @@
-//! An answer says what happened: a command that is done was applied, and one that is refused or lost never is. A session is opened for
-//! one client, in one epoch. And a session expires only when the model of the session table says so (`oracle/sessions.rs`).
+//! What a client has asked for is what enters the log, and it is applied at one index at most. An answer says what happened: a command
+//! that is done was applied, and one that is refused or lost never is. A session is opened for one client, in one epoch. And a session expires only when the model of the session table says so (`oracle/sessions.rs`).
 
-use raft_core::Epoch;
 use raft_core::replica::{Outcome, SessionId, SessionRequest};
+use raft_core::{Epoch, Index};
 use raft_sim_oracles::failure::{Breach, FailureKind};
-use raft_sim_oracles::sorted::{Map, Set};
+use raft_sim_oracles::sorted::Map;
 
 use crate::cluster::Scene;
 use crate::counts::Tally;
@@ -30,7 +30,8 @@ pub(crate) struct Outcomes {
     attempts: Vec<Attempt>,
     /// By client and token.
     open: Map<(u32, u32), u64>,
-    applied: Set<OperationHandle>,
+    /// Where each operation was applied; none if that was in an earlier epoch.
+    applied: Map<OperationHandle, Option<Index>>,
     /// Each session, with the epoch of the node that opened it.
     sessions: Map<SessionId, Option<Epoch>>,
 }
@@ -50,6 +51,7 @@ impl Outcomes {
 
     /// The cluster is founded anew: what was lost may be in the log that is left.
     fn begin_epoch(&mut self) {
+        self.applied.iter_mut().for_each(|(_, index)| *index = None);
         self.attempts
             .iter_mut()
             .for_each(|attempt| attempt.denial = attempt.denial.filter(|denial| *denial != "lost"));
@@ -69,7 +71,7 @@ impl Outcomes {
         notes: &mut Notes<'_>,
     ) -> Result<(), Breach> {
         match fact {
-            Fact::Applied { node, applied } => self.note_applied(notes, node, applied)?,
+            Fact::Applied { node, applied } => self.note_applied(scene, notes, node, applied)?,
             Fact::Answers { node, asker, outcome } => self.check_outcome(scene, node, asker, outcome)?,
             Fact::Founded => self.begin_epoch(),
             _ => {}
@@ -78,13 +80,38 @@ impl Outcomes {
     }
 
     /// A state machine applied a command.
-    fn note_applied(&mut self, notes: &mut Notes<'_>, node: usize, applied: &Applied) -> Result<(), Breach> {
+    fn note_applied(
+        &mut self,
+        scene: Scene<'_>,
+        notes: &mut Notes<'_>,
+        node: usize,
+        applied: &Applied,
+    ) -> Result<(), Breach> {
         let Some(attempt) = self.get_mut(applied.attempt) else {
             return Err(untrue(format!("n{} applies a command of a session that never existed", node + 1)));
         };
-        let (is_first, Attempt { operation, denial, .. }) = (!attempt.is_applied, *attempt);
+        let (is_first, Attempt { operation, denial, request, .. }) = (!attempt.is_applied, *attempt);
         attempt.is_applied = true;
-        self.applied.insert(operation);
+        let index = applied.index;
+        if let Some(Some(before)) = self.applied.insert(operation, Some(index))
+            && before != index
+            && !scene.env.deployment.has_wrong_answers
+        {
+            return Err(untrue(format!(
+                "n{} applies operation {operation} at {index}, after {before}",
+                node + 1
+            )));
+        }
+        // Clients get the high half of a session's id from the epoch.
+        let numbers = |it: SessionRequest| (it.session.0 as u32, it.sequence, it.unanswered);
+        if is_first
+            && let Some(logged) = scene.cluster.oracles.request_at(index)
+            && logged.map(numbers) != request.map(numbers)
+        {
+            return Err(untrue(format!(
+                "operation {operation} was asked as {request:?}, and {index} has {logged:?}"
+            )));
+        }
         notes.tally_many(Tally::LongCommands, u64::from(is_first && applied.padding_bytes >= 16 << 10));
         denial.map_or(Ok(()), |denial| {
             Err(untrue(format!(
@@ -134,7 +161,7 @@ impl Outcomes {
                 node + 1
             )));
         }
-        if matches!(outcome, Outcome::Done(_)) && !self.applied.contains(&operation) {
+        if matches!(outcome, Outcome::Done(_)) && !self.applied.contains_key(&operation) {
             return Err(untrue(format!(
                 "n{} says that operation {operation} is done, and nobody applied it",
                 node + 1
