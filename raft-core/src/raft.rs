@@ -8,6 +8,7 @@ mod applying;
 mod candidate;
 mod checkpoints;
 mod commit_lag;
+mod configurations;
 mod decay;
 mod diagnose;
 mod durability;
@@ -32,6 +33,7 @@ mod output;
 mod pin;
 mod pre_votes;
 mod progress;
+mod promises;
 mod proposals;
 mod queue;
 mod quiescence;
@@ -71,10 +73,12 @@ use crate::membership::Configuration;
 use crate::message::{Envelope, Message, MessageClass};
 use crate::snapshot::Received;
 use crate::types::{Boot, Index, Instant, LogId, Member, ReadId, Round, Term};
-use crate::write::{Durable, Identity, Restored, WriteNumber};
+use crate::write::{Durable, Identity, Restored};
 
+use abstention::Repair;
 pub use advice::Advice;
 use applying::Applying;
+use configurations::Configurations;
 use durability::Durability;
 use follower::{Follower, check_entries};
 use jitter::Jitter;
@@ -85,6 +89,7 @@ pub use memory::Memory;
 use node::Node;
 use output::Output;
 use pre_votes::PreVotes;
+use promises::Promises;
 use proposals::Proposals;
 use queue::Queue;
 use read::LocalReads;
@@ -138,20 +143,13 @@ impl Raft {
         let covered = disk.snapshot.as_ref().map_or(Index(0), |snapshot| snapshot.last.index);
         // The log may have lost its end since, and then the node abstains.
         let commit = covered.max(disk.knowledge.commit.min(disk.last.index));
-        let mut configurations = alloc::vec![(Index(0), disk.founding)];
-        if let Some(snapshot) = &disk.snapshot {
-            // What was in force at the beginning of a shortened log is not known, and not needed any more.
-            configurations.retain(|_| disk.base.index == Index(0));
-            configurations.push((snapshot.last.index, snapshot.configuration.clone()));
-        }
-        // Before a configuration that the snapshot covers too, a shortened log has entries whose own one is forgotten.
-        let first = disk.configurations.first().map_or(Index(0), |(index, _)| *index);
-        let level_known_from = if disk.base.index > Index(0) && first <= covered { first } else { Index(0) };
-        configurations.extend(disk.configurations);
-        // In order of index. If the snapshot repeats a configuration of the log, the log's entry stays.
-        configurations.sort_by_key(|(index, _)| *index);
-        configurations.dedup_by(|later, earlier| later.1 == earlier.1);
-        let newest = configurations.iter().map(|(_, configuration)| configuration.epoch).max();
+        let configurations = Configurations::restored(
+            disk.founding,
+            disk.snapshot.as_ref(),
+            disk.base.index,
+            disk.configurations,
+        );
+        let newest = configurations.all().iter().map(|(_, configuration)| configuration.epoch).max();
         let identity = Identity { epoch: disk.epoch.max(newest.unwrap_or_default()), ..disk.identity };
         let log = Log::new(disk.base, disk.last, disk.term_starts, disk.entries);
         let mut hard_state = disk.hard_state;
@@ -166,15 +164,13 @@ impl Raft {
             jitter,
             proposals: Proposals::default(),
             reads: LocalReads::default(),
-            abstaining: hard_state.abstaining.then(Box::default),
+            repair: Repair::new(hard_state.abstaining),
             config,
             identity,
             boot: disk.boot,
             hard_state,
             log,
             configurations,
-            level_known_from,
-            repair_write: WriteNumber(0),
             pre_votes: PreVotes::default(),
             removed_as_of: None,
             leaderships_lost: 0,
@@ -190,9 +186,7 @@ impl Raft {
             now,
             leader_heard: Some(now),
             questions: Round(0),
-            heard: disk.knowledge.heard,
-            has_heard_news: false,
-            heard_copy: None,
+            promises: Promises::new(disk.knowledge.heard),
             recall: None,
             set_back: None,
             last_at_round: Index(0),

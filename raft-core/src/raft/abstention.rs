@@ -22,6 +22,37 @@ use super::{Node, Raft, Sender};
 use crate::heard::FORGOTTEN_CANDIDATE;
 use crate::message::{Abstention, AbstentionAnswer, Message};
 use crate::types::{Index, Instant, Member, Term};
+use crate::write::WriteNumber;
+
+/// The repair of this node's disk in this boot. Invariant: one is under way while the hard state abstains, unless the node is about to stop.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Repair {
+    abstaining: Option<Box<Abstaining>>,
+    /// The write that ended the abstention; zero if there was none.
+    write: WriteNumber,
+}
+
+impl Repair {
+    pub(super) fn new(is_abstaining: bool) -> Repair {
+        Repair { abstaining: is_abstaining.then(Box::default), write: WriteNumber(0) }
+    }
+
+    pub(super) fn under_way(&self) -> Option<&Abstaining> {
+        self.abstaining.as_deref()
+    }
+
+    /// There is a new term. A target is an index in the log of one leader, so the next leader is asked again.
+    pub(super) fn forget_target(&mut self) {
+        if self.abstaining.as_ref().is_some_and(|abstaining| abstaining.target.is_some()) {
+            self.abstaining = Some(Box::default());
+        }
+    }
+
+    /// The node goes on abstaining until it has started again.
+    pub(super) fn give_up(&mut self) {
+        self.abstaining = None;
+    }
+}
 
 /// The state of a damaged node's repair.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -43,7 +74,7 @@ impl Raft {
     pub(crate) fn abstain(&mut self, term: Term) {
         if !self.node.hard_state.abstaining {
             self.node.hard_state.abstaining = true;
-            self.node.abstaining = Some(Box::default());
+            self.node.repair.abstaining = Some(Box::default());
             self.node.durability.hard_state_changed(false);
         }
         if term > self.node.hard_state.term {
@@ -55,19 +86,19 @@ impl Raft {
 impl Node {
     /// The next question to the leader.
     pub(super) fn poll_abstention(&mut self, leader: Member) -> Option<(Member, Message)> {
-        let abstaining = self.abstaining.as_ref()?;
+        let abstaining = self.repair.abstaining.as_ref()?;
         if abstaining.target.is_some() || abstaining.asked.is_some() {
             return None;
         }
         let round = self.next_question();
-        self.abstaining = Some(Box::new(Abstaining { asked: Some(self.now), target: None }));
+        self.repair.abstaining = Some(Box::new(Abstaining { asked: Some(self.now), target: None }));
         Some((leader, Message::Abstention(Abstention { term: self.hard_state.term, round })))
     }
 
     /// Marks a question as due again if it was not answered in time.
     pub(super) fn tick_abstention(&mut self) {
         let due = self.abstention_deadline().is_some_and(|at| at <= self.now);
-        if let Some(abstaining) = &mut self.abstaining
+        if let Some(abstaining) = &mut self.repair.abstaining
             && due
         {
             abstaining.asked = None;
@@ -75,7 +106,7 @@ impl Node {
     }
 
     pub(super) fn abstention_deadline(&self) -> Option<Instant> {
-        let abstaining = self.abstaining.as_ref()?;
+        let abstaining = self.repair.abstaining.as_ref()?;
         if abstaining.target.is_some() {
             return None;
         }
@@ -84,21 +115,21 @@ impl Node {
 
     /// Whether acknowledgements may leave: an abstention has its target, and its end is durable.
     pub(super) fn may_acknowledge(&self) -> bool {
-        self.abstaining.as_ref().is_none_or(|abstaining| abstaining.target.is_some())
-            && self.durability.is_durable_through(self.repair_write)
+        self.repair.abstaining.as_ref().is_none_or(|abstaining| abstaining.target.is_some())
+            && self.durability.is_durable_through(self.repair.write)
     }
 
     /// The log agrees with a leader's through `confirmed`. Ends the abstention if that repairs the log.
     pub(super) fn end_abstention(&mut self, confirmed: Index) {
         let repaired = confirmed.min(self.durability.log_durable());
-        let target = self.abstaining.as_ref().and_then(|abstaining| abstaining.target);
+        let target = self.repair.abstaining.as_ref().and_then(|abstaining| abstaining.target);
         if target.is_some_and(|target| repaired >= target) {
-            self.abstaining = None;
+            self.repair.abstaining = None;
             self.hard_state.abstaining = false;
             // A disk that was set back may lack a vote of this term. The term has its leader, so nobody needs another vote.
             self.hard_state.vote = self.hard_state.vote.or(Some(FORGOTTEN_CANDIDATE));
             self.durability.hard_state_changed(false);
-            self.repair_write = self.durability.hard_state_write();
+            self.repair.write = self.durability.hard_state_write();
         }
     }
 }
@@ -122,7 +153,7 @@ impl Follower {
             return;
         }
         // Each question of this boot and term came after the damage. On a long link, later ones have left before its answer comes.
-        if let Some(abstaining) = &mut node.abstaining
+        if let Some(abstaining) = &mut node.repair.abstaining
             && m.round <= node.questions
         {
             abstaining.target.get_or_insert(m.last);

@@ -1,11 +1,11 @@
 //! Checks whether a message is for this node.
 
 use super::recall::SKIPPED_BOOTS;
-use super::{Node, Raft, Sender};
+use super::{Raft, Sender};
 use crate::error::Violation;
 use crate::heard::Heard;
 use crate::message::{Envelope, Message, MessageClass};
-use crate::types::{Boot, Member, Nonce, Span, Term};
+use crate::types::{Boot, Nonce, Span, Term};
 use crate::write::Identity;
 
 impl Raft {
@@ -41,7 +41,7 @@ impl Raft {
         if is_request && !is_named() && self.node.configuration().member(envelope.from.id).is_some() {
             return Err(Violation::Stranger(envelope.from));
         }
-        if !self.node.has_heard_all(envelope) && is_named() {
+        if !self.node.promises.has_heard_all(envelope) && is_named() {
             return self.take_news(envelope);
         }
         Ok(true)
@@ -51,9 +51,9 @@ impl Raft {
     /// Returns whether the message is handled.
     #[cold]
     fn take_news(&mut self, envelope: &Envelope) -> Result<bool, Violation> {
-        let before = self.node.heard_of(envelope.from).copied();
+        let before = self.node.promises.of(envelope.from).copied();
         self.note_boot(envelope)?;
-        self.node.note_promise(envelope);
+        self.node.promises.note_message(envelope);
         // The answer to a question will do, unless it comes so late that the node has reached that term again.
         let is_answered =
             |heard: &Heard| matches!(&envelope.message, Message::Recall(m) if heard.term <= m.term);
@@ -88,7 +88,8 @@ impl Raft {
     /// process on a copy of the first one's disk.
     #[cold]
     fn note_boot(&mut self, envelope: &Envelope) -> Result<(), Violation> {
-        let noted = self.node.note_boot(envelope.from, envelope.from_boot);
+        let (_, present) = self.node.configurations.latest();
+        let noted = self.node.promises.note_boot(envelope.from, envelope.from_boot, present);
         if let Err(Violation::BootWentBack { .. }) = noted {
             if let Message::Recall(_) = envelope.message {
                 return Ok(()); // It asks about just that.
@@ -103,44 +104,5 @@ impl Raft {
             self.node.tell_heard(Sender { member: envelope.from, boot: envelope.from_boot }, Nonce(0));
         }
         noted
-    }
-}
-
-impl Node {
-    /// Whether a message can tell nothing new about its sender, like nearly all: its boot and its term are known, and it is no vote.
-    #[inline(always)]
-    pub(super) fn has_heard_all(&self, envelope: &Envelope) -> bool {
-        let heard = self.heard.iter().find(|(of, _)| *of == envelope.from);
-        heard.is_some_and(|(_, heard)| {
-            heard.boot == envelope.from_boot && heard.term >= envelope.message.term()
-        }) && !matches!(envelope.message, Message::VoteAnswer(_))
-    }
-
-    /// Stores the highest boot of each member.
-    fn note_boot(&mut self, member: Member, seen: Boot) -> Result<(), Violation> {
-        match self.heard_of(member) {
-            Some(Heard { boot: known, .. }) if seen < *known => {
-                return Err(Violation::BootWentBack { member, known: *known, seen });
-            }
-            Some(Heard { boot: known, .. }) if seen.0 > known.0.saturating_add(Boot::AHEAD_MAX) => {
-                return Err(Violation::ImpossibleBoot { member, known: *known, seen });
-            }
-            Some(heard) if seen == heard.boot => {}
-            Some(heard) => {
-                (heard.boot, heard.nonce) = (seen, Nonce(0));
-                self.has_heard_news = true;
-            }
-            None if seen > Boot::FIRST_HEARD_MAX => {
-                return Err(Violation::ImpossibleBoot { member, known: Boot(0), seen });
-            }
-            None => {
-                // Members that left are forgotten, or each new incarnation would take memory for ever.
-                let present = self.configurations.last();
-                self.heard.retain(|(of, _)| present.is_some_and(|(_, present)| present.names(*of)));
-                self.heard.push((member, Heard { boot: seen, ..Heard::default() }));
-                self.has_heard_news = true;
-            }
-        }
-        Ok(())
     }
 }

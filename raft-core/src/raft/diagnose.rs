@@ -20,12 +20,12 @@ impl Raft {
         let now = self.node.time_at(now);
         let node = &self.node;
         let in_force = |(at, configuration): &(Index, Configuration)| (*at, configuration.clone());
-        let committed = node.configurations.partition_point(|(at, _)| *at <= node.commit).saturating_sub(1);
+        let committed = &node.configurations.since(node.commit)[0];
         Diagnosis {
             status: self.status(),
             is_quiet: node.is_quiet,
-            configuration: in_force(&node.configurations[node.configurations.len() - 1]),
-            committed_configuration: in_force(&node.configurations[committed]),
+            configuration: in_force(node.configurations.latest()),
+            committed_configuration: in_force(committed),
             votes: match &self.role {
                 Role::PreCandidate(candidate) => candidate.votes.iter().collect(),
                 Role::Candidate(candidate) => candidate.votes.iter().collect(),
@@ -60,7 +60,7 @@ impl Raft {
         if let Some(leader) = self.leader() {
             return Err(Obstacle::Follows(leader));
         }
-        if let Some(abstaining) = &node.abstaining {
+        if let Some(abstaining) = node.repair.under_way() {
             return Err(Obstacle::Abstains(abstaining.target()));
         }
         if !node.is_needed_voter() && !node.is_needed_learner() {
@@ -86,11 +86,11 @@ impl Raft {
         {
             return Err(Obstacle::LeaderHeard(heard));
         }
-        if let Some(abstaining) = &node.abstaining {
+        if let Some(abstaining) = node.repair.under_way() {
             return Err(Obstacle::Abstains(abstaining.target())); // Its vote hardly ever counts.
         }
         let me = node.identity.member;
-        if !node.configurations.iter().any(|(_, configuration)| configuration.names(me)) {
+        if !node.configurations.names(me) {
             return Err(Obstacle::NoVoter);
         }
         if node.durability.hard_state_is_durable() { Ok(()) } else { Err(node.waits_for_disk(now)) }

@@ -1,9 +1,7 @@
 //! Elections (Raft §5.2, §5.4.1; pre-vote: thesis §9.6; stickiness: thesis §4.2.3): every change of a node's role.
 
-use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 
-use super::abstention::Abstaining;
 use super::candidate::{Candidate, PreCandidate, Rivalry};
 use super::follower::Follower;
 use super::handover::CLAIM_DOUBLINGS_MAX;
@@ -27,9 +25,7 @@ impl Raft {
         self.node.durability.hard_state_changed(true);
         self.become_follower(None);
         self.role.expect_follower().confirmed = Index(0); // Only this term's leader can confirm entries now.
-        if self.node.abstaining.as_ref().is_some_and(|abstaining| abstaining.target().is_some()) {
-            self.node.abstaining = Some(Box::new(Abstaining::default()));
-        }
+        self.node.repair.forget_target();
     }
 
     /// Becomes a follower in the present term. A running election timer continues: only a leader or a granted vote restarts it.
@@ -269,7 +265,7 @@ impl Node {
             heard.term == term
                 && if *member == other { heard.voted } else { heard.acknowledged.index > Index(0) }
         };
-        let Some((member, heard)) = self.heard.iter().find(shows_first) else { return Ok(()) };
+        let Some((member, heard)) = self.promises.all().iter().find(shows_first) else { return Ok(()) };
         if let Some(ours) = self.log.id_at(self.commit).filter(|ours| ours.term == term) {
             return Err(Violation::CommittedConflict { ours, theirs: ours });
         }
@@ -294,7 +290,7 @@ impl Node {
         if self.hard_state.abstaining {
             return VoteDecision::GrantedUnchecked;
         }
-        let is_named = self.configurations.iter().any(|(_, configuration)| configuration.names(me));
+        let is_named = self.configurations.names(me);
         let is_granted = is_named && last >= self.log.last();
         if is_granted { VoteDecision::Granted } else { VoteDecision::Refused }
     }

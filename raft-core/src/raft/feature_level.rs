@@ -73,17 +73,8 @@ impl Node {
         if last == Index(0) && self.hard_state.abstaining {
             return FeatureLevel::default(); // Its log is lost, and it leads nobody before it has another one.
         }
-        let covered = self.configurations.partition_point(|(at, _)| *at <= start).saturating_sub(1);
-        let levels =
-            self.configurations[covered..].iter().map(|(_, configuration)| configuration.feature_level);
-        let needed = levels.max().unwrap_or_default();
-        // A server that joined does not know with which level the log begins.
-        let is_known = last == Index(0) || !self.configurations[covered].1.voters.is_empty();
-        if is_known && start.next() >= self.level_known_from {
-            needed
-        } else {
-            needed.max(self.config.feature_level)
-        }
+        let (needed, is_known) = self.configurations.highest_level(start, last);
+        if is_known { needed } else { needed.max(self.config.feature_level) }
     }
 
     /// Whether this version can start from its log.

@@ -227,7 +227,7 @@ impl Follower {
             || self.claim.1
             || node.applying.is_damaged()
             || self.snapshot_asked > Round(0)
-            || node.abstaining.is_some()
+            || node.repair.under_way().is_some()
     }
 
     /// The next question to the leader.

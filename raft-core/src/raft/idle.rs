@@ -31,7 +31,7 @@ impl Raft {
         let is_expected = (to, envelope.to_boot, m.term) == (node.identity, node.boot, node.hard_state.term)
             && node.stopped.is_none()
             && node.time_at(now) < leader.heartbeat_due
-            && node.has_heard_all(envelope)
+            && node.promises.has_heard_all(envelope)
             && leader.peer(from.member).is_some_and(|peer| peer.boot == from.boot);
         if is_expected {
             node.take_reading(now);
@@ -48,7 +48,7 @@ impl Raft {
         let waits = node.proposals.len() > 0
             || node.reads.len() > 0
             || node.recall.is_some()
-            || node.abstaining.is_some();
+            || node.repair.under_way().is_some();
         match &self.role {
             _ if waits => None,
             Role::Follower(follower) if node.config.priority == 0 => Some(follower.election_deadline),
@@ -99,7 +99,7 @@ impl Node {
         self.reads.shrink_to_fit();
         self.loads.shrink_to_fit();
         self.configurations.shrink_to_fit();
-        self.heard.shrink_to_fit();
+        self.promises.shrink_to_fit();
         self.applying.shrink_to_fit();
         self.notices.shrink_to_fit();
     }

@@ -297,7 +297,7 @@ impl Leader {
 
     /// Notes that the commit index has passed a configuration. Members that it removed must learn that.
     pub(super) fn note_committed_configuration(&mut self, node: &Node, before: Index) {
-        let (at, _) = node.configurations[node.configurations.len() - 1];
+        let (at, _) = *node.configurations.latest();
         if before < at && at <= node.commit {
             self.removal = Removal { committed: at, told: self.round.next(), since: node.now };
         }
@@ -444,12 +444,11 @@ impl Change {
 impl Node {
     /// The last committed configuration, and all later ones: an election or a commit may still need each of them.
     pub(super) fn live_configurations(&self) -> impl Iterator<Item = &Configuration> {
-        let committed = self.configurations.iter().rposition(|(at, _)| *at <= self.commit);
-        self.configurations[committed.unwrap_or(0)..].iter().map(|(_, configuration)| configuration)
+        self.configurations.since(self.commit).iter().map(|(_, configuration)| configuration)
     }
 
     fn is_configuration_committed(&self) -> bool {
-        self.configurations.last().is_some_and(|(at, _)| *at <= self.commit)
+        self.configurations.latest().0 <= self.commit
     }
 
     /// Whether this node votes in a configuration that may still be needed. A node whose removal is not committed yet may be the only

@@ -7,8 +7,9 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::Sender;
-use super::abstention::Abstaining;
+use super::abstention::Repair;
 use super::applying::Applying;
+use super::configurations::Configurations;
 use super::decay::Decay;
 use super::durability::Durability;
 use super::jitter::Jitter;
@@ -16,6 +17,7 @@ use super::load::Loads;
 use super::log::Log;
 use super::output::Output;
 use super::pre_votes::PreVotes;
+use super::promises::Promises;
 use super::proposals::Proposals;
 use super::queue::Queue;
 use super::read::LocalReads;
@@ -26,7 +28,7 @@ use crate::action::{Action, RoleChange};
 use crate::config::Config;
 use crate::entry::{Entry, Payload};
 use crate::error::{Limit, Refused, Violation};
-use crate::heard::{Heard, News};
+use crate::heard::News;
 use crate::membership::Configuration;
 use crate::message::{Envelope, Message};
 use crate::snapshot::SnapshotMeta;
@@ -43,11 +45,7 @@ pub(super) struct Node {
     pub(super) log: Log,
     /// The peers that have a link, each with its room: see `link.rs`.
     pub(super) links: Vec<(Member, u64)>,
-    /// Each configuration in the log with the index of its entry; the founding configuration has index 0. The last one is in
-    /// force.
-    pub(super) configurations: Vec<(Index, Configuration)>,
-    /// The feature level of the entries before this index is not known.
-    pub(super) level_known_from: Index,
+    pub(super) configurations: Configurations,
     /// The pre-votes since this node last knew a leader.
     pub(super) pre_votes: PreVotes,
     /// A committed entry that the log lacks, and as of which this node is no member: see [`Message::NotMember`].
@@ -83,18 +81,10 @@ pub(super) struct Node {
     pub(super) jitter: Jitter,
     pub(super) proposals: Proposals,
     pub(super) reads: LocalReads,
-    pub(super) abstaining: Option<Box<Abstaining>>,
-    /// The write that ended the abstention; zero if there was none.
-    pub(super) repair_write: WriteNumber,
+    pub(super) repair: Repair,
     /// The nonce of this boot.
     pub(super) nonce: Nonce,
-    /// The latest promises of the other members, which this node remembers for them.
-    pub(super) heard: Vec<(Member, Heard)>,
-    /// `heard` has changed since it was last handed to the disk.
-    pub(super) has_heard_news: bool,
-    /// The copy of `heard` that the disk got last. Once the disk is done with it, the next copy takes its memory.
-    #[serde(skip)]
-    pub(super) heard_copy: Option<Arc<[(Member, Heard)]>>,
+    pub(super) promises: Promises,
     /// The members that have not yet told what they have heard of this node.
     pub(super) recall: Option<Box<Recalling>>,
     /// This node's disk was set back.
@@ -131,7 +121,7 @@ pub(super) struct Node {
 impl Node {
     /// The configuration in force: the latest in the log, committed or not (Raft §6).
     pub(super) fn configuration(&self) -> &Configuration {
-        &self.configurations.last().expect("the founding configuration is never removed").1
+        &self.configurations.latest().1
     }
 
     /// Takes a reading of the host's clock. The node's time grows by the difference from the previous reading. A reading below
@@ -207,23 +197,14 @@ impl Node {
     /// The action that writes all that is pending.
     #[inline(never)]
     pub(super) fn persist(&mut self) -> Option<Action> {
-        let has_news = core::mem::take(&mut self.has_heard_news);
         let news = News {
             commit: self.commit,
             has_other_voters: !self.is_sole_voter(),
-            heard: has_news.then(|| self.copy_heard()),
+            heard: self.promises.take_news(),
         };
         let used_boot = self.set_back.map(|set_back| set_back.boot);
         let persist = self.durability.next_write(self.now, self.hard_state, &mut self.log, used_boot, news);
         Some(Action::Persist(persist))
-    }
-
-    fn copy_heard(&mut self) -> Arc<[(Member, Heard)]> {
-        match self.heard_copy.as_mut().and_then(Arc::get_mut) {
-            Some(free) if free.len() == self.heard.len() => free.copy_from_slice(&self.heard),
-            Some(_) | None => self.heard_copy = None,
-        }
-        Arc::clone(self.heard_copy.get_or_insert_with(|| self.heard[..].into()))
     }
 
     /// Keeps an answer back until a write is durable.
@@ -266,12 +247,12 @@ impl Node {
     fn note_configuration(&mut self, entry: &Entry) {
         if entry.index == Index(1) {
             // A damaged node may have started without this check: its log was lost, and could have begun later.
-            let founding = self.configurations[0].1.clone();
+            let founding = self.configurations.all()[0].1.clone();
             self.knows_level_of(&founding);
         }
         if let Payload::Configuration(configuration) = &entry.payload {
             self.knows_level_of(configuration);
-            self.configurations.push((entry.index, (**configuration).clone()));
+            self.configurations.push(entry.index, (**configuration).clone());
         }
     }
 
@@ -280,6 +261,6 @@ impl Node {
         assert!(from > self.commit, "a committed entry is never removed");
         self.log.truncate_from(from);
         self.durability.truncated(from);
-        self.configurations.retain(|(index, _)| *index < from);
+        self.configurations.truncate_from(from);
     }
 }

@@ -162,7 +162,7 @@ impl Node {
             && self.proposals.len() == 0
             && self.reads.len() == 0
             && !self.must_recall()
-            && self.abstaining.is_none()
+            && self.repair.under_way().is_none()
             && self.set_back.is_none()
     }
 }

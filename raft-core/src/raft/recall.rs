@@ -27,7 +27,7 @@ use super::{Node, Raft, Sender};
 use crate::config::Config;
 use crate::heard::{FORGOTTEN_CANDIDATE, Heard};
 use crate::membership::Configuration;
-use crate::message::{Envelope, Message, MessageClass, Recall, RecallAnswer};
+use crate::message::{Message, MessageClass, Recall, RecallAnswer};
 use crate::types::{Boot, FeatureLevel, Index, Instant, LogId, Member, Nonce, Span, Term};
 use crate::write::HardState;
 
@@ -166,7 +166,7 @@ impl Node {
     /// that were all restored from copies would elect a second leader in one term, and nobody would notice.
     pub(super) fn recall_timeout(&self) -> Span {
         let Config { recall_timeout, election_timeout, .. } = *self.config;
-        let was_used = self.heard.iter().any(|(_, heard)| heard.nonce != Nonce(0));
+        let was_used = self.promises.all().iter().any(|(_, heard)| heard.nonce != Nonce(0));
         if recall_timeout == Span(0) && was_used {
             return Span(election_timeout.0 / 3);
         }
@@ -247,7 +247,7 @@ impl Node {
     pub(super) fn tick_recall(&mut self) {
         let Some(mut recall) = self.recall.take() else { return };
         if recall.ask_again <= self.now && recall.until.is_some() {
-            let is_named = |member| self.configurations.iter().any(|(_, named)| named.names(member));
+            let is_named = |member| self.configurations.names(member);
             let known = &recall.asked[..recall.known];
             recall.pending.retain(|member| is_named(*member) || !known.contains(member));
             recall.to_ask.clone_from(&recall.pending);
@@ -273,38 +273,15 @@ impl Node {
         Some((member, Message::Recall(Recall { term: self.hard_state.term, nonce: self.nonce })))
     }
 
-    /// What this node has heard of a member.
-    pub(super) fn heard_of(&mut self, member: Member) -> Option<&mut Heard> {
-        self.heard.iter_mut().find(|(of, _)| *of == member).map(|(_, heard)| heard)
-    }
-
-    /// Notes the promises that a message makes by itself. Acknowledgements are noted by the leader, which knows the entry.
-    pub(super) fn note_promise(&mut self, envelope: &Envelope) {
-        let Some(term) = envelope.message.promised_term() else { return };
-        let Some(heard) = self.heard_of(envelope.from) else { return };
-        let is_later = term > heard.term;
-        heard.note_term(term);
-        let is_vote = matches!(&envelope.message, Message::VoteAnswer(m) if m.decision.is_granted())
-            && term == heard.term
-            && !heard.voted;
-        heard.voted |= is_vote;
-        self.has_heard_news |= is_later || is_vote;
-    }
-
     /// Notes that a member said in this term that its disk has this entry.
     pub(super) fn note_acknowledged(&mut self, member: Member, entry: LogId) {
         let term = self.hard_state.term;
-        if let Some(heard) = self.heard_of(member) {
-            let before = heard.acknowledged;
-            heard.note_acknowledged(term, entry);
-            let is_news = before != heard.acknowledged;
-            self.has_heard_news |= is_news;
-        }
+        self.promises.note_acknowledged(member, term, entry);
     }
 
     /// Tells a member what this node has heard of it. That promises nothing, and waits for nothing.
     pub(super) fn tell_heard(&mut self, to: Sender, nonce: Nonce) {
-        let heard = self.heard_of(to.member).map_or(Heard::default(), |heard| *heard);
+        let heard = self.promises.of(to.member).map_or(Heard::default(), |heard| *heard);
         self.tell(to, nonce, heard);
     }
 
@@ -312,7 +289,7 @@ impl Node {
     pub(super) fn tell(&mut self, to: Sender, nonce: Nonce, heard: Heard) {
         // A server that joins stops if it does not know this level, the highest one of the log that it will get. One that is not committed may
         // be removed again.
-        let committed = self.configurations.iter().filter(|(at, _)| *at <= self.commit);
+        let committed = self.configurations.all().iter().filter(|(at, _)| *at <= self.commit);
         let highest = committed.map(|(_, configuration)| configuration.feature_level).max();
         let feature_level = self.feature_level().max(highest.unwrap_or_default());
         let configuration = Box::new(Configuration { feature_level, ..self.configuration().clone() });
@@ -325,7 +302,7 @@ impl Node {
     /// although it did not ask this member.
     pub(super) fn check_shorter(&mut self, follower: Sender, last: Index) {
         let term = self.hard_state.term;
-        let heard = self.heard_of(follower.member).filter(|heard| heard.term == term);
+        let heard = self.promises.of(follower.member).filter(|heard| heard.term == term);
         if heard.is_some_and(|heard| last < heard.acknowledged.index) {
             self.tell_heard(follower, Nonce(0));
         }
@@ -393,13 +370,7 @@ impl Raft {
                 leader.note_restart(from);
             }
             self.node.tell_heard(from, m.nonce);
-            if let Some(heard) = self.node.heard_of(from.member)
-                && heard.boot == from.boot
-                && heard.nonce == Nonce(0)
-            {
-                heard.nonce = m.nonce;
-                self.node.has_heard_news = true;
-            }
+            self.node.promises.note_nonce(from, m.nonce);
         } else if let Message::RecallAnswer(m) = message {
             self.handle_recall_answer(from, m);
         } else if self.leader().is_none() {
@@ -476,7 +447,7 @@ impl Raft {
             self.node.set_back = Some(now);
             // Also if this node is the only voter that it knows of: its configuration may be as old as the rest.
             self.node.hard_state.abstaining = true;
-            self.node.abstaining = None; // A repair that ends now ends too early.
+            self.node.repair.give_up(); // A repair that ends now ends too early.
             self.node.durability.hard_state_changed(false);
         }
     }

@@ -338,7 +338,7 @@ impl Follower {
         assert!(last.index > node.commit, "a snapshot never takes back what is committed");
         node.durability.install(snapshot.clone(), node.commit);
         node.log.reset(last);
-        node.configurations = alloc::vec![(last.index, snapshot.configuration.clone())];
+        node.configurations.install(&snapshot);
         node.commit = last.index;
         for id in node.proposals.resolve_covered(last.index) {
             node.notices.push_back(Action::Unknown(id));

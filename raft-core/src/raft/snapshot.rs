@@ -121,7 +121,7 @@ impl Raft {
     /// is in force. The founding configuration has index 0.
     #[must_use]
     pub fn configurations(&self) -> &[(Index, Configuration)] {
-        &self.node.configurations
+        self.node.configurations.all()
     }
 
     /// The last committed configuration, and all later ones: an election or a commit may still need each of them. A host must be able to
@@ -134,9 +134,7 @@ impl Raft {
     /// has no configuration up to there: nobody told it the founding one. So it takes no snapshot that covers so little.
     #[must_use]
     pub fn configuration_at(&self, index: Index) -> Option<&Configuration> {
-        let after = self.node.configurations.partition_point(|(at, _)| *at <= index);
-        let (_, configuration) = self.node.configurations.get(after.checked_sub(1)?)?;
-        Some(configuration).filter(|configuration| !configuration.voters.is_empty())
+        self.node.configurations.at(index)
     }
 }
 
@@ -154,8 +152,7 @@ impl Node {
         self.durability.discard(Discard { snapshot: snapshot.clone(), through });
         self.log.discard_through(through);
         self.decay.note_compacted(through.index);
-        let covered = self.configurations.partition_point(|(index, _)| *index <= through.index);
-        self.configurations.drain(..covered.saturating_sub(1));
+        self.configurations.discard_through(through.index);
         self.copy_bytes = self.last_copy_bytes();
         self.snapshot = Some(Box::new(snapshot));
     }

@@ -193,18 +193,8 @@ impl Node {
         for id in self.proposals.resolve_covered(last.index) {
             self.notices.push_back(Action::Unknown(id));
         }
-        self.learn_configuration(&snapshot);
+        self.configurations.learn(&snapshot);
         self.compact(snapshot.clone(), None);
         self.applying.install(snapshot, self.durability.everything(&self.log));
-    }
-
-    /// A server that joined may not know which configuration is in force as of a snapshot.
-    fn learn_configuration(&mut self, snapshot: &SnapshotMeta) {
-        let last = snapshot.last.index;
-        let after = self.configurations.partition_point(|(at, _)| *at <= last);
-        let is_known = after.checked_sub(1).is_some_and(|at| !self.configurations[at].1.voters.is_empty());
-        if !is_known {
-            self.configurations.insert(after, (last, snapshot.configuration.clone()));
-        }
     }
 }

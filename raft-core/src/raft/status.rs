@@ -103,7 +103,7 @@ impl Raft {
         if self.node.has_asked() {
             return WaitsFor::Recall;
         }
-        if let Some(abstaining) = &self.node.abstaining {
+        if let Some(abstaining) = self.node.repair.under_way() {
             return WaitsFor::Repair(abstaining.target());
         }
         let waits_for = match &self.role {

@@ -180,7 +180,7 @@ impl Search {
                 after.campaign(member, self, self.budget.pauses == 0)?;
                 next.push(after);
             }
-            let founding = raft.node.configurations[0].1.clone();
+            let founding = raft.node.configurations.all()[0].1.clone();
             if budget.crashes > 0 && member == self.failing {
                 let mut after = state.clone();
                 after.budget.crashes -= 1;
@@ -415,16 +415,17 @@ fn hash(raft: &Raft, may_ask: bool) -> u64 {
         }
     }
     let mut boots: Vec<(Member, Boot)> =
-        raft.node.heard.iter().map(|(of, heard)| (*of, heard.boot)).collect();
+        raft.node.promises.all().iter().map(|(of, heard)| (*of, heard.boot)).collect();
     boots.sort_unstable();
     raft.node.log.shrink_to_fit();
     let Raft { node, role } = &raft;
     assert!(node.durability.oldest_submitted().is_none(), "every write is durable at once");
-    let disk = (&node.hard_state, node.boot, &node.log, &node.configurations);
+    let disk = (&node.hard_state, node.boot, &node.log, node.configurations.all());
     let progress =
-        (node.commit, node.removed_as_of, &node.applying, &node.abstaining, node.questions, &boots);
+        (node.commit, node.removed_as_of, &node.applying, node.repair.under_way(), node.questions, &boots);
     let mut out = String::with_capacity(4 << 10);
-    let asking = may_ask.then_some((&node.recall, node.set_back, node.stopped, node.nonce, &node.heard));
+    let asking =
+        may_ask.then_some((&node.recall, node.set_back, node.stopped, node.nonce, node.promises.all()));
     write!(out, "{disk:?} {progress:?} {role:?} {asking:?} {:?}", node.leader_heard)
         .expect("a string takes everything");
     xxh3_64(out.as_bytes())

@@ -12,7 +12,8 @@ use crate::types::{Index, Span};
 #[test]
 fn an_idle_node_lets_go_of_its_room() {
     let mut node = Solo::new(3, 3, &[1]);
-    let room = |node: &Solo| (node.raft.node.log.recent().count() > 0, node.raft.node.heard.capacity() > 1);
+    let room =
+        |node: &Solo| (node.raft.node.log.recent().count() > 0, node.raft.node.promises.capacity() > 1);
     node.hear(2, append(3, id(1, 1), &[3], 0));
     node.hear(2, heartbeat(3, 2, 2));
     assert_eq!(room(&node), (true, true), "the log has grown since the last round");

@@ -43,7 +43,7 @@ impl Matters {
             | ("Node", "pre_votes" | "leaderships_lost")
             | ("PreCandidate", "rivalry")
             | ("Leader", "overtaken" | "claimant") => false,
-            ("Heard", "term" | "acknowledged" | "voted") | ("Node", "has_heard_news") => self.promises,
+            ("Heard", "term" | "acknowledged" | "voted") | ("Promises", "has_news") => self.promises,
             ("RoundTrip", "heartbeats") => self.links,
             ("Node" | "Heard", "nonce")
             | ("RoundTrip", "smoothed" | "variation" | "late")

@@ -17,7 +17,7 @@ fn no_mistake(_: &mut Raft) {}
 
 /// The members change in one step: only the new voters count, as soon as the joint configuration is in the log.
 fn skip_joint(after: &mut Raft) {
-    for (_, configuration) in &mut after.node.configurations {
+    for (_, configuration) in after.node.configurations.all_mut() {
         configuration.outgoing = MemberSet::default();
     }
 }
