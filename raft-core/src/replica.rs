@@ -526,8 +526,8 @@ impl<S: StateMachine> Replica<S> {
 
     /// Ends an open request.
     fn end(&mut self, ticket: Ticket, outcome: OutcomeOf<S>) {
-        let closed = self.tickets.close(ticket);
-        assert!(closed.is_some(), "each ticket ends once");
+        let waiting = self.tickets.close(ticket).expect("each ticket ends once");
+        assert!(waiting.may_end_in(&outcome, self.applied), "a client is told only what is certain");
         self.reply(ticket, outcome);
     }
 

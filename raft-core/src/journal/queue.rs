@@ -354,6 +354,14 @@ impl Journal {
             let before = core::mem::replace(&mut self.base, base).file;
             self.remove_outdated(before, &mut ops);
         }
+        assert!(
+            !self.queue.is_empty() || drained.last == self.last_index,
+            "the batches have all that was submitted"
+        );
+        assert!(
+            matches!(ops.last(), None | Some(DiskOp::Sync { .. } | DiskOp::SyncDirectory)),
+            "a batch ends in a sync"
+        );
         self.payload = payload;
         self.written_through = drained.last;
         self.under_way = Some(UnderWay { durable: drained.durable, attests });
@@ -365,6 +373,10 @@ impl Journal {
         if !is_wanted || self.attested == self.synced_to {
             return None;
         }
+        assert!(
+            self.synced_to == self.position.last_batch,
+            "a seal is for the last batch, once it is synced"
+        );
         let mut ops = Vec::new();
         self.write_hard_state(&mut ops);
         self.under_way = Some(UnderWay { durable: None, attests: self.synced_to });
@@ -439,17 +451,23 @@ impl Journal {
     /// Removes files that the durable record before these operations has made obsolete: segments whose entries are all discarded,
     /// and older snapshots. Recovery follows the same rule.
     fn remove_outdated(&mut self, snapshot_before: u64, ops: &mut Vec<DiskOp>) {
+        assert!(
+            matches!(ops.last(), Some(DiskOp::Sync { .. })),
+            "a file goes after the record that replaces it is synced"
+        );
         let before = ops.len();
         while let Some(after) = self.segments.get(1)
             && after.first_index.previous() <= self.base.through.index
         {
             let Some(segment) = self.segments.pop_front() else { break };
+            assert!(segment.number != self.position.segment, "the segment in use stays");
             self.index.forget_segment(segment.number);
             ops.push(DiskOp::Remove { file: segment::file_name(segment.number) });
         }
         for serial in self.snapshots.take_outdated(self.base.file, snapshot_before) {
             ops.push(DiskOp::Remove { file: snapshot::file_name(serial) });
         }
+        assert!(self.snapshot().is_some(), "the snapshot before the log stays");
         if ops.len() > before {
             ops.push(DiskOp::SyncDirectory);
         }
@@ -503,6 +521,7 @@ impl Journal {
             self.index.note(sample);
         }
         position.offset += bytes.len();
+        assert!(position.offset as u64 <= position.bytes, "a batch lies within its segment");
         position.last_batch = number;
         ops.push(DiskOp::Write { file: position.file.clone(), offset, bytes });
         ops.push(DiskOp::Sync { file: position.file.clone() });
@@ -516,6 +535,10 @@ impl Journal {
         }
         let done = self.under_way.take()?;
         self.synced_to = self.position.last_batch;
+        assert!(
+            self.attested <= done.attests && done.attests <= self.synced_to,
+            "a record confirms only batches that were synced"
+        );
         self.attested = done.attests;
         done.durable
     }

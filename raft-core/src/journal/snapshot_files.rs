@@ -85,6 +85,7 @@ impl SnapshotFiles {
 
     /// See [`SnapshotFiles::remove`]. `is_made` is true if the file exists already.
     fn forget(&mut self, serial: u64, is_made: bool) {
+        assert!(!self.complete.contains_key(&serial), "a file that a record may name stays");
         let gone = snapshot::file_name(serial);
         self.ops.retain(|op| match op {
             DiskOp::Create { file, .. }
@@ -123,6 +124,10 @@ impl SnapshotFiles {
         if received.is_whole
             && let Some(whole) = self.incoming.take_if(|incoming| incoming.serial == serial)
         {
+            assert!(
+                received.through == whole.snapshot.length,
+                "a snapshot is complete once all of it is synced"
+            );
             self.complete.insert(serial, whole.snapshot);
         }
         Some(received)

@@ -48,6 +48,11 @@ impl Repair {
         }
     }
 
+    /// Whether this write has ended the abstention.
+    pub(super) fn has_ended_with(&self, write: WriteNumber) -> bool {
+        self.write == write
+    }
+
     /// The node goes on abstaining until it has started again.
     pub(super) fn give_up(&mut self) {
         self.abstaining = None;
@@ -124,6 +129,10 @@ impl Node {
         let repaired = confirmed.min(self.durability.log_durable());
         let target = self.repair.abstaining.as_ref().and_then(|abstaining| abstaining.target);
         if target.is_some_and(|target| repaired >= target) {
+            assert!(
+                self.hard_state.abstaining && self.set_back.is_none(),
+                "a repair is of a damage that was marked at the start"
+            );
             self.repair.abstaining = None;
             self.hard_state.abstaining = false;
             // A disk that was set back may lack a vote of this term. The term has its leader, so nobody needs another vote.

@@ -111,6 +111,7 @@ impl Applying {
         let Phase::Snapshot(snapshot, _) = core::mem::replace(&mut self.phase, Phase::Restoring) else {
             return None;
         };
+        assert!(snapshot.last.index >= self.handed_out, "no snapshot takes the state back");
         self.handed_out = snapshot.last.index;
         self.bytes_since_snapshot = 0;
         Some(*snapshot)
@@ -203,7 +204,9 @@ impl Node {
     /// The installed snapshot, once it is durable. No entry follows it before the host has restored it.
     pub(super) fn poll_restore(&mut self) -> Option<Action> {
         let Node { applying, durability, .. } = self;
-        applying.take_snapshot(|needs| durability.is_durable_through(needs)).map(Action::Restore)
+        let snapshot = applying.take_snapshot(|needs| durability.is_durable_through(needs))?;
+        assert!(durability.has_written(snapshot.last.index), "a snapshot is durable before it is restored");
+        Some(Action::Restore(snapshot))
     }
 
     /// The room in the apply queue, if there is some, and entries for it are in memory.
@@ -226,6 +229,11 @@ impl Node {
             None => self.log.slice(self.applying.handed_out.next(), through, room, 0),
         };
         let last = entries.last()?.index;
+        assert!(
+            self.applying.handed_out.0 + entries.len() as u64 == last.0,
+            "each entry is handed out once, in order"
+        );
+        assert!(self.durability.has_written(last), "only durable entries are applied");
         self.applying.note_batch(last, bytes);
         if self.proposals.len() > 0 {
             let lost = self.proposals.resolve(&entries);

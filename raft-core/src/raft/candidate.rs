@@ -84,6 +84,7 @@ impl Candidate {
             return None;
         }
         let member = self.to_ask.pop_front()?;
+        node.assert_candidacy();
         let voter_takes = node.durability.last_took().min(node.disk_timeout());
         let deadline = node.random_deadline().plus(voter_takes);
         self.election_deadline.get_or_insert(deadline);

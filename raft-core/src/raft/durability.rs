@@ -159,6 +159,11 @@ impl Durability {
         self.log_durable
     }
 
+    /// Whether the entry at an index was handed to the disk since it last changed, and is synced.
+    pub(crate) fn has_written(&self, index: Index) -> bool {
+        index <= self.submitted_through && index <= self.log_durable
+    }
+
     /// Whether the term is on disk.
     pub(crate) fn term_is_durable(&self) -> bool {
         self.durable >= self.term_write
@@ -275,6 +280,11 @@ impl Durability {
         // An install ends its write: entries after it go into the next one.
         let end = install.as_ref().map_or(log.last().index, |snapshot| snapshot.last.index);
         let (append, bytes) = log.slice(self.submitted_through.next(), end, u64::MAX, 0);
+        assert!(
+            self.submitted_through.0 + append.len() as u64 == end.0,
+            "no entry leaves memory before it is written"
+        );
+        assert!(log.last().term <= hard_state.term, "no entry is written before its term");
         let hard_state = self.hard_state_changed.then_some(hard_state);
         let truncate_from = self.truncate_from.take_if(|_| install.is_none());
         let discard_through = discard.take_if(|_| install.is_none());
@@ -312,6 +322,10 @@ impl Durability {
             self.unsynced_bytes -= write.bytes;
             self.log_durable = self.log_durable.max(write.log_through);
         }
+        assert!(
+            self.durable.0 + self.unsynced.len() as u64 + 1 == self.next.0,
+            "each write is durable or under way"
+        );
         if let Some(oldest) = self.unsynced.iter_mut().next() {
             oldest.oldest_since = now;
         }
@@ -321,6 +335,7 @@ impl Durability {
     /// Holds a message until a write is durable. A newer message of the same kind to the same member replaces it. Among answers
     /// to numbered questions of one boot, the answer to the highest question stays, in whatever order the questions came.
     pub(crate) fn hold(&mut self, needs: WriteNumber, term: Term, envelope: Envelope) {
+        assert!(needs <= self.next, "a message waits for a write that will come");
         // What was heard of an earlier boot is not in a later answer.
         let boot_of = |message: &Message| {
             if let Message::RecallAnswer(m) = message { Some(m.heard.boot) } else { None }

@@ -216,6 +216,9 @@ impl Raft {
             }
             self.role.expect_follower().election_deadline = self.node.random_deadline();
         }
+        if decision.is_granted() {
+            self.node.assert_vote(from.member, m, decision);
+        }
         let answer = Message::VoteAnswer(VoteAnswer { term: self.node.hard_state.term, decision });
         self.node.hold(self.node.durability.hard_state_write(), &from, answer);
     }
@@ -293,6 +296,24 @@ impl Node {
         let is_named = self.configurations.names(me);
         let is_granted = is_named && last >= self.log.last();
         if is_granted { VoteDecision::Granted } else { VoteDecision::Refused }
+    }
+
+    /// The conditions of a vote, in the words of Raft §5.2 and §5.4.1.
+    fn assert_vote(&self, candidate: Member, m: &RequestVote, decision: VoteDecision) {
+        let (state, own) = (self.hard_state, self.log.last());
+        assert!(state.term == m.term && state.vote == Some(candidate), "a term has one vote");
+        let is_up_to_date = m.last.term > own.term || (m.last.term == own.term && m.last.index >= own.index);
+        let is_checked = decision == VoteDecision::Granted;
+        assert!(is_checked != state.abstaining, "a voter compares the logs unless its own is damaged");
+        assert!(is_up_to_date || !is_checked, "no vote is for an older log");
+    }
+
+    /// A node asks for votes, and takes office, only with what a restart would find again.
+    pub(super) fn assert_candidacy(&self) {
+        assert!(self.hard_state.vote == Some(self.identity.member), "a candidate has its own vote");
+        assert!(self.durability.hard_state_is_durable(), "a candidate's own vote is durable");
+        assert!(self.durability.log_durable() == self.log.last().index, "a candidate's log is durable");
+        assert!(!self.hard_state.abstaining, "a candidate's log is whole");
     }
 
     /// Whether this node may campaign: it is a voter that does not abstain, its last hard state is durable, and its disk has not

@@ -149,6 +149,7 @@ impl Follower {
                 continue;
             }
             if entry.index <= node.log.last().index {
+                assert!(entry.index > self.confirmed, "a leader never replaces what it has confirmed");
                 node.truncate_from(entry.index);
             }
             node.append_entry(entry.clone());
@@ -197,6 +198,7 @@ impl Follower {
     /// The leader's commit index refers to the leader's log. Here it is valid only as far as the logs are known to agree.
     pub(super) fn advance_commit(&self, node: &mut Node) {
         node.commit = node.commit.max(self.leader_commit.min(self.confirmed));
+        assert!(node.commit <= node.log.last().index, "the log has all that is committed");
         self.note_leaders_promise(node);
     }
 
@@ -271,6 +273,7 @@ impl Follower {
     #[inline(always)]
     pub(super) fn send_answer(&mut self, node: &Node, to: Sender, answer: Answer) -> Option<Action> {
         let (term, round, feature_level) = (node.hard_state.term, self.round, node.config.feature_level);
+        assert!(node.durability.term_is_durable(), "a leader gets no answer before its term is durable");
         self.round_answered = round;
         match answer {
             Answer::Rejection => {
@@ -279,6 +282,8 @@ impl Follower {
                 node.send(to.member, to.boot, Message::AppendRejection(rejection))
             }
             Answer::Acknowledgement(matched) => {
+                assert!(matched <= self.confirmed, "only the leader's own entries are acknowledged");
+                assert!(node.durability.has_written(matched), "only what the disk has is acknowledged");
                 self.acknowledgement_owed = matched < self.confirmed;
                 self.repeat_owed = false;
                 self.acknowledged = matched;

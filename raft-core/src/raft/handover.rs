@@ -262,6 +262,11 @@ impl Leader {
         self.claimant.and_then(|member| self.peer(member)).map_or(Span(0), |peer| peer.round_trip.link())
     }
 
+    /// Whether the successor of the transfer under way was asked to campaign.
+    pub(super) fn has_asked_successor(&self) -> bool {
+        self.handover.is_some_and(|handover| handover.asked.is_some())
+    }
+
     /// A proposal would keep the successor from having the whole log.
     pub(super) fn check_handover(&self) -> Result<(), Refused> {
         if self.handover.is_some() { Err(Refused::Busy(Limit::Handover)) } else { Ok(()) }
@@ -329,6 +334,7 @@ impl Leader {
         if asked.is_none() {
             held_until = held_until.max(answered.plus(Span(node.config.election_timeout.0 / 2)));
         }
+        assert!(to != node.identity.member, "a leader asks another member");
         self.handover = Some(Handover { asked: Some(node.now), held_until, ..handover });
         self.lease.is_given_up = true;
         Some((to, Message::TimeoutNow(TimeoutNow { term: node.hard_state.term })))

@@ -75,7 +75,8 @@ impl Leader {
     /// only an entry of this term can be committed by counting replicas (Raft §5.4.2, §8). The votes took `round_trip`, and the first
     /// answers can't come sooner.
     pub(super) fn take_office(node: &mut Node, round_trip: Span) -> Leader {
-        assert!(node.durability.hard_state_is_durable(), "nobody leads before its own vote is durable");
+        node.assert_candidacy();
+        assert!(node.log.last().term < node.hard_state.term, "a term has one leader");
         let me = node.identity.member;
         let next = node.log.last().index.next();
         let members: MemberSet = node.live_configurations().flat_map(Configuration::members).collect();
@@ -270,10 +271,21 @@ impl Leader {
         if agreed <= node.commit || node.log.term_at(agreed) != Some(node.hard_state.term) {
             return;
         }
+        self.assert_commit(node, agreed);
         self.uncommitted_bytes -= node.log.bytes_between(node.commit.next(), agreed);
         let before = core::mem::replace(&mut node.commit, agreed);
         self.note_committed_configuration(node, before);
         self.bind_reads(node);
+    }
+
+    /// The commit rule, by counting in place of sorting.
+    fn assert_commit(&self, node: &Node, index: Index) {
+        assert!(index >= self.term_start, "only an entry of this term is committed by counting");
+        let has_it = |member| match self.peer(member) {
+            Some(peer) => peer.matched >= index,
+            None => member == node.identity.member && node.durability.log_durable() >= index,
+        };
+        assert!(node.configuration().is_quorum(has_it), "what is committed is durable on a majority");
     }
 
     /// Whether the leader must step down: no majority answered for an election timeout, its disk has stalled, or it gives up.

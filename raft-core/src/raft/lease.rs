@@ -88,6 +88,20 @@ impl Leader {
         node.configuration().quorum_value(heard).map(|since| since.plus(lasts))
     }
 
+    /// What follows from a lease, by other records than the times of the rounds.
+    pub(super) fn assert_lease(&self, node: &Node) {
+        assert!(
+            node.log.term_at(node.commit) == Some(node.hard_state.term),
+            "a lease begins with the term's first commit"
+        );
+        assert!(!node.is_quiet, "a lease needs a time that passes");
+        assert!(!self.has_asked_successor(), "a lease ends when a successor is asked");
+        assert!(
+            node.configuration().is_quorum(|member| self.is_heard(node, member)),
+            "a lease rests on recent answers of a majority"
+        );
+    }
+
     /// Whether this leader may answer a read alone at this time.
     pub(super) fn has_lease(&self, node: &Node, now: Instant) -> bool {
         node.commit >= self.term_start && self.lease_end(node, now).is_some_and(|end| now < end)

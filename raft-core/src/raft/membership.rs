@@ -258,6 +258,15 @@ impl Leader {
     }
 
     fn append_configuration(&mut self, node: &mut Node, configuration: Configuration) {
+        let (at, present) = node.configurations.latest();
+        assert!(*at <= node.commit, "one configuration at a time is not committed");
+        assert!(
+            node.log.term_at(node.commit) == Some(node.hard_state.term),
+            "a term commits an entry before it changes the members"
+        );
+        let is_entering = !present.is_joint() && configuration.outgoing == present.voters;
+        let keeps_voters = !configuration.is_joint() && configuration.voters == present.voters;
+        assert!(is_entering || keeps_voters, "the voters change only through a joint configuration");
         self.append(node, Payload::Configuration(Box::new(configuration)));
         let next = node.log.last().index;
         for member in node.configuration().members() {

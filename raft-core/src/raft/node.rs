@@ -213,6 +213,22 @@ impl Node {
         self.durability.hold(needs, self.hard_state.term, envelope);
     }
 
+    /// An answer that was kept back leaves. What it promises is true now, and on the disk.
+    pub(super) fn assert_released(&self, envelope: &Envelope) {
+        let Some(term) = envelope.message.promised_term() else { return };
+        assert!(term == self.hard_state.term, "no promise of an earlier term leaves");
+        assert!(self.durability.term_is_durable(), "an answer leaves after its term is durable");
+        if matches!(&envelope.message, Message::VoteAnswer(m) if m.decision.is_granted()) {
+            assert!(self.hard_state.vote == Some(envelope.to), "a vote goes to the candidate that has it");
+            // Within a term, only the end of a repair changes the hard state after a vote.
+            let is_overtaken = self.repair.has_ended_with(self.durability.hard_state_write());
+            assert!(
+                self.durability.hard_state_is_durable() || is_overtaken,
+                "a vote leaves after it is durable"
+            );
+        }
+    }
+
     /// Whether the log holds the entry before an append. Every later leader's log has the entries that are committed here (Raft
     /// §5.4), so the answer is yes through the commit index.
     pub(super) fn matches(&self, previous: LogId) -> bool {

@@ -138,6 +138,7 @@ impl Raft {
             return node.send(to, Boot(0), question);
         }
         if let Some(envelope) = node.durability.poll_held(node.hard_state.term) {
+            node.assert_released(&envelope);
             return Some(Action::Send(envelope));
         }
         let question = match &mut self.role {

@@ -29,6 +29,7 @@ impl Leader {
     /// Adds a read that began on this node.
     pub(super) fn read(&mut self, node: &mut Node, id: ReadId, deadline: Instant) {
         if self.has_lease(node, node.now) {
+            self.assert_lease(node);
             return node.notices.push_back(Action::ReadReady(id, node.commit, ReadBasis::Lease));
         }
         self.reads.push(ReadOrigin::Local { id, deadline });
@@ -64,7 +65,12 @@ impl Leader {
             if member == me { self.round } else { self.peer(member).map_or(Round(0), |peer| peer.round) }
         };
         let confirmed = node.configuration().quorum_value(answered);
+        assert!(confirmed <= self.round, "no round is confirmed before it begins");
         while let Some((origin, index)) = self.reads.take_confirmed(confirmed) {
+            assert!(
+                self.term_start <= index && index <= node.commit,
+                "a read sees all that earlier terms have committed"
+            );
             match origin {
                 ReadOrigin::Local { id, .. } => {
                     node.notices.push_back(Action::ReadReady(id, index, ReadBasis::Round));

@@ -316,6 +316,11 @@ impl Follower {
     fn install_received(&mut self, node: &mut Node) -> bool {
         let is_due = |receiving: &&Receiving| receiving.is_written;
         let Some(receiving) = node.receiving.as_deref().filter(is_due) else { return false };
+        assert!(receiving.received == receiving.snapshot.length, "only a whole snapshot is installed");
+        assert!(
+            receiving.digest.digest() == receiving.snapshot.digest,
+            "only the leader's bytes are installed"
+        );
         let snapshot = receiving.snapshot.clone();
         node.receiving = None;
         // The entries that the snapshot covers may have arrived as appends meanwhile.
@@ -336,6 +341,8 @@ impl Follower {
     fn install(&mut self, node: &mut Node, snapshot: SnapshotMeta) {
         let last = snapshot.last;
         assert!(last.index > node.commit, "a snapshot never takes back what is committed");
+        assert!(!node.log.holds(last), "no log is discarded that goes on from the snapshot");
+        assert!(last.term <= node.hard_state.term, "no snapshot is installed before its term");
         node.durability.install(snapshot.clone(), node.commit);
         node.log.reset(last);
         node.configurations.install(&snapshot);

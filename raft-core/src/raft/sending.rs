@@ -180,6 +180,11 @@ fn append_of(
     bytes: u64,
 ) -> Append {
     let previous = node.log.id_at(want.first.previous()).expect("the log reaches to before its first entry");
+    assert!(previous.index >= peer.matched, "nothing that was acknowledged is sent again");
+    assert!(
+        entries.first().is_none_or(|first| first.index == want.first),
+        "an append names the entry before its first one"
+    );
     let is_copy = peer.is_copy(want, entries.len(), bytes);
     peer.sent(want, last_id(previous, &entries).index, bytes, node.now);
     let (round, commit) = if is_copy {

@@ -149,6 +149,14 @@ impl Node {
         let kept = kept.min(needed.unwrap_or(kept)).max(self.decay.discards(snapshot.last.index));
         let kept = kept.min(self.durability.log_durable());
         let through = self.log.id_at(kept.max(self.log.base().index)).unwrap_or(self.log.base());
+        let current = self.snapshot.as_ref().map_or(Index(0), |current| current.last.index);
+        assert!(current <= snapshot.last.index, "no snapshot replaces a newer one");
+        assert!(snapshot.last.index <= self.commit, "a snapshot covers committed entries only");
+        assert!(through.index <= snapshot.last.index, "the log is cut only behind a snapshot");
+        assert!(
+            through == self.log.base() || self.durability.has_written(through.index),
+            "no entry is discarded before it is written"
+        );
         self.durability.discard(Discard { snapshot: snapshot.clone(), through });
         self.log.discard_through(through);
         self.decay.note_compacted(through.index);

@@ -36,6 +36,10 @@ impl<S: StateMachine> Replica<S> {
         applied: Applied<S::Response, S::Answer>,
     ) -> Result<(), StopReason> {
         let Applied { id, is_command, outcome, digest } = applied;
+        assert!(
+            id == entry.id() && id.index == self.applied.next(),
+            "the state has each entry once, in order"
+        );
         self.applied = id.index;
         if is_command {
             self.stamps.applied_at = self.now;
@@ -90,6 +94,7 @@ impl<S: StateMachine> Replica<S> {
         }
         let visible: Index = self.applied;
         while let Some((ticket, query, basis)) = self.tickets.take_ready(visible) {
+            assert!(self.applier().applied() >= visible, "a query sees the state through its index");
             let answer = self.state().query(query);
             self.reply(ticket, Outcome::Answer(answer, basis));
         }

@@ -124,6 +124,7 @@ impl<S: StateMachine> Replica<S> {
 
     fn refuse_on_error(&mut self, ticket: Ticket, result: Result<(), Refused>) -> Ticket {
         if let Err(refused) = result {
+            assert!(self.tickets.get(ticket).is_none(), "a refused request has no effect later");
             self.reply(ticket, Outcome::Refused(refused));
         }
         ticket

@@ -26,6 +26,7 @@ impl<S: StateMachine> Replica<S> {
         let Some(request) = self.tickets.next_request() else {
             return Err(Refused::Busy(Limit::Forwards));
         };
+        assert!(!self.raft.is_leader(), "a leader forwards nothing");
         let origin = Some(Origin { member: self.raft.identity().member, boot: self.raft.boot(), request });
         let command = match *command {
             ReplicaCommand::Open { .. } => ReplicaCommand::Open { origin },
@@ -206,6 +207,7 @@ impl<S: StateMachine> Replica<S> {
         let (bytes, command) = (command.len() as u64, for_level(command, self.raft.feature_level()));
         Some(match self.check_pace().and_then(|()| self.propose_to_core(self.reading, command)) {
             Ok(id) => {
+                assert!(id.term == request.term, "a forward enters the log only in the term that it names");
                 self.note_accepted(id.index, bytes);
                 Decision::Accepted(id)
             }

@@ -122,6 +122,10 @@ impl<S: StateMachine> Replica<S> {
         let configuration =
             self.raft.configuration_at(self.applied).filter(|then| then.fits_snapshot())?.clone();
         self.snapshot_wanted = false;
+        assert!(
+            last.index >= self.raft.snapshot_last().index,
+            "no snapshot is taken of a state behind the current one"
+        );
         self.snapshotting = Some(form);
         Some(DueSnapshot {
             last,
@@ -288,6 +292,7 @@ impl<S: StateMachine> Replica<S> {
             Err(_) if self.is_overtaken(last) => return Ok(()),
             Err(error) => return Err(StopReason::Snapshot { what: error.what }),
         };
+        assert!(last.index >= self.applied, "a client never sees the state go back");
         self.digests.note_restored(last.index, self.is_damaged);
         self.restoring.take_if(|restoring| *restoring == last);
         (self.refused, self.misfit, self.is_damaged) = (None, None, false);

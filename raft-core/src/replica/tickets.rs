@@ -12,6 +12,7 @@ pub(super) use self::fifo_map::FifoMap;
 use super::Ticket;
 use super::admission::Request;
 use super::forward::dedup::FORWARD_WINDOW;
+use super::request::Outcome;
 use crate::action::ReadBasis;
 use crate::entry::{Entry, Payload};
 use crate::types::{Index, Instant, LogId, Member, ReadId, Span, Term};
@@ -122,6 +123,25 @@ impl<Q> Waiting<Q> {
                 ForwardState::Queued | ForwardState::Sent => forwarded.retry_at.min(forwarded.deadline),
                 ForwardState::Accepted(_) => forwarded.deadline,
             }),
+        }
+    }
+
+    /// Whether a request that has come so far can have this outcome, with a state that is applied through an index.
+    pub(super) fn may_end_in<R, A>(&self, outcome: &Outcome<R, A>, applied: Index) -> bool {
+        let (is_command, is_in_log) = match self {
+            Waiting::Logged(_) => (true, true),
+            Waiting::Forwarded(forwarded) => (true, matches!(forwarded.progress, ForwardState::Accepted(_))),
+            Waiting::Held { .. } | Waiting::Reading { .. } | Waiting::Ready { .. } => (false, false),
+        };
+        match outcome {
+            Outcome::Refused(_) => !is_in_log,
+            Outcome::Answer(..) => matches!(self, Waiting::Ready { index, .. } if *index <= applied),
+            Outcome::Done(_)
+            | Outcome::Opened(_)
+            | Outcome::Closed
+            | Outcome::Expired
+            | Outcome::Lost
+            | Outcome::Unknown => is_command,
         }
     }
 }

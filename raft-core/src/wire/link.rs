@@ -318,6 +318,11 @@ impl Link {
             self.outgoing.write_bulk(out, bytes_max, &mut pieces);
         }
         let bytes = if out.len() > urgent { out.len() as u64 } else { 0 };
+        assert!(out.len() <= bytes_max, "a packet fits its datagram");
+        assert!(
+            bytes == 0 || self.flight.bytes() < self.congestion.window(),
+            "the lanes send only within the window"
+        );
         let is_pressing = bytes > 0 && self.congestion.note_sent(bytes, self.flight.bytes());
         let is_silent = self.heard.is_none_or(|(_, at)| now.since(at) >= ASK_AFTER);
         let ask = if core::mem::take(&mut self.is_probe_due) || is_pressing {

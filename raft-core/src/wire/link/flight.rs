@@ -87,6 +87,11 @@ impl Flight {
     }
 
     pub(super) fn push(&mut self, sent: Sent) {
+        assert!(sent.number + 1 == self.next, "each packet has a new number");
+        assert!(
+            sent.is_awaited || sent.pieces.is_empty(),
+            "a packet that may need a repair asks for an acknowledgement"
+        );
         (self.bytes, self.awaited) = (self.bytes + sent.bytes, self.awaited + usize::from(sent.is_awaited));
         self.packets.push_back(sent);
     }
