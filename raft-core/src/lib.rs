@@ -94,6 +94,7 @@ mod entry;
 #[cfg(doc)]
 mod error;
 mod heard;
+mod invariant;
 pub mod journal;
 #[cfg(doc)]
 mod load;

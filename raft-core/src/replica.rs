@@ -18,6 +18,7 @@ mod expiry;
 mod format;
 mod forward;
 mod found_ahead;
+mod invariants;
 mod membership;
 mod plain;
 pub mod recording;

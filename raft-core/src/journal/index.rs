@@ -10,6 +10,7 @@ use super::sector::{SECTOR, is_zero};
 use super::segment::{self, HEADER_BYTES, Place};
 use super::snapshot::{self, Home, Unread};
 use crate::entry::Entry;
+use crate::invariant::{Checked, check};
 use crate::load::{Loaded, Wanted};
 use crate::types::{Index, LogId};
 
@@ -65,6 +66,17 @@ impl LogIndex {
     pub(super) fn find(&self, index: Index) -> Option<Sample> {
         let after = self.samples.partition_point(|sample| sample.first <= index);
         after.checked_sub(1).map(|at| self.samples[at])
+    }
+
+    pub(super) fn check_invariants(&self, is_live: impl Fn(u64) -> bool, last_batch: u64) -> Checked {
+        let grows = |a: &Sample, b: &Sample| {
+            a.first < b.first && a.batch < b.batch && (a.segment, a.offset) < (b.segment, b.offset)
+        };
+        check(self.samples.is_sorted_by(grows), "indexes and places grow along the index of the log")?;
+        check(
+            self.samples.iter().all(|sample| is_live(sample.segment) && sample.batch <= last_batch),
+            "the index of the log names only batches that are on the disk",
+        )
     }
 }
 

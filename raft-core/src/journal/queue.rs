@@ -1,5 +1,6 @@
 //! The write queue: group commit, order, and no writes after the first failure.
 
+mod invariants;
 mod scrubbing;
 
 use alloc::collections::VecDeque;

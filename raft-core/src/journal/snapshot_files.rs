@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::snapshot::{self, Incoming};
 use super::{DiskOp, ReceiveJob};
+use crate::invariant::{Checked, check};
 use crate::snapshot::{Chunk, Received, SnapshotMeta};
 use crate::types::Index;
 use crate::write::Identity;
@@ -172,5 +173,18 @@ impl SnapshotFiles {
             self.complete.remove(serial);
         }
         outdated
+    }
+
+    pub(super) fn check_invariants(&self) -> Checked {
+        let incoming = self.incoming.as_ref().map(|incoming| incoming.serial);
+        let highest = self.complete.keys().next_back().copied().max(self.planned).max(incoming);
+        check(highest <= Some(self.last_serial), "the next snapshot gets a new file")?;
+        let is_shared = |serial: u64| self.complete.contains_key(&serial);
+        check(
+            !self.planned.is_some_and(is_shared)
+                && !incoming.is_some_and(|serial| is_shared(serial) || self.planned == Some(serial)),
+            "a file has one writer, and a complete one has none",
+        )?;
+        check(!self.has_news || incoming.is_some(), "pieces wait only for the incoming snapshot")
     }
 }

@@ -9,8 +9,10 @@ use super::short_queue::ShortQueue;
 use crate::action::Action;
 use crate::config::Config;
 use crate::entry::{Entries, entries_size};
+use crate::invariant::{Checked, check, is_ascending};
 use crate::snapshot::SnapshotMeta;
 use crate::types::Index;
+use crate::types::LogId;
 use crate::write::WriteNumber;
 
 /// How far the host's state machine has come. Invariant: applied <= handed_out.
@@ -181,6 +183,42 @@ impl Applying {
     pub(super) fn shrink_to_fit(&mut self) {
         if let Phase::Entries { unconfirmed, .. } = &mut self.phase {
             unconfirmed.shrink_to_fit();
+        }
+    }
+
+    /// Whether a snapshot was handed out, and the host has not confirmed it.
+    pub(super) fn is_restoring(&self) -> bool {
+        matches!(self.phase, Phase::Restoring)
+    }
+
+    /// `current` is the last entry of the current snapshot.
+    pub(super) fn check_invariants(&self, current: LogId) -> Checked {
+        match &self.phase {
+            Phase::Snapshot(snapshot, _) => {
+                check(snapshot.last == current, "the snapshot to restore is the current one")?;
+                check(
+                    self.handed_out <= current.index,
+                    "the snapshot to restore covers all that was handed out",
+                )
+            }
+            Phase::Restoring => {
+                check(self.handed_out == current.index, "no entry is handed out during a restore")
+            }
+            Phase::Damaged => Ok(()),
+            Phase::Entries { unconfirmed, loaded } => {
+                let ends = unconfirmed.iter().map(|batch| batch.last);
+                check(
+                    is_ascending([self.applied].into_iter().chain(ends)),
+                    "the batches that are not confirmed follow what is applied",
+                )?;
+                let last = unconfirmed.back().map_or(self.applied, |batch| batch.last);
+                check(last == self.handed_out, "each entry that was handed out is applied or in a batch")?;
+                let first = loaded.as_ref().and_then(|loaded| loaded.first());
+                check(
+                    first.is_none_or(|first| first.index == last.next()),
+                    "the entries that were read back are the next ones",
+                )
+            }
         }
     }
 }

@@ -4,6 +4,9 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use super::log::Log;
+use crate::entry::Payload;
+use crate::invariant::{Checked, check};
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
 use crate::types::{FeatureLevel, Index, Member};
@@ -118,5 +121,31 @@ impl Configurations {
     #[cfg(test)]
     pub(super) fn all_mut(&mut self) -> &mut Vec<(Index, Configuration)> {
         &mut self.list
+    }
+
+    /// `covered` is the last index of the current snapshot.
+    pub(super) fn check_invariants(&self, log: &Log, covered: Index) -> Checked {
+        check(self.list.is_sorted_by_key(|(at, _)| *at), "the configurations are in the order of the log")?;
+        check(
+            self.list.first().is_some_and(|(at, _)| *at <= covered),
+            "a configuration is in force as of the snapshot",
+        )?;
+        check(self.latest().0 <= log.last().index, "no configuration outlives its entry")?;
+        for entry in log.iter() {
+            if let Payload::Configuration(logged) = &entry.payload {
+                // A start keeps only the first of equal ones.
+                let is_listed =
+                    self.list.iter().any(|(at, listed)| *at <= entry.index && *listed == **logged);
+                check(is_listed, "each configuration of the log is listed")?;
+            }
+        }
+        let mut in_memory = self.list.iter().filter(|(at, _)| *at > covered && *at >= log.cached_from());
+        in_memory.try_for_each(|(at, listed)| {
+            let payload = log.iter_from(*at).next().map(|entry| &entry.payload);
+            check(
+                matches!(payload, Some(Payload::Configuration(logged)) if **logged == *listed),
+                "each listed configuration is in the log",
+            )
+        })
     }
 }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::diagnosis::HeldMessage;
 use crate::heard::News;
+use crate::invariant::{Checked, check};
 use crate::message::{Envelope, Message};
 use crate::raft::log::Log;
 use crate::raft::queue::Queue;
@@ -370,5 +371,72 @@ impl Durability {
             .retain(|held| held.term == term || matches!(held.envelope.message, Message::RecallAnswer(_)));
         let ready = self.held.iter().position(|held| held.needs <= self.durable)?;
         self.held.remove(ready).map(|held| held.envelope)
+    }
+
+    /// Whether a write was handed out, and is not durable.
+    pub(crate) fn has_unsynced(&self) -> bool {
+        self.unsynced.len() > 0
+    }
+
+    /// The last index of the log after the writes that were handed out; none while a pending change takes entries back.
+    pub(crate) fn submitted_last(&self) -> Option<Index> {
+        (self.truncate_from.is_none() && !self.is_installing()).then_some(self.submitted_through)
+    }
+
+    fn is_installing(&self) -> bool {
+        self.snapshots.as_ref().is_some_and(|pending| pending.install.is_some())
+    }
+
+    pub(crate) fn check_invariants(&self, log: &Log, term: Term) -> Checked {
+        let writes = || self.unsynced.iter();
+        check(
+            writes().map(|write| write.number.0).eq(self.durable.0 + 1..self.next.0),
+            "the writes after the durable one are under way, in order",
+        )?;
+        check(
+            writes().map(|write| write.bytes).sum::<u64>() == self.unsynced_bytes,
+            "the unsynced bytes are those of the writes under way",
+        )?;
+        let mut reached = self.log_durable;
+        for write in writes() {
+            check(
+                reached <= write.log_through,
+                "no write makes less of the log durable than the one before",
+            )?;
+            reached = write.log_through;
+        }
+        check(
+            reached <= self.submitted_through && self.submitted_through <= log.last().index,
+            "durable <= submitted <= last",
+        )?;
+        check(
+            reached == self.submitted_through || self.is_installing(),
+            "each entry that was submitted becomes durable",
+        )?;
+        check(
+            log.cached_from() <= self.submitted_through.next(),
+            "entries stay in memory until they are submitted",
+        )?;
+        check(
+            self.truncate_from.is_none_or(|from| from == self.submitted_through.next()),
+            "the next append follows a pending truncation",
+        )?;
+        check(
+            self.term_write <= self.hard_state_write && self.hard_state_write <= self.next,
+            "the term is written with the hard state",
+        )?;
+        check(
+            self.hard_state_changed == (self.hard_state_write == self.next),
+            "a changed hard state is in the next write",
+        )?;
+        check(self.held.len() <= HELD_MAX, "the held messages are bounded")?;
+        self.held.iter().try_for_each(|held| {
+            check(
+                held.term <= term && held.needs <= self.hard_state_write,
+                "a held message waits for a hard state that was set",
+            )?;
+            let is_promise = held.term == term && held.envelope.message.promised_term().is_some();
+            check(!is_promise || held.needs >= self.term_write, "a held promise waits for its term")
+        })
     }
 }

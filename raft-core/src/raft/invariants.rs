@@ -1,6 +1,8 @@
 //! Rules that hold after every event. A check takes time linear in the log: tests, fuzzers and the simulator make
 //! it, production does not.
 
+mod roles;
+
 use alloc::format;
 use alloc::string::String;
 
@@ -8,7 +10,8 @@ use super::Raft;
 use super::output::Output;
 use super::role::Role;
 use crate::entry::Entry;
-use crate::types::Span;
+use crate::invariant::{Checked, broken, check, is_unique};
+use crate::types::{Index, LogId, Span};
 
 impl Raft {
     /// Checks everything that must hold between two calls.
@@ -48,7 +51,7 @@ impl Raft {
                 self.node.log.cached_from()
             ));
         }
-        let mut previous: Option<crate::types::LogId> = None;
+        let mut previous: Option<LogId> = None;
         for entry in self.node.log.iter() {
             if previous.is_some_and(|p| p.index.next() != entry.index || p.term > entry.term) {
                 return Err(format!("the log is broken at {}", entry.id()));
@@ -63,10 +66,9 @@ impl Raft {
         if let Some(entry) = self.node.log.recent().flatten().find(|entry| !is_in_memory(entry)) {
             return Err(format!("{} is at hand, and not in memory", entry.id()));
         }
-        if self.node.loads.has_twice() {
-            return Err("two requests to read back for the same purpose".into());
-        }
-        self.check_role()
+        self.check_parts().and_then(|()| self.check_timers()).map_err(broken)?;
+        self.check_role()?;
+        self.check_role_data().map_err(broken)
     }
 
     /// Checks that polling has missed no output: polls every kind of output again, on a copy. An idle node also runs the last tick
@@ -96,6 +98,55 @@ impl Raft {
             None if state(skipped) == state(asked_again) => Ok(()),
             None => Err("an idle node skips a tick that changes it".into()),
         }
+    }
+
+    /// The parts that all roles share, each by itself and against the others.
+    fn check_parts(&self) -> Checked {
+        let (node, snapshot) = (&self.node, self.snapshot_last());
+        node.log.check_invariants()?;
+        node.durability.check_invariants(&node.log, node.hard_state.term)?;
+        node.configurations.check_invariants(&node.log, snapshot.index)?;
+        node.applying.check_invariants(snapshot)?;
+        node.proposals.check_invariants(node)?;
+        node.reads.check_invariants(node.questions)?;
+        node.loads.check_invariants()?;
+        node.promises.check_invariants()?;
+        node.receiving.iter().try_for_each(|receiving| receiving.check_invariants())?;
+        node.recall.iter().try_for_each(|recall| recall.check_invariants(node.hard_state.term))?;
+        check(
+            node.log.holds(snapshot) && snapshot.index <= node.commit,
+            "the snapshot ends at a committed entry of the log",
+        )?;
+        check(is_unique(&node.links, |(member, _)| *member), "each peer has one link")?;
+        check(node.reported.term <= node.hard_state.term, "no term is taken back that the host has seen")?;
+        let must_repair = node.hard_state.abstaining && node.set_back.is_none();
+        check(node.repair.under_way().is_some() == must_repair, "a node that abstains is under repair")?;
+        check(node.set_back.is_none() || node.hard_state.abstaining, "a disk that was set back is marked")
+    }
+
+    /// Whatever waits has a timer or a write that will end it.
+    fn check_timers(&self) -> Checked {
+        let node = &self.node;
+        if node.stopped.is_some() {
+            return check(self.next_tick().is_none(), "a node that has stopped needs no tick");
+        }
+        check(
+            node.set_back.is_none() || !node.durability.hard_state_is_durable(),
+            "a node stops once its disk is marked",
+        )?;
+        check(node.leader_heard <= Some(node.now), "no leader is heard in the future")?;
+        let of_leader = if let Role::Leader(leader) = &self.role { leader.reads.deadline() } else { None };
+        let next = self.next_tick();
+        for deadline in [node.proposals.deadline(), node.reads.deadline(), of_leader].into_iter().flatten() {
+            let due = node.reading.plus(deadline.since(node.now));
+            check(next.is_some_and(|next| next <= due), "a tick comes when a proposal or a read expires")?;
+        }
+        let is_led = self.leader().is_some();
+        check(
+            !is_led || node.is_quiet || next.is_some(),
+            "a node that is awake watches its leader or its followers",
+        )?;
+        check(!node.leads_idly || self.is_leader(), "only a leader takes the shortcut for idle answers")
     }
 
     fn check_role(&self) -> Result<(), String> {
@@ -136,5 +187,39 @@ impl Raft {
                 Ok(())
             }
         }
+    }
+}
+
+/// What the core owes its replica, for the invariants of that.
+impl Raft {
+    /// Whether the end of a request waits to be polled.
+    pub(crate) fn has_notices(&self) -> bool {
+        !self.node.notices.is_empty()
+    }
+
+    /// Whether this proposal is open, or its index was handed out.
+    pub(crate) fn has_taken(&self, id: LogId) -> bool {
+        self.node.proposals.contains(id) || id.index <= self.node.applying.handed_out
+    }
+
+    /// How many reads of this node have not ended.
+    pub(crate) fn open_reads(&self) -> usize {
+        let of_leader = if let Role::Leader(leader) = &self.role { leader.reads.local() } else { 0 };
+        self.node.reads.len() + of_leader
+    }
+
+    /// The last index that was handed out, and whether it is that of a snapshot that is not confirmed.
+    pub(crate) fn handed_out(&self) -> (Index, bool) {
+        (self.node.applying.handed_out, self.node.applying.is_restoring())
+    }
+
+    /// Whether the core waits for a snapshot in place of a damaged state.
+    pub(crate) fn lacks_state(&self) -> bool {
+        self.node.applying.is_damaged()
+    }
+
+    /// Where the log ends after the writes that were handed out, if that is known; and whether one of them is not durable.
+    pub(crate) fn submitted(&self) -> (Option<Index>, bool) {
+        (self.node.durability.submitted_last(), self.node.durability.has_unsynced())
     }
 }

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::leader::Leader;
 use super::role::Role;
 use super::{Node, Raft};
+use crate::invariant::{Checked, check};
 use crate::types::{Instant, Member, Round, Span};
 
 /// A lease is known to this part of an election timeout: when more rounds begin, only some of their times are kept.
@@ -69,6 +70,19 @@ impl Lease {
     fn before(&self, round: Round) -> Option<Instant> {
         let later = self.begun.partition_point(|(begun, _)| *begun <= round);
         later.checked_sub(1).map(|last| self.begun[last].1)
+    }
+
+    /// For a leader in this round.
+    pub(super) fn check_invariants(&self, node: &Node, round: Round) -> Checked {
+        check(
+            self.begun.iter().is_sorted_by(|a, b| a.0 < b.0 && a.1 <= b.1),
+            "the rounds of a lease are in order",
+        )?;
+        check(
+            self.begun.back().is_none_or(|(last, at)| *last <= round && *at <= node.now),
+            "a lease counts from rounds that have begun",
+        )?;
+        check(!node.is_quiet || self.begun.is_empty(), "a quiet leader has no lease")
     }
 }
 

@@ -13,6 +13,7 @@ use super::stop::{HostError, StopCause};
 use super::{Node, Raft};
 use crate::action::Action;
 use crate::entry::Entry;
+use crate::invariant::{Checked, check, is_ascending};
 use crate::load::{LoadRequest, Loaded, Wanted};
 use crate::types::{Index, Instant, Member};
 
@@ -50,7 +51,7 @@ impl Loads {
     }
 
     /// Whether two requests have the same purpose: a defect of this crate.
-    pub(super) fn has_twice(&self) -> bool {
+    fn has_twice(&self) -> bool {
         let purposes = || self.under_way.iter().map(|(_, purpose)| *purpose);
         purposes().enumerate().any(|(place, one)| purposes().take(place).any(|other| other == one))
     }
@@ -59,6 +60,18 @@ impl Loads {
     /// two.
     fn has(&self, purpose: Purpose) -> bool {
         self.under_way.iter().any(|(_, other)| *other == purpose)
+    }
+
+    /// Whether the request with this number is under way for a follower.
+    pub(super) fn is_under_way(&self, number: u64, member: Member) -> bool {
+        let purposes = [Purpose::Peer(member), Purpose::Requester(member)];
+        self.under_way.iter().any(|(other, purpose)| *other == number && purposes.contains(purpose))
+    }
+
+    pub(super) fn check_invariants(&self) -> Checked {
+        let numbers = self.under_way.iter().map(|(number, _)| *number);
+        check(is_ascending(numbers.chain([self.last_number + 1])), "each load has a new number")?;
+        check(!self.has_twice(), "each purpose has one load at a time")
     }
 }
 

@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::entry::{Entries, Entry};
+use crate::invariant::{Checked, check};
 use crate::raft::recent::Recent;
 use crate::types::{Index, LogId, Term};
 
@@ -300,5 +301,29 @@ impl Log {
     /// The entries in memory from an index on. Those before it cost no time.
     pub(crate) fn iter_from(&self, from: Index) -> impl Iterator<Item = &Entry> {
         self.cache.range(self.count_before(from)..).map(|cached| &cached.entry)
+    }
+
+    pub(crate) fn check_invariants(&self) -> Checked {
+        let starts = &self.term_starts;
+        check(starts.is_sorted_by(|a, b| a.index < b.index && a.term < b.term), "the starts of terms grow")?;
+        let first = (self.last != self.base).then(|| self.base.index.next());
+        check(
+            starts.first().map(|start| start.index) == first,
+            "the first term starts right after the base",
+        )?;
+        let newest = starts.last().unwrap_or(&self.base);
+        check(
+            newest.term == self.last.term && newest.index <= self.last.index,
+            "the last entry is of the last term",
+        )?;
+        check(
+            self.cache.back().is_none_or(|cached| cached.entry.id() == self.last),
+            "the entries in memory end where the log does",
+        )?;
+        let mut sum = self.sum_before;
+        self.cache.iter().try_for_each(|cached| {
+            sum += cached.entry.size();
+            check(cached.sum == sum, "the sums are those of the entries in memory")
+        })
     }
 }

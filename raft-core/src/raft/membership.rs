@@ -22,6 +22,7 @@ use super::{Node, Raft};
 use crate::action::{Action, ChangeOutcome};
 use crate::entry::Payload;
 use crate::error::{MembershipRefused, Refused};
+use crate::invariant::{Checked, check};
 use crate::membership::{Configuration, MemberSet, Target};
 use crate::message::{Message, NotMember, PreVote, VoteDecision};
 use crate::types::{ChangeId, FeatureLevel, Index, Instant, LogId, Member, Round};
@@ -338,6 +339,26 @@ impl Leader {
         let is_waiting =
             self.handover.is_none() && node.is_configuration_committed() && change.round == Round(0);
         (is_waiting && node.configuration().voters == change.before.voters).then(|| change.ends_at(node))
+    }
+
+    pub(super) fn check_change_invariants(&self, node: &Node) -> Checked {
+        check(
+            self.removal.committed <= node.commit,
+            "members are dropped only after their removal is committed",
+        )?;
+        let Some(change) = &self.change else { return Ok(()) };
+        check(
+            change.id == ChangeId(node.changes) && change.round <= self.round,
+            "the change under way is the last one that was accepted",
+        )?;
+        check(node.commit >= self.term_start, "a change begins after the term's first commit")?;
+        let present = node.configuration();
+        let is_old = !present.is_joint() && present.voters == change.before.voters;
+        check(
+            is_old || present.voters == change.target.voters,
+            "the voters are those before a change, or those of its target",
+        )?;
+        check(is_old || change.given_up.is_none(), "a change is given up only before its joint configuration")
     }
 }
 

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Sender;
 use crate::error::Violation;
 use crate::heard::Heard;
+use crate::invariant::{Checked, check, is_unique};
 use crate::membership::Configuration;
 use crate::message::{Envelope, Message};
 use crate::types::{Boot, LogId, Member, Nonce, Term};
@@ -137,5 +138,17 @@ impl Promises {
     #[cfg(test)]
     pub(super) fn capacity(&self) -> usize {
         self.heard.capacity()
+    }
+
+    pub(super) fn check_invariants(&self) -> Checked {
+        check(is_unique(&self.heard, |(member, _)| *member), "each member has one record of promises")?;
+        check(
+            self.heard.iter().all(|(_, heard)| heard.acknowledged.term <= heard.term),
+            "nobody has acknowledged an entry of a later term than its own",
+        )?;
+        check(
+            self.has_news || self.copy.as_ref().is_none_or(|copy| copy[..] == self.heard[..]),
+            "each change of the promises reaches the disk",
+        )
     }
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Node;
 use crate::action::Action;
 use crate::entry::Entry;
+use crate::invariant::{Checked, check, is_ascending};
 use crate::types::{Index, Instant, LogId};
 
 /// Open proposals, in the order of their creation and so of their deadlines. Indexes grow within a term. A later term of this
@@ -85,6 +86,26 @@ impl Proposals {
         }
         self.open.pop_front();
         Some(id)
+    }
+
+    /// Whether the outcome of this proposal is still to be reported.
+    pub(crate) fn contains(&self, id: LogId) -> bool {
+        self.open.binary_search_by_key(&id, |(open, _)| *open).is_ok()
+    }
+
+    pub(super) fn check_invariants(&self, node: &Node) -> Checked {
+        check(
+            is_ascending(self.open.iter().map(|(id, _)| *id)),
+            "the proposals are in the order of their entries",
+        )?;
+        check(
+            self.open.iter().all(|(id, _)| id.index > node.applying.handed_out),
+            "a proposal ends when its index is handed out",
+        )?;
+        check(
+            self.open.back().is_none_or(|(id, _)| id.term <= node.hard_state.term),
+            "no proposal is of a later term",
+        )
     }
 }
 

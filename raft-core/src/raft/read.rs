@@ -10,12 +10,15 @@
 
 use alloc::vec::Vec;
 
+use core::ops::RangeInclusive;
+
 use serde::{Deserialize, Serialize};
 
 use super::Sender;
 use super::queue::Queue;
 use super::rtt::Stopwatch;
 use crate::config::Config;
+use crate::invariant::{Checked, check, is_ascending};
 use crate::message::{Message, ReadIndex};
 use crate::types::{Index, Instant, Member, ReadId, Round, Span, Term};
 
@@ -121,6 +124,25 @@ impl LeaderReads {
     pub(super) fn shrink_to_fit(&mut self) {
         self.queue.shrink_to_fit();
     }
+
+    /// For a leader in this round, whose term has committed these indexes.
+    pub(super) fn check_invariants(&self, committed: RangeInclusive<Index>, round: Round) -> Checked {
+        let local = self.queue.iter().filter(|read| matches!(read.origin, ReadOrigin::Local { .. }));
+        check(local.count() == self.local, "the count of local reads is that of the queue")?;
+        let bounds = || self.queue.iter().map(|read| read.bound);
+        check(
+            bounds().all(|bound| bound.is_none() == committed.is_empty()),
+            "reads get their index with the term's first commit",
+        )?;
+        check(
+            bounds().flatten().is_sorted_by(|a, b| a.0 <= b.0 && a.1 <= b.1),
+            "indexes and rounds grow along the reads",
+        )?;
+        check(
+            bounds().flatten().all(|(index, asked)| committed.contains(&index) && asked <= round),
+            "a read has an index and a round of this term",
+        )
+    }
 }
 
 /// Reads of this node that wait for an answer from its leader.
@@ -224,5 +246,20 @@ impl LocalReads {
     /// Frees spare capacity.
     pub(super) fn shrink_to_fit(&mut self) {
         self.waiting.shrink_to_fit();
+    }
+
+    /// `questions` is the number of the node's last question.
+    pub(super) fn check_invariants(&self, questions: Round) -> Checked {
+        check(
+            is_ascending(self.waiting.iter().map(|read| read.id.0).chain([self.next])),
+            "the reads are in the order of their numbers",
+        )?;
+        let asked = self.waiting.iter().map(|read| read.question.unwrap_or(questions.next()));
+        check(
+            asked.chain([questions.next()]).is_sorted(),
+            "no read relies on an earlier question than the reads before it",
+        )?;
+        let has_question = self.waiting.front().is_some_and(|read| read.question.is_some());
+        check(!has_question || self.asked.is_some(), "the question of a read is repeated")
     }
 }

@@ -26,6 +26,7 @@ use super::stop::StopCause;
 use super::{Node, Raft, Sender};
 use crate::config::Config;
 use crate::heard::{FORGOTTEN_CANDIDATE, Heard};
+use crate::invariant::{Checked, check, is_unique};
 use crate::membership::Configuration;
 use crate::message::{Message, MessageClass, Recall, RecallAnswer};
 use crate::types::{Boot, FeatureLevel, Index, Instant, LogId, Member, Nonce, Span, Term};
@@ -123,6 +124,25 @@ impl Recalling {
 
     fn is_over(&self, now: Instant) -> bool {
         self.until.is_some_and(|until| until <= now)
+    }
+
+    pub(super) fn check_invariants(&self, term: Term) -> Checked {
+        check(
+            is_unique(&self.asked, |member| *member) && self.known <= self.asked.len(),
+            "each member is listed once for the rollback check",
+        )?;
+        check(
+            self.pending.iter().chain(&self.to_ask).all(|member| self.asked.contains(member)),
+            "the rollback check waits only for members that it asks",
+        )?;
+        check(
+            self.until.is_none() || !self.pending.is_empty(),
+            "the rollback check ends with its last answer",
+        )?;
+        check(
+            self.left.is_none_or(|left| left.hard_state.term < left.next && left.next <= term),
+            "the term of the start is left for a later one",
+        )
     }
 }
 

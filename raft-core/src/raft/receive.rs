@@ -18,6 +18,7 @@ use super::{Node, Raft, Sender};
 use crate::action::Action;
 use crate::config::Config;
 use crate::error::Violation;
+use crate::invariant::{Checked, check};
 use crate::journal;
 use crate::message::{Reception, SnapshotChunk, SnapshotChunkAnswer};
 use crate::snapshot::{Chunk, Received, Resumed, SnapshotMeta};
@@ -133,6 +134,25 @@ impl Receiving {
                 return Some(bytes.slice(known..));
             }
         }
+    }
+
+    pub(super) fn check_invariants(&self) -> Checked {
+        check(
+            self.written <= self.received && self.received <= self.snapshot.length,
+            "written <= received <= the length of a snapshot",
+        )?;
+        check(!self.is_written || self.is_complete(), "a snapshot is received before it is written")?;
+        let mut end = self.received;
+        for piece in self.pieces.iter().rev() {
+            check(
+                piece.transfer == self.transfer && piece.offset + piece.bytes.len() as u64 == end,
+                "the pieces for the disk leave no gap",
+            )?;
+            end = piece.offset;
+        }
+        let early: u64 = self.reordered.values().map(|bytes| bytes.len() as u64).sum();
+        check(early == self.reordered_bytes, "the bytes of the early pieces are their sum")?;
+        check(self.reordered.keys().all(|offset| *offset > self.received), "a piece waits only behind a gap")
     }
 }
 

@@ -7,6 +7,7 @@ use alloc::collections::btree_map::Entry::Vacant;
 use serde::{Deserialize, Serialize};
 
 use crate::entry::{Entries, entries_size, last_id};
+use crate::invariant::{Checked, check};
 use crate::types::{Index, LogId};
 
 /// Runs of entries, by the index of the entry before each run. All of them are from the present leader in the present term.
@@ -68,6 +69,20 @@ impl ReorderBuffer {
         let (previous, entries) = run?;
         self.bytes -= entries_size(&entries);
         Some((previous, entries))
+    }
+
+    pub(crate) fn check_invariants(&self) -> Checked {
+        let runs = || self.early.iter().flat_map(|early| &early.runs);
+        check(
+            runs().map(|(_, (_, entries))| entries_size(entries)).sum::<u64>() == self.bytes,
+            "the bytes of the reorder buffer are those of its runs",
+        )?;
+        check(
+            runs().all(|(at, (previous, entries))| {
+                *at == previous.index && entries.first().is_some_and(|first| first.index == at.next())
+            }),
+            "each early run is kept under the entry before it",
+        )
     }
 }
 

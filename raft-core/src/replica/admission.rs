@@ -10,9 +10,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::command::ReplicaCommand;
+use super::tickets::Tickets;
 use super::tickets::{FifoMap, Waiting};
 use super::{Outcome, Replica, SessionId, SessionRequest, StateMachine, Ticket};
 use crate::error::{Limit, Refused};
+use crate::invariant::{Checked, check};
 use crate::types::{Instant, Span};
 
 /// So many bytes may always be under way, and one command of any length.
@@ -68,6 +70,24 @@ impl Admission {
     pub(super) fn has_held(&self) -> bool {
         !self.held.is_empty()
     }
+
+    pub(super) fn check_invariants<Q>(&self, tickets: &Tickets<Q>) -> Checked {
+        let held = tickets.iter().filter_map(|(ticket, waiting)| {
+            if let Waiting::Held { request, .. } = waiting { Some((*ticket, request.bytes())) } else { None }
+        });
+        check(held.eq(self.held.iter().copied()), "each held command has its place in the queue")?;
+        check(
+            self.held.iter().map(|(_, bytes)| bytes).sum::<u64>() == self.held_bytes,
+            "the held bytes are those of the held commands",
+        )?;
+        let is_under_way =
+            |ticket| matches!(tickets.get(ticket), Some(Waiting::Logged(_) | Waiting::Forwarded(_)));
+        check(
+            self.open.iter().all(|(ticket, _)| is_under_way(*ticket)),
+            "only a command that is under way takes of the budget",
+        )?;
+        self.budget.check_invariants(self.open.iter().map(|(_, bytes)| bytes).sum())
+    }
 }
 
 /// The bytes of commands that are under way, and those that may be.
@@ -104,6 +124,11 @@ impl Budget {
 
     pub(super) fn forget_open(&mut self) {
         self.open = 0;
+    }
+
+    /// The commands under way have so many bytes.
+    pub(super) fn check_invariants(&self, open: u64) -> Checked {
+        check(self.open == open, "a budget counts the commands that are under way")
     }
 }
 

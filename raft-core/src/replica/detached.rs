@@ -18,6 +18,7 @@ use super::work::{Done, Task, Work, Worked};
 use super::{Outcome, Replica, ReplicaConfig, RestoreJob, StateMachine, StopReason, Ticket};
 use crate::entry::Entry;
 use crate::error::{Limit, Refused, RestoreError};
+use crate::invariant::check;
 use crate::journal::Journal;
 use crate::types::{Index, Instant, LogId, Span};
 use crate::write::Restored;
@@ -94,6 +95,17 @@ impl Backlog {
         let entry = self.entries.pop_front()?;
         (self.bytes, self.unsynced) = (self.bytes - entry.size(), self.unsynced.saturating_add(entry.size()));
         Some(entry)
+    }
+
+    /// For a state that is applied through an index. Returns the index that it reaches with these entries.
+    pub(super) fn check_invariants(&self, applied: Index, is_damaged: bool) -> Result<Index, &'static str> {
+        check(
+            self.entries.iter().map(Entry::size).sum::<u64>() == self.bytes,
+            "the bytes of the backlog are those of its entries",
+        )?;
+        let follows = self.entries.iter().zip(applied.0 + 1..).all(|(entry, index)| entry.index.0 == index);
+        check(follows || is_damaged, "the backlog follows the state without a gap")?;
+        Ok(self.entries.back().map_or(applied, |entry| entry.index))
     }
 }
 

@@ -24,6 +24,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Replica, ReplicaAction, StateMachine, StopReason};
 use crate::error::Violation;
+use crate::invariant::{Checked, check};
 use crate::membership::Configuration;
 use crate::message::{Envelope, Message, StateDigest};
 use crate::types::{Boot, Index, LogId, Member};
@@ -129,6 +130,16 @@ impl Digests {
             configuration.is_quorum(|member| of(member) == Some(digest) || may_come(member))
         };
         if all().any(may_win) { Verdict::Open } else { Verdict::Split }
+    }
+
+    pub(super) fn check_invariants(&self) -> Checked {
+        self.members.values().try_for_each(|taken| {
+            check(taken.digests.len() <= KEPT, "the digests of a member are bounded")?;
+            check(
+                taken.digests.iter().all(|(at, digest)| *at == digest.last.index),
+                "a digest is kept under its index",
+            )
+        })
     }
 }
 

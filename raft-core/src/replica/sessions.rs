@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{SessionId, SessionRequest};
+use crate::invariant::{Checked, check};
 use crate::types::Index;
 
 /// Each stored response counts this many bytes more than its length, so that a million empty ones are not free.
@@ -264,6 +265,29 @@ impl Sessions {
             self.bytes -= response_size(response);
             self.digest = self.digest.wrapping_sub(response_digest(id, *sequence, response));
         }
+    }
+
+    /// For a table that has the entries through this index.
+    pub(super) fn check_invariants(&self, applied: Index) -> Checked {
+        check(
+            self.open.len() <= self.sessions_max && self.by_use.len() == self.open.len(),
+            "the sessions are bounded, and none that is closed can expire",
+        )?;
+        let (mut bytes, mut digest) = (0, 0_u64);
+        for (id, session) in &self.open {
+            check(self.by_use.get(&session.last_use) == Some(id), "each session expires by its last use")?;
+            check(session.last_use <= applied, "a session was last used by an applied entry")?;
+            digest = digest.wrapping_add(session.digest(*id));
+            for (sequence, response) in &session.responses {
+                check(*sequence >= session.unanswered, "no response stays that its client has")?;
+                bytes += response_size(response);
+                digest = digest.wrapping_add(response_digest(*id, *sequence, response));
+            }
+        }
+        check(
+            bytes == self.bytes && digest == self.digest,
+            "the size and the digest of the sessions are those of the table",
+        )
     }
 }
 

@@ -1,6 +1,7 @@
 //! The open requests, with an index for each kind of event that they wait for.
 
 mod fifo_map;
+mod invariants;
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use super::WireError;
 use super::datagram::{self, PieceHeader};
 use super::parity::Groups;
+use crate::invariant::{Checked, check};
 use crate::types::{Boot, Instant, Member, Span};
 
 /// Senders of half-joined messages at most; the sender that was silent for longest is discarded first. The limit is above the
@@ -163,6 +164,25 @@ impl Joining {
             }
         }
         self.peers.retain(|_, peer| !peer.messages.is_empty());
+    }
+
+    pub(super) fn check_invariants(&self) -> Checked {
+        check(self.peers.len() <= JOINING_PEERS_MAX, "the senders of half-joined messages are bounded")?;
+        self.peers.values().try_for_each(|peer| {
+            check(
+                (1..=JOINING_MESSAGES_MAX).contains(&peer.messages.len()),
+                "a sender is kept only with half-joined messages, and they are bounded",
+            )?;
+            let bytes: usize = peer.messages.values().map(|half| half.bytes).sum();
+            check(
+                bytes == peer.bytes && bytes <= self.bytes_max,
+                "the half-joined bytes are those of the messages, and bounded",
+            )?;
+            check(
+                peer.messages.values().all(|half| half.pieces.len() < half.header.count as usize),
+                "a message is joined with its last piece",
+            )
+        })
     }
 }
 

@@ -35,6 +35,7 @@ pub(super) use self::outgoing::{Delivery, Lane};
 pub(super) use self::packet::Packet;
 use self::packet::{Ask, Frame, Header};
 use self::receipts::{ACKNOWLEDGE_WITHIN, Receipts};
+use crate::invariant::{Checked, check};
 use crate::types::{Instant, Span};
 
 /// A link that has got nothing through for so long, beside two round trips, is given up. Its peer may be down, or may have come back
@@ -385,6 +386,33 @@ impl Link {
     /// Bytes of the peer's messages that wait for lost parts.
     pub(super) fn held_bytes(&self) -> usize {
         self.incoming.bytes()
+    }
+
+    pub(super) fn check_invariants(&self) -> Checked {
+        self.flight.check_invariants()?;
+        self.outgoing.check_invariants(self.flight.pieces())?;
+        self.incoming.check_invariants()?;
+        self.receipts.check_invariants()?;
+        self.congestion.check_invariants()?;
+        check(self.first_since_change <= self.flight.next(), "the peer's id changed before the next packet")?;
+        check(
+            self.former.is_none_or(|(former, _)| self.heard.is_none_or(|(id, _)| id != former)),
+            "the peer's link has not ended while it is the present one",
+        )?;
+        if self.is_up {
+            check(self.heard.is_some(), "a link is up only after a packet")?;
+            let has_timers = self.waits_since.is_some() && (self.probe.0.is_some() || self.is_probe_due);
+            check(
+                self.flight.bytes() == 0 || has_timers,
+                "bytes in flight are acknowledged, or their link is given up",
+            )
+        } else {
+            check(
+                self.outgoing.bytes() == 0 && self.flight.bytes() == 0,
+                "a link that is down holds no long message",
+            )?;
+            check(self.waits_since.is_none() && self.probe.0.is_none(), "a link that is down needs no timer")
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The links of one node: which peers have one, and how each kind of message travels.
 
 use alloc::collections::VecDeque;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -9,6 +10,7 @@ use super::datagram::{self, CHECKSUM_BYTES, Datagram, PREFIX_BYTES};
 use super::link::{Delivery, Lane, Line, Link, LinkFigures, Origin, Packet};
 use super::{Decoder, Encoder, WireConfig, WireError, canonical, from_bytes};
 use crate::config::ConfigError;
+use crate::invariant::{broken, check, is_unique};
 use crate::message::{Envelope, Message, MessageClass};
 use crate::raft::{ROOM_BYTES_MAX, Raft};
 use crate::types::{Boot, FeatureLevel, Instant, Member, Span, Term};
@@ -298,6 +300,19 @@ impl Links {
         let (room, boot, offer_at, unlinked_messages, ends) = Default::default();
         self.peers.push(Peer { member, link, room, boot, offer_at, unlinked_messages, ends });
         Some(self.peers.len() - 1)
+    }
+
+    /// Checks everything that must hold between two calls.
+    ///
+    /// # Errors
+    /// The broken rule, in words: a defect of this crate.
+    #[doc(hidden)]
+    pub fn check_invariants(&self) -> Result<(), String> {
+        let is_listed = self.peers.len() <= LINKS_MAX && is_unique(&self.peers, |peer| peer.member);
+        check(is_listed, "each peer has one link, and the links are bounded")
+            .and_then(|()| self.peers.iter().try_for_each(|peer| peer.link.check_invariants()))
+            .and_then(|()| self.decoder.joining.check_invariants())
+            .map_err(broken)
     }
 }
 

@@ -14,6 +14,7 @@ use alloc::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::invariant::{Checked, check};
 use crate::message::ForwardRefusal;
 use crate::types::{Boot, LogId, Member, Term};
 
@@ -109,6 +110,26 @@ impl ForwardDedup {
             peer.floor = floor;
             peer.decisions = peer.decisions.split_off(&floor);
         }
+    }
+
+    /// For a member in this term.
+    pub(in crate::replica) fn check_invariants(&self, term: Term) -> Checked {
+        check(
+            self.term <= term && self.peers.len() <= FORWARD_PEERS_MAX,
+            "the decisions about forwards are of one term that was reached, and bounded",
+        )?;
+        for peer in self.peers.values() {
+            let is_in_window =
+                |number: &u64| number.checked_sub(peer.floor).is_some_and(|place| place < FORWARD_WINDOW);
+            check(peer.decisions.keys().all(is_in_window), "each decision is in the window of its peer")?;
+            let is_of_term =
+                |decision: &Decision| !matches!(decision, Decision::Accepted(id) if id.term != self.term);
+            check(
+                peer.decisions.values().all(is_of_term),
+                "a forward is accepted in the term that it names",
+            )?;
+        }
+        Ok(())
     }
 }
 

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::dedup::{Known, Request};
+use crate::invariant::{Checked, check, is_ascending};
 use crate::replica::admission::Budget;
 use crate::replica::{Replica, StateMachine};
 use crate::types::{Index, Instant, Span};
@@ -55,6 +56,20 @@ impl Intake {
     pub(super) fn forget_open(&mut self) {
         self.open.clear();
         self.budget.forget_open();
+    }
+
+    pub(in crate::replica) fn check_invariants(&self) -> Checked {
+        let held: u64 = self.held.iter().map(|(_, command, _)| command.len() as u64 + OVERHEAD_BYTES).sum();
+        check(held == self.held_bytes, "the held bytes are those of the held forwards")?;
+        check(
+            self.held.iter().is_sorted_by_key(|(.., arrived)| *arrived),
+            "the first held forward is the first to be late",
+        )?;
+        check(
+            is_ascending(self.open.iter().map(|(index, ..)| *index)),
+            "the accepted forwards are in the order of the log",
+        )?;
+        self.budget.check_invariants(self.open.iter().map(|(_, bytes, _)| bytes).sum())
     }
 }
 

@@ -10,6 +10,7 @@
 
 use super::delay::{Delay, News, PERIOD};
 use super::flight::Sent;
+use crate::invariant::{Checked, check};
 use crate::types::{Instant, Span};
 
 /// The unit of the window, whatever the size of a datagram.
@@ -291,6 +292,15 @@ impl Congestion {
             self.unasked = 0;
         }
         is_pressing
+    }
+
+    pub(super) fn check_invariants(&self) -> Checked {
+        check(
+            (LEAST / SHARES_MAX..=MOST).contains(&self.window),
+            "the congestion window is within its bounds",
+        )?;
+        check((2..=SHARES_MAX).contains(&self.shares), "the shares of a line are within their bounds")?;
+        check(self.chance.lost <= self.chance.packets, "no more packets are lost than were sent")
     }
 }
 

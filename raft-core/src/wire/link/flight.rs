@@ -10,6 +10,7 @@ use super::delay::{Delay, Sample};
 use super::outgoing::Piece;
 use super::packet::Acknowledgement;
 use super::shrink_if_empty;
+use crate::invariant::{Checked, check, is_ascending};
 use crate::types::{Instant, Span};
 
 /// A packet that nothing depends on is forgotten after this time, or behind so many others.
@@ -181,5 +182,32 @@ impl Flight {
             }
             lost(sent);
         }
+    }
+
+    /// All that the packets carry, as far as it is sent again after a loss.
+    pub(super) fn pieces(&self) -> impl Iterator<Item = &Piece> {
+        self.packets.iter().flat_map(|sent| &sent.pieces)
+    }
+
+    pub(super) fn check_invariants(&self) -> Checked {
+        let packets = || self.packets.iter();
+        let numbers = self.doubted.iter().map(|(number, _)| *number).chain(packets().map(|sent| sent.number));
+        check(
+            is_ascending(numbers.chain([self.next])),
+            "the lost packets and those in flight are in the order of their numbers",
+        )?;
+        check(
+            packets().map(|sent| sent.bytes).sum::<u64>() == self.bytes,
+            "the bytes in flight are those of the packets",
+        )?;
+        check(
+            packets().filter(|sent| sent.is_awaited).count() == self.awaited,
+            "the count of awaited packets is that of the packets",
+        )?;
+        check(
+            packets().all(|sent| sent.is_awaited || sent.bytes == 0),
+            "a packet that takes of the window is awaited",
+        )?;
+        check(self.newest_arrived < self.next.max(1), "only a packet that was sent has arrived")
     }
 }

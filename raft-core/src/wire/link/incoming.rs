@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use super::outgoing::LANES;
 use super::packet::Part;
+use crate::invariant::{Checked, check};
 
 /// What a part costs beside its bytes while it waits.
 const PART_OVERHEAD_BYTES: usize = 64;
@@ -68,6 +69,21 @@ impl Incoming {
             return false;
         }
         true
+    }
+
+    pub(super) fn check_invariants(&self) -> Checked {
+        self.lanes.iter().try_for_each(|lane| {
+            let early: usize = lane.early.values().map(|(_, bytes)| bytes.len() + PART_OVERHEAD_BYTES).sum();
+            check(
+                early == lane.early_bytes && early <= self.bytes_max,
+                "the bytes of the early parts are their sum, and bounded",
+            )?;
+            check(
+                lane.early.keys().next().is_none_or(|first| *first > (lane.next, lane.begun.len())),
+                "a part waits only behind a gap",
+            )?;
+            check(lane.begun.len() <= self.message_bytes_max, "a message that is begun is not too long")
+        })
     }
 }
 

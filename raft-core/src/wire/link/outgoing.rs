@@ -6,6 +6,7 @@ use core::ops::Range;
 
 use super::packet::{self, Part, WHOLE_OVERHEAD_BYTES};
 use super::shrink_if_empty;
+use crate::invariant::{Checked, check};
 
 pub(super) const LANES: usize = 3;
 /// An urgent message is sent again so often. After that, the core's own timer is as quick.
@@ -222,6 +223,37 @@ impl Outgoing {
             }
         }
     }
+
+    /// `in_flight` is what the packets carry that have neither arrived nor count as lost.
+    pub(super) fn check_invariants<'a>(&self, in_flight: impl Iterator<Item = &'a Piece>) -> Checked {
+        let urgent: usize = self.urgent.iter().map(|(message, _)| message.len()).sum();
+        check(
+            urgent == self.urgent_bytes && urgent <= URGENT_BYTES_MAX,
+            "the urgent bytes are those of the messages, and bounded",
+        )?;
+        let messages = self.lanes.iter().flat_map(|queue| &queue.messages);
+        let bytes: usize = messages.map(|message| message.bytes.len() + MESSAGE_OVERHEAD_BYTES).sum();
+        check(
+            bytes == self.bytes && bytes <= self.bytes_max,
+            "the bytes of the lanes are those of the messages, and bounded",
+        )?;
+        let mut under_way = [0; LANES];
+        for piece in in_flight {
+            if let Piece::Part(place) = piece
+                && place.message >= self.lanes[place.lane].oldest
+            {
+                under_way[place.lane] += place.bytes.len();
+            }
+        }
+        for place in &self.repairs {
+            check(
+                place.message >= self.lanes[place.lane].oldest && !place.bytes.is_empty(),
+                "a repair is of a message that is kept",
+            )?;
+            under_way[place.lane] += place.bytes.len();
+        }
+        self.lanes.iter().zip(under_way).try_for_each(|(queue, under_way)| queue.check_invariants(under_way))
+    }
 }
 
 impl Queue {
@@ -236,5 +268,29 @@ impl Queue {
         let part = Part { lane, message, oldest: self.oldest, total: bytes.len(), offset };
         let taken = packet::write_part(out, bytes_max, part, &bytes[place.bytes.clone()]);
         (taken > 0).then_some(Place { lane, message, bytes: offset..offset + taken })
+    }
+
+    /// So many of its bytes are in flight, or wait for their repair.
+    fn check_invariants(&self, under_way: usize) -> Checked {
+        let ((place, offset), messages) = (self.unsent, || self.messages.iter());
+        check(
+            self.messages
+                .get(place)
+                .map_or((place, offset) == (self.messages.len(), 0), |next| offset < next.bytes.len()),
+            "a lane goes on within its messages",
+        )?;
+        check(
+            self.messages.front().is_none_or(|first| first.unacknowledged > 0),
+            "a message goes once it is acknowledged",
+        )?;
+        check(
+            messages().all(|message| message.name <= self.highest_name),
+            "no message of a lane has a name above the highest",
+        )?;
+        let unsent = messages().skip(place).map(|message| message.bytes.len()).sum::<usize>() - offset;
+        check(
+            messages().map(|message| message.unacknowledged).sum::<usize>() == unsent + under_way,
+            "each byte of a lane is unsent, in flight, to be repaired or acknowledged",
+        )
     }
 }

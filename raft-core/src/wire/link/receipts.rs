@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use super::packet::{self, Ask, RANGES_MAX};
+use crate::invariant::{Checked, check, is_ascending};
 use crate::types::{Instant, Span};
 
 /// An acknowledgement waits so long for a packet that leaves anyway. Most disks sync sooner, and then it rides with the core's answer.
@@ -80,5 +81,14 @@ impl Receipts {
             let about = (link, newest.end - 1, self.newest_at.0, now.since(self.newest_at).0);
             packet::write_acknowledgement(out, (flags, bytes_max), about, &mut self.ranges.iter().rev());
         }
+    }
+
+    pub(super) fn check_invariants(&self) -> Checked {
+        check(self.ranges.len() <= RANGES_MAX, "the ranges of packets that have arrived are bounded")?;
+        check(
+            is_ascending(self.ranges.iter().flat_map(|range| [range.start, range.end])),
+            "no range of packets is empty, or touches the next",
+        )?;
+        check(self.due_at.is_none() || self.has_news, "an acknowledgement is due only for a new packet")
     }
 }
