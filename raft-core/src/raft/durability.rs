@@ -160,7 +160,7 @@ impl Durability {
         self.log_durable
     }
 
-    /// Whether the entry at an index was handed to the disk since it last changed, and is synced.
+    /// Whether the entry at an index was handed to the disk since it last changed, and is synced. For assertions.
     pub(crate) fn has_written(&self, index: Index) -> bool {
         index <= self.submitted_through && index <= self.log_durable
     }

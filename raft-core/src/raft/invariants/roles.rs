@@ -81,11 +81,9 @@ fn check_leader(leader: &Leader, node: &Node) -> Checked {
         "a leader has its own vote, and a whole log",
     )?;
     check(node.durability.hard_state_is_durable(), "a leader's hard state is durable")?;
-    check(
-        last.term == term && node.log.term_at(leader.term_start.previous()) < Some(term)
-            || leader.term_start <= node.log.base().index,
-        "a leader's entries begin at the start of its term",
-    )?;
+    check(last.term == term, "a leader's log ends with an entry of its term")?;
+    let inherited = node.log.term_at(leader.term_start.previous());
+    check(inherited.is_none_or(|before| before < term), "a leader's entries begin at the start of its term")?;
     check(
         leader.uncommitted_bytes == node.log.bytes_between(node.commit.next(), last.index),
         "the uncommitted bytes are those above the commit index",
