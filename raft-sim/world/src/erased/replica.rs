@@ -135,6 +135,7 @@ any_replica! {
         fn stopped(&self) -> Option<&StopReason>;
         fn advice(&self) -> Option<Advice>;
         fn pending(&self) -> Vec<Ticket>;
+        fn check_invariants(&self) -> Result<(), String>;
         fn is_damaged(&self) -> bool;
         fn is_disk_idle(&self) -> bool;
         fn digest_at(&self, index: Index) -> Option<StateDigest>;

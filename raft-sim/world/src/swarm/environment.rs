@@ -147,7 +147,7 @@ fn draw_aims(setup: &Setup, d: &mut Draw<'_>) -> u32 {
     if d.below(4) == 0 {
         0
     } else {
-        d.log_uniform(16_000, 250_000) as u32 / if setup.lives > 1 { 4 } else { 1 }
+        d.log_uniform(32_000, 500_000) as u32 / if setup.lives > 1 { 4 } else { 1 }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The invariants that a core checks by itself.
+//! The invariants that a replica, its journal and its links check by themselves.
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
@@ -33,5 +33,6 @@ fn check_core(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
     let due = scene.env.events.is_multiple_of(CORE_CHECK_STRIDE);
     let Some(running) = scene.cluster.nodes[node].running().filter(|_| due) else { return Ok(()) };
     let broken = |what| Breach::new(FailureKind::Invariant, "core", format!("n{}: {what}", node + 1));
-    running.replica.raft().check_invariants().map_err(broken)
+    let of_links = || running.linked.as_ref().map_or(Ok(()), |linked| linked.links.check_invariants());
+    running.replica.check_invariants().and_then(|()| of_links()).map_err(broken)
 }
