@@ -1,5 +1,7 @@
 //! What is kept only for programs of earlier releases. New code uses none of it.
 
+use crate::counts::{COUNTS, Count, Counts, Effect};
+
 /// The names that [`crate::choices`] had in commit b2acc02.
 pub(crate) mod choices {
     #[doc(hidden)]
@@ -17,4 +19,29 @@ impl crate::marks::Mark {
     #[deprecated(note = "use `BufferedJoined`")]
     #[allow(non_upper_case_globals, reason = "it stands for a variant")]
     pub const ShelfJoined: Self = Self::BufferedJoined;
+}
+
+impl Count {
+    /// The count that an effect names.
+    pub(crate) fn of(effect: Effect) -> Count {
+        COUNTS[effect as usize].0
+    }
+}
+
+impl Counts {
+    /// Counts one.
+    pub fn add(&mut self, effect: Effect) {
+        self.tally(Count::of(effect));
+    }
+
+    /// Counts many.
+    pub fn add_many(&mut self, effect: Effect, count: u64) {
+        self.tally_many(Count::of(effect), count);
+    }
+
+    /// How often an effect happened.
+    #[must_use]
+    pub fn get(&self, effect: Effect) -> u64 {
+        self.tallied(Count::of(effect))
+    }
 }

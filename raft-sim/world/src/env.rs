@@ -14,7 +14,7 @@ mod records;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::choices::{Choices, Stream};
-use crate::counts::{Counts, Effect};
+use crate::counts::{Count, Counts};
 use crate::schedule::FaultKind;
 use crate::swarm::{Deployment, Setup};
 use crate::trace::{Fingerprint, Trace};
@@ -124,14 +124,14 @@ impl Env {
         if self.now >= until {
             return None;
         }
-        self.counts.add(Effect::Pauses);
+        self.counts.tally(Count::Pauses);
         let at = until + self.choices.below(self.wake_stream, WAKE_SPREAD);
         self.plan(at, event);
         Some(at)
     }
 
     /// Sends a datagram. Returns an effect if it is lost at once.
-    pub(crate) fn send(&mut self, out: &Outgoing<'_>) -> Option<Effect> {
+    pub(crate) fn send(&mut self, out: &Outgoing<'_>) -> Option<Count> {
         let Env { machines, network, choices, counts, queue, setup, now, .. } = self;
         let leaves = *now + machines[out.from].slowness(*now) * setup.network.latency / 8;
         network

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::choices::{Choices, Decisions};
-use crate::counts::{Counts, Effect};
+use crate::counts::{Count, Counts};
 use crate::env::Env;
 use crate::erased::{AnyWorkload, Desk, Program};
 use crate::kv::Kv;
@@ -372,8 +372,8 @@ impl RunReport {
     /// The numbers of operations that were answered, had no effect, and have an unknown outcome.
     #[must_use]
     pub fn operations(&self) -> (u64, u64, u64) {
-        let count = |effect| self.counts.get(effect);
-        (count(Effect::OpsOk), count(Effect::OpsFailed), count(Effect::OpsUnknown))
+        let count = |effect| self.counts.tallied(effect);
+        (count(Count::OpsOk), count(Count::OpsFailed), count(Count::OpsUnknown))
     }
 
     /// The report without the trace, as one JSON object.

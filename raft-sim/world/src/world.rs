@@ -10,7 +10,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::clients::{Clients, Request, Servers};
-use crate::counts::Effect;
+use crate::counts::Count;
 use crate::env::network::Arrival;
 use crate::env::{Crash, Env, Event, Period};
 use crate::erased::AnyWorkload;
@@ -212,7 +212,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         }
         let until = env.now + env.setup.outage;
         env.trace(None, "outage", || format!("no node reaches another one until {}", seconds(until)));
-        env.counts.add(Effect::Outages);
+        env.counts.tally(Count::Outages);
         env.period = Period::Outage { until };
         let cut = (0..env.machines.len()).map(|node| env.all() & !(1 << node)).collect();
         env.network.cut(u32::MAX, Shape::Isolate, cut, u32::MAX);
@@ -279,7 +279,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         match env.network.arrive(env.now, packet, &mut env.counts) {
             Arrival::Held(until) => env.plan(until, env.present),
             Arrival::Dropped(effect) => {
-                env.counts.add(effect);
+                env.counts.tally(effect);
                 env.record_fate(packet, effect);
                 env.network.release(packet);
             }

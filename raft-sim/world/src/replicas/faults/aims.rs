@@ -16,7 +16,7 @@ use raft_sim_oracles::failure::Breach;
 use super::{Cue, Fact, Host, load};
 use crate::choices::{Choices, Draw, PPM, Stream};
 use crate::cluster::node::Process;
-use crate::counts::Tally;
+use crate::counts::Count;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::env::network::Catch;
 use crate::env::{Env, Event};
@@ -214,7 +214,7 @@ fn strike(host: &mut Host<'_, '_>, fact: Fact<'_>, node: usize, followed: Option
         13 => Err(if d.below(2) == 1 { BURST } else { REQUESTS }),
         _ => Err(RELEASE),
     };
-    env.counts.tally(if followed.is_some() { Tally::AimedAgain } else { Tally::Aimed });
+    env.counts.tally(if followed.is_some() { Count::AimedAgain } else { Count::Aimed });
     env.trace(Some(node), "aim", || format!("at this fact: {}", fact.kind().1));
     let ends = drawn.as_ref().map_or(at, |fault| at + fault.duration);
     let strikes_left = followed.map_or(FOLLOWED.2, |followed| followed.strikes_left - 1);
@@ -263,7 +263,7 @@ fn arrive(host: &mut Host<'_, '_>, node: usize, what: u8) -> Result<(), Breach> 
         return load::offer_query(host, node);
     }
     for packet in env.network.let_go(node, spared) {
-        env.counts.tally(Tally::HeldUntilFact);
+        env.counts.tally(Count::HeldUntilFact);
         env.plan(env.now, Event::Deliver { packet });
     }
     Ok(())

@@ -5,7 +5,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
 use crate::cluster::node::Process;
-use crate::counts::Effect;
+use crate::counts::Count;
 use crate::disk::SECTOR;
 use crate::env::Crash;
 use crate::replicas::host::Window;
@@ -35,8 +35,8 @@ pub(super) fn crash_in(host: &mut Host<'_, '_>, node: usize, window: Window) -> 
         return Ok(false);
     }
     let is_at_action = matches!(window, Window::Action);
-    host.env.counts.add(if is_at_action { Effect::CrashAtAction } else { Effect::CrashAtDiskOp });
-    host.env.counts.add_many(Effect::CrashHot, (is_at_action && is_hot).into());
+    host.env.counts.tally(if is_at_action { Count::CrashAtAction } else { Count::CrashAtDiskOp });
+    host.env.counts.tally_many(Count::CrashHot, (is_at_action && is_hot).into());
     host.crash(node, Crash::Drawn).map(|()| true)
 }
 
@@ -45,7 +45,7 @@ fn crash_in_transfer(host: &mut Host<'_, '_>, from: usize, to: usize) -> Result<
     if !host.env.crashes(to, host.env.setup.crash.transfer_ppm) {
         return Ok(());
     }
-    host.env.counts.add(Effect::CrashInTransfer);
+    host.env.counts.tally(Count::CrashInTransfer);
     match host.env.choices.below(host.env.machines[to].crash_stream, 3) {
         // The receiver's next sync fails, and so it ends itself.
         1 if host.env.deployment.state_bytes > 0 => {

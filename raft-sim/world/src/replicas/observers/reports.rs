@@ -4,7 +4,7 @@ use raft_core::message::{Envelope, Message};
 use raft_core::{Limit, MembershipRefused, Refused, Violation};
 
 use super::Audit;
-use crate::counts::Effect;
+use crate::counts::Count;
 use crate::rules::fact::{Fact, Order};
 
 impl Audit<'_, '_> {
@@ -37,10 +37,10 @@ impl Audit<'_, '_> {
     /// A core reports that a peer broke the protocol. The faults here cause only misaddressed and old messages.
     fn reported(&mut self, node: usize, violation: &Violation) {
         match violation {
-            Violation::Misaddressed => self.env.counts.add(Effect::MisaddressedRefused),
-            Violation::BootWentBack { .. } => self.env.counts.add(Effect::Violations),
+            Violation::Misaddressed => self.env.counts.tally(Count::MisaddressedRefused),
+            Violation::BootWentBack { .. } => self.env.counts.tally(Count::Violations),
             // Two incarnations of a node: one of them is no member, and does not know it.
-            Violation::Stranger(_) if self.env.has_changes => self.env.counts.add(Effect::Strangers),
+            Violation::Stranger(_) if self.env.has_changes => self.env.counts.tally(Count::Strangers),
             // A late digest may be from before that node stopped.
             Violation::StatesDiffer { .. } if self.cluster.has_diverged => {}
             // The operator could not reach it to raise the limit.
@@ -73,16 +73,16 @@ impl Audit<'_, '_> {
         let effect = match why {
             _ if matches!(order, Order::Members(_)) && self.scene().is_overfilled(why) => return,
             Refused::Membership(MembershipRefused::OldVersion(_)) if matches!(order, Order::Level(_)) => {
-                Effect::LevelsRefused
+                Count::LevelsRefused
             }
-            Refused::Membership(MembershipRefused::UnderWay) => Effect::ChangesRefusedUnderWay,
-            Refused::Membership(MembershipRefused::NotReady) => Effect::ChangesRefusedNotReady,
-            Refused::Membership(MembershipRefused::NoQuorum) => Effect::ChangesRefusedNoQuorum,
-            Refused::Membership(MembershipRefused::TooLate) => Effect::CancelsRefused,
-            Refused::Busy(Limit::Handover) => Effect::ChangesRefusedHandover,
-            Refused::NoSuccessor => Effect::HandoversRefused,
+            Refused::Membership(MembershipRefused::UnderWay) => Count::ChangesRefusedUnderWay,
+            Refused::Membership(MembershipRefused::NotReady) => Count::ChangesRefusedNotReady,
+            Refused::Membership(MembershipRefused::NoQuorum) => Count::ChangesRefusedNoQuorum,
+            Refused::Membership(MembershipRefused::TooLate) => Count::CancelsRefused,
+            Refused::Busy(Limit::Handover) => Count::ChangesRefusedHandover,
+            Refused::NoSuccessor => Count::HandoversRefused,
             // The host learns of a new role with the next action.
-            Refused::NotLeader(_) | Refused::Stopped => Effect::OperationsAtNoLeader,
+            Refused::NotLeader(_) | Refused::Stopped => Count::OperationsAtNoLeader,
             Refused::Membership(
                 MembershipRefused::NoVoters
                 | MembershipRefused::Twice(_)
@@ -102,6 +102,6 @@ impl Audit<'_, '_> {
                 return;
             }
         };
-        self.env.counts.add(effect);
+        self.env.counts.tally(effect);
     }
 }

@@ -16,7 +16,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::view::View;
 use crate::cluster::{ByNode, Scene};
-use crate::counts::Effect;
+use crate::counts::Count;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 use crate::schedule::nodes_of;
@@ -120,7 +120,7 @@ impl Headways {
         {
             return Ok(());
         }
-        notes.add(Effect::CalmLooks);
+        notes.tally(Count::CalmLooks);
         self.check_headway(scene, notes, all, scene.env.struck)
     }
 

@@ -13,7 +13,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::Scene;
 use crate::cluster::node::Process;
-use crate::counts::Tally;
+use crate::counts::Count;
 use crate::disk::SECTOR;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
@@ -87,7 +87,7 @@ fn check_full_start(
     if !matches!(one.process, Process::Recovering(_)) || one.damaged {
         return Ok(());
     }
-    notes.tally(Tally::FullAtStart);
+    notes.tally(Count::FullAtStart);
     // The header of a file is written last.
     let is_unfinished = |bytes: &[u8]| bytes.iter().take(2 * SECTOR).all(|byte| *byte == 0);
     let files = disk

@@ -19,7 +19,7 @@ use raft_sim_oracles::sorted::Map;
 use super::office::is_sign_of_life;
 use crate::cluster::Scene;
 use crate::cluster::node::Running;
-use crate::counts::Effect;
+use crate::counts::Count;
 use crate::exemptions::Exemption;
 use crate::measures::Measure;
 use crate::rules::fact::Fact;
@@ -341,7 +341,7 @@ impl Waste {
     /// The run is over.
     fn finish_waste(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>) -> Result<(), Breach> {
         self.check_overflows(scene, notes)?;
-        let installed = scene.env.counts.get(Effect::Installs);
+        let installed = scene.env.counts.tallied(Count::Installs);
         if self.transfers > 0 {
             notes.measure(Measure::Transfers, self.transfers * 100 / installed.max(1));
         }

@@ -10,7 +10,7 @@ use raft_sim_oracles::sorted::Map;
 
 use super::stalls::Stalls;
 use crate::cluster::{ByNode, Scene};
-use crate::counts::Tally;
+use crate::counts::Count;
 use crate::rules::fact::{Fact, Order};
 use crate::rules::notes::Notes;
 
@@ -64,7 +64,7 @@ impl Refusals {
                         .running()
                         .is_some_and(|running| running.replica.apply_wait().0 > 0);
                     notes.tally_many(
-                        Tally::RefusedForPace,
+                        Count::RefusedForPace,
                         (is_behind && *why == Refused::Busy(Limit::Proposals)).into(),
                     );
                 }
