@@ -381,6 +381,7 @@ impl World {
         let node = self.nodes.get_mut(&id).unwrap();
         let mut busy = false;
         loop {
+            node.replica.check_invariants().expect("the invariants hold");
             while let Some(action) = node.replica.poll_action() {
                 busy = true;
                 match action {
