@@ -43,6 +43,7 @@ pub(crate) struct Env {
     pub(crate) present: Event,
     pub(crate) queue: Queue,
     pub(crate) period: Period,
+    pub(crate) ending: Ending,
     /// When a fault last struck a node. For a fault with a duration, when it ends.
     pub(crate) struck: u64,
     pub(crate) choices: Choices,
@@ -73,6 +74,16 @@ pub(crate) enum Period {
     Healed,
 }
 
+/// An end of the chaos from which the [world](crate::world) goes back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ending {
+    None,
+    /// One begins after the present event.
+    Due,
+    /// The present healing is one.
+    Tried,
+}
+
 impl Env {
     /// An environment before its first event. Its disks are empty.
     pub(crate) fn new(setup: Setup, deployment: Deployment, mut choices: Choices, trace: Trace) -> Env {
@@ -91,6 +102,7 @@ impl Env {
             present: Event::Reads,
             queue: Queue::default(),
             period: Period::Chaos,
+            ending: Ending::None,
             struck: 0,
             fault_stream: choices.stream("fault", 0, 0),
             wake_stream: choices.stream("wake", 0, 0),

@@ -25,7 +25,7 @@ use raft_sim_oracles::failure::Breach;
 use crate::clients::{Asker, Clients, Request, Servers};
 use crate::cluster::Scene;
 use crate::cluster::phase::{Phase, Stage};
-use crate::env::{Crash, Env, Event};
+use crate::env::{Crash, Ending, Env, Event};
 use crate::erased::Program;
 use crate::faults::Processes;
 use crate::rules::fact::Fact;
@@ -129,6 +129,10 @@ impl<'s> Processes<'s> for Replicas<'s> {
 }
 
 impl<'s> Hosts<'s> for Replicas<'s> {
+    fn fork(&self) -> Option<Self> {
+        Some(self.clone())
+    }
+
     fn begin(&mut self, env: &mut Env, clients: &mut Clients<'s>) {
         self.host(env, clients).cue(Cue::Deployed).expect("no process runs yet, so no rule can be broken");
     }
@@ -184,11 +188,11 @@ impl<'s> Hosts<'s> for Replicas<'s> {
 
     fn has_settled(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<bool, Breach> {
         let mut host = self.state.host(env, clients, &mut self.faults, &mut self.observers);
-        if closing::advance_closing(&mut host, &mut self.stages)? {
-            host.tell(Fact::Finished).map(|()| true)
-        } else {
-            Ok(false)
+        let has_settled = closing::advance_closing(&mut host, &mut self.stages)?;
+        if has_settled && host.env.ending != Ending::Tried {
+            host.tell(Fact::Finished)?;
         }
+        Ok(has_settled)
     }
 
     fn pass_idle_time(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> bool {

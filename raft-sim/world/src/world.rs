@@ -3,6 +3,10 @@
 //! ```text
 //!   chaos: anything may happen  ->  outage: no node reaches another one  ->  healed: a quorum must make progress
 //! ```
+//!
+//! A later fault often cures what an earlier one has broken, so one healing shows little. Where a fault asks for it, the world therefore tries
+//! an *ending*: it heals at once, and waits until the nodes have converged. Then it goes back, and the chaos goes on. Only the count of
+//! the events, the decisions and the fingerprint do not go back, so a failure in an ending is one of the run like any other.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -12,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::clients::{Clients, Request, Servers};
 use crate::counts::Count;
 use crate::env::network::Arrival;
-use crate::env::{Crash, Env, Event, Period};
+use crate::env::{Crash, Ending, Env, Event, Period};
 use crate::erased::AnyWorkload;
 use crate::faults::{self, Processes};
 use crate::marks::Marks;
@@ -38,11 +42,18 @@ pub(crate) struct World<'s, H> {
     steps_at_now: u64,
     /// Extra events in the chaos.
     overtime: u64,
+    /// While an ending is tried: the world from before it.
+    resumes: Option<Box<World<'s, H>>>,
 }
 
 /// What runs on the machines: our replicas, or the processes of any [`Subject`](crate::subject::Subject). The hosts show what their
 /// processes do to the rules, so each method may end with a breach.
-pub(crate) trait Hosts<'s>: Servers + Processes<'s> {
+pub(crate) trait Hosts<'s>: Servers + Processes<'s> + Sized {
+    /// A copy that goes on exactly as these hosts would. Without one, no ending is tried.
+    fn fork(&self) -> Option<Self> {
+        None
+    }
+
     /// Before the first event.
     fn begin(&mut self, _: &mut Env, _: &mut Clients<'s>) {}
 
@@ -123,7 +134,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             env.plan(env.setup.faults[fault].at, Event::FaultBegins { fault: fault as u32 });
         }
         hosts.begin(&mut env, &mut clients);
-        World { env, clients, hosts, steps: 0, steps_at_now: 0, overtime: 0 }
+        World { env, clients, hosts, steps: 0, steps_at_now: 0, overtime: 0, resumes: None }
     }
 
     /// Goes on until so many events are handled, or to the end of the run. After a breach only the records of the world may be read: a
@@ -151,6 +162,8 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
     /// Goes on by one step. Returns false after the last one.
     fn advance(&mut self) -> Result<bool, Breach> {
         match self.take_step() {
+            Ok(false) if self.resumes.is_some() => self.go_back(),
+            Err(breach) if self.resumes.is_some() && self.excuses(&breach) => self.go_back(),
             // What the clients saw until then is judged all the same.
             Err(breach) if self.excuses(&breach) => match self.clients.check_history(&mut self.env) {
                 Err(breach) if !self.excuses(&breach) => Err(breach),
@@ -158,6 +171,31 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             },
             step => step,
         }
+    }
+
+    /// Heals now, and keeps the way back.
+    #[cold]
+    fn try_ending(&mut self) -> Result<(), Breach> {
+        self.env.ending = Ending::None;
+        let Some(hosts) = self.hosts.fork() else { return Ok(()) };
+        self.env.trace(None, "ending", || "the faults end here for a trial".to_owned());
+        let (env, clients) = (self.env.clone(), self.clients.clone());
+        self.resumes = Some(Box::new(World { env, clients, hosts, resumes: None, ..*self }));
+        self.env.ending = Ending::Tried;
+        self.hosts.heal(&mut self.env, &mut self.clients)
+    }
+
+    /// An ending has broken no rule.
+    #[cold]
+    fn go_back(&mut self) -> Result<bool, Breach> {
+        let Some(before) = self.resumes.take() else { return Ok(false) };
+        let Env { events, choices, fingerprint, .. } = std::mem::replace(self, *before).env;
+        self.env.counts.tally(Count::Endings);
+        self.env.counts.tally_many(Count::EndingEvents, events - self.env.events);
+        (self.env.events, self.env.choices, self.env.fingerprint) = (events, choices, fingerprint);
+        self.env
+            .trace(None, "ending", || "it has broken no rule, and the run goes on from before it".to_owned());
+        Ok(true)
     }
 
     fn excuses(&mut self, breach: &Breach) -> bool {
@@ -170,6 +208,9 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             if self.steps.is_multiple_of(LOOK_EVERY)
                 && self.hosts.has_settled(&mut self.env, &mut self.clients)?
             {
+                if self.resumes.is_some() {
+                    return self.env.violation.take().map_or(Ok(false), Err);
+                }
                 return self.clients.check_history(&mut self.env).map(|()| false);
             }
             if self.steps > STEPS_MAX {
@@ -188,6 +229,9 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
                 self.steps += 1;
                 if self.steps.is_multiple_of(4 * LOOK_EVERY) {
                     self.hosts.look(&mut self.env, &mut self.clients)?;
+                }
+                if self.env.ending == Ending::Due {
+                    self.try_ending()?;
                 }
                 return Ok(true);
             }

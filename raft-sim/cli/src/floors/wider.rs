@@ -74,6 +74,8 @@ const SHARES: &[(Count, Needs, u64)] = &[
     (Count::Aimed, |_| true, 500),
     (Count::AimedAgain, |_| true, 400),
     (Count::HeldUntilFact, |_| true, 300),
+    (Count::Endings, |_| true, 300),
+    (Count::EndingEvents, |_| true, 300),
     (Count::Bursts, |_| true, 200),
     (Count::SharedCommands, |_| true, 150),
     (Count::LeasesAndTransfers, |_| true, 87),

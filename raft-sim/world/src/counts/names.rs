@@ -267,6 +267,8 @@ counts! {
         Aimed "faults aimed at a fact",
         AimedAgain "faults aimed at a node that one had just struck",
         HeldUntilFact "datagrams held back until a later fact",
+        Endings "endings that were tried in the chaos",
+        EndingEvents "events in such endings",
         Bursts "bursts of commands at one node",
         SharedCommands "commands sent before an earlier one of their session was answered",
         LeasesAndTransfers "runs with leases and transfers",

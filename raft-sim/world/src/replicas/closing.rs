@@ -2,7 +2,7 @@
 //!
 //! The phase has three stages, and the first two have a bound each:
 //! 1. clients send no new requests: there is a leader, and the logs of the core are equal, committed and applied. This stage
-//!    finds errors that a later write would repair;
+//!    finds errors that a later write would repair. An [ending](crate::world) has only this stage;
 //! 2. clients go on: every request is answered, new writes commit, every key can be read, the logs are equal again;
 //! 3. clients send no new requests: leader and term stay, and the whole core follows this leader. They stay even if one voter does
 //!    not hear the leader for a while (see `bad_link.rs`). In runs with transfers, the leader then hands over (see `succession.rs`).
@@ -28,6 +28,7 @@ use super::faults::operator::REGROWTH;
 use super::faults::{Host, capacity};
 use crate::choices::Choices;
 use crate::cluster::phase::{Leadership, Phase, Stage};
+use crate::env::Ending;
 use crate::rules::fact::Fact;
 use crate::rules::progress::bad_link::Verdict;
 use crate::rules::progress::elections::check_outsiders;
@@ -89,6 +90,9 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
             let is_calm = settled_leadership(host, members).is_some() || host.scene().is_asleep(members);
             if !is_calm || host.env.now < host.env.struck {
                 return still_waits(host.scene(), host.clients, deadline, core, "with no new request");
+            }
+            if host.env.ending == Ending::Tried {
+                return Ok(true);
             }
             if !scrub::are_disks_whole(host.scene(), members, deadline)? {
                 return Ok(false);

@@ -161,8 +161,8 @@ facts! {
         Asked { node, ticket: Ticket, timeout: Span, is_query: bool },
         /// It has accepted a query of a steady load.
         OfferedQuery { node, ticket: Ticket },
-        /// It has accepted so many commands of a steady load.
-        OfferedCommands { node, count: u64 },
+        /// It has accepted commands of a steady load, or of a burst.
+        OfferedCommands { node, tickets: &'a [Ticket] },
         /// It has answered a read under a lease that the clocks had outlived. The client gets no answer.
         OutlivedLease { node },
         /// A process ends a request, which is still among its open ones.

@@ -92,6 +92,9 @@ pub struct Deployment {
     /// In so many of a million cases, a kind of fact that occurs in the chaos has a fault aimed at it.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) aimed_ppm: u32,
+    /// At some facts like those, the run tries how it would end.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) tries_endings: bool,
     /// Clients share sessions, so that a session has several commands under way.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) shares_sessions: bool,
@@ -238,7 +241,8 @@ impl Deployment {
         add("damage beyond repair", &|it| it.is_reckless = false);
         add("damage before repair", &|it| it.damages_again = false);
         add("further changes of the members", &|it| it.is_managed = false);
-        add("aimed faults", &|it| it.aimed_ppm = 0);
+        add("aimed faults", &|it| (it.aimed_ppm, it.tries_endings) = (0, false));
+        add("endings", &|it| it.tries_endings = false);
         add("shared sessions", &|it| it.shares_sessions = false);
         for (place, fault) in self.faults.iter().enumerate() {
             add(fault.what.words(), &|it| _ = it.faults.remove(place));

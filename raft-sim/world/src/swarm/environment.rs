@@ -131,6 +131,7 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
         draw_release(setup, &mut deployment, &mut d.of(stream));
         let stream = d.stream("aims", 0, 0);
         deployment.aimed_ppm = draw_aims(setup, &mut d.of(stream));
+        deployment.tries_endings = deployment.aimed_ppm > 0 && setup.lives == 1 && d.of(stream).below(3) > 0;
     }
     let stream = d.stream("scrubbing", 0, 0);
     deployment.scrub_pause = draw_scrubbing(setup, &mut d.of(stream));

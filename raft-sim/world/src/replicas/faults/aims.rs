@@ -19,7 +19,7 @@ use crate::cluster::node::Process;
 use crate::counts::Count;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::env::network::Catch;
-use crate::env::{Env, Event};
+use crate::env::{Ending, Env, Event};
 use crate::schedule::{Fault, FaultKind, Shape, Target, message_kind};
 use crate::swarm::Deployment;
 
@@ -31,6 +31,8 @@ const TRIES: u32 = 8;
 const FOLLOWED: (u64, u64, u8) = (16, 3, 2);
 /// A copy of a message is kept so many times as often as a fact is struck.
 const COPIES: u64 = 8;
+/// An [ending](crate::world) is tried so many times as often, while those so far have taken less than this part of the events.
+const ENDINGS: (u64, u64) = (2, 3);
 
 /// What is known of the facts so far.
 #[derive(Clone, Debug)]
@@ -130,11 +132,15 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     let ppm = u64::from(env.deployment.aimed_ppm) * (passed + 1) * u64::from(stride) / (16 * u64::from(seen));
     let followed = aims.followed.filter(|it| it.node == node && env.now < it.until && it.strikes_left > 0);
     let is_sent = matches!(fact, Fact::Sent { .. });
-    let chances =
-        [if followed.is_some() { ppm * FOLLOWED.0 } else { ppm }, if is_sent { ppm * COPIES } else { 0 }];
-    match env.choices.rare(aims.stream, &chances.map(|ppm| ppm.min(PPM / 2) as u32)) {
+    let may_end = env.deployment.tries_endings
+        && !env.setup.skips_healing
+        && ENDINGS.1 * env.counts.tallied(Count::EndingEvents) < env.events;
+    let struck = if followed.is_some() { ppm * FOLLOWED.0 } else { ppm };
+    let chances = [struck, u64::from(is_sent) * ppm * COPIES, u64::from(may_end) * struck * ENDINGS.0];
+    match env.choices.rare(aims.stream, &chances.map(|ppm| ppm.min(PPM / 3) as u32)) {
         Some(0) => strike(host, fact, node, followed),
-        Some(_) => env.network.catch(Some(Catch::Copy)),
+        Some(1) => env.network.catch(Some(Catch::Copy)),
+        Some(_) => env.ending = Ending::Due,
         None => {}
     }
 }
@@ -175,10 +181,11 @@ fn state(host: &Host<'_, '_>, node: usize) -> u64 {
     let (cluster, one) = (host.cluster(), &host.cluster().nodes[node]);
     let Process::Running(running) = &one.process else { return bits([one.damaged]) };
     let has_snapshot = running.writing.is_some() || running.receiving.is_some();
+    let works = running.has_slow_work();
     let campaigns = running.campaigns_since.is_some();
     let changes =
         cluster.roll.latest[node].0 > cluster.roll.committed.0 || cluster.roll.latest[node].1.is_joint();
-    bits([true, running.leads, campaigns, running.is_quiet, has_snapshot, changes, one.damaged])
+    bits([true, running.leads, campaigns, running.is_quiet, has_snapshot, works, changes, one.damaged])
 }
 
 fn bits<const N: usize>(flags: [bool; N]) -> u64 {

@@ -89,12 +89,14 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     ) -> Result<(), Breach> {
         let now = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
+        let mut tickets = Vec::new();
         for _ in 0..count {
             let request = SessionRequest { session: SessionId(0), sequence: 1, unanswered: 1 };
             let ticket = running.replica.propose(now, Some(request), command.clone());
             running.tickets.insert(ticket, (STEADY, 0));
+            tickets.push(ticket);
         }
-        self.tell(Fact::OfferedCommands { node, count })?;
+        self.tell(Fact::OfferedCommands { node, tickets: &tickets })?;
         self.drain(node)
     }
 

@@ -81,7 +81,9 @@ impl<'s> Audit<'_, 's> {
             }
             Fact::LinksReset { .. } => counts.tally(Count::LinksReset),
             Fact::OfferedQuery { .. } => counts.tally(Count::SteadyQueries),
-            Fact::OfferedCommands { count, .. } => counts.tally_many(Count::SteadyCommands, count),
+            Fact::OfferedCommands { tickets, .. } => {
+                counts.tally_many(Count::SteadyCommands, tickets.len() as u64)
+            }
             Fact::OutlivedLease { .. } => counts.tally(Count::StaleReads),
             Fact::Applied { .. } => counts.tally(Count::Applied),
             Fact::Restored { node, before, was_lost } => self.count_restore(node, before, was_lost),

@@ -3,6 +3,7 @@
 //! 1. A node uses no more of its disk than its state and its settings explain, at any time.
 //! 2. A full disk keeps a node from starting only if the node needs all that is on it. What an earlier process left unfinished may be
 //!    what filled the disk, and then the node would never start again.
+//! 3. The segments that a process makes are twice as long as what it writes into them, at most. Each repair may cost one more.
 //!
 //! **The bound.** There are four snapshots at most: the current one, the one before it, one being written and one coming in. The log
 //! has what lies between two snapshots twice, since a follower may need it, and the trailing entries; and whatever the node has not
@@ -11,10 +12,11 @@
 use raft_core::journal::DiskOp;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
-use crate::cluster::Scene;
 use crate::cluster::node::Process;
+use crate::cluster::{ByNode, Scene};
 use crate::counts::Count;
 use crate::disk::SECTOR;
+use crate::disk_ops::SEGMENTS;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
@@ -28,6 +30,8 @@ const BATCH: u64 = 3 * SECTOR as u64;
 pub(crate) struct Room {
     /// The longest snapshot that a node has written.
     longest_snapshot: u64,
+    /// By process: the bytes of segments that it may still make.
+    credit: ByNode<i64>,
 }
 
 impl Room {
@@ -42,6 +46,13 @@ impl Room {
             Fact::SnapshotBegun { length, .. } => {
                 self.longest_snapshot = self.longest_snapshot.max(length * 9 / 8 + (16 << 10))
             }
+            Fact::Started { node, .. } => {
+                self.credit[node] = 2 * scene.env.setup.settings.segment_bytes as i64
+            }
+            Fact::FoundDamage { node, .. } => {
+                self.credit[node] += 2 * scene.env.setup.settings.segment_bytes as i64
+            }
+            Fact::BatchBegun { node, ops, is_of_log: true } => self.check_segments(node, ops)?,
             Fact::DiskFull { node, shortfall } => check_full_start(scene, notes, node, shortfall)?,
             Fact::Performed { node, op: DiskOp::Create { .. }, has_failed: false } => {
                 self.check_disk_use(scene, node)?
@@ -49,6 +60,23 @@ impl Room {
             _ => {}
         }
         Ok(())
+    }
+
+    fn check_segments(&mut self, node: usize, ops: &[DiskOp]) -> Result<(), Breach> {
+        for op in ops {
+            self.credit[node] += match op {
+                DiskOp::Create { file, bytes } if file.starts_with(SEGMENTS) => -(*bytes as i64),
+                DiskOp::Write { file, bytes, .. } if file.starts_with(SEGMENTS) => 2 * bytes.len() as i64,
+                _ => 0,
+            };
+        }
+        if self.credit[node] >= 0 {
+            return Ok(());
+        }
+        Err(broken(format!(
+            "n{} makes segments of more than twice the bytes that it writes into them",
+            node + 1
+        )))
     }
 
     /// A running node has created a file.

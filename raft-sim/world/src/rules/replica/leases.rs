@@ -4,6 +4,7 @@
 //! are set back are no exceptions. In the others, clocks break the bound, and some reads are stale. They are found and counted, and their
 //! clients ask again. Everything else holds there as well: a lease decides about reads alone. In an edited setup, a stale read fails the run.
 
+use raft_core::message::{Envelope, Message};
 use raft_core::replica::{Outcome, Ticket};
 use raft_core::{ReadBasis, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
@@ -19,6 +20,8 @@ pub(crate) struct Leases {
     elected: Term,
     /// The queries that a process has got while it was in an earlier term.
     late: ByNode<Vec<(Ticket, Term)>>,
+    /// The last term in which a node has asked a successor to campaign. That one needs nobody's patience, however late it hears of it.
+    asked_in: ByNode<Option<Term>>,
 }
 
 impl Leases {
@@ -45,11 +48,31 @@ impl Leases {
                 ticket,
                 matches!(outcome, Outcome::Answer(_, ReadBasis::Lease)),
             )?,
-            Fact::Started { node, .. } => self.late[node].clear(),
+            Fact::Sent { node, envelope: Envelope { message: Message::TimeoutNow(request), .. } } => {
+                self.asked_in[node] = Some(request.term)
+            }
+            Fact::Rests { node, .. } if self.asked_in[node].is_some() => self.check_given_up(scene, node)?,
+            Fact::Started { node, .. } => (self.late[node], self.asked_in[node]) = Default::default(),
             Fact::Founded | Fact::FoundedAtLast { .. } => *self = Leases::default(),
             _ => {}
         }
         Ok(())
+    }
+
+    fn check_given_up(&mut self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
+        let Some(raft) = scene.cluster.nodes[node].running().map(|running| running.replica.raft()) else {
+            return Ok(());
+        };
+        self.asked_in[node].take_if(|term| *term != raft.term());
+        if self.asked_in[node].is_none() || !raft.has_lease(scene.reading(node)) {
+            return Ok(());
+        }
+        let what = format!(
+            "n{} has a lease in {}, after it has asked a successor to campaign",
+            node + 1,
+            raft.term()
+        );
+        Err(Breach::new(FailureKind::Invariant, "lease", what))
     }
 
     /// A query that came after the election of a later leader is not answered alone, even if that one has written nothing yet.

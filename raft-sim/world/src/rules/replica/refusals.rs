@@ -57,6 +57,11 @@ impl Refusals {
                 self.deadlines[node].insert(ticket, (end, is_query));
                 self.earliest[node] = self.earliest[node].min(end);
             }
+            Fact::OfferedCommands { node, tickets } if open_bytes(scene, node) > HELD_FROM => {
+                let until =
+                    scene.reading(node).plus(Span(scene.env.setup.settings.proposal_timeout / 16 * 4));
+                tickets.iter().for_each(|ticket| _ = self.held[node].insert(*ticket, until));
+            }
             Fact::Replied { node, ticket, outcome } => {
                 if let Outcome::Refused(why) = outcome {
                     self.check_refusal(scene, stalls, node, ticket, why)?;

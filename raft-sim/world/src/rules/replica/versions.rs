@@ -1,7 +1,7 @@
 //! No node uses a feature level that its own version or that of another member does not know.
 
 use raft_core::message::Message;
-use raft_core::{Configuration, FeatureLevel, Index, Raft};
+use raft_core::{Configuration, FeatureLevel, Index, Member, Raft};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::Scene;
@@ -63,11 +63,14 @@ fn check_raise(
     present: &Configuration,
     to: FeatureLevel,
 ) -> Result<(), Breach> {
-    let members = scene.cluster.members.iter().enumerate();
-    let mut named = members.filter(|(_, member)| present.names(**member)).map(|(node, _)| node);
-    let Some(node) = named.find(|node| to > EARLIER && scene.cluster.versions.once >> node & 1 == 0) else {
+    // A member that is on no node has lost its disk, or has never run.
+    let never_knew = |member: &Member| match scene.cluster.members.iter().position(|own| own == member) {
+        Some(node) => scene.cluster.versions.once >> node & 1 == 0,
+        None => scene.cluster.members.iter().all(|own| own.id != member.id),
+    };
+    let Some(member) = present.members().filter(|_| to > present.feature_level).find(never_knew) else {
         return Ok(());
     };
-    let what = format!("n{} raises the level, and n{} never knew it", leader + 1, node + 1);
+    let what = format!("n{} raises the level, and {member} never knew it", leader + 1);
     Err(Breach::new(FailureKind::Invariant, "feature-level", what))
 }
