@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x221a_228e_eed4_12b9, 0x48de_1166_efde_1636),
-    (1, 0x07a2_7758_465b_3ab6, 0x026d_ea4a_e1df_7f04),
-    (2, 0xd174_e643_6536_902a, 0x8395_9f8b_182f_2fc8),
-    (3, 0x1e1b_a765_3113_96a9, 0x4c7a_05e0_0ee9_4fd1),
+    (0, 0x51ad_e02c_8109_70c8, 0x26a4_6c31_0d34_167d),
+    (1, 0x50c5_aa36_8596_3536, 0xd941_47c8_cc4b_3869),
+    (2, 0x4969_0b1c_768f_3117, 0x0818_b136_3880_27f4),
+    (3, 0xbc89_82ac_6852_35b4, 0x6c11_d33f_e9ff_f145),
     (4, 0x464f_af76_95ac_bd96, 0xaa34_e31d_7aec_b2c7),
-    (5, 0xefaa_e5d6_7033_603b, 0x1e3b_0724_a9b2_e18c),
-    (6, 0x4d08_c7fb_e125_260f, 0xf446_736d_c34f_9bb7),
-    (7, 0x0bae_9534_5f79_adfa, 0x4849_d3d4_7799_d343),
-    (8, 0x5bcb_4ac3_20ab_82a8, 0x00bf_5e9d_5b33_8f11),
-    (9, 0xbd1e_2571_e9db_3d18, 0x7b21_5a6a_3cff_f6fb),
-    (1_000_003, 0x8876_d101_8da2_bcef, 0xf432_631b_19ff_a3a9),
-    (u64::MAX, 0x9ec9_bfda_ecf6_4292, 0x3e89_d5ff_3b85_5e0c),
+    (5, 0x57e2_bc6d_abd7_2780, 0xbc45_d0cf_d787_35c3),
+    (6, 0x698f_f4c0_f699_7970, 0x02b4_eeee_c8d6_8f8d),
+    (7, 0x966f_b232_59f8_8475, 0x8ecb_a729_76e2_490a),
+    (8, 0xab28_d83a_14a9_970f, 0x9c87_d44a_6afa_b731),
+    (9, 0x5b2f_4064_57c8_c8aa, 0x6d31_37e3_5747_56ef),
+    (1_000_003, 0x5794_f6c1_18a1_bd12, 0xf432_631b_19ff_a3a9),
+    (u64::MAX, 0x6c4f_f782_64bd_5f3c, 0x0760_9c74_a536_54b7),
 ];
 
 #[test]

@@ -4,6 +4,7 @@
 //! the time finds less than many runs in which some things go wrong. One run in eight has all faults on. One run in sixteen has
 //! latency only, against false alarms.
 
+mod aims;
 mod changes;
 mod deployment;
 mod environment;
@@ -133,7 +134,8 @@ pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
     draw_evenness(&mut setup, choices);
     membership::draw(&mut setup, choices);
     draw_priorities(&mut setup, choices);
-    setup.faults = faults::draw(&setup, choices);
+    let aims = aims::Aims::draw(choices, wishes);
+    setup.faults = faults::draw(&setup, choices, aims.thinning());
     // These runs measure how fast clients are served, and have sizes of their own.
     if (wishes.voters, wishes.clients, wishes.events) == (None, None, None) && origin != Origin::Defaults {
         losses::draw(&mut setup, choices);
@@ -148,7 +150,8 @@ pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
         (setup.loses_leader, setup.loses_quorum) = (d.below(2) == 1, d.below(8) == 7);
     }
     setup.load.clients = wishes.clients.unwrap_or(setup.load.clients);
-    let deployment = environment::draw(&mut setup, choices, origin, wishes);
+    let mut deployment = environment::draw(&mut setup, choices, origin, wishes);
+    aims.deploy(&mut setup, &mut deployment);
     Plan { setup, deployment }
 }
 

@@ -192,6 +192,8 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         let Env { events, choices, fingerprint, .. } = std::mem::replace(self, *before).env;
         self.env.counts.tally(Count::Endings);
         self.env.counts.tally_many(Count::EndingEvents, events - self.env.events);
+        // The chaos keeps its share of the events.
+        self.env.setup.events += events - self.env.events;
         (self.env.events, self.env.choices, self.env.fingerprint) = (events, choices, fingerprint);
         self.env
             .trace(None, "ending", || "it has broken no rule, and the run goes on from before it".to_owned());

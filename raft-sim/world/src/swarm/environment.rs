@@ -129,9 +129,6 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
         draw_drills(setup, &mut deployment, &mut d.of(stream));
         let stream = d.stream("releases", 0, 0);
         draw_release(setup, &mut deployment, &mut d.of(stream));
-        let stream = d.stream("aims", 0, 0);
-        deployment.aimed_ppm = draw_aims(setup, &mut d.of(stream));
-        deployment.tries_endings = deployment.aimed_ppm > 0 && setup.lives == 1 && d.of(stream).below(3) > 0;
     }
     let stream = d.stream("scrubbing", 0, 0);
     deployment.scrub_pause = draw_scrubbing(setup, &mut d.of(stream));
@@ -141,15 +138,6 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
     schedule::sort(&mut setup.faults);
     deployment.faults.sort_by_key(|fault| fault.at);
     deployment
-}
-
-/// Three seeds of four aim faults. A short life meets a kind of fact once, so it gets fewer.
-fn draw_aims(setup: &Setup, d: &mut Draw<'_>) -> u32 {
-    if d.below(4) == 0 {
-        0
-    } else {
-        d.log_uniform(32_000, 500_000) as u32 / if setup.lives > 1 { 4 } else { 1 }
-    }
 }
 
 /// In half of the seeds no host has links, and in an eighth only some have.

@@ -94,12 +94,12 @@ const HELD_KINDS: [u8; 31] = [
     3, 3,
 ];
 
-/// Adds faults to the operations that the setup has already.
-pub(super) fn draw(setup: &Setup, choices: &mut Choices) -> Vec<Fault> {
+/// Adds faults to the operations that the setup has already. Their gaps are `thinning` times as long as usual.
+pub(super) fn draw(setup: &Setup, choices: &mut Choices, thinning: u64) -> Vec<Fault> {
     let mut faults = setup.faults.clone();
     for (number, (kind, gap, duration)) in (0..).zip(KINDS) {
         let stream = choices.stream("schedule", number, 0);
-        draw_kind(setup, &mut Draw::new(choices, stream), (kind, gap, duration), &mut faults);
+        draw_kind(setup, &mut Draw::new(choices, stream), (kind, gap * thinning, duration), &mut faults);
     }
     schedule::sort(&mut faults);
     faults.truncate(FAULTS_MAX);

@@ -32,7 +32,7 @@ const FOLLOWED: (u64, u64, u8) = (16, 3, 2);
 /// A copy of a message is kept so many times as often as a fact is struck.
 const COPIES: u64 = 8;
 /// An [ending](crate::world) is tried so many times as often, while those so far have taken less than this part of the events.
-const ENDINGS: (u64, u64) = (2, 3);
+const ENDINGS: (u64, u64) = (2, 5);
 
 /// What is known of the facts so far.
 #[derive(Clone, Debug)]

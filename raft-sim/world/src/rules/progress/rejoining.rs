@@ -116,9 +116,12 @@ impl Rejoinings {
         envelope: &Envelope,
     ) -> Result<(), Breach> {
         let Some((rejoining, message)) = self.awaited(scene, (from, to), envelope) else { return Ok(()) };
-        let is_named = scene.cluster.nodes[from]
-            .running()
-            .is_some_and(|leader| leader.replica.raft().configuration().names(scene.cluster.members[to]));
+        // A late message may be of a leader that is gone.
+        let is_named = scene.cluster.nodes[from].running().is_some_and(|leader| {
+            let raft = leader.replica.raft();
+            (leader.leads, raft.term()) == (true, message.term)
+                && raft.configuration().names(scene.cluster.members[to])
+        });
         let (term, since, end) = (message.term, scene.env.now, scene.end_of(to));
         let next = match (rejoining, message.kind) {
             _ if !is_named => None,

@@ -381,9 +381,10 @@ fn time(scene: Scene<'_>) -> Time {
 /// A load is done.
 fn check_reads(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize, reads: &Reads) -> Result<(), Breach> {
     // A batch can exceed its limit by one append or entry, and by the entries that the append releases from the reorder
-    // buffer. On the disk, each sector has a mark.
+    // buffer. A leader writes all commands of a burst at once. On the disk, each sector has a mark.
     let settings = &scene.env.setup.settings;
-    let batch = settings.batch_bytes_max
+    let has_bursts = scene.env.counts.tallied(Count::Bursts) > 0;
+    let batch = settings.batch_bytes_max.max(if has_bursts { settings.uncommitted_bytes_max } else { 0 })
         + settings.append_bytes_max
         + settings.reorder_bytes_max
         + 2 * scene.env.setup.load.padding
