@@ -61,7 +61,12 @@ fn a_run_has_the_same_verdict_in_both_formats() {
 
 #[test]
 fn a_wrong_answer_is_refused_in_both_formats() {
-    let history = recorded(2);
+    // Few clients of a harsh run get an answer.
+    let is_got = |answer: &Answer| matches!(answer, Answer::Got { .. });
+    let has_gets = |history: &KvHistory| {
+        history.records().iter().filter(|record| record.outcome.answer().is_some_and(is_got)).count() >= 40
+    };
+    let history = (2..20).map(recorded).find(has_gets).expect("some run answers reads");
     let gets = history.records().iter().enumerate().filter_map(|(place, record)| {
         let answer = record.outcome.answer().filter(|answer| matches!(answer, Answer::Got { .. }))?;
         Some((place, record.operation.key.clone(), answer.clone()))

@@ -135,7 +135,7 @@ pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
     membership::draw(&mut setup, choices);
     draw_priorities(&mut setup, choices);
     let aims = aims::Aims::draw(choices, wishes);
-    setup.faults = faults::draw(&setup, choices, aims.thinning());
+    setup.faults = faults::draw(&setup, choices, aims.thinning(mode).into());
     // These runs measure how fast clients are served, and have sizes of their own.
     if (wishes.voters, wishes.clients, wishes.events) == (None, None, None) && origin != Origin::Defaults {
         losses::draw(&mut setup, choices);

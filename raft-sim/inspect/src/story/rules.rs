@@ -317,8 +317,13 @@ mod tests {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../bugs");
         let mut expected = BTreeSet::new();
         for entry in std::fs::read_dir(folder).expect("the catalogue is part of the source") {
-            let text = std::fs::read_to_string(entry.expect("the folder can be read").path());
-            let text = text.expect("a patch is text");
+            let path = entry.expect("the folder can be read").path();
+            // The samples in folders expect no rule.
+            let text = if path.is_dir() {
+                String::new()
+            } else {
+                std::fs::read_to_string(path).expect("a patch is text")
+            };
             let line = text.lines().find_map(|line| line.strip_prefix("expect: "));
             expected.extend(line.into_iter().flat_map(|line| line.split(", ")).map(str::to_owned));
         }

@@ -21,16 +21,17 @@ impl Aims {
     }
 
     /// The other faults are so many times as far apart. With both kinds in full, the clients would get little done.
-    pub(super) fn thinning(self) -> u64 {
-        if self.ppm > 0 { 2 } else { 1 }
+    pub(super) fn thinning(self, mode: Mode) -> u32 {
+        // Where all kinds are on, each one is rarer already.
+        if self.ppm > 0 && mode == Mode::Swarm { 2 } else { 1 }
     }
 
     pub(super) fn deploy(self, setup: &mut Setup, deployment: &mut Deployment) {
         if matches!(setup.mode, Mode::Swarm | Mode::Everything) {
-            setup.crash.action_ppm /= self.thinning() as u32;
-            setup.crash.disk_ppm /= self.thinning() as u32;
-            // A short life meets most kinds of facts once, and has an ending of its own.
-            deployment.aimed_ppm = if setup.lives > 1 { self.ppm / 4 } else { self.ppm };
+            setup.crash.action_ppm /= self.thinning(setup.mode);
+            setup.crash.disk_ppm /= self.thinning(setup.mode);
+            deployment.aimed_ppm = self.ppm;
+            // A short life has an ending of its own.
             deployment.tries_endings = self.tries_endings && setup.lives == 1;
         }
     }

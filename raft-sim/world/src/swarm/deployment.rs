@@ -89,7 +89,7 @@ pub struct Deployment {
     pub(crate) damages_again: bool,
     /// The operator asks leaders that may be replaced for the members, and adds a voter after the healing.
     pub(crate) is_managed: bool,
-    /// In so many of a million cases, a kind of fact that occurs in the chaos has a fault aimed at it.
+    /// In so many of a million cases, a kind of fact that occurs in a chaos of the usual length has a fault aimed at it.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) aimed_ppm: u32,
     /// At some facts like those, the run tries how it would end.

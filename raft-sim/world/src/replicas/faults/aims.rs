@@ -27,6 +27,8 @@ use crate::swarm::Deployment;
 const COUNTERS: usize = 1 << 13;
 /// Of a frequent kind, about so many facts are tried while its count doubles. A decision for each fact would cost too much.
 const TRIES: u32 = 8;
+/// The events of a usual chaos.
+const USUAL_EVENTS: u64 = 30_000;
 /// A followed node is struck so many times as often, for so many election timeouts after its fault, and so many more times.
 const FOLLOWED: (u64, u64, u8) = (16, 3, 2);
 /// A copy of a message is kept so many times as often as a fact is struck.
@@ -126,15 +128,14 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     if seen & (stride - 1) != 0 {
         return;
     }
-    // At first each kind is rare. With this factor, the strikes are spread evenly over the chaos.
-    let passed =
-        (16 * env.events / env.setup.events.max(1)).max(16 * env.now / env.setup.horizon.max(1)).min(15);
-    let ppm = u64::from(env.deployment.aimed_ppm) * (passed + 1) * u64::from(stride) / (16 * u64::from(seen));
+    // At first each kind is rare. With this factor, the strikes are spread evenly. The length of the chaos has no part in it, so a run
+    // that is cut short begins in the same way.
+    let share = u64::from(env.deployment.aimed_ppm) * (env.events + USUAL_EVENTS / 16) / USUAL_EVENTS;
+    let ppm = share * u64::from(stride) / u64::from(seen);
     let followed = aims.followed.filter(|it| it.node == node && env.now < it.until && it.strikes_left > 0);
     let is_sent = matches!(fact, Fact::Sent { .. });
-    let may_end = env.deployment.tries_endings
-        && !env.setup.skips_healing
-        && ENDINGS.1 * env.counts.tallied(Count::EndingEvents) < env.events;
+    let may_end =
+        env.deployment.tries_endings && ENDINGS.1 * env.counts.tallied(Count::EndingEvents) < env.events;
     let struck = if followed.is_some() { ppm * FOLLOWED.0 } else { ppm };
     let chances = [struck, u64::from(is_sent) * ppm * COPIES, u64::from(may_end) * struck * ENDINGS.0];
     match env.choices.rare(aims.stream, &chances.map(|ppm| ppm.min(PPM / 3) as u32)) {
