@@ -18,7 +18,7 @@ fn assert_passes(report: &RunReport) {
 #[test]
 fn seeds_pass_and_do_something() {
     let mut operations = Vec::new();
-    for seed in 0..12 {
+    for seed in 0..40 {
         let report = run_seed(seed, &short());
         assert_passes(&report);
         let (answered, ..) = report.operations();
@@ -28,7 +28,7 @@ fn seeds_pass_and_do_something() {
         operations.push(answered);
     }
     operations.sort_unstable();
-    assert!(operations[6] > 40, "{operations:?}");
+    assert!(operations[20] > 40, "{operations:?}");
 }
 
 #[test]
