@@ -29,12 +29,7 @@ impl Audit<'_, '_> {
                 self.judge(node, || Act::new("handled"), checked)?
             }
             Fact::Sent { node, envelope } => self.check_sent(node, envelope)?,
-            // If a foreign message has an effect, the oracles blame the receiver.
-            Fact::Takes { node, envelope } => {
-                if !self.scene().is_foreign(envelope) {
-                    self.cluster.oracles.delivered(node, envelope);
-                }
-            }
+            Fact::Takes { node, envelope } => self.show_message(node, envelope),
             Fact::Took { from, node, envelope, result, .. } => {
                 self.took((from, node), envelope, result.is_ok())
             }
@@ -92,6 +87,13 @@ impl Audit<'_, '_> {
             self.record_objection(node, envelope);
         }
         self.judge(node, || acts::sent(envelope), checked)
+    }
+
+    /// If a foreign message has an effect, the oracles blame the receiver.
+    fn show_message(&mut self, node: usize, envelope: &Envelope) {
+        if !self.scene().is_foreign(envelope) {
+            self.cluster.oracles.delivered(node, envelope);
+        }
     }
 
     fn took(&mut self, (from, to): (usize, usize), envelope: &Envelope, is_taken: bool) {

@@ -19,7 +19,7 @@ pub(super) enum Written {
     Plain(Setup),
     Deployed {
         version: u64,
-        deployment: Deployment,
+        deployment: Box<Deployment>,
         #[serde(flatten)]
         setup: Setup,
     },
@@ -30,7 +30,7 @@ impl From<Plan> for Written {
         if deployment == Deployment::default() {
             return Written::Plain(setup);
         }
-        Written::Deployed { version: VERSION, deployment, setup }
+        Written::Deployed { version: VERSION, deployment: Box::new(deployment), setup }
     }
 }
 
