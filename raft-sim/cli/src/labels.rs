@@ -1,7 +1,7 @@
 //! What tables call effects and measures. Their names in the library are keys of JSON files, so those can't
 //! change; a label stands in where a name needs explaining.
 
-use raft_sim_world::counts::{Count, EFFECTS, Effect, TALLIES};
+use raft_sim_world::counts::{EFFECTS, Effect, TALLIES, Tally};
 use raft_sim_world::measures::Measure;
 
 const LABELS: &[(Effect, &str)] = &[
@@ -64,14 +64,14 @@ pub(crate) fn of_effect(effect: Effect) -> &'static str {
     LABELS.iter().chain(EFFECTS).find(|(other, _)| *other == effect).map_or("", |(_, label)| label)
 }
 
-const TALLY_LABELS: &[(Count, &str)] = &[
-    (Count::FoundedInChaos, "forced bootstraps during the faults"),
-    (Count::FoundedWithLoss, "forced bootstraps that lost committed entries"),
-    (Count::GrownAtLast, "voters added to the healed quorum"),
-    (Count::LongWorks, "batches of a detached state machine that took longer than an election timeout"),
+const TALLY_LABELS: &[(Tally, &str)] = &[
+    (Tally::FoundedInChaos, "forced bootstraps during the faults"),
+    (Tally::FoundedWithLoss, "forced bootstraps that lost committed entries"),
+    (Tally::GrownAtLast, "voters added to the healed quorum"),
+    (Tally::LongWorks, "batches of a detached state machine that took longer than an election timeout"),
 ];
 
-pub(crate) fn of_tally(tally: Count) -> &'static str {
+pub(crate) fn of_tally(tally: Tally) -> &'static str {
     TALLY_LABELS.iter().chain(TALLIES).find(|(other, _)| *other == tally).map_or("", |(_, label)| label)
 }
 

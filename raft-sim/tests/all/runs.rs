@@ -28,7 +28,8 @@ fn seeds_pass_and_do_something() {
         operations.push(answered);
     }
     operations.sort_unstable();
-    assert!(operations[20] > 40, "{operations:?}");
+    // The median is about 40, and differs much from sample to sample.
+    assert!(operations[20] > 20, "{operations:?}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! What is kept only for programs of earlier releases. New code uses none of it.
 
-use crate::counts::{COUNTS, Count, Counts, Effect};
+use crate::counts::{COUNTS, Counts, Effect, Tally};
 
 /// The names that [`crate::choices`] had in commit b2acc02.
 pub(crate) mod choices {
@@ -21,9 +21,9 @@ impl crate::marks::Mark {
     pub const ShelfJoined: Self = Self::BufferedJoined;
 }
 
-impl Count {
+impl Tally {
     /// The count that an effect names.
-    pub(crate) fn of(effect: Effect) -> Count {
+    pub(crate) fn of(effect: Effect) -> Tally {
         COUNTS[effect as usize].0
     }
 }
@@ -31,17 +31,17 @@ impl Count {
 impl Counts {
     /// Counts one.
     pub fn add(&mut self, effect: Effect) {
-        self.tally(Count::of(effect));
+        self.tally(Tally::of(effect));
     }
 
     /// Counts many.
     pub fn add_many(&mut self, effect: Effect, count: u64) {
-        self.tally_many(Count::of(effect), count);
+        self.tally_many(Tally::of(effect), count);
     }
 
     /// How often an effect happened.
     #[must_use]
     pub fn get(&self, effect: Effect) -> u64 {
-        self.tallied(Count::of(effect))
+        self.tallied(Tally::of(effect))
     }
 }

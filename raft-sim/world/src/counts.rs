@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use crate::exemptions::{EXEMPTIONS, Exemption};
 
 #[doc(hidden)]
-pub use names::{COUNTS, Count};
+pub use names::{COUNTS, Tally};
 pub use names::{EFFECTS, Effect};
 
 /// The counts that are no [`Effect`]. The file of a shard has them under a key of their own.
 #[doc(hidden)]
-pub const TALLIES: &[(Count, &str)] = COUNTS.split_at(EFFECTS.len()).1;
+pub const TALLIES: &[(Tally, &str)] = COUNTS.split_at(EFFECTS.len()).1;
 
 /// The places in [`Counts`]: first the counts, then the exemptions.
 const FIRST_EXEMPTION: usize = COUNTS.len();
@@ -30,7 +30,7 @@ impl Default for Counts {
 
 impl Counts {
     /// Counts a datagram that is lost at once, and returns the reason.
-    pub(crate) fn lost(&mut self, why: Count) -> Option<Count> {
+    pub(crate) fn lost(&mut self, why: Tally) -> Option<Tally> {
         self.tally(why);
         Some(why)
     }
@@ -43,19 +43,19 @@ impl Counts {
     }
 
     /// Counts one.
-    pub(crate) fn tally(&mut self, tally: Count) {
+    pub(crate) fn tally(&mut self, tally: Tally) {
         self.tally_many(tally, 1);
     }
 
     /// Counts many.
-    pub(crate) fn tally_many(&mut self, tally: Count, count: u64) {
+    pub(crate) fn tally_many(&mut self, tally: Tally, count: u64) {
         self.0[tally as usize] += count;
     }
 
     /// How often something happened.
     #[doc(hidden)]
     #[must_use]
-    pub fn tallied(&self, tally: Count) -> u64 {
+    pub fn tallied(&self, tally: Tally) -> u64 {
         self.0[tally as usize]
     }
 
@@ -96,19 +96,19 @@ mod tests {
     #[test]
     fn tallies_and_exemptions_add_up_over_lives_and_are_no_effects() {
         let (mut life, mut run) = (Counts::default(), Counts::default());
-        life.tally(Count::FarLinks);
-        life.tally_many(Count::FarLinks, 2);
+        life.tally(Tally::FarLinks);
+        life.tally_many(Tally::FarLinks, 2);
         life.exempt(Exemption::ClocksBeyondBound);
         assert!(run.exemptions().is_empty());
         run.add_all(&life);
         run.add_all(&life);
-        assert_eq!((run.tallied(Count::FarLinks), run.exemptions()), (6, vec!["clocks-beyond-bound"]));
+        assert_eq!((run.tallied(Tally::FarLinks), run.exemptions()), (6, vec!["clocks-beyond-bound"]));
         assert_eq!(run.to_map().values().sum::<u64>(), 6);
     }
 
     #[test]
     fn no_two_counts_have_one_name() {
         assert_eq!(Counts::default().to_map().len(), COUNTS.len());
-        assert!(EFFECTS.iter().zip(COUNTS).all(|((effect, _), (count, _))| Count::of(*effect) == *count));
+        assert!(EFFECTS.iter().zip(COUNTS).all(|((effect, _), (count, _))| Tally::of(*effect) == *count));
     }
 }

@@ -14,7 +14,7 @@ mod records;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::choices::{Choices, Stream};
-use crate::counts::{Count, Counts};
+use crate::counts::{Counts, Tally};
 use crate::schedule::FaultKind;
 use crate::swarm::{Deployment, Setup};
 use crate::trace::{Fingerprint, Trace};
@@ -136,14 +136,14 @@ impl Env {
         if self.now >= until {
             return None;
         }
-        self.counts.tally(Count::Pauses);
+        self.counts.tally(Tally::Pauses);
         let at = until + self.choices.below(self.wake_stream, WAKE_SPREAD);
         self.plan(at, event);
         Some(at)
     }
 
     /// Sends a datagram. Returns an effect if it is lost at once.
-    pub(crate) fn send(&mut self, out: &Outgoing<'_>) -> Option<Count> {
+    pub(crate) fn send(&mut self, out: &Outgoing<'_>) -> Option<Tally> {
         let Env { machines, network, choices, counts, queue, setup, now, .. } = self;
         let leaves = *now + machines[out.from].slowness(*now) * setup.network.latency / 8;
         network

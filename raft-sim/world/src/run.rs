@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::choices::{Choices, Decisions};
-use crate::counts::{Count, Counts};
+use crate::counts::{Counts, Tally};
 use crate::env::Env;
 use crate::erased::{AnyWorkload, Desk, Program};
 use crate::kv::Kv;
@@ -373,7 +373,7 @@ impl RunReport {
     #[must_use]
     pub fn operations(&self) -> (u64, u64, u64) {
         let count = |effect| self.counts.tallied(effect);
-        (count(Count::OpsOk), count(Count::OpsFailed), count(Count::OpsUnknown))
+        (count(Tally::OpsOk), count(Tally::OpsFailed), count(Tally::OpsUnknown))
     }
 
     /// The report without the trace, as one JSON object.

@@ -14,7 +14,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::clients::{Clients, Request, Servers};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::network::Arrival;
 use crate::env::{Crash, Ending, Env, Event, Period};
 use crate::erased::AnyWorkload;
@@ -190,8 +190,8 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
     fn go_back(&mut self) -> Result<bool, Breach> {
         let Some(before) = self.resumes.take() else { return Ok(false) };
         let Env { events, choices, fingerprint, .. } = std::mem::replace(self, *before).env;
-        self.env.counts.tally(Count::Endings);
-        self.env.counts.tally_many(Count::EndingEvents, events - self.env.events);
+        self.env.counts.tally(Tally::Endings);
+        self.env.counts.tally_many(Tally::EndingEvents, events - self.env.events);
         // The chaos keeps its share of the events.
         self.env.setup.events += events - self.env.events;
         (self.env.events, self.env.choices, self.env.fingerprint) = (events, choices, fingerprint);
@@ -258,7 +258,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         }
         let until = env.now + env.setup.outage;
         env.trace(None, "outage", || format!("no node reaches another one until {}", seconds(until)));
-        env.counts.tally(Count::Outages);
+        env.counts.tally(Tally::Outages);
         env.period = Period::Outage { until };
         let cut = (0..env.machines.len()).map(|node| env.all() & !(1 << node)).collect();
         env.network.cut(u32::MAX, Shape::Isolate, cut, u32::MAX);

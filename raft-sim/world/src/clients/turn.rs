@@ -18,7 +18,7 @@ use super::client::{Asking, Doing};
 use super::records::record_reply;
 use super::{Body, Clients, OutcomeOf, Reply, Request, Servers};
 use crate::choices::{Draw, Stream};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::{Env, Event, Period};
 use crate::erased::{AnswerOf, AskOf};
 use crate::exemptions::Exemption;
@@ -55,11 +55,11 @@ impl<'s> Turn<'_, 's> {
         match doing {
             Doing::Thinking => self.next_operation(client),
             Doing::Opening => {
-                self.env.counts.tally(Count::OpsTimedOut);
+                self.env.counts.tally(Tally::OpsTimedOut);
                 self.clients.think(self.env, client);
             }
             Doing::Closing => {
-                self.env.counts.tally(Count::OpsTimedOut);
+                self.env.counts.tally(Tally::OpsTimedOut);
                 self.clients.all[client].session = None;
                 self.clients.think(self.env, client);
             }
@@ -68,7 +68,7 @@ impl<'s> Turn<'_, 's> {
                     asking.resting = false;
                     self.attempt(client, asking);
                 } else {
-                    self.env.counts.tally(Count::OpsTimedOut);
+                    self.env.counts.tally(Tally::OpsTimedOut);
                     self.clients.all[client].vain += 1;
                     asking.maybe = true;
                     self.again_or_give_up(client, asking, false);
@@ -130,7 +130,7 @@ impl<'s> Turn<'_, 's> {
                 unanswered = unanswered.min(request.sequence);
             }
         }
-        self.env.counts.tally_many(Count::SharedCommands, (unanswered < sequence).into());
+        self.env.counts.tally_many(Tally::SharedCommands, (unanswered < sequence).into());
         SessionRequest { session, sequence, unanswered: unanswered.min(sequence) }
     }
 
@@ -148,7 +148,7 @@ impl<'s> Turn<'_, 's> {
     fn attempt(&mut self, client: usize, mut asking: Box<Asking<'s>>) {
         asking.attempts += 1;
         if asking.attempts > 1 {
-            self.env.counts.tally(Count::OpsRetried);
+            self.env.counts.tally(Tally::OpsRetried);
         }
         let body = Body::Ask(asking.ask.clone(), asking.request);
         self.clients.all[client].doing = Doing::Asking(asking);
@@ -240,7 +240,7 @@ impl<'s> Turn<'_, 's> {
 
     fn opened(&mut self, client: usize, outcome: Option<&OutcomeOf<'s>>) {
         if let Some(Outcome::Opened(session)) = outcome {
-            self.env.counts.tally(Count::SessionsOpened);
+            self.env.counts.tally(Tally::SessionsOpened);
             self.clients.all[client].session = Some(*session);
             self.clients.all[client].sequence = 0;
         } else {
@@ -252,11 +252,11 @@ impl<'s> Turn<'_, 's> {
     /// A client does not care whether its session is closed, or expires some day. It keeps a session that can't be closed yet.
     fn closed(&mut self, client: usize, outcome: Option<&OutcomeOf<'s>>) {
         if let Some(Outcome::Refused(Refused::FeatureLevel(_))) = outcome {
-            self.env.counts.tally(Count::ClosesRefused);
+            self.env.counts.tally(Tally::ClosesRefused);
         } else {
             self.env
                 .counts
-                .tally_many(Count::SessionsClosed, matches!(outcome, Some(Outcome::Closed)).into());
+                .tally_many(Tally::SessionsClosed, matches!(outcome, Some(Outcome::Closed)).into());
             self.clients.all[client].session = None;
         }
         self.clients.think(self.env, client);
@@ -269,23 +269,23 @@ impl<'s> Turn<'_, 's> {
         };
         match outcome {
             Outcome::Done(response) => {
-                self.env.counts.tally_many(Count::CommandsOnFollowers, u64::from(!reply.from_leader));
+                self.env.counts.tally_many(Tally::CommandsOnFollowers, u64::from(!reply.from_leader));
                 self.succeeded(client, &asking, &Answer::Response(response));
             }
             Outcome::Answer(answer, basis) => {
-                self.env.counts.tally_many(Count::ReadsByLease, u64::from(basis == ReadBasis::Lease));
+                self.env.counts.tally_many(Tally::ReadsByLease, u64::from(basis == ReadBasis::Lease));
                 if !reply.from_leader {
-                    self.env.counts.tally(Count::ReadsOnFollowers);
+                    self.env.counts.tally(Tally::ReadsOnFollowers);
                 }
                 self.succeeded(client, &asking, &Answer::Answer(answer));
             }
             Outcome::Lost => {
-                self.env.counts.tally(Count::OpsLost);
+                self.env.counts.tally(Tally::OpsLost);
                 self.again_or_give_up(client, asking, true);
             }
             Outcome::Refused(why) => {
                 let is_below = matches!(why, Refused::Busy(Limit::DiskReserve));
-                self.env.counts.tally_many(Count::BelowReserve, u64::from(is_below));
+                self.env.counts.tally_many(Tally::BelowReserve, u64::from(is_below));
                 if let (Ask::Command(_), Refused::NotLeader(Some(leader))) = (&asking.ask, why)
                     && self.env.setup.settings.forwarding
                 {
@@ -297,12 +297,12 @@ impl<'s> Turn<'_, 's> {
                 self.refused(client, asking);
             }
             Outcome::Unknown => {
-                self.env.counts.tally(Count::OpsAnsweredUnknown);
+                self.env.counts.tally(Tally::OpsAnsweredUnknown);
                 asking.maybe = true;
                 self.again_or_give_up(client, asking, true);
             }
             Outcome::Expired => {
-                self.env.counts.tally(Count::OpsExpired);
+                self.env.counts.tally(Tally::OpsExpired);
                 // The others of its session learn that from it.
                 let session = self.clients.all[client].session;
                 self.clients
@@ -322,17 +322,17 @@ impl<'s> Turn<'_, 's> {
 
     /// The request has no effect: the node refused it, or no process listens.
     fn refused(&mut self, client: usize, asking: Box<Asking<'s>>) {
-        self.env.counts.tally(Count::OpsRefused);
+        self.env.counts.tally(Tally::OpsRefused);
         self.leave(client);
         self.again_or_give_up(client, asking, true);
     }
 
     fn succeeded(&mut self, client: usize, asking: &Asking<'s>, answer: &AnswerOf<'s>) {
-        self.env.counts.tally(Count::OpsOk);
+        self.env.counts.tally(Tally::OpsOk);
         self.clients.all[client].vain = 0;
         self.servers.note_answered(self.env);
         if asking.request.is_none() && matches!(asking.ask, Ask::Command(_)) {
-            self.env.counts.tally(Count::OpsWithoutSession);
+            self.env.counts.tally(Tally::OpsWithoutSession);
         }
         self.clients.workload.answered(asking.operation, answer, self.at());
         self.clients.record_ended(self.env, client, asking, OperationEnd::Ok, Some(answer));
@@ -366,13 +366,13 @@ impl<'s> Turn<'_, 's> {
 
     fn give_up(&mut self, client: usize, asking: &Asking<'s>) {
         if asking.maybe && matches!(asking.ask, Ask::Command(_)) {
-            self.env.counts.tally(Count::OpsUnknown);
+            self.env.counts.tally(Tally::OpsUnknown);
             self.clients.workload.unknown(asking.operation);
             self.clients.record_ended(self.env, client, asking, OperationEnd::Unknown, None);
             self.clients.all[client].process = self.clients.processes;
             self.clients.processes += 1;
         } else {
-            self.env.counts.tally(Count::OpsFailed);
+            self.env.counts.tally(Tally::OpsFailed);
             self.clients.workload.failed(asking.operation);
             self.clients.record_ended(self.env, client, asking, OperationEnd::Failed, None);
         }

@@ -8,10 +8,10 @@ macro_rules! counts {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
         #[allow(missing_docs)] // The names in reports say it.
-        pub enum Count { $($old,)* $($new,)* }
+        pub enum Tally { $($old,)* $($new,)* }
 
         /// The counts in order, by their names in reports.
-        pub const COUNTS: &[(Count, &str)] = &[$((Count::$old, $old_name),)* $((Count::$new, $new_name),)*];
+        pub const COUNTS: &[(Tally, &str)] = &[$((Tally::$old, $old_name),)* $((Tally::$new, $new_name),)*];
 
         /// Something that happened in a run.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

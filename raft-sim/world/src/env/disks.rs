@@ -1,7 +1,7 @@
 //! Disk operations take time, and can fail.
 
 use super::{Env, Event, Machine};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::disk::SECTOR;
 
 impl Env {
@@ -9,13 +9,13 @@ impl Env {
     pub(crate) fn disk_time(&mut self, node: usize, syncs: bool, bytes: u64) -> u64 {
         let (stream, setup) = (self.machines[node].disk_stream, &self.setup.disk);
         let latency = if syncs {
-            self.counts.tally_many(Count::SlowSyncs, u64::from(setup.sync_steady > 0));
+            self.counts.tally_many(Tally::SlowSyncs, u64::from(setup.sync_steady > 0));
             1 + self.choices.exponential(stream, setup.sync_latency) + setup.sync_steady
         } else {
             1 + self.choices.below(stream, setup.write_latency + 1)
         };
         let for_bytes = (bytes * 1_000_000).checked_div(setup.bytes_per_second).unwrap_or(0);
-        self.counts.tally_many(Count::DiskTimeByBytes, for_bytes);
+        self.counts.tally_many(Tally::DiskTimeByBytes, for_bytes);
         let latency = latency + for_bytes;
         self.now + latency * (1 + self.machines[node].slowness(self.now))
     }
@@ -37,7 +37,7 @@ impl Env {
         }
         let stalled_until = self.machines[node].condition.stalled_until;
         if self.now < stalled_until {
-            self.counts.tally(Count::Stalls);
+            self.counts.tally(Tally::Stalls);
             self.plan(stalled_until, event);
         }
         self.now >= stalled_until

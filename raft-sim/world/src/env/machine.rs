@@ -2,7 +2,7 @@
 
 use super::{Env, Event};
 use crate::choices::{Choices, PPM, Stream};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::disk::{Loss, VirtualDisk};
 use crate::swarm::Setup;
 use crate::trace::What;
@@ -100,7 +100,7 @@ impl Env {
 
     /// The process of a node ends, perhaps with the power. The next one starts after `down`, or after a time that is drawn.
     pub(crate) fn end_process(&mut self, node: usize, loses_power: bool, down: Option<u64>) {
-        self.counts.tally(if loses_power { Count::PowerLoss } else { Count::Kill });
+        self.counts.tally(if loses_power { Tally::PowerLoss } else { Tally::Kill });
         self.struck = self.struck.max(self.now);
         let loss = loses_power.then(|| self.lose_power(node));
         self.record(Some(node), || match loss {
@@ -136,8 +136,8 @@ impl Env {
             3 => true,
             _ => choices.below(*disk_stream, 2) == 1,
         });
-        counts.tally_many(Count::SectorsLost, loss.sectors);
-        counts.tally_many(Count::NamesLost, loss.names);
+        counts.tally_many(Tally::SectorsLost, loss.sectors);
+        counts.tally_many(Tally::NamesLost, loss.names);
         loss
     }
 }

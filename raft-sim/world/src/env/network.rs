@@ -6,7 +6,7 @@ mod kept;
 use std::collections::VecDeque;
 
 use crate::choices::{Choices, Stream};
-use crate::counts::{Count, Counts};
+use crate::counts::{Counts, Tally};
 use crate::schedule::{Shape, kinds};
 use crate::swarm::{NetworkSetup, Noise};
 
@@ -34,7 +34,7 @@ pub(crate) struct Packet {
     pub(crate) duplicate: bool,
     pub(crate) corrupted: bool,
     /// Why it was held back, if it was.
-    held: Option<Count>,
+    held: Option<Tally>,
     /// The link took much longer than usual.
     slow: bool,
     /// The number of its message in the trace.
@@ -54,7 +54,7 @@ pub(crate) enum Arrival {
     /// The node receives it.
     Delivered,
     /// No node receives it.
-    Dropped(Count),
+    Dropped(Tally),
     /// The datagram is held back until then.
     Held(u64),
 }
@@ -200,7 +200,7 @@ impl Network {
         now: u64,
         out: &Outgoing<'_>,
         deliver: &mut dyn FnMut(u64, u32),
-    ) -> Option<Count> {
+    ) -> Option<Tally> {
         if let Some(kept) = self.kept.get_mut(out.to) {
             kept.add(out);
         }
@@ -219,7 +219,7 @@ impl Network {
         let fate = Fate::draw(setup, choices, stream);
         let latency = (setup.latency + choices.below(stream, setup.jitter + 1)) * link.factor;
         let Some(left) = link.leave(setup, counts, now, out.bytes.len() as u64) else {
-            return counts.lost(Count::DroppedQueue);
+            return counts.lost(Tally::DroppedQueue);
         };
         let mut at = left + latency.max(1) + link.distance;
         let mut packet = Packet {
@@ -234,8 +234,8 @@ impl Network {
         let mut flipped = None;
         match fate {
             Fate::Plain => {}
-            Fate::Lost if healed => return counts.lost(Count::DroppedNoise),
-            Fate::Lost => return counts.lost(Count::DroppedLoss),
+            Fate::Lost if healed => return counts.lost(Tally::DroppedNoise),
+            Fate::Lost => return counts.lost(Tally::DroppedLoss),
             Fate::Doubled => {
                 let again = at + choices.below(stream, latency * 4 + 2);
                 deliver(again, self.store(Packet { duplicate: true, ..packet.clone() }, out.bytes));
@@ -291,32 +291,32 @@ impl Network {
         let cut = self.cuts(now, (from, to), kind);
         let (packet, link) = (&mut self.packets[id as usize], &mut self.links[from * self.nodes + to]);
         if link.severed || packet.order <= link.lost_through {
-            return Arrival::Dropped(Count::DroppedForEver);
+            return Arrival::Dropped(Tally::DroppedForEver);
         }
         if let Some(effect) = cut {
             return Arrival::Dropped(effect);
         }
         if now < link.clogged_until {
-            packet.held = Some(Count::BurstAfterClog);
+            packet.held = Some(Tally::BurstAfterClog);
             return Arrival::Held(link.clogged_until);
         }
         let holds = |hold: &&Hold| hold.from >> from & 1 == 1 && hold.messages >> packet.kind & 1 == 1;
         if let Some(hold) = self.holds.iter().filter(|hold| now < hold.until).find(holds) {
-            packet.held = Some(Count::BurstAfterHold);
+            packet.held = Some(Tally::BurstAfterHold);
             return Arrival::Held(hold.until);
         }
         let stretches = |stretch: &&Stretch| stretch.to == to && stretch.since < now && packet.held.is_none();
         if let Some(late) = self.stretches.iter().find(stretches).map(|stretch| stretch.late(now))
             && late > now
         {
-            packet.held = Some(Count::LateToLeader);
+            packet.held = Some(Tally::LateToLeader);
             return Arrival::Held(late);
         }
         if let Some(effect) = packet.held {
             counts.tally(effect);
         }
         if packet.order < link.arrived && !packet.duplicate {
-            counts.tally(Count::Reordered);
+            counts.tally(Tally::Reordered);
         }
         link.arrived = link.arrived.max(packet.order);
         Arrival::Delivered
@@ -339,13 +339,13 @@ impl Network {
     }
 
     /// The effect of a cut that drops this kind of message between two nodes now.
-    pub(crate) fn cuts(&self, now: u64, (from, to): (usize, usize), kind: u8) -> Option<Count> {
+    pub(crate) fn cuts(&self, now: u64, (from, to): (usize, usize), kind: u8) -> Option<Tally> {
         let hits = |cut: &&Cut| {
             cut.cut.get(from).is_some_and(|row| row >> to & 1 == 1)
                 && cut.since <= now
                 && cut.messages >> kind & 1 == 1
         };
-        self.cuts.iter().find(hits).map(|cut| Count::of(cut.shape.effect()))
+        self.cuts.iter().find(hits).map(|cut| Tally::of(cut.shape.effect()))
     }
 
     /// Frees the place of a datagram that was delivered or dropped.
@@ -463,7 +463,7 @@ impl Link {
                 self.overflowed += bytes;
                 return None;
             }
-            counts.tally_many(Count::BytesQueued, bytes);
+            counts.tally_many(Tally::BytesQueued, bytes);
         }
         self.busy_until = self.busy_until.max(now) + takes(bytes);
         self.passed += bytes;
@@ -533,9 +533,9 @@ mod tests {
         let slow = NetworkSetup { latency: 10, asymmetry: 1, bytes_per_second: 1_000, ..Default::default() };
         let (_, due, counts) = sent(NetworkSetup { queue_bytes: 100, ..slow.clone() }, 50);
         assert_eq!(due.iter().map(|(at, _)| *at).collect::<Vec<_>>(), [40_010, 80_010, 120_010]);
-        assert_eq!((counts.tallied(Count::DroppedQueue), counts.tallied(Count::BytesQueued)), (47, 80));
+        assert_eq!((counts.tallied(Tally::DroppedQueue), counts.tallied(Tally::BytesQueued)), (47, 80));
         let (_, due, counts) = sent(NetworkSetup { queue_bytes: 1 << 20, ..slow }, 50);
-        assert_eq!((due.len(), due[49].0, counts.tallied(Count::DroppedQueue)), (50, 2_000_010, 0));
+        assert_eq!((due.len(), due[49].0, counts.tallied(Tally::DroppedQueue)), (50, 2_000_010, 0));
     }
 
     #[test]
@@ -549,12 +549,12 @@ mod tests {
             ..NetworkSetup::default()
         };
         let (mut network, due, mut counts) = sent(setup, 10_000);
-        assert!((800..1_200).contains(&counts.tallied(Count::DroppedLoss)));
+        assert!((800..1_200).contains(&counts.tallied(Tally::DroppedLoss)));
         assert!((10_500..11_500).contains(&due.len()));
         for (at, id) in due {
             network.arrive(at, id, &mut counts);
         }
-        assert!(counts.tallied(Count::Reordered) > 300);
+        assert!(counts.tallied(Tally::Reordered) > 300);
     }
 
     #[test]
@@ -563,13 +563,13 @@ mod tests {
         let (mut network, due, mut counts) = sent(setup, 3);
         network.cut(0, Shape::OneWay, vec![0b010, 0, 0], 1 << 4);
         let dropped = network.arrive(11, due[0].1, &mut counts);
-        assert!(matches!(dropped, Arrival::Dropped(Count::DroppedOneWay)));
+        assert!(matches!(dropped, Arrival::Dropped(Tally::DroppedOneWay)));
         network.mend(0);
         network.cut(1, Shape::Kinds, vec![0b010, 0, 0], 1 << 5);
         assert!(matches!(network.arrive(12, due[1].1, &mut counts), Arrival::Delivered));
         network.clog(0, 1, 100);
         assert!(matches!(network.arrive(13, due[2].1, &mut counts), Arrival::Held(100)));
         assert!(matches!(network.arrive(100, due[2].1, &mut counts), Arrival::Delivered));
-        assert_eq!(counts.tallied(Count::BurstAfterClog), 1);
+        assert_eq!(counts.tallied(Tally::BurstAfterClog), 1);
     }
 }

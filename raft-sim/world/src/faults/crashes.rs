@@ -3,7 +3,7 @@
 use raft_sim_oracles::failure::Breach;
 
 use super::Strike;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::{Crash, Event};
 use crate::schedule::{FaultKind, Target};
 
@@ -13,7 +13,7 @@ pub(super) fn strike(strike: &mut Strike<'_, '_>) -> Result<(), Breach> {
         FaultKind::Kill(target) | FaultKind::KillThenPowerLoss(target) => (target, Crash::Kill { down }),
         FaultKind::PowerLoss(target) => (target, Crash::PowerLoss { down }),
         FaultKind::ClusterPowerLoss => {
-            strike.env.counts.tally(Count::ClusterPowerLoss);
+            strike.env.counts.tally(Tally::ClusterPowerLoss);
             (Target::Nodes(u16::MAX), Crash::PowerLoss { down })
         }
         _ => return Ok(()),

@@ -3,7 +3,7 @@
 use raft_sim_oracles::failure::Breach;
 
 use super::Strike;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::schedule::FaultKind;
 
 pub(super) fn strike(strike: &mut Strike<'_, '_>) -> Result<(), Breach> {
@@ -14,7 +14,7 @@ pub(super) fn strike(strike: &mut Strike<'_, '_>) -> Result<(), Breach> {
             }
         }
         FaultKind::Slow(target, factor) => {
-            strike.env.counts.tally(Count::SlowNodes);
+            strike.env.counts.tally(Tally::SlowNodes);
             for node in strike.targets(target) {
                 let condition = &mut strike.env.machines[node].condition;
                 (condition.slow_until, condition.slow_factor) = (strike.until, factor);
@@ -22,7 +22,7 @@ pub(super) fn strike(strike: &mut Strike<'_, '_>) -> Result<(), Breach> {
         }
         FaultKind::ClockJump(target, by) => {
             for node in strike.targets(target) {
-                strike.env.counts.tally(Count::ClockJumps);
+                strike.env.counts.tally(Tally::ClockJumps);
                 strike.env.machines[node].clock.jump(by);
                 strike.processes.clock_jumped(strike.env, strike.clients, node)?;
             }

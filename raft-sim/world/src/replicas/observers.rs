@@ -29,7 +29,7 @@ use rollbacks::Rollbacks;
 use crate::clients::Clients;
 use crate::cluster::phase::Phase;
 use crate::cluster::{Cluster, Scene};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::Env;
 use crate::exemptions::Exemption;
 use crate::marks::Watch;
@@ -97,10 +97,10 @@ impl Observers {
         let Figures { counts: of_rules, exemptions, measures, longest_still } = self.rules.into_figures();
         counts.add_all(&of_rules);
         exemptions.into_iter().for_each(|exemption| counts.exempt(exemption));
-        counts.tally_many(Count::TransfersOfTen, transfers.begun);
-        counts.tally_many(Count::TransfersInterrupted, transfers.interrupted);
-        counts.tally_many(Count::TransfersFinished, transfers.finished);
-        if counts.tallied(Count::StaleReads) > 0 {
+        counts.tally_many(Tally::TransfersOfTen, transfers.begun);
+        counts.tally_many(Tally::TransfersInterrupted, transfers.interrupted);
+        counts.tally_many(Tally::TransfersFinished, transfers.finished);
+        if counts.tallied(Tally::StaleReads) > 0 {
             counts.exempt(Exemption::ClocksBeyondBound);
         }
         swarm::pairs::tally(counts);

@@ -1,6 +1,6 @@
 //! What rules add to the report of a run.
 
-use crate::counts::{Count, Counts};
+use crate::counts::{Counts, Tally};
 use crate::exemptions::Exemption;
 use crate::marks::{Mark, Situation, Watch};
 use crate::measures::{Measure, Measures};
@@ -26,11 +26,11 @@ impl<'a> Notes<'a> {
         Notes { figures, watch }
     }
 
-    pub(super) fn tally(&mut self, tally: Count) {
+    pub(super) fn tally(&mut self, tally: Tally) {
         self.figures.counts.tally(tally);
     }
 
-    pub(super) fn tally_many(&mut self, tally: Count, count: u64) {
+    pub(super) fn tally_many(&mut self, tally: Tally, count: u64) {
         self.figures.counts.tally_many(tally, count);
     }
 

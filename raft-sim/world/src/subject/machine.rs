@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::{Capabilities, DiskFailed, DiskOp, Fact, Machine, Reply, records};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::disk::VirtualDisk;
 use crate::disk_ops::{bytes_of, describe, interrupt, is_sync, perform, record};
 use crate::env::network::Outgoing;
@@ -180,7 +180,7 @@ impl Surroundings<'_> {
         let crash = &self.env.setup.crash;
         let ppm = crash.action_ppm.saturating_mul(if self.port.jobs.is_empty() { 1 } else { crash.hot });
         if self.env.crashes(self.node, ppm) {
-            self.env.counts.tally(Count::CrashAtAction);
+            self.env.counts.tally(Tally::CrashAtAction);
             end(End::Crash(Crash::Drawn));
         }
     }
@@ -209,7 +209,7 @@ impl Surroundings<'_> {
     fn complete(&mut self, op: &DiskOp) -> Result<(), DiskFailed> {
         let (env, node) = (&mut *self.env, self.node);
         if env.crashes(node, env.setup.crash.disk_ppm.saturating_mul(env.setup.crash.hot)) {
-            env.counts.tally(Count::CrashAtDiskOp);
+            env.counts.tally(Tally::CrashAtDiskOp);
             interrupt(env, node, op);
             end(End::Crash(Crash::Drawn));
         }
@@ -220,7 +220,7 @@ impl Surroundings<'_> {
             self.port.has_failed = true;
             return Err(DiskFailed);
         }
-        env.counts.tally_many(Count::Syncs, is_sync(op).into());
+        env.counts.tally_many(Tally::Syncs, is_sync(op).into());
         if let Err(error) = perform(&mut env.machines[node].disk, op) {
             let what = format!("n{}: {}: {error:?}", node + 1, describe(op));
             end(End::Breach(Breach::new(FailureKind::Invariant, "disk-operation", what).at(node)));

@@ -5,7 +5,7 @@ use raft_sim_oracles::sorted::Map;
 
 use super::{Request, Subjects};
 use crate::clients::Clients;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::{Crash, Env, Event};
 use crate::faults::targets;
 use crate::rules::raft::Members;
@@ -44,7 +44,7 @@ impl Subjects<'_, '_> {
         };
         for node in targets(env, self.view.leader(), target) {
             if env.now >= env.machines[node].condition.paused_until {
-                env.counts.tally_many(Count::SnapshotsAsked, (request == Request::Snapshot).into());
+                env.counts.tally_many(Tally::SnapshotsAsked, (request == Request::Snapshot).into());
                 self.ask(env, clients, node, request.clone())?;
             }
         }
@@ -77,7 +77,7 @@ impl Subjects<'_, '_> {
         match leader.map(|leader| (leader, goal, self.view.nodes[leader].members)) {
             Some((leader, Goal::Leader(to), _)) => {
                 let to = to.map_or(leader + 1, usize::from) % env.machines.len();
-                env.counts.tally(Count::HandoversAsked);
+                env.counts.tally(Tally::HandoversAsked);
                 env.trace(Some(leader), "transfer", || format!("to n{}", to + 1));
                 return self.ask(env, clients, leader, Request::Transfer { to: to as u64 + 1 });
             }

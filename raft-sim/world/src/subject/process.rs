@@ -15,7 +15,7 @@ use super::operator::Operator;
 use super::store::encode;
 use super::{Capabilities, Io, Machine, Reply, Request, Role, Start, Subject};
 use crate::clients::{self, Asker, Body, Clients, OutcomeOf, Servers};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::disk_ops::interrupt;
 use crate::env::{Crash, Env, Event};
 use crate::erased::Desk;
@@ -292,7 +292,7 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
         if env.machines[node].condition.abandoned || self.processes[node].is_some() {
             return Ok(());
         }
-        env.counts.tally_many(Count::Restarts, (env.machines[node].generation > 0).into());
+        env.counts.tally_many(Tally::Restarts, (env.machines[node].generation > 0).into());
         env.record(Some(node), || What::Started { torn: 0, damaged: None });
         self.processes[node] =
             Some(Process { subject: None, port: Port::new(env, node), timer_at: None, overdue: 0 });
@@ -323,12 +323,12 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
             Datagram { from: packet.from.into(), message: packet.message, bytes: packet.bytes.clone() };
         let is_again = packet.duplicate;
         if self.processes[node].is_some() {
-            env.counts.tally(Count::Delivered);
-            env.counts.tally_many(Count::DuplicateDelivered, is_again.into());
+            env.counts.tally(Tally::Delivered);
+            env.counts.tally_many(Tally::DuplicateDelivered, is_again.into());
             env.record_received(node, id);
         } else {
-            env.counts.tally(Count::DroppedDown);
-            env.record_fate(id, Count::DroppedDown);
+            env.counts.tally(Tally::DroppedDown);
+            env.record_fate(id, Tally::DroppedDown);
         }
         env.network.release(id);
         self.call(env, clients, node, |subject, io| subject.handle_datagram(io, &datagram.bytes))?;

@@ -3,7 +3,7 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Fact, Role};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::Env;
 use crate::rules::raft::View;
 use crate::trace::What;
@@ -15,11 +15,11 @@ pub(super) fn record(env: &mut Env, node: usize, fact: &Fact<'_>, view: &View) {
     let what = match *fact {
         Fact::Recovered { term, last, .. } => What::Recovered { boot, term, last },
         Fact::Role { role, term } => {
-            env.counts.tally_many(Count::Elections, (role == Role::Leader).into());
+            env.counts.tally_many(Tally::Elections, (role == Role::Leader).into());
             What::Role { role, term, leader: None }
         }
         Fact::Restored { index, term } => {
-            env.counts.tally(if own.applied == 0 { Count::RestoredAtStart } else { Count::RestoredRunning });
+            env.counts.tally(if own.applied == 0 { Tally::RestoredAtStart } else { Tally::RestoredRunning });
             What::Snapshot { through: index, term, log_start: index + 1 }
         }
         Fact::Appended { index, term, .. } => {
@@ -32,7 +32,7 @@ pub(super) fn record(env: &mut Env, node: usize, fact: &Fact<'_>, view: &View) {
         Fact::Acknowledged { through, .. } => What::Durable { through },
         Fact::Committed { through } => What::Committed { through },
         Fact::Applied { index, content } => {
-            env.counts.tally(Count::Applied);
+            env.counts.tally(Tally::Applied);
             env.fingerprint.add(xxh3_64(content) ^ index);
             return env.record(Some(node), || What::Applied {
                 index,
@@ -41,7 +41,7 @@ pub(super) fn record(env: &mut Env, node: usize, fact: &Fact<'_>, view: &View) {
         }
         Fact::Members { voters, outgoing, learners } => {
             env.counts
-                .tally_many(Count::ChangesDone, (own.role == Role::Leader && outgoing.is_empty()).into());
+                .tally_many(Tally::ChangesDone, (own.role == Role::Leader && outgoing.is_empty()).into());
             What::Members {
                 index: own.applied,
                 voters: ids(voters),

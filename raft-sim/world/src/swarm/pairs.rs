@@ -3,7 +3,7 @@
 use super::deployment::Deployment;
 use super::{Setup, environment, one_in};
 use crate::choices::Draw;
-use crate::counts::{Count, Counts};
+use crate::counts::{Counts, Tally};
 use crate::schedule::{Fault, FaultKind, Target};
 
 /// Clocks of members with leases are off by up to this many parts per million.
@@ -21,28 +21,28 @@ enum Feature {
 }
 
 #[rustfmt::skip]
-const PAIRS: [(Feature, Feature, Count); 21] = [
-    (Feature::Leases, Feature::Transfers, Count::LeasesAndTransfers),
-    (Feature::Leases, Feature::Quiescence, Count::LeasesAndQuiescence),
-    (Feature::Leases, Feature::Levels, Count::LeasesAndLevels),
-    (Feature::Leases, Feature::Epochs, Count::LeasesAndEpochs),
-    (Feature::Leases, Feature::Rollback, Count::LeasesAndRollback),
-    (Feature::Leases, Feature::Forwarding, Count::LeasesAndForwarding),
-    (Feature::Transfers, Feature::Quiescence, Count::TransfersAndQuiescence),
-    (Feature::Transfers, Feature::Levels, Count::TransfersAndLevels),
-    (Feature::Transfers, Feature::Epochs, Count::TransfersAndEpochs),
-    (Feature::Transfers, Feature::Rollback, Count::TransfersAndRollback),
-    (Feature::Transfers, Feature::Forwarding, Count::TransfersAndForwarding),
-    (Feature::Quiescence, Feature::Levels, Count::QuiescenceAndLevels),
-    (Feature::Quiescence, Feature::Epochs, Count::QuiescenceAndEpochs),
-    (Feature::Quiescence, Feature::Rollback, Count::QuiescenceAndRollback),
-    (Feature::Quiescence, Feature::Forwarding, Count::QuiescenceAndForwarding),
-    (Feature::Levels, Feature::Epochs, Count::LevelsAndEpochs),
-    (Feature::Levels, Feature::Rollback, Count::LevelsAndRollback),
-    (Feature::Levels, Feature::Forwarding, Count::LevelsAndForwarding),
-    (Feature::Epochs, Feature::Rollback, Count::EpochsAndRollback),
-    (Feature::Epochs, Feature::Forwarding, Count::EpochsAndForwarding),
-    (Feature::Rollback, Feature::Forwarding, Count::RollbackAndForwarding),
+const PAIRS: [(Feature, Feature, Tally); 21] = [
+    (Feature::Leases, Feature::Transfers, Tally::LeasesAndTransfers),
+    (Feature::Leases, Feature::Quiescence, Tally::LeasesAndQuiescence),
+    (Feature::Leases, Feature::Levels, Tally::LeasesAndLevels),
+    (Feature::Leases, Feature::Epochs, Tally::LeasesAndEpochs),
+    (Feature::Leases, Feature::Rollback, Tally::LeasesAndRollback),
+    (Feature::Leases, Feature::Forwarding, Tally::LeasesAndForwarding),
+    (Feature::Transfers, Feature::Quiescence, Tally::TransfersAndQuiescence),
+    (Feature::Transfers, Feature::Levels, Tally::TransfersAndLevels),
+    (Feature::Transfers, Feature::Epochs, Tally::TransfersAndEpochs),
+    (Feature::Transfers, Feature::Rollback, Tally::TransfersAndRollback),
+    (Feature::Transfers, Feature::Forwarding, Tally::TransfersAndForwarding),
+    (Feature::Quiescence, Feature::Levels, Tally::QuiescenceAndLevels),
+    (Feature::Quiescence, Feature::Epochs, Tally::QuiescenceAndEpochs),
+    (Feature::Quiescence, Feature::Rollback, Tally::QuiescenceAndRollback),
+    (Feature::Quiescence, Feature::Forwarding, Tally::QuiescenceAndForwarding),
+    (Feature::Levels, Feature::Epochs, Tally::LevelsAndEpochs),
+    (Feature::Levels, Feature::Rollback, Tally::LevelsAndRollback),
+    (Feature::Levels, Feature::Forwarding, Tally::LevelsAndForwarding),
+    (Feature::Epochs, Feature::Rollback, Tally::EpochsAndRollback),
+    (Feature::Epochs, Feature::Forwarding, Tally::EpochsAndForwarding),
+    (Feature::Rollback, Feature::Forwarding, Tally::RollbackAndForwarding),
 ];
 
 /// Turns two features on, in one run of four.
@@ -105,13 +105,13 @@ impl Feature {
     fn was_used(self, counts: &Counts) -> bool {
         let has = |effect| counts.tallied(effect) > 0;
         match self {
-            Feature::Leases => has(Count::ReadsByLease),
-            Feature::Transfers => has(Count::HandoversDone),
-            Feature::Quiescence => has(Count::FellQuiet),
-            Feature::Levels => has(Count::LevelsRaised) || has(Count::LevelsLowered),
-            Feature::Epochs => has(Count::FoundedAnew),
-            Feature::Rollback => has(Count::SetBacks),
-            Feature::Forwarding => has(Count::CommandsOnFollowers) && has(Count::Installs),
+            Feature::Leases => has(Tally::ReadsByLease),
+            Feature::Transfers => has(Tally::HandoversDone),
+            Feature::Quiescence => has(Tally::FellQuiet),
+            Feature::Levels => has(Tally::LevelsRaised) || has(Tally::LevelsLowered),
+            Feature::Epochs => has(Tally::FoundedAnew),
+            Feature::Rollback => has(Tally::SetBacks),
+            Feature::Forwarding => has(Tally::CommandsOnFollowers) && has(Tally::Installs),
         }
     }
 }

@@ -6,7 +6,7 @@ use raft_sim_oracles::failure::FailureKind;
 use serde::Serialize;
 
 use super::Facts;
-use crate::counts::Count;
+use crate::counts::Tally;
 
 /// What happened. Nodes are counted from 1. `docs/traces.md` has the JSON form of each.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -348,13 +348,13 @@ pub enum Loss {
 impl Loss {
     /// The reason behind the effect that counts a lost datagram.
     #[allow(clippy::wildcard_enum_match_arm, reason = "all other drops are by a cut link")]
-    pub(crate) fn of(effect: Count) -> Loss {
+    pub(crate) fn of(effect: Tally) -> Loss {
         match effect {
-            Count::DroppedLoss | Count::DroppedNoise => Loss::Link,
-            Count::DroppedQueue => Loss::Queue,
-            Count::DroppedDown => Loss::Down,
-            Count::CorruptRefused => Loss::Corrupted,
-            Count::Violations | Count::UnknownMessages => Loss::Unreadable,
+            Tally::DroppedLoss | Tally::DroppedNoise => Loss::Link,
+            Tally::DroppedQueue => Loss::Queue,
+            Tally::DroppedDown => Loss::Down,
+            Tally::CorruptRefused => Loss::Corrupted,
+            Tally::Violations | Tally::UnknownMessages => Loss::Unreadable,
             _ => Loss::Partition,
         }
     }

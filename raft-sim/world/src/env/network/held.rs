@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::{Network, Packet};
-use crate::counts::Count;
+use crate::counts::Tally;
 
 /// So many datagrams are held at most. Then the oldest one is lost.
 const HELD_MAX: usize = 256;
@@ -44,7 +44,7 @@ impl Network {
                 self.store(copy, &bytes)
             }
         };
-        self.packets[held as usize].held = Some(Count::BurstAfterHold);
+        self.packets[held as usize].held = Some(Tally::BurstAfterHold);
         self.held.packets.push_back((held, self.held.catches));
         if self.held.packets.len() > HELD_MAX {
             self.free.extend(self.held.packets.pop_front().map(|(oldest, _)| oldest));

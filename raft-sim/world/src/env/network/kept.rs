@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use super::{Network, Outgoing, Packet};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::schedule::kinds;
 
 /// Answers to one node, and commands forwarded to it: the latest ones, and old ones from the time when the node led before.
@@ -109,7 +109,7 @@ impl Network {
     pub(crate) fn answer_again(&mut self, to: usize, votes: bool, deliver: &mut dyn FnMut(u32)) {
         let Some(kept) = self.kept.get_mut(to) else { return };
         let old = std::mem::take(if votes { &mut kept.old_votes } else { &mut kept.old_others });
-        self.deliver_again(to, old, Count::AnsweredAgain, deliver);
+        self.deliver_again(to, old, Tally::AnsweredAgain, deliver);
     }
 
     /// Delivers the old answers to a heartbeat of this round to a node again. Calls `deliver(packet)` for each.
@@ -120,7 +120,7 @@ impl Network {
         kept.old_rounds = others;
         let same: Vec<(u64, KeptDatagram)> = same;
         let old = same.into_iter().map(|(_, datagram)| datagram).collect();
-        self.deliver_again(to, old, Count::AnsweredAgain, deliver);
+        self.deliver_again(to, old, Tally::AnsweredAgain, deliver);
     }
 
     /// A node restarts. The answers to its reads can be delivered again in its new boot.
@@ -135,21 +135,21 @@ impl Network {
     pub(crate) fn earlier_boot_again(&mut self, to: usize, deliver: &mut dyn FnMut(u32)) {
         let Some(kept) = self.kept.get_mut(to) else { return };
         let old = std::mem::take(&mut kept.of_earlier_boot);
-        self.deliver_again(to, old, Count::AnsweredAgain, deliver);
+        self.deliver_again(to, old, Tally::AnsweredAgain, deliver);
     }
 
     /// Delivers the last pieces of snapshots to a node again, in order. Calls `deliver(packet)` for each.
     pub(crate) fn snapshot_again(&mut self, to: usize, deliver: &mut dyn FnMut(u32)) {
         let Some(pieces) = self.pieces.get_mut(to) else { return };
         let old = std::mem::take(pieces);
-        self.deliver_again(to, old, Count::SnapshotAgain, deliver);
+        self.deliver_again(to, old, Tally::SnapshotAgain, deliver);
     }
 
     fn deliver_again(
         &mut self,
         to: usize,
         old: VecDeque<KeptDatagram>,
-        effect: Count,
+        effect: Tally,
         deliver: &mut dyn FnMut(u32),
     ) {
         for KeptDatagram { from, kind, generation, message, bytes } in old {

@@ -4,7 +4,7 @@
 use raft_sim_oracles::failure::Breach;
 
 use crate::choices::PPM;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::Crash;
 use crate::replicas::faults::Host;
 use crate::rules::progress::catching_up::{
@@ -67,7 +67,7 @@ pub(super) fn has_caught_up(
             host.env.struck = host.env.now;
         }
         Needs::Nothing { snapshots } => {
-            host.env.counts.tally(if snapshots == 0 { Count::CaughtUpByLog } else { Count::CaughtUp });
+            host.env.counts.tally(if snapshots == 0 { Tally::CaughtUpByLog } else { Tally::CaughtUp });
             own.stage = None;
             host.faults.load.end();
             return Ok(true);

@@ -5,7 +5,7 @@ use raft_sim_oracles::failure::Breach;
 
 use crate::choices::Draw;
 use crate::cluster::phase::{Phase, Stage};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::{Condition, Event, Period};
 use crate::replicas::faults::Host;
 use crate::replicas::faults::rot::OF_LAST_WRITES;
@@ -103,7 +103,7 @@ fn draw_core(host: &mut Host<'_, '_>, late_voter: Option<usize>) -> u16 {
         }
     }
     if (core.count_ones() as usize) < host.cluster().nodes.len() {
-        host.env.counts.tally(Count::CoreSmallerThanCluster);
+        host.env.counts.tally(Tally::CoreSmallerThanCluster);
     }
     core
 }
@@ -127,7 +127,7 @@ fn draw_core_of_changes(host: &mut Host<'_, '_>, late_voter: Option<usize>) -> u
         }
     }
     if (core.count_ones() as usize) < host.cluster().nodes.len() {
-        host.env.counts.tally(Count::CoreSmallerThanCluster);
+        host.env.counts.tally(Tally::CoreSmallerThanCluster);
     }
     core
 }

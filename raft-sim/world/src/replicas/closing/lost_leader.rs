@@ -3,7 +3,7 @@
 use raft_sim_oracles::failure::Breach;
 
 use crate::cluster::phase::Leadership;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::Crash;
 use crate::replicas::faults::Host;
 use crate::rules::fact::Fact;
@@ -35,10 +35,10 @@ pub(super) fn lose_leader(
             lost |= 1 << node;
         }
     }
-    host.env.counts.tally(if is_quiet { Count::QuietLeadersLost } else { Count::LeadersLost });
+    host.env.counts.tally(if is_quiet { Tally::QuietLeadersLost } else { Tally::LeadersLost });
     host.note(Fact::Outside { node: leadership.leader });
     let is_cut_off = host.env.choices.below(host.env.fault_stream, 2) == 1;
-    host.env.counts.tally_many(Count::LeadersCutOff, is_cut_off.into());
+    host.env.counts.tally_many(Tally::LeadersCutOff, is_cut_off.into());
     for node in nodes_of(lost) {
         host.env.machines[node].condition.abandoned = true;
         if !is_cut_off {

@@ -9,7 +9,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::STAY_TIMEOUTS;
 use crate::cluster::phase::{Leadership, LostQuorum, Stage};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::Crash;
 use crate::exemptions::Exemption;
 use crate::replicas::faults::Host;
@@ -64,7 +64,7 @@ fn hide_founder(host: &mut Host<'_, '_>, members: u16, lost: u16) {
     else {
         return;
     };
-    host.env.counts.tally(Count::ReturnsWithoutFounder);
+    host.env.counts.tally(Tally::ReturnsWithoutFounder);
     for node in nodes_of(lost) {
         host.env.network.sever(node, founder);
         host.env.network.sever(founder, node);
@@ -85,9 +85,9 @@ fn grow_again(host: &mut Host<'_, '_>, left: usize, lost: u16) -> Result<(), Bre
     if let Some(known) = host.cluster().lost_quorum {
         host.note_lost_quorum(LostQuorum { lost: known.lost & !renewed, ..known });
     }
-    host.env.counts.tally(Count::GrownAgain);
+    host.env.counts.tally(Tally::GrownAgain);
     let change = Change::To { voters: 1 << left | renewed, learners: 0 };
-    host.env.counts.tally(Count::GrownAtLast);
+    host.env.counts.tally(Tally::GrownAtLast);
     operator::order_change(host, REGROWTH, change, u64::MAX)
 }
 

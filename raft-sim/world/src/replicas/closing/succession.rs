@@ -5,7 +5,7 @@
 use raft_sim_oracles::failure::Breach;
 
 use crate::cluster::phase::{Leadership, Succession};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::exemptions::Exemption;
 use crate::replicas::faults::Host;
 use crate::replicas::faults::load;
@@ -56,7 +56,7 @@ pub(super) fn has_succeeded(
 ) -> Result<bool, Breach> {
     match check_succession(host.scene(), members, succession)? {
         Transfer::UnderWay => return Ok(false),
-        Transfer::Done => host.env.counts.tally(Count::Successions),
+        Transfer::Done => host.env.counts.tally(Tally::Successions),
         Transfer::Excused => host.env.counts.exempt(Exemption::SlowTransfer),
     }
     Ok(true)

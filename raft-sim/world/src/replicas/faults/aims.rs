@@ -16,7 +16,7 @@ use raft_sim_oracles::failure::Breach;
 use super::{Cue, Fact, Host, load};
 use crate::choices::{Choices, Draw, PPM, Stream};
 use crate::cluster::node::Process;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::env::network::Catch;
 use crate::env::{Ending, Env, Event};
@@ -135,7 +135,7 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     let followed = aims.followed.filter(|it| it.node == node && env.now < it.until && it.strikes_left > 0);
     let is_sent = matches!(fact, Fact::Sent { .. });
     let may_end =
-        env.deployment.tries_endings && ENDINGS.1 * env.counts.tallied(Count::EndingEvents) < env.events;
+        env.deployment.tries_endings && ENDINGS.1 * env.counts.tallied(Tally::EndingEvents) < env.events;
     let struck = if followed.is_some() { ppm * FOLLOWED.0 } else { ppm };
     let chances = [struck, u64::from(is_sent) * ppm * COPIES, u64::from(may_end) * struck * ENDINGS.0];
     match env.choices.rare(aims.stream, &chances.map(|ppm| ppm.min(PPM / 3) as u32)) {
@@ -222,7 +222,7 @@ fn strike(host: &mut Host<'_, '_>, fact: Fact<'_>, node: usize, followed: Option
         13 => Err(if d.below(2) == 1 { BURST } else { REQUESTS }),
         _ => Err(RELEASE),
     };
-    env.counts.tally(if followed.is_some() { Count::AimedAgain } else { Count::Aimed });
+    env.counts.tally(if followed.is_some() { Tally::AimedAgain } else { Tally::Aimed });
     env.trace(Some(node), "aim", || format!("at this fact: {}", fact.kind().1));
     let ends = drawn.as_ref().map_or(at, |fault| at + fault.duration);
     let strikes_left = followed.map_or(FOLLOWED.2, |followed| followed.strikes_left - 1);
@@ -271,7 +271,7 @@ fn arrive(host: &mut Host<'_, '_>, node: usize, what: u8) -> Result<(), Breach> 
         return load::offer_query(host, node);
     }
     for packet in env.network.let_go(node, spared) {
-        env.counts.tally(Count::HeldUntilFact);
+        env.counts.tally(Tally::HeldUntilFact);
         env.plan(env.now, Event::Deliver { packet });
     }
     Ok(())

@@ -3,7 +3,7 @@
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::schedule::FaultKind;
 
 /// A clock that is set back by this many election timeouts would not catch up while the healed core must converge.
@@ -31,9 +31,9 @@ pub(in crate::replicas) fn set_back(host: &mut Host<'_, '_>, node: usize, by: u6
     if !host.clock_went_back(node) {
         return;
     }
-    host.env.counts.tally(Count::ClocksSetBack);
+    host.env.counts.tally(Tally::ClocksSetBack);
     if by >= FAR_TIMEOUTS * host.env.setup.settings.election_timeout {
-        host.env.counts.tally(Count::ClocksSetBackFar);
+        host.env.counts.tally(Tally::ClocksSetBackFar);
     }
 }
 

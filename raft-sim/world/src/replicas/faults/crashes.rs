@@ -5,7 +5,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
 use crate::cluster::node::Process;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::disk::SECTOR;
 use crate::env::Crash;
 use crate::replicas::host::Window;
@@ -35,8 +35,8 @@ pub(super) fn crash_in(host: &mut Host<'_, '_>, node: usize, window: Window) -> 
         return Ok(false);
     }
     let is_at_action = matches!(window, Window::Action);
-    host.env.counts.tally(if is_at_action { Count::CrashAtAction } else { Count::CrashAtDiskOp });
-    host.env.counts.tally_many(Count::CrashHot, (is_at_action && is_hot).into());
+    host.env.counts.tally(if is_at_action { Tally::CrashAtAction } else { Tally::CrashAtDiskOp });
+    host.env.counts.tally_many(Tally::CrashHot, (is_at_action && is_hot).into());
     host.crash(node, Crash::Drawn).map(|()| true)
 }
 
@@ -45,7 +45,7 @@ fn crash_in_transfer(host: &mut Host<'_, '_>, from: usize, to: usize) -> Result<
     if !host.env.crashes(to, host.env.setup.crash.transfer_ppm) {
         return Ok(());
     }
-    host.env.counts.tally(Count::CrashInTransfer);
+    host.env.counts.tally(Tally::CrashInTransfer);
     match host.env.choices.below(host.env.machines[to].crash_stream, 3) {
         // The receiver's next sync fails, and so it ends itself.
         1 if host.env.deployment.state_bytes > 0 => {

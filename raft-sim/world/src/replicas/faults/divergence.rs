@@ -9,7 +9,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Fact, Host, state_damage};
 use crate::cluster::ByNode;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::disk_ops::SNAPSHOTS;
 use crate::replicas::host::Until;
 use crate::schedule::{FaultKind, Target, nodes_of};
@@ -56,7 +56,7 @@ fn remove_snapshots(host: &mut Host<'_, '_>, node: usize) {
     if snapshots.iter().filter(|name| disk.lose(name)).count() > 0 {
         host.note(Fact::Damaged {
             node,
-            kind: Count::FilesGone,
+            kind: Tally::FilesGone,
             how: "the operator removes its snapshots",
             until: Until::Read,
         });
@@ -66,7 +66,7 @@ fn remove_snapshots(host: &mut Host<'_, '_>, node: usize) {
 /// The state of the leader becomes wrong, and so many followers ask for it that they are a majority with it.
 pub(super) fn spread_wrong_state(host: &mut Host<'_, '_>) -> Result<(), Breach> {
     let Some(leader) = host.cluster().leader() else { return Ok(()) };
-    host.env.counts.tally(Count::WrongLeaders);
+    host.env.counts.tally(Tally::WrongLeaders);
     let number = host.env.choices.below(host.env.fault_stream, u64::MAX);
     diverge(host, Target::Leader, number);
     let members = host.cluster().members_of(host.env.all());

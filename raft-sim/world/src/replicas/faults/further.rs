@@ -3,7 +3,7 @@
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host, divergence, founding};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::Event;
 use crate::schedule::nodes_of;
 use crate::swarm::{Further, Settings};
@@ -20,26 +20,26 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 
 /// Before the first event.
 fn deploy(host: &mut Host<'_, '_>) {
-    host.env.counts.tally_many(Count::LargeClusters, (host.env.setup.voters > 7).into());
-    host.env.counts.tally_many(Count::FarLinks, (host.env.deployment.far != 0).into());
-    host.env.counts.tally_many(Count::LongLinks, (host.env.round_trip() > 100_000).into());
+    host.env.counts.tally_many(Tally::LargeClusters, (host.env.setup.voters > 7).into());
+    host.env.counts.tally_many(Tally::FarLinks, (host.env.deployment.far != 0).into());
+    host.env.counts.tally_many(Tally::LongLinks, (host.env.round_trip() > 100_000).into());
     host.env
         .counts
-        .tally_many(Count::DefaultSettings, (host.env.setup.settings == Settings::default()).into());
+        .tally_many(Tally::DefaultSettings, (host.env.setup.settings == Settings::default()).into());
     let has_learners = host.env.deployment.learners != 0 || host.env.deployment.absent_learners > 0;
-    host.env.counts.tally_many(Count::FoundingLearners, has_learners.into());
+    host.env.counts.tally_many(Tally::FoundingLearners, has_learners.into());
     for fault in 0..host.env.deployment.faults.len() {
         host.env.plan(host.env.deployment.faults[fault].at, Event::Further { fault: fault as u32 });
     }
     let prefers_far = |node: usize| host.scene().priority(node) > 0;
     let is_too_far = host.env.deployment.far_distance > host.env.setup.settings.election_timeout;
     host.env.counts.tally_many(
-        Count::FarPriorities,
+        Tally::FarPriorities,
         (is_too_far && nodes_of(host.env.deployment.far).any(prefers_far)).into(),
     );
     host.env
         .counts
-        .tally_many(Count::LongSegments, (host.env.setup.settings.segment_bytes >= 16 << 20).into());
+        .tally_many(Tally::LongSegments, (host.env.setup.settings.segment_bytes >= 16 << 20).into());
 }
 
 fn route(host: &mut Host<'_, '_>, distance: u64) {
@@ -56,7 +56,7 @@ fn further_fault(host: &mut Host<'_, '_>, number: u32) -> Result<(), Breach> {
     host.env.struck = host.env.struck.max(host.env.now);
     match what {
         Further::Reroute(distance) => {
-            host.env.counts.tally(Count::Reroutes);
+            host.env.counts.tally(Tally::Reroutes);
             route(host, distance);
         }
         Further::FoundAnew(node) => {

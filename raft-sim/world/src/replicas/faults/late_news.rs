@@ -8,7 +8,7 @@
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host, operator};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::Crash;
 use crate::schedule::{Change, Shape, kinds, nodes_of};
 
@@ -105,7 +105,7 @@ pub(in crate::replicas) fn need_late_voter(
     core: u16,
     node: usize,
 ) -> Result<(), Breach> {
-    host.env.counts.tally(Count::LateVoters);
+    host.env.counts.tally(Tally::LateVoters);
     for leader in nodes_of(core).filter(|other| is_unaware(host, *other, node)).collect::<Vec<_>>() {
         if host.cluster().nodes[leader].running().is_some_and(|running| running.leads) {
             let down = Some(host.env.setup.settings.heartbeat_interval);

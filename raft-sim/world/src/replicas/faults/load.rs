@@ -9,7 +9,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
 use crate::choices::{Choices, Draw, Stream};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::Event;
 use crate::erased::Value;
 use crate::machine::Padded;
@@ -111,7 +111,7 @@ pub(in crate::replicas) fn begin_load_in_transfer(host: &mut Host<'_, '_>) -> Re
     if !host.scene().has_load() {
         return Ok(());
     }
-    host.env.counts.tally(Count::TransfersUnderLoad);
+    host.env.counts.tally(Tally::TransfersUnderLoad);
     let round = host.faults.load.round + 1;
     (host.faults.load.round, host.faults.load.rate) =
         (round, (1, Bytes::new(), host.env.setup.settings.election_timeout.div_ceil(32)));
@@ -149,7 +149,7 @@ pub(super) fn offer_burst(host: &mut Host<'_, '_>, node: usize) -> Result<(), Br
     let most = (BURST_APPENDS_MAX * at_once).min(BURST_BYTES_MAX / (padding + 1_024));
     let count = env.choices.between(host.faults.load.stream, most / 8, most);
     env.long_commands += if padding > USUAL_PADDING { count } else { 0 };
-    env.counts.tally(Count::Bursts);
+    env.counts.tally(Tally::Bursts);
     host.offer_commands(node, &Padded { command, attempt: 0, padding: filler(padding) }, count)
 }
 

@@ -3,7 +3,7 @@
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
-use crate::counts::Count;
+use crate::counts::Tally;
 
 /// One power loss in so many does that.
 const RARITY: u64 = 8;
@@ -15,7 +15,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
         && !host.env.is_closing()
         && host.env.choices.below(host.env.fault_stream, RARITY) == RARITY - 1
     {
-        host.env.counts.tally(Count::StoresLost);
+        host.env.counts.tally(Tally::StoresLost);
         host.lose_store(node);
     }
     Ok(())

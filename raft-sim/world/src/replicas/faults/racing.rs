@@ -6,7 +6,7 @@ use raft_sim_oracles::failure::Breach;
 use super::{Cue, Host};
 use crate::cluster::ByNode;
 use crate::cluster::node::Job;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::Event;
 
 /// The incoming snapshots that wait.
@@ -56,7 +56,7 @@ pub(super) fn awaits_own_snapshot(host: &mut Host<'_, '_>, node: usize) -> Resul
 /// The node's own snapshot is written. An incoming one that has waited for it goes on.
 fn resume_receiving(host: &mut Host<'_, '_>, node: usize) {
     if host.faults.racing.is_late[node] {
-        host.env.counts.tally(Count::RacingSnapshots);
+        host.env.counts.tally(Tally::RacingSnapshots);
         let generation = host.env.machines[node].generation;
         host.env.plan(host.env.now + 1, Event::ReceivingDone { node: node as u8, generation });
     }

@@ -7,7 +7,7 @@ use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::oracle::is_quorum;
 
 use super::{Cue, Fact, Host};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::disk::SECTOR;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::env::Crash;
@@ -48,20 +48,20 @@ pub(in crate::replicas) fn rot(
 ) -> Result<(), Breach> {
     for node in host.targets(target) {
         if !may_rot(host, node) {
-            host.env.counts.tally(Count::RotSkipped);
+            host.env.counts.tally(Tally::RotSkipped);
             continue;
         }
         let file = rotting_file(host, node, pick);
         if lose_file(host, node, file.as_deref(), pick) {
             host.note(Fact::Damaged {
                 node,
-                kind: Count::FilesGone,
+                kind: Tally::FilesGone,
                 how: "a file is gone",
                 until: Until::Restart,
             });
             host.crash(node, Crash::Kill { down: Some(down) })?;
         } else if rot_sector(host, node, file, pick) {
-            host.note(Fact::Damaged { node, kind: Count::Rot, how: "", until: Until::Restart });
+            host.note(Fact::Damaged { node, kind: Tally::Rot, how: "", until: Until::Restart });
             host.crash(node, Crash::Kill { down: Some(down) })?;
         }
     }
@@ -76,7 +76,7 @@ fn rot_unnoticed(host: &mut Host<'_, '_>, target: Target, pick: u64) {
         if runs && may_rot(host, node) && rot_sector(host, node, Some(file.clone()), pick) {
             host.note(Fact::Damaged {
                 node,
-                kind: Count::RotUnnoticed,
+                kind: Tally::RotUnnoticed,
                 how: "unnoticed",
                 until: Until::ReadOrRemoved(&file),
             });
@@ -173,7 +173,7 @@ fn vanishing(host: &Host<'_, '_>, node: usize, file: &str) -> Option<bool> {
 
 fn note_silent_loss(host: &mut Host<'_, '_>, node: usize, has_struck: bool) {
     if has_struck {
-        host.env.counts.tally(Count::SilentLosses);
+        host.env.counts.tally(Tally::SilentLosses);
         host.note(Fact::Shortened { node });
     }
 }
@@ -196,7 +196,7 @@ fn rot_sector(host: &mut Host<'_, '_>, node: usize, file: Option<String>, pick: 
     let (bit, how) = (choices.below(stream, 8 * SECTOR as u64) as usize, choices.below(stream, 8));
     let how = if is_lost_write { 7 } else { how };
     let zeros = if how >= 5 { vanishing(host, node, &file) } else { None };
-    host.env.counts.tally_many(Count::RotZeros, zeros.is_some().into());
+    host.env.counts.tally_many(Tally::RotZeros, zeros.is_some().into());
     let has_struck = host.env.machines[node].disk.rot(&file, sector, &mut |bytes| match how {
         _ if zeros.is_some() => bytes.fill(0),
         4.. => bytes.fill(0xff),

@@ -5,7 +5,7 @@ use raft_core::message::VoteDecision;
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Fact, Host, twin};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::disk::VirtualDisk;
 use crate::env::{Crash, Event};
 use crate::replicas::host::OldDisk;
@@ -54,7 +54,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 fn copy_disks(host: &mut Host<'_, '_>, fault: u32, target: Target, until: u64) {
     for node in host.targets(target) {
         if !host.scene().may_damage(node) {
-            host.env.counts.tally(Count::SetBacksSkipped);
+            host.env.counts.tally(Tally::SetBacksSkipped);
             continue;
         }
         let (member, disk) = (host.cluster().members[node], host.env.machines[node].disk.clone());
@@ -82,7 +82,7 @@ fn set_disks_back(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
         let is_spared =
             host.scene().may_damage(node) && host.scene().may_strike(node, VoteDecision::GrantedUnchecked);
         if host.env.is_closing() || !is_same || !is_spared || one.condition.abandoned {
-            host.env.counts.tally(Count::SetBacksSkipped);
+            host.env.counts.tally(Tally::SetBacksSkipped);
             continue;
         }
         host.crash(node, Crash::Kill { down: None })?;
@@ -93,13 +93,13 @@ fn set_disks_back(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
         let is_cloned =
             host.env.choices.below(host.env.fault_stream, CLONED) == 0 && !host.cluster().nodes[node].damaged;
         host.env.trace(Some(node), if is_cloned { "cloned" } else { "set back" }, String::new);
-        host.env.counts.tally(Count::SetBacks);
-        host.env.counts.tally_many(Count::DamagedSetBack, host.cluster().nodes[node].damaged.into());
+        host.env.counts.tally(Tally::SetBacks);
+        host.env.counts.tally_many(Tally::DamagedSetBack, host.cluster().nodes[node].damaged.into());
         let old = if is_cloned {
             OldDisk::Cloned(twin::start_twin(host, node)?)
         } else {
             host.env.machines[node].disk = disk;
-            host.env.counts.tally_many(Count::DamagedBackups, is_damaged.into());
+            host.env.counts.tally_many(Tally::DamagedBackups, is_damaged.into());
             OldDisk::Restored { is_damaged }
         };
         host.note(Fact::RolledBack { node, old });

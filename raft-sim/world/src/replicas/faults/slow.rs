@@ -2,7 +2,7 @@
 
 use super::{Cue, Host};
 use crate::cluster::physics::takes;
-use crate::counts::Count;
+use crate::counts::Tally;
 
 /// One work in so many takes up to the whole time of the deployment, and the others up to this share of it.
 const LONG: (u64, u64) = (16, 256);
@@ -18,7 +18,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) {
 fn spend(Host { env, .. }: &mut Host<'_, '_>, node: usize, commands: u64) {
     let until = env.now + commands * env.deployment.apply_time;
     if until > env.now && !env.is_closing() {
-        env.counts.tally_many(Count::SlowCommands, commands);
+        env.counts.tally_many(Tally::SlowCommands, commands);
         let condition = &mut env.machines[node].condition;
         (condition.paused_until, env.struck) = (until.max(condition.paused_until), until.max(env.struck));
     }
@@ -36,7 +36,7 @@ pub(super) fn read_ends(Host { env, .. }: &mut Host<'_, '_>, node: usize, state_
     // A state machine may take its time to restore a state.
     let may_be_slow = state_bytes.is_some() && !env.is_closing() && env.setup.leftovers;
     let is_slow = may_be_slow && env.choices.below(stream, 2) == 1;
-    env.counts.tally_many(Count::SlowRestores, is_slow.into());
+    env.counts.tally_many(Tally::SlowRestores, is_slow.into());
     at + takes(state_bytes.unwrap_or(0), env.setup.disk.bytes_per_second)
         + if is_slow { env.choices.below(stream, timeout) } else { 0 }
 }
@@ -46,9 +46,9 @@ pub(super) fn work_takes(Host { env, .. }: &mut Host<'_, '_>, node: usize, is_re
     if most == 0 || env.is_closing() {
         return 1;
     }
-    env.counts.tally(if is_restore { Count::SlowRestores } else { Count::SlowCommands });
+    env.counts.tally(if is_restore { Tally::SlowRestores } else { Tally::SlowCommands });
     let is_long = env.choices.below(stream, LONG.0) == LONG.0 - 1;
     let takes = 1 + env.choices.below(stream, if is_long { most } else { 1 + most / LONG.1 });
-    env.counts.tally_many(Count::LongWorks, (takes > env.setup.settings.election_timeout).into());
+    env.counts.tally_many(Tally::LongWorks, (takes > env.setup.settings.election_timeout).into());
     takes
 }

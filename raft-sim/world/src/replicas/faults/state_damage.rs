@@ -8,7 +8,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
 use crate::cluster::node::Node;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::Crash;
 use crate::schedule::FaultKind;
 
@@ -41,12 +41,12 @@ pub(super) fn damage_one_state(host: &mut Host<'_, '_>, node: usize, down: u64) 
     let Some(answer) = host.lose_state(node)? else { return Ok(()) };
     match answer {
         Ok(()) => {
-            host.env.counts.tally(Count::StatesDamaged);
-            host.env.counts.tally_many(Count::SecondDamagedStates, is_second.into());
+            host.env.counts.tally(Tally::StatesDamaged);
+            host.env.counts.tally_many(Tally::SecondDamagedStates, is_second.into());
             host.drain(node)
         }
         Err(Refused::Leads | Refused::SoleVoter) => {
-            host.env.counts.tally(Count::StatesRebuilt);
+            host.env.counts.tally(Tally::StatesRebuilt);
             host.crash(node, Crash::Kill { down: Some(down) })
         }
         Err(why) => {

@@ -10,7 +10,7 @@ use raft_core::{Action, Boot, Nonce, Raft};
 use raft_sim_oracles::failure::Breach;
 
 use super::Host;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::disk_ops::perform;
 
 /// A clone of a node that is down starts, and asks the other members what they have heard of it. Returns its boot and its nonce, if it
@@ -34,6 +34,6 @@ pub(super) fn start_twin(host: &mut Host<'_, '_>, node: usize) -> Result<Option<
             host.send_by(node, Some(&mut encoder), &envelope);
         }
     }
-    host.env.counts.tally_many(Count::Twins, nonce.is_some().into());
+    host.env.counts.tally_many(Tally::Twins, nonce.is_some().into());
     Ok(nonce.map(|nonce| (boot, nonce)))
 }

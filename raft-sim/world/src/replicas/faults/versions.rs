@@ -10,7 +10,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
 use crate::cluster::versions::EARLIER;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::Crash;
 use crate::schedule::nodes_of;
 
@@ -80,7 +80,7 @@ fn do_logs_without(host: &mut Host<'_, '_>, level: FeatureLevel) -> Result<bool,
 
 /// A node starts with another version.
 fn install(host: &mut Host<'_, '_>, node: usize, version: FeatureLevel) -> Result<(), Breach> {
-    host.env.counts.tally(if version == EARLIER { Count::Downgrades } else { Count::Upgrades });
+    host.env.counts.tally(if version == EARLIER { Tally::Downgrades } else { Tally::Upgrades });
     host.install_version(node, version);
     let down = Some(host.env.setup.settings.heartbeat_interval);
     if host.cluster().nodes[node].is_down() { Ok(()) } else { host.crash(node, Crash::Kill { down }) }

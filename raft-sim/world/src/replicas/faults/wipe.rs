@@ -4,7 +4,7 @@ use raft_core::message::VoteDecision;
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Fact, Host, flaky, operator};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::Crash;
 use crate::schedule::{FaultKind, Target};
 
@@ -23,7 +23,7 @@ pub(super) fn wipe(host: &mut Host<'_, '_>, target: Target, down: u64) -> Result
     let mut is_lost = false;
     for node in host.targets(target) {
         if !host.scene().may_strike(node, VoteDecision::Refused) {
-            host.env.counts.tally(Count::WipesSkipped);
+            host.env.counts.tally(Tally::WipesSkipped);
             continue;
         }
         host.note(Fact::Wipes { node });

@@ -5,7 +5,7 @@ use raft_core::wire::Encoder;
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Fact, Hooks, Host};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::network::Outgoing;
 use crate::schedule::message_kind;
 
@@ -37,7 +37,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.tell_often(Fact::Leaves { node, to, number: message, envelope })
             .expect("the rules have seen it");
         if F::loses_message(self, node, &envelope.message) {
-            return self.note(Fact::Lost { node, number: message, why: Count::DroppedLoss });
+            return self.note(Fact::Lost { node, number: message, why: Tally::DroppedLoss });
         }
         if encoder.is_none() && self.has_links(node) {
             return self.send_on_link(node, envelope, message);
@@ -86,7 +86,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     fn decode(&mut self, node: usize, id: u32) -> Result<Option<Envelope>, Breach> {
         let (packet, now) = (self.env.network.packet(id), self.scene().reading(node));
         let Some(running) = self.cluster.nodes[node].running_mut() else {
-            return self.tell(Fact::Dropped { node, packet: id, why: Count::DroppedDown }).map(|()| None);
+            return self.tell(Fact::Dropped { node, packet: id, why: Tally::DroppedDown }).map(|()| None);
         };
         let sender = self.cluster.members[usize::from(packet.from)];
         let decoded = match &mut running.linked {
@@ -102,7 +102,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     fn deliver(&mut self, node: usize, packet: u32, envelope: &Envelope) -> Result<bool, Breach> {
         let (from, now) = (usize::from(self.env.network.packet(packet).from), self.scene().reading(node));
         if !self.scene().can_read(node, &envelope.message) {
-            return self.tell(Fact::Dropped { node, packet, why: Count::UnknownMessages }).map(|()| false);
+            return self.tell(Fact::Dropped { node, packet, why: Tally::UnknownMessages }).map(|()| false);
         }
         self.tell_often(Fact::Received { node, packet, envelope })?;
         self.tick_early(node)?;

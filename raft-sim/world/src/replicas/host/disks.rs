@@ -5,7 +5,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Hooks, Host, Window};
 use crate::cluster::node::Process;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::disk_ops::{SEGMENTS, bytes_of, fault_of, interrupt, is_sync, perform, shortfall};
 use crate::env::{Crash, Event};
 use crate::rules::fact::{Fact, Input};
@@ -53,7 +53,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// Performs an operation. Returns an effect if the operation failed.
-    pub(super) fn end_op(&mut self, node: usize, op: &DiskOp) -> Result<Option<Count>, Breach> {
+    pub(super) fn end_op(&mut self, node: usize, op: &DiskOp) -> Result<Option<Tally>, Breach> {
         let shortfall = shortfall(self.env, node, op);
         if shortfall > 0 {
             self.tell(Fact::DiskFull { node, shortfall })?;
@@ -62,7 +62,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         let is_flaky = F::fails_op(self, node, op);
         let failed =
-            if is_flaky && shortfall == 0 { Some(Count::WriteErrors) } else { fault_of(self.env, node, op) };
+            if is_flaky && shortfall == 0 { Some(Tally::WriteErrors) } else { fault_of(self.env, node, op) };
         if failed.is_none() {
             perform(&mut self.env.machines[node].disk, op)
                 .map_err(|error| errors::invalid_op(node, op, &error))?;
@@ -94,7 +94,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// The disk reported an error. The replica must send nothing more, and its process ends.
-    pub(super) fn disk_failed(&mut self, node: usize, effect: Count) -> Result<(), Breach> {
+    pub(super) fn disk_failed(&mut self, node: usize, effect: Tally) -> Result<(), Breach> {
         self.tell(Fact::DiskFailed { node, why: effect })?;
         self.cluster.nodes[node].job = None;
         let now = self.scene().reading(node);

@@ -7,7 +7,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Hooks, Host, Window};
 use crate::cluster::node::{Job, Reading, Running, Writing};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::disk_ops::{Unreadable, bytes_of, is_sync};
 use crate::env::{Crash, Event};
 use crate::erased::Frozen;
@@ -52,7 +52,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let op = writing.job.ops[writing.job.next].clone();
         match (self.end_op(node, &op)?, &op) {
             (None, _) => {}
-            (Some(Count::DiskFull), DiskOp::Create { bytes, .. }) if self.is_put_off(node) => {
+            (Some(Tally::DiskFull), DiskOp::Create { bytes, .. }) if self.is_put_off(node) => {
                 return self.put_off_snapshot(node, *bytes);
             }
             (Some(effect), _) => return self.disk_failed(node, effect),

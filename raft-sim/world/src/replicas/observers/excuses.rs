@@ -10,7 +10,7 @@ use raft_sim_oracles::oracle::Oracles;
 
 use super::Audit;
 use crate::cluster::node::{Node, Running};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::exemptions::Exemption;
 use crate::rules::fact::Fact;
 
@@ -110,7 +110,7 @@ impl Audit<'_, '_> {
         if !self.scene().is_really_wrong(self.scene().differs(node)) {
             return Ok(());
         }
-        self.env.counts.tally(Count::WrongAnswers);
+        self.env.counts.tally(Tally::WrongAnswers);
         self.cut_history(Exemption::WrongAnswers)
     }
 
@@ -119,7 +119,7 @@ impl Audit<'_, '_> {
         if self.cluster.oracles.begin_epoch(node, restored, &self.env.machines[node].disk) {
             return Ok(());
         }
-        self.env.counts.tally(Count::FoundedWithLoss);
+        self.env.counts.tally(Tally::FoundedWithLoss);
         self.cut_history(Exemption::WritesLost)
     }
 

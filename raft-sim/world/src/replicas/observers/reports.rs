@@ -4,7 +4,7 @@ use raft_core::message::{Envelope, Message};
 use raft_core::{Limit, MembershipRefused, Refused, Violation};
 
 use super::Audit;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::rules::fact::{Fact, Order};
 
 impl Audit<'_, '_> {
@@ -37,10 +37,10 @@ impl Audit<'_, '_> {
     /// A core reports that a peer broke the protocol. The faults here cause only misaddressed and old messages.
     fn reported(&mut self, node: usize, violation: &Violation) {
         match violation {
-            Violation::Misaddressed => self.env.counts.tally(Count::MisaddressedRefused),
-            Violation::BootWentBack { .. } => self.env.counts.tally(Count::Violations),
+            Violation::Misaddressed => self.env.counts.tally(Tally::MisaddressedRefused),
+            Violation::BootWentBack { .. } => self.env.counts.tally(Tally::Violations),
             // Two incarnations of a node: one of them is no member, and does not know it.
-            Violation::Stranger(_) if self.env.has_changes => self.env.counts.tally(Count::Strangers),
+            Violation::Stranger(_) if self.env.has_changes => self.env.counts.tally(Tally::Strangers),
             // A late digest may be from before that node stopped.
             Violation::StatesDiffer { .. } if self.cluster.has_diverged => {}
             // The operator could not reach it to raise the limit.
@@ -73,16 +73,16 @@ impl Audit<'_, '_> {
         let effect = match why {
             _ if matches!(order, Order::Members(_)) && self.scene().is_overfilled(why) => return,
             Refused::Membership(MembershipRefused::OldVersion(_)) if matches!(order, Order::Level(_)) => {
-                Count::LevelsRefused
+                Tally::LevelsRefused
             }
-            Refused::Membership(MembershipRefused::UnderWay) => Count::ChangesRefusedUnderWay,
-            Refused::Membership(MembershipRefused::NotReady) => Count::ChangesRefusedNotReady,
-            Refused::Membership(MembershipRefused::NoQuorum) => Count::ChangesRefusedNoQuorum,
-            Refused::Membership(MembershipRefused::TooLate) => Count::CancelsRefused,
-            Refused::Busy(Limit::Handover) => Count::ChangesRefusedHandover,
-            Refused::NoSuccessor => Count::HandoversRefused,
+            Refused::Membership(MembershipRefused::UnderWay) => Tally::ChangesRefusedUnderWay,
+            Refused::Membership(MembershipRefused::NotReady) => Tally::ChangesRefusedNotReady,
+            Refused::Membership(MembershipRefused::NoQuorum) => Tally::ChangesRefusedNoQuorum,
+            Refused::Membership(MembershipRefused::TooLate) => Tally::CancelsRefused,
+            Refused::Busy(Limit::Handover) => Tally::ChangesRefusedHandover,
+            Refused::NoSuccessor => Tally::HandoversRefused,
             // The host learns of a new role with the next action.
-            Refused::NotLeader(_) | Refused::Stopped => Count::OperationsAtNoLeader,
+            Refused::NotLeader(_) | Refused::Stopped => Tally::OperationsAtNoLeader,
             Refused::Membership(
                 MembershipRefused::NoVoters
                 | MembershipRefused::Twice(_)

@@ -15,7 +15,7 @@ use raft_sim_oracles::failure::{Breach, blame};
 use super::Audit;
 use crate::acts;
 use crate::cluster::ByNode;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::exemptions::Exemption;
 use crate::marks::Situation;
 use crate::rules::fact::{Fact, OldDisk};
@@ -118,11 +118,11 @@ impl Audit<'_, '_> {
             }
             // A crash may come before a node that was set back could stop.
             Fact::Recovered { node, restored, .. } if restored.hard_state().abstaining => {
-                self.env.counts.tally_many(Count::SetBacksNoticed, self.rollbacks.end(node).into())
+                self.env.counts.tally_many(Tally::SetBacksNoticed, self.rollbacks.end(node).into())
             }
             Fact::Recovered { node, restored, .. } => self.note_old_start(node, restored),
             Fact::Stopped { node, .. } => {
-                self.env.counts.tally_many(Count::SetBacksNoticed, self.rollbacks.end(node).into());
+                self.env.counts.tally_many(Tally::SetBacksNoticed, self.rollbacks.end(node).into());
                 self.watch.ended(Situation::SetBack, node);
             }
             Fact::Founds { node, .. } => _ = self.rollbacks.end(node),
@@ -176,7 +176,7 @@ impl Audit<'_, '_> {
         if !one.has_lost_log || !matches!(misfit, Some(Misfit::Ahead { .. })) {
             return;
         }
-        self.env.counts.tally(Count::StoresAhead);
+        self.env.counts.tally(Tally::StoresAhead);
         self.rollbacks.nodes[node].iter_mut().for_each(|set_back| set_back.is_shown = true);
         self.cluster.nodes[node].damaged = true;
         self.note_quorum();
@@ -232,7 +232,7 @@ impl Audit<'_, '_> {
         let packet = self.env.network.packet(packet);
         let (from, generation) = (usize::from(packet.from), packet.generation);
         if generation < self.rollbacks.rolled_back[from] && message.promised_term().is_some() {
-            self.env.counts.tally(Count::LatePromises);
+            self.env.counts.tally(Tally::LatePromises);
             self.excuse_all(self.exemption_of(from));
         }
     }
@@ -298,7 +298,7 @@ impl Audit<'_, '_> {
             if let Message::AppendAcknowledgement(_) = message {
                 self.rollbacks.end(node);
                 self.watch.ended(Situation::SetBack, node);
-                self.env.counts.tally(Count::SetBacksNoticed);
+                self.env.counts.tally(Tally::SetBacksNoticed);
             }
             return Ok(());
         }
@@ -342,7 +342,7 @@ impl Audit<'_, '_> {
         };
         set_back.goes_on = true;
         let is_told = others & !set_back.told == 0;
-        self.env.counts.tally(if is_told { Count::SetBacksWithoutLoss } else { Count::SetBacksUnnoticed });
+        self.env.counts.tally(if is_told { Tally::SetBacksWithoutLoss } else { Tally::SetBacksUnnoticed });
         self.cluster.nodes[node].damaged = self.cluster.nodes[node].rot_unread; // It votes like any other.
         self.watch.ended(Situation::SetBack, node);
     }

@@ -10,7 +10,7 @@ use raft_sim_oracles::oracle::Failure;
 use super::Audit;
 use crate::acts;
 use crate::clients::{Asker, OutcomeOf};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::erased::show_states;
 use crate::machine::Applied;
 use crate::rules::fact::Fact;
@@ -125,7 +125,7 @@ impl Audit<'_, '_> {
         let request = self.rules.outcomes.request_of(asker);
         let Some((request, running)) = request.zip(self.cluster.nodes[node].running()) else { return Ok(()) };
         let checked = self.cluster.oracles.expired(node, running.replica.applied(), request);
-        self.env.counts.tally_many(Count::ExpiriesChecked, matches!(checked, Ok(true)).into());
+        self.env.counts.tally_many(Tally::ExpiriesChecked, matches!(checked, Ok(true)).into());
         self.judge(node, || Act::new("expired"), checked.map(drop))
     }
 

@@ -13,7 +13,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::choices::PPM;
 use crate::cluster::Scene;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::schedule::nodes_of;
 
 /// The part of what links and disks allow that is offered and demanded.
@@ -71,7 +71,7 @@ impl CatchUp {
     /// The stage begins, and this follower goes down.
     pub(crate) fn new(scene: Scene<'_>, follower: usize) -> CatchUp {
         let (committed, elections) =
-            (scene.cluster.oracles.committed(), scene.env.counts.tallied(Count::Elections));
+            (scene.cluster.oracles.committed(), scene.env.counts.tallied(Tally::Elections));
         CatchUp { follower, step: Step::Writing, committed, elections, is_rebuilt: false }
     }
 
@@ -87,7 +87,7 @@ impl CatchUp {
         let written = committed.0 - self.committed.0;
         let timeout = scene.env.setup.settings.election_timeout;
         // What is under way, and what comes while a leader is elected, is no shortfall.
-        let elections = scene.env.counts.tallied(Count::Elections) - self.elections;
+        let elections = scene.env.counts.tallied(Tally::Elections) - self.elections;
         let spare =
             SPARE_CYCLES * cycle + (elections + 1) * 16 * timeout * u64::from(has_reason_to_elect(scene));
         if 4 * (written + spare * count / interval + count) < 3 * offered {
@@ -210,7 +210,7 @@ fn has_reason_to_elect(scene: Scene<'_>) -> bool {
         || setup.network.bytes_per_second > 0
         || !setup.priorities.is_empty()
         || scene.cluster.has_diverged
-        || scene.env.counts.tallied(Count::RotUnnoticed) + scene.env.counts.tallied(Count::SetBacks) > 0
+        || scene.env.counts.tallied(Tally::RotUnnoticed) + scene.env.counts.tallied(Tally::SetBacks) > 0
 }
 
 fn too_slow(scene: Scene<'_>, members: u16, what: &str) -> Breach {

@@ -16,7 +16,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::view::View;
 use crate::cluster::{ByNode, Scene};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 use crate::schedule::nodes_of;
@@ -120,7 +120,7 @@ impl Headways {
         {
             return Ok(());
         }
-        notes.tally(Count::CalmLooks);
+        notes.tally(Tally::CalmLooks);
         self.check_headway(scene, notes, all, scene.env.struck)
     }
 

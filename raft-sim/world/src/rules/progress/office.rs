@@ -16,7 +16,7 @@ use raft_sim_oracles::oracle::quorum_value;
 use super::handover::Handovers;
 use super::priority::check_preferred;
 use crate::cluster::{ByNode, Scene};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
@@ -294,7 +294,7 @@ impl Offices {
         let patience = patience(clock.span(took), timeout) / 4 * STALL_QUARTERS;
         let waited = clock.span(now - worked);
         if waited + 2 >= patience {
-            notes.tally(Count::HandoversStalled);
+            notes.tally(Tally::HandoversStalled);
             self.stalls += 1;
             return Ok(());
         }

@@ -9,7 +9,7 @@ use raft_core::{Index, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::{ByNode, Scene};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 use crate::swarm::Noise;
@@ -131,7 +131,7 @@ impl Rejoinings {
                     check_unfed(scene, to, since - before)?;
                 }
                 let is_fed = kind == Kind::Piece || end != had;
-                notes.tally_many(Count::Rejoined, is_fed.into());
+                notes.tally_many(Tally::Rejoined, is_fed.into());
                 // A probe that brings nothing is a step too.
                 let since = if kind == Kind::Heartbeat && !is_held_up(scene, from) { before } else { since };
                 (!is_fed).then_some(Rejoining::Follows { term, since, end })

@@ -14,7 +14,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::node::Process;
 use crate::cluster::{ByNode, Scene};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::disk::SECTOR;
 use crate::disk_ops::SEGMENTS;
 use crate::rules::fact::Fact;
@@ -115,7 +115,7 @@ fn check_full_start(
     if !matches!(one.process, Process::Recovering(_)) || one.damaged {
         return Ok(());
     }
-    notes.tally(Count::FullAtStart);
+    notes.tally(Tally::FullAtStart);
     // The header of a file is written last.
     let is_unfinished = |bytes: &[u8]| bytes.iter().take(2 * SECTOR).all(|byte| *byte == 0);
     let files = disk

@@ -19,7 +19,7 @@ use raft_sim_oracles::sorted::Map;
 use super::office::is_sign_of_life;
 use crate::cluster::Scene;
 use crate::cluster::node::Running;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::exemptions::Exemption;
 use crate::measures::Measure;
 use crate::rules::fact::Fact;
@@ -341,7 +341,7 @@ impl Waste {
     /// The run is over.
     fn finish_waste(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>) -> Result<(), Breach> {
         self.check_overflows(scene, notes)?;
-        let installed = scene.env.counts.tallied(Count::Installs);
+        let installed = scene.env.counts.tallied(Tally::Installs);
         if self.transfers > 0 {
             notes.measure(Measure::Transfers, self.transfers * 100 / installed.max(1));
         }
@@ -383,7 +383,7 @@ fn check_reads(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize, reads: &Rea
     // A batch can exceed its limit by one append or entry, and by the entries that the append releases from the reorder
     // buffer. A leader writes all commands of a burst at once. On the disk, each sector has a mark.
     let settings = &scene.env.setup.settings;
-    let has_bursts = scene.env.counts.tallied(Count::Bursts) > 0;
+    let has_bursts = scene.env.counts.tallied(Tally::Bursts) > 0;
     let batch = settings.batch_bytes_max.max(if has_bursts { settings.uncommitted_bytes_max } else { 0 })
         + settings.append_bytes_max
         + settings.reorder_bytes_max

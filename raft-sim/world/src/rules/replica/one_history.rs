@@ -7,7 +7,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::node::Node;
 use crate::cluster::{ByNode, Scene};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
@@ -61,7 +61,7 @@ impl OneHistory {
         let leader = scene.cluster.nodes.iter().filter_map(raft_of).find(leads).filter(|_| is_of_term);
         // If a term had two leaders, equal ids say nothing: docs/limits.md has that case.
         let ours = raft.id_at(applied).filter(|ours| ours.term < raft.term());
-        notes.tally_many(Count::ReadsAfterLoss, leader.is_some().into());
+        notes.tally_many(Tally::ReadsAfterLoss, leader.is_some().into());
         let Some((leader, ours)) = leader.zip(ours) else { return Ok(()) };
         if leader.id_at(applied).map_or(applied <= leader.standing().last.index, |theirs| theirs == ours) {
             return Ok(());

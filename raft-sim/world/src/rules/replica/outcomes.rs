@@ -7,7 +7,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::sorted::Map;
 
 use crate::cluster::Scene;
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::machine::Applied;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
@@ -112,7 +112,7 @@ impl Outcomes {
                 "operation {operation} was asked as {request:?}, and {index} has {logged:?}"
             )));
         }
-        notes.tally_many(Count::LongCommands, u64::from(is_first && applied.padding_bytes >= 16 << 10));
+        notes.tally_many(Tally::LongCommands, u64::from(is_first && applied.padding_bytes >= 16 << 10));
         denial.map_or(Ok(()), |denial| {
             Err(untrue(format!(
                 "n{} applies operation {operation} at {}, and it was {denial}",

@@ -10,7 +10,7 @@ use raft_sim_oracles::sorted::Map;
 
 use super::stalls::Stalls;
 use crate::cluster::{ByNode, Scene};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::rules::fact::{Fact, Order};
 use crate::rules::notes::Notes;
 
@@ -69,7 +69,7 @@ impl Refusals {
                         .running()
                         .is_some_and(|running| running.replica.apply_wait().0 > 0);
                     notes.tally_many(
-                        Count::RefusedForPace,
+                        Tally::RefusedForPace,
                         (is_behind && *why == Refused::Busy(Limit::Proposals)).into(),
                     );
                 }

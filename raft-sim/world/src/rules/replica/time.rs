@@ -9,7 +9,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::sorted::Map;
 
 use crate::cluster::{ByNode, Scene};
-use crate::counts::Count;
+use crate::counts::Tally;
 use crate::env::Clock;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
@@ -92,7 +92,7 @@ impl Times {
             }
             (None, _) => self.times.insert(index, time),
         };
-        notes.tally(Count::TimesChecked);
+        notes.tally(Tally::TimesChecked);
         let time = time.as_micros() as i64;
         if let Some((least, since)) = self.least
             && let gain @ ROUNDING.. = time - fastest_clock(scene) - least
