@@ -1,6 +1,6 @@
 //! The host of our replicas: it performs their actions, keeps the [`Cluster`] up to date, and tells the observers what happens.
 //!
-//! Architecture Invariant: it judges, counts and records nothing, and names no fault and no stage.
+//! Architecture Invariant: apart from `drills.rs` it judges, counts and records nothing. It names no stage.
 
 mod actions;
 mod applying;
