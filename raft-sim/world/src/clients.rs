@@ -185,7 +185,9 @@ impl<'s> Clients<'s> {
         let stream = one.stream;
         let load = &env.setup.load;
         let mut span = 1;
-        if one.burst > 0 {
+        if env.is_silent() {
+            span = env.setup.horizon; // Until it is hurried or woken.
+        } else if one.burst > 0 {
             one.burst -= 1;
         } else {
             span += env.choices.exponential(stream, load.think);
@@ -206,11 +208,11 @@ impl<'s> Clients<'s> {
         }
     }
 
-    /// Clients that pause go on at once, and turn to this node. Each bit of `spared` leaves every 32nd client alone.
-    pub(crate) fn hurry(&mut self, env: &mut Env, node: usize, spared: u64) {
+    /// Clients that pause go on at once, and turn to this node if there is one. Each bit of `spared` leaves every 32nd client alone.
+    pub(crate) fn hurry(&mut self, env: &mut Env, node: Option<usize>, spared: u64) {
         for (client, one) in (0..).zip(&mut self.all) {
             if matches!(one.doing, Doing::Thinking) && spared >> (client % 32) & 1 == 0 {
-                one.node = if one.sticks { one.node } else { node };
+                one.node = node.filter(|_| !one.sticks).unwrap_or(one.node);
                 env.plan(env.now, Event::Client { client, token: one.next_token() });
             }
         }

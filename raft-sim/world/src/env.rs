@@ -10,6 +10,7 @@ mod futures;
 mod machine;
 pub(crate) mod network;
 mod records;
+mod storm;
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
@@ -23,6 +24,7 @@ pub(crate) use events::{Event, Queue};
 pub(crate) use machine::{Clock, Condition, Crash, Machine};
 use network::{Network, Outgoing};
 pub(crate) use records::number;
+pub(crate) use storm::{ELSEWHERE, FLAP, Storm};
 
 /// Events that waited for a paused process reach it within this many microseconds.
 const WAKE_SPREAD: u64 = 4;
@@ -44,6 +46,7 @@ pub(crate) struct Env {
     pub(crate) queue: Queue,
     pub(crate) period: Period,
     pub(crate) ending: Ending,
+    pub(crate) storm: Option<Storm>,
     /// When a fault last struck a node. For a fault with a duration, when it ends.
     pub(crate) struck: u64,
     pub(crate) choices: Choices,
@@ -103,6 +106,7 @@ impl Env {
             queue: Queue::default(),
             period: Period::Chaos,
             ending: Ending::None,
+            storm: None,
             struck: 0,
             fault_stream: choices.stream("fault", 0, 0),
             wake_stream: choices.stream("wake", 0, 0),

@@ -195,6 +195,11 @@ impl FaultKind {
         matches!(self, FaultKind::ClockJump(..) | FaultKind::StaleLeader(Deception::SlowClock(_)))
     }
 
+    /// Whether the operator changes the version of the nodes.
+    pub(crate) fn is_of_version(&self) -> bool {
+        matches!(self, FaultKind::Upgrade | FaultKind::Downgrade)
+    }
+
     /// Whether this is no fault, but what an operator does.
     #[must_use]
     pub fn is_operation(&self) -> bool {
@@ -237,6 +242,20 @@ pub enum Change {
     Demote(u8),
     /// The leader leaves the cluster.
     RemoveLeader,
+}
+
+impl Change {
+    /// The change is about this node, if it names one.
+    pub(crate) fn point(&mut self, at: u8) {
+        match self {
+            Change::AddVoter(node)
+            | Change::AddLearner(node)
+            | Change::Remove(node)
+            | Change::Replace(node)
+            | Change::Demote(node) => *node = at,
+            Change::To { .. } | Change::RemoveLeader => {}
+        }
+    }
 }
 
 /// Why an old leader does not notice that it is deposed.

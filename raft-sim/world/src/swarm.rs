@@ -5,6 +5,7 @@
 //! latency only, against false alarms.
 
 mod aims;
+pub(crate) mod catalogue;
 mod changes;
 mod deployment;
 mod environment;
@@ -76,6 +77,7 @@ pub fn draw(seed: u64, choices: &mut Choices) -> Setup {
 pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
     let origin = environment::origin(choices);
     let many_voters = environment::many_voters(choices, origin, wishes);
+    let aims = aims::Aims::draw(choices, wishes);
     let stream = choices.stream("swarm", 0, 0);
     let mut d = Draw::new(choices, stream);
     let mode = match d.below(16) {
@@ -85,7 +87,7 @@ pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
     };
     let mode = wishes.mode.unwrap_or(mode);
     let voters = [3, 3, 3, 5, 5, 5, 1, 2, 4, 6, 7, 3][d.below(12) as usize];
-    let voters = wishes.voters.or(many_voters).unwrap_or(voters);
+    let voters = wishes.voters.or(many_voters).unwrap_or(aims.nodes(voters).0);
     let events = if one_in(&mut d, 24) { d.between(80_000, 250_000) } else { d.between(18_000, 36_000) };
     let events = wishes.events.unwrap_or(events);
     let drawn = settings::draw(&mut d);
@@ -132,10 +134,9 @@ pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
     draw_youth(&mut setup, choices);
     draw_outage(&mut setup, choices);
     draw_evenness(&mut setup, choices);
-    membership::draw(&mut setup, choices);
+    membership::draw(&mut setup, choices, aims);
     draw_priorities(&mut setup, choices);
-    let aims = aims::Aims::draw(choices, wishes);
-    setup.faults = faults::draw(&setup, choices, aims.thinning(mode).into());
+    setup.faults = faults::draw(&setup, choices, aims.thinning().into());
     // These runs measure how fast clients are served, and have sizes of their own.
     if (wishes.voters, wishes.clients, wishes.events) == (None, None, None) && origin != Origin::Defaults {
         losses::draw(&mut setup, choices);
@@ -143,14 +144,14 @@ pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
     }
     draw_leases(&mut setup, choices);
     draw_quiescence(&mut setup, choices);
-    versions::draw(&mut setup, choices);
+    versions::draw(&mut setup, choices, aims);
     if mode != Mode::Control {
         let stream = choices.stream("lost", 0, 0);
         let mut d = Draw::new(choices, stream);
         (setup.loses_leader, setup.loses_quorum) = (d.below(2) == 1, d.below(8) == 7);
     }
     setup.load.clients = wishes.clients.unwrap_or(setup.load.clients);
-    let mut deployment = environment::draw(&mut setup, choices, origin, wishes);
+    let mut deployment = environment::draw(&mut setup, choices, origin, wishes, aims);
     aims.deploy(&mut setup, &mut deployment);
     Plan { setup, deployment }
 }

@@ -182,21 +182,28 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         let (env, clients) = (self.env.clone(), self.clients.clone());
         self.resumes = Some(Box::new(World { env, clients, hosts, resumes: None, ..*self }));
         self.env.ending = Ending::Tried;
+        self.env.end_storm();
         self.hosts.heal(&mut self.env, &mut self.clients)
     }
 
-    /// An ending has broken no rule.
+    /// An ending has broken no rule, or only one that an exemption covers.
     #[cold]
     fn go_back(&mut self) -> Result<bool, Breach> {
         let Some(before) = self.resumes.take() else { return Ok(false) };
-        let Env { events, choices, fingerprint, .. } = std::mem::replace(self, *before).env;
+        let World { env: mut ended, hosts, .. } = std::mem::replace(self, *before);
+        hosts.findings(&mut ended);
+        let Env { events, choices, fingerprint, counts, .. } = ended;
+        let known = self.env.counts.exemptions();
+        self.env.counts.exempt_like(&counts);
         self.env.counts.tally(Tally::Endings);
         self.env.counts.tally_many(Tally::EndingEvents, events - self.env.events);
         // The chaos keeps its share of the events.
         self.env.setup.events += events - self.env.events;
         (self.env.events, self.env.choices, self.env.fingerprint) = (events, choices, fingerprint);
-        self.env
-            .trace(None, "ending", || "it has broken no rule, and the run goes on from before it".to_owned());
+        self.env.trace(None, "ending", || {
+            let new = counts.exemptions().into_iter().filter(|name| !known.contains(name));
+            new.fold("the run goes on from before it".to_owned(), |all, name| all + "; it needed " + name)
+        });
         Ok(true)
     }
 
@@ -240,6 +247,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             if self.env.setup.skips_healing {
                 return self.clients.check_history(&mut self.env).map(|()| false);
             }
+            self.env.end_storm();
             self.begin_outage();
         }
         let is_outage = matches!(self.env.period, Period::Outage { until } if self.env.now < until);

@@ -40,7 +40,7 @@ impl Env {
             self.counts.tally(Tally::Stalls);
             self.plan(stalled_until, event);
         }
-        self.now >= stalled_until
+        self.now >= stalled_until && !self.lags(event)
     }
 
     /// By how many bytes a disk is too small to take so many more; 0 if it has room.

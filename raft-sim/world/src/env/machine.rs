@@ -38,6 +38,8 @@ pub(crate) struct Condition {
     pub(crate) unread_ppm: u32,
     pub(crate) slow_until: u64,
     pub(crate) slow_factor: u32,
+    /// The activities with a step that lags, as bits.
+    pub(crate) lagging: u8,
     pub(crate) sync_error: bool,
     pub(crate) write_error: bool,
     /// The node stays down for ever.
@@ -109,7 +111,8 @@ impl Env {
         });
         self.trace.forget(node);
         self.machines[node].generation += 1;
-        self.machines[node].condition.paused_until = 0;
+        let condition = &mut self.machines[node].condition;
+        (condition.paused_until, condition.lagging) = (0, 0);
         let down = down.unwrap_or_else(|| self.draw_down(node));
         self.plan_start(node, down);
     }

@@ -78,6 +78,9 @@ pub(crate) struct Network {
     /// The nodes of the healed core, as bits. The links between them follow `quiet` instead of `setup`.
     healed: u16,
     quiet: NetworkSetup,
+    /// The links have only their latency, whatever the routes are.
+    pub(crate) is_near: bool,
+    pub(crate) was_near: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -189,6 +192,8 @@ impl Network {
             pieces,
             healed: 0,
             quiet,
+            is_near: false,
+            was_near: false,
         }
     }
 
@@ -221,7 +226,7 @@ impl Network {
         let Some(left) = link.leave(setup, counts, now, out.bytes.len() as u64) else {
             return counts.lost(Tally::DroppedQueue);
         };
-        let mut at = left + latency.max(1) + link.distance;
+        let mut at = left + latency.max(1) + if self.is_near { 0 } else { link.distance };
         let mut packet = Packet {
             from: out.from as u8,
             to: out.to as u8,

@@ -31,6 +31,7 @@ pub(super) mod set_back;
 mod slow;
 pub(super) mod slow_clock;
 pub(super) mod state_damage;
+mod storms;
 pub(super) mod tails;
 pub(super) mod twin;
 pub(super) mod versions;
@@ -51,6 +52,7 @@ use raft_core::message::Message;
 use raft_sim_oracles::failure::Breach;
 use set_back::SetBacks;
 use slow_clock::SlowClock;
+use storms::Storms;
 use tails::Tails;
 
 use super::host::{self, Cue, Fact, Hooks, Window};
@@ -63,6 +65,7 @@ pub(super) type Host<'a, 's> = host::Host<'a, 's, Faults<'s>>;
 #[derive(Clone, Debug)]
 pub(super) struct Faults<'s> {
     aims: Aims,
+    storms: Storms,
     pub(super) capacity: Capacity,
     pub(super) divergence: Divergences,
     pub(super) foreign: Foreign,
@@ -78,12 +81,13 @@ pub(super) struct Faults<'s> {
 }
 
 impl<'s> Faults<'s> {
-    pub(super) fn new(Env { setup, deployment, choices, .. }: &mut Env) -> Faults<'s> {
+    pub(super) fn new(Env { deployment, choices, .. }: &mut Env) -> Faults<'s> {
         Faults {
             load: Load::new(deployment, choices),
             operator: Operator::new(choices),
             foreign: Foreign::new(choices),
-            aims: Aims::new(deployment, &setup.faults, choices),
+            aims: Aims::new(deployment, choices),
+            storms: Storms::default(),
             capacity: Capacity::default(),
             divergence: Divergences::default(),
             forgotten: Forgotten::default(),
@@ -101,7 +105,8 @@ impl<'s> Hooks<'s> for Faults<'s> {
     /// Another order is another run. All is inlined, so a fault that ignores the cue costs nothing.
     #[inline(always)]
     fn cue(host: &mut Host<'_, 's>, cue: Cue<'_>) -> Result<(), Breach> {
-        aims::handle(host, cue)?;
+        aims::handle(host, cue);
+        storms::handle(host, cue)?;
         further::handle(host, cue)?;
         load::handle(host, cue)?;
         capacity::handle(host, cue)?;

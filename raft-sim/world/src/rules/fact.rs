@@ -227,6 +227,8 @@ facts! {
         LevelAccepted { node, present: &'a Configuration, to: FeatureLevel },
         /// The next process of a node has this version.
         VersionInstalled { node, version: FeatureLevel },
+        /// A process has taken other settings.
+        Reconfigured { node, config: &'a Config },
         /// A process refuses settings that are valid.
         SettingsRefused { node, error: &'a dyn Display },
 

@@ -17,19 +17,39 @@ impl Aims {
         if wishes.is_users || d.below(4) == 0 {
             return Aims::default();
         }
-        Aims { ppm: d.log_uniform(16_000, 250_000) as u32, tries_endings: d.below(3) > 0 }
+        Aims { ppm: d.log_uniform(32_000, 250_000) as u32, tries_endings: d.below(3) > 0 }
+    }
+
+    pub(super) fn has_storms(self) -> bool {
+        self.ppm > 0
+    }
+
+    /// A feature that one seed in so many has is about twice as frequent beside storms, which make the most of it.
+    pub(super) fn odds(self, usual: u64) -> u64 {
+        if self.ppm > 0 { usual.div_ceil(2) } else { usual }
     }
 
     /// The other faults are so many times as far apart. With both kinds in full, the clients would get little done.
-    pub(super) fn thinning(self, mode: Mode) -> u32 {
-        // Where all kinds are on, each one is rarer already.
-        if self.ppm > 0 && mode == Mode::Swarm { 2 } else { 1 }
+    pub(super) fn thinning(self) -> u32 {
+        if self.ppm > 0 { 8 } else { 1 }
+    }
+
+    /// The voters and the most spares. Strikes meet more often in a small cluster, and its heartbeats cost less.
+    pub(super) fn nodes(self, voters: u8) -> (u8, u8) {
+        if self.ppm == 0 {
+            (voters, 4)
+        } else if voters > 5 {
+            (3, 2)
+        } else {
+            (voters, 2)
+        }
     }
 
     pub(super) fn deploy(self, setup: &mut Setup, deployment: &mut Deployment) {
         if matches!(setup.mode, Mode::Swarm | Mode::Everything) {
-            setup.crash.action_ppm /= self.thinning(setup.mode);
-            setup.crash.disk_ppm /= self.thinning(setup.mode);
+            setup.crash.action_ppm /= self.thinning();
+            setup.crash.disk_ppm /= self.thinning();
+            setup.crash.recovery_ppm /= self.thinning().div_ceil(2);
             deployment.aimed_ppm = self.ppm;
             // A short life has an ending of its own.
             deployment.tries_endings = self.tries_endings && setup.lives == 1;

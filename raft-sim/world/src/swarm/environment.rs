@@ -10,6 +10,7 @@ use raft_core::wire::LOSS_PERCENT_MAX;
 
 use raft_core::journal::JournalConfig;
 
+use super::aims::Aims;
 use super::deployment::{Deployment, Further, FurtherFault};
 use super::{Mode, Settings, Setup, Wishes, changes, one_in, openings, pairs, rollbacks};
 use crate::choices::{Choices, Draw};
@@ -47,7 +48,13 @@ pub(super) fn many_voters(choices: &mut Choices, origin: Origin, wishes: &Wishes
 }
 
 /// Draws the deployment of a seed, after all of its setup, and replaces the parts of the setup that were fitted to the settings.
-pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wishes: &Wishes) -> Deployment {
+pub(super) fn draw(
+    setup: &mut Setup,
+    choices: &mut Choices,
+    origin: Origin,
+    wishes: &Wishes,
+    aims: Aims,
+) -> Deployment {
     let mut deployment = Deployment::default();
     let stream = choices.stream("environment", 5, 0);
     let d = &mut Draw::new(choices, stream);
@@ -77,7 +84,7 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
         draw_sizes(setup, &mut deployment, d);
     }
     let stream = d.stream("environment", 4, 0);
-    draw_applier(setup, &mut deployment, &mut d.of(stream), wishes);
+    draw_applier(setup, &mut deployment, &mut d.of(stream), wishes, aims);
     if !wishes.is_users {
         let stream = d.stream("time", 0, 0);
         deployment.wakes_after = draw_time(setup, &mut d.of(stream));
@@ -121,7 +128,7 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, origin: Origin, wis
         draw_long_transfers(setup, &mut deployment, &mut d.of(stream));
     }
     let stream = d.stream("environment", 3, 0);
-    draw_machines(setup, &mut deployment, &mut d.of(stream), origin, wishes);
+    draw_machines(setup, &mut deployment, &mut d.of(stream), origin, wishes, aims.has_storms());
     if !wishes.is_users {
         let stream = d.stream("rollbacks", 0, 0);
         rollbacks::draw(setup, deployment.is_on_disk, &mut d.of(stream));
@@ -270,8 +277,8 @@ fn draw_long_transfers(setup: &mut Setup, deployment: &mut Deployment, d: &mut D
 }
 
 /// A quarter of the state machines run beside their replicas, and half of those are on disk. A user's state is where the user has it.
-fn draw_applier(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>, wishes: &Wishes) {
-    if !one_in(d, 4) && !wishes.has_store {
+fn draw_applier(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>, wishes: &Wishes, aims: Aims) {
+    if !one_in(d, aims.odds(4)) && !wishes.has_store {
         return;
     }
     let timeout = setup.settings.election_timeout;
@@ -301,6 +308,7 @@ fn draw_machines(
     d: &mut Draw<'_>,
     origin: Origin,
     wishes: &Wishes,
+    has_storms: bool,
 ) {
     deployment.has_flaky_disks = one_in(d, 6);
     deployment.disk_bytes = one_in(d, 6).then(|| d.log_uniform(64 << 10, 2 << 20));
@@ -314,8 +322,8 @@ fn draw_machines(
     }
     let timeout = setup.settings.election_timeout;
     deployment.steady_reads = if one_in(d, 8) { d.log_uniform(timeout / 8, timeout) } else { 0 };
-    // A steady load uses up events, and the clients whose history is judged need their share.
-    if wishes.events.is_none() && setup.lives == 1 && setup.events < 50_000 {
+    // A steady load uses up events, and the clients whose history is judged need their share. Storms silence it.
+    if wishes.events.is_none() && !has_storms && setup.lives == 1 && setup.events < 50_000 {
         setup.events *= if deployment.steady_reads > 0 { 3 } else { 1 + u64::from(deployment.steady > 0) };
     }
     let diverges = setup.faults.iter().any(|fault| matches!(fault.what, FaultKind::Diverge(..)));
@@ -384,9 +392,8 @@ fn draw_disasters(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'
 
 /// The responses change in one run of eight, and in every other one with frequent snapshots. The manual asks for the latest feature level first, so these runs change no other version.
 fn draw_release(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
-    let is_version = |fault: &Fault| matches!(fault.what, FaultKind::Upgrade | FaultKind::Downgrade);
     let is_drawn = one_in(d, if setup.settings.snapshot_after_bytes < 64 << 10 { 2 } else { 8 });
-    if is_drawn && !setup.old_version && !setup.faults.iter().any(is_version) {
+    if is_drawn && !setup.old_version && !setup.faults.iter().any(|fault| fault.what.is_of_version()) {
         let at = setup.settings.election_timeout * d.log_uniform(6, 60);
         deployment.faults.push(FurtherFault { at, what: Further::NextRelease });
     }

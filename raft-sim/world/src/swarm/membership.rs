@@ -1,48 +1,40 @@
 //! Draws what the operator of the cluster does: other members, new leaders, nodes that lose their disks.
 //!
-//! One run in three has an operator. The draws have streams of their own, and a run without an operator is the same as before
+//! One run in three has an operator, and every other one with storms. The draws have streams of their own, and a run without an operator is the same as before
 //! there were any. The other faults are drawn afterwards, so that they strike the spares too.
 
+use super::aims::Aims;
+use super::catalogue::{self, Kind};
 use super::setup::{CONFIGURATION_BYTES, mild_ppm_max};
 use super::{Mode, Setup, one_in};
 use crate::choices::{Choices, Draw};
-use crate::schedule::{Change, Fault, FaultKind, Target};
+use crate::schedule::Fault;
 
 /// The most nodes of a run with an operator, unless that leaves room for fewer than two spares.
 const NODES_MAX: u8 = 9;
 /// The most operations of one kind.
 const OPERATIONS_MAX: usize = 60;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    Change,
-    Cancel,
-    Transfer,
-    Wipe,
-    Retire,
-    CutOff,
-}
-
 /// Each kind with its shortest mean gap and the longest mean time for which the operator insists, both in hundredths of an
 /// election timeout.
-const KINDS: [(Kind, u64, u64); 6] = [
+pub(super) const KINDS: [(Kind, u64, u64); 6] = [
     (Kind::Change, 400, 2_000),
-    (Kind::Cancel, 600, 1),
+    (Kind::CancelChange, 600, 1),
     (Kind::Transfer, 400, 300),
     (Kind::Wipe, 1_500, 200),
     (Kind::Retire, 1_000, 1_500),
-    (Kind::CutOff, 1_000, 600),
+    (Kind::CutOffChange, 1_000, 600),
 ];
 
 /// Adds the spares and the operations to a setup that has no other faults yet.
-pub(super) fn draw(setup: &mut Setup, choices: &mut Choices) {
+pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, aims: Aims) {
     let stream = choices.stream("operator", 0, 0);
     let mut d = Draw::new(choices, stream);
-    if !one_in(&mut d, 3) || !matches!(setup.mode, Mode::Swarm | Mode::Everything) {
+    if !one_in(&mut d, aims.odds(3)) || !matches!(setup.mode, Mode::Swarm | Mode::Everything) {
         return;
     }
     setup.spares = d
-        .between(u64::from(setup.voters == 1), 4)
+        .between(u64::from(setup.voters == 1), aims.nodes(setup.voters).1.into())
         .min(u64::from(NODES_MAX.saturating_sub(setup.voters).max(2))) as u8;
     let most = setup.clock_ppm.iter().map(|ppm| ppm.unsigned_abs()).max().unwrap_or(0);
     for _ in 0..setup.spares {
@@ -79,42 +71,14 @@ fn draw_kind(setup: &mut Setup, d: &mut Draw<'_>, (kind, gap, duration): (Kind, 
     let before = setup.faults.len();
     let mut at = d.exponential(gap_mean);
     while at < setup.horizon && setup.faults.len() - before < OPERATIONS_MAX {
-        // These need a new leader, or a whole change of the members.
-        let is_aimed = matches!(kind, Kind::Retire | Kind::CutOff);
-        let duration =
-            if is_aimed { hundredth * d.between(300, duration) } else { 1 + d.exponential(duration_mean) };
-        let what = draw_what(setup.nodes(), d, kind);
+        let is_aimed = kind.timeouts_least() > 0;
+        let duration = if is_aimed {
+            hundredth * d.between(100 * kind.timeouts_least(), duration)
+        } else {
+            1 + d.exponential(duration_mean)
+        };
+        let what = catalogue::draw(setup, d, kind);
         setup.faults.push(Fault { at, duration, what });
         at += 1 + d.exponential(gap_mean);
-    }
-}
-
-fn draw_what(nodes: u8, d: &mut Draw<'_>, kind: Kind) -> FaultKind {
-    let one = d.below(nodes.into()) as u8;
-    match kind {
-        Kind::Change => FaultKind::Change(draw_change(nodes, one, d)),
-        Kind::Cancel => FaultKind::CancelChange,
-        Kind::Transfer if d.below(4) == 3 => FaultKind::StepDown,
-        Kind::Transfer => FaultKind::Transfer((d.below(2) == 1).then_some(one)),
-        Kind::Retire => FaultKind::Retire(one),
-        Kind::CutOff => FaultKind::CutOffChange(draw_change(nodes, one, d)),
-        Kind::Wipe => FaultKind::Wipe(if d.below(4) == 3 { Target::Leader } else { Target::Nodes(1 << one) }),
-    }
-}
-
-fn draw_change(nodes: u8, one: u8, d: &mut Draw<'_>) -> Change {
-    let all = (1u64 << nodes) - 1;
-    match d.below(10) {
-        0..=2 => Change::AddVoter(one),
-        3 => Change::AddLearner(one),
-        4 => Change::Remove(one),
-        5 => Change::Replace(one),
-        6 => Change::Demote(one),
-        7 => Change::RemoveLeader,
-        // Any set. Each node is a voter, a learner or neither.
-        _ => {
-            let voters = d.below(all + 1) as u16 | 1 << one;
-            Change::To { voters, learners: d.below(all + 1) as u16 & d.below(all + 1) as u16 & !voters }
-        }
     }
 }

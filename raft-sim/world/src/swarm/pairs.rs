@@ -78,7 +78,7 @@ impl Feature {
                 setup.priorities.clear();
             }
             Feature::Levels => {
-                setup.faults.retain(|fault| !matches!(fault.what, FaultKind::Upgrade | FaultKind::Downgrade));
+                setup.faults.retain(|fault| !fault.what.is_of_version());
                 setup.old_version = true;
                 setup.faults.push(Fault {
                     at: timeout * d.between(2, 20),

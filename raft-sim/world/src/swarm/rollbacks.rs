@@ -1,7 +1,7 @@
 //! A rollback that matters: only a bare majority has the newest entries, one of its members loses them, and the others of it are away
 //! for a while. Faults that are drawn one by one hardly ever meet in this way.
 
-use super::faults::split;
+use super::catalogue::split;
 use super::{Setup, one_in};
 use crate::choices::Draw;
 use crate::schedule::{Fault, FaultKind, Shape, Target};

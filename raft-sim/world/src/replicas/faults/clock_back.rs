@@ -21,9 +21,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 
 /// Sets a clock back.
 pub(in crate::replicas) fn set_back(host: &mut Host<'_, '_>, node: usize, by: u64) {
-    if !read_clock(host, node) {
-        return;
-    }
+    let Some(by) = make_noticeable(host, node, by) else { return };
     let by = host.env.machines[node].clock.set_back(host.env.now, by);
     if by == 0 {
         return;
@@ -37,17 +35,20 @@ pub(in crate::replicas) fn set_back(host: &mut Host<'_, '_>, node: usize, by: u6
     }
 }
 
-/// A clock is set back now. A host notices that only if the clock shows less than at its last reading. With leases, the host has just
-/// read it, unless the deployment is reckless and its clocks break the bound anyway.
-fn read_clock(host: &mut Host<'_, '_>, node: usize) -> bool {
+/// How far a clock is set back now. A host notices that only if the clock shows less than at its last reading, and leases rest on that,
+/// unless the deployment is reckless and its clocks break the bound anyway. So a host has just read it, and the clock of a paused one goes
+/// back further than a run lasts, if it can.
+fn make_noticeable(host: &mut Host<'_, '_>, node: usize, by: u64) -> Option<u64> {
     let is_unnoticed =
         host.scene().is_reckless() && host.env.setup.excuses_stale_reads && !host.env.setup.keeps_leases();
     if host.env.setup.settings.lease_drift_ppm.is_none() || is_unnoticed {
-        return true;
+        return Some(by);
     }
-    let is_paused = host.env.now < host.env.machines[node].condition.paused_until;
-    if !is_paused {
-        host.read_clock(node);
+    let paused_until = host.env.machines[node].condition.paused_until;
+    if host.env.now < paused_until {
+        let by = by.max(4 * paused_until.max(host.env.setup.horizon));
+        return (by <= host.scene().reading(node).0).then_some(by);
     }
-    !is_paused
+    host.read_clock(node);
+    Some(by)
 }

@@ -88,10 +88,21 @@ fn offer_reads(host: &mut Host<'_, '_>) -> Result<(), Breach> {
     if host.env.is_closing() {
         return Ok(());
     }
+    if waits(host, Event::Reads) {
+        return Ok(());
+    }
     host.env.count_event(Event::Reads, 0);
     host.env.plan(host.env.now + host.env.deployment.steady_reads, Event::Reads);
     learn_requests(host);
     nodes_of(host.cluster().addressed()).try_for_each(|node| offer_known_query(host, node))
+}
+
+/// Whether a storm silences the load. It looks again later.
+fn waits(Host { env, .. }: &mut Host<'_, '_>, event: Event) -> bool {
+    if env.is_silent() {
+        env.plan(env.now + env.setup.settings.election_timeout, event);
+    }
+    env.is_silent()
 }
 
 /// A node gets one such query.
@@ -120,7 +131,7 @@ pub(in crate::replicas) fn begin_load_in_transfer(host: &mut Host<'_, '_>) -> Re
 
 /// The next commands come: to any member in the chaos, and to the leader in the stage.
 fn offer_load(host: &mut Host<'_, '_>, round: u32, event: Event) -> Result<(), Breach> {
-    if round != host.faults.load.round || (round == 0 && host.env.is_closing()) {
+    if round != host.faults.load.round || (round == 0 && host.env.is_closing()) || waits(host, event) {
         return Ok(());
     }
     host.env.count_event(event, 0);

@@ -27,10 +27,12 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if self.env.machines[node].generation != generation || self.env.put_off(node, event).is_some() {
             return Ok(());
         }
-        let Some(is_restore) = self.cluster.nodes[node].running_mut().and_then(|running| running.work.take())
-        else {
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
+        if self.env.lags(event) {
+            running.is_work_slow = true;
             return Ok(());
-        };
+        }
+        let Some(is_restore) = running.work.take() else { return Ok(()) };
         self.env.count_event(event, generation.into());
         self.heal_store(node);
         let has_failed = if is_restore {

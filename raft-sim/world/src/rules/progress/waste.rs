@@ -17,8 +17,8 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::sorted::Map;
 
 use super::office::is_sign_of_life;
-use crate::cluster::Scene;
 use crate::cluster::node::Running;
+use crate::cluster::{ByNode, Scene};
 use crate::counts::Tally;
 use crate::exemptions::Exemption;
 use crate::measures::Measure;
@@ -77,6 +77,8 @@ pub(crate) struct Waste {
     requests: u64,
     /// Snapshots that a leader began to send to a follower.
     transfers: u64,
+    /// The lowest `pinned_bytes_max` that each process has had.
+    pinned: ByNode<u64>,
 }
 
 impl Waste {
@@ -239,6 +241,10 @@ impl Waste {
             Fact::Sent { node, envelope } => self.check_sent(scene, node, envelope)?,
             Fact::Arrives { from, node, envelope } => self.note_took(scene, from, node, envelope),
             Fact::Asked { .. } => self.note_request(),
+            Fact::Started { node, config } => self.pinned[node] = config.pinned_bytes_max,
+            Fact::Reconfigured { node, config } => {
+                self.pinned[node] = config.pinned_bytes_max.min(self.pinned[node])
+            }
             Fact::Excused { node } => self.excuse(node),
             Fact::Removed { node, member } => self.removed(node, member),
             Fact::Replaced { node } => self.replaced(node),
@@ -273,8 +279,7 @@ impl Waste {
         let (term, applied) = (raft.term(), running.replica.applied());
         // No entry is longer than this.
         let entry = scene.env.setup.entry_bytes_max();
-        let (bytes, pinned) =
-            ((applied.0 - before.index.0) * entry, scene.env.setup.settings.pinned_bytes_max);
+        let (bytes, pinned) = ((applied.0 - before.index.0) * entry, self.pinned[node]);
         // A node that its leader has removed need not get all of it.
         let is_member = |to: &usize| raft.configuration().names(scene.cluster.members[*to]);
         // The one message that ends a requested transfer may be lost.
