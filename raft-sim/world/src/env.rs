@@ -45,7 +45,9 @@ pub(crate) struct Env {
     pub(crate) present: Event,
     pub(crate) queue: Queue,
     pub(crate) period: Period,
-    pub(crate) ending: Ending,
+    /// The trial under way, and one that begins after the present event.
+    pub(crate) trial: Option<Trial>,
+    pub(crate) next_trial: Option<Trial>,
     pub(crate) storm: Option<Storm>,
     /// When a fault last struck a node. For a fault with a duration, when it ends.
     pub(crate) struck: u64,
@@ -77,14 +79,13 @@ pub(crate) enum Period {
     Healed,
 }
 
-/// An end of the chaos from which the [world](crate::world) goes back.
+/// A turn of the run from which the [world](crate::world) goes back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ending {
-    None,
-    /// One begins after the present event.
-    Due,
-    /// The present healing is one.
-    Tried,
+pub(crate) enum Trial {
+    /// The faults end, and the nodes converge.
+    Ending,
+    /// This machine loses power, and its node starts again.
+    PowerLoss(usize),
 }
 
 impl Env {
@@ -105,7 +106,8 @@ impl Env {
             present: Event::Reads,
             queue: Queue::default(),
             period: Period::Chaos,
-            ending: Ending::None,
+            trial: None,
+            next_trial: None,
             storm: None,
             struck: 0,
             fault_stream: choices.stream("fault", 0, 0),

@@ -25,7 +25,7 @@ use raft_sim_oracles::failure::Breach;
 use crate::clients::{Asker, Clients, Request, Servers};
 use crate::cluster::Scene;
 use crate::cluster::phase::{Phase, Stage};
-use crate::env::{Crash, Ending, Env, Event};
+use crate::env::{Crash, Env, Event};
 use crate::erased::Program;
 use crate::faults::Processes;
 use crate::rules::fact::Fact;
@@ -189,7 +189,7 @@ impl<'s> Hosts<'s> for Replicas<'s> {
     fn has_settled(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<bool, Breach> {
         let mut host = self.state.host(env, clients, &mut self.faults, &mut self.observers);
         let has_settled = closing::advance_closing(&mut host, &mut self.stages)?;
-        if has_settled && host.env.ending != Ending::Tried {
+        if has_settled && host.env.trial.is_none() {
             host.tell(Fact::Finished)?;
         }
         Ok(has_settled)

@@ -84,6 +84,8 @@ rules! {
     outcomes: replica::outcomes::Outcomes,
     sessions: replica::sessions::EqualSessions,
     throughput: progress::throughput::Throughput [waste],
+    lost_states: replica::lost_state::LostStates,
+    asked_snapshots: progress::asked_snapshots::AskedSnapshots,
     room: progress::room::Room,
     time: replica::time::Times,
 }

@@ -4,9 +4,10 @@
 //!   chaos: anything may happen  ->  outage: no node reaches another one  ->  healed: a quorum must make progress
 //! ```
 //!
-//! A later fault often cures what an earlier one has broken, so one healing shows little. Where a fault asks for it, the world therefore tries
-//! an *ending*: it heals at once, and waits until the nodes have converged. Then it goes back, and the chaos goes on. Only the count of
-//! the events, the decisions and the fingerprint do not go back, so a failure in an ending is one of the run like any other.
+//! A later fault often cures what an earlier one has broken, and a crash ends a rare state that has more to show. Where a fault asks for it,
+//! the world therefore makes a *trial*: it heals at once and waits until the nodes have converged, or it takes the power of a machine and waits
+//! until its node runs. Then it goes back, and the chaos goes on. Only the count of the events, the decisions, the fingerprint and the
+//! exemptions do not go back, so a failure in a trial is one of the run like any other.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -16,7 +17,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::clients::{Clients, Request, Servers};
 use crate::counts::Tally;
 use crate::env::network::Arrival;
-use crate::env::{Crash, Ending, Env, Event, Period};
+use crate::env::{Crash, Env, Event, Period, Trial};
 use crate::erased::AnyWorkload;
 use crate::faults::{self, Processes};
 use crate::marks::Marks;
@@ -31,6 +32,9 @@ const STEPS_MAX: u64 = 50_000_000;
 /// Steps between two looks at the healed nodes; in the chaos there are four times as many. A look costs more than an event.
 const LOOK_EVERY: u64 = 16;
 
+/// The trial of a power loss ends after so many events, even if other faults keep the node from running.
+const START_EVENTS_MAX: u64 = 200;
+
 /// The whole state of a run. A clone continues exactly as the original does.
 #[derive(Clone, Debug)]
 pub(crate) struct World<'s, H> {
@@ -42,14 +46,14 @@ pub(crate) struct World<'s, H> {
     steps_at_now: u64,
     /// Extra events in the chaos.
     overtime: u64,
-    /// While an ending is tried: the world from before it.
+    /// During a trial: the world from before it.
     resumes: Option<Box<World<'s, H>>>,
 }
 
 /// What runs on the machines: our replicas, or the processes of any [`Subject`](crate::subject::Subject). The hosts show what their
 /// processes do to the rules, so each method may end with a breach.
 pub(crate) trait Hosts<'s>: Servers + Processes<'s> + Sized {
-    /// A copy that goes on exactly as these hosts would. Without one, no ending is tried.
+    /// A copy that goes on exactly as these hosts would. Without one, there are no trials.
     fn fork(&self) -> Option<Self> {
         None
     }
@@ -173,36 +177,51 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         }
     }
 
-    /// Heals now, and keeps the way back.
+    /// Keeps the way back, and begins a trial.
     #[cold]
-    fn try_ending(&mut self) -> Result<(), Breach> {
-        self.env.ending = Ending::None;
+    fn begin_trial(&mut self, trial: Trial) -> Result<(), Breach> {
         let Some(hosts) = self.hosts.fork() else { return Ok(()) };
-        self.env.trace(None, "ending", || "the faults end here for a trial".to_owned());
         let (env, clients) = (self.env.clone(), self.clients.clone());
         self.resumes = Some(Box::new(World { env, clients, hosts, resumes: None, ..*self }));
-        self.env.ending = Ending::Tried;
-        self.env.end_storm();
-        self.hosts.heal(&mut self.env, &mut self.clients)
+        let World { env, clients, hosts, .. } = self;
+        let is_near = env.network.is_near;
+        env.end_storm();
+        (env.trial, env.network.is_near) = (Some(trial), is_near);
+        match trial {
+            Trial::Ending => {
+                env.trace(None, "trial", || "the faults end here".to_owned());
+                hosts.heal(env, clients)
+            }
+            Trial::PowerLoss(node) => {
+                env.trace(Some(node), "trial", || "the power fails here".to_owned());
+                hosts.crash(env, clients, node, Crash::PowerLoss { down: Some(1) })
+            }
+        }
     }
 
-    /// An ending has broken no rule, or only one that an exemption covers.
+    /// A trial has broken no rule, or only one that an exemption covers.
     #[cold]
     fn go_back(&mut self) -> Result<bool, Breach> {
         let Some(before) = self.resumes.take() else { return Ok(false) };
         let World { env: mut ended, hosts, .. } = std::mem::replace(self, *before);
         hosts.findings(&mut ended);
-        let Env { events, choices, fingerprint, counts, .. } = ended;
+        let Env { events, choices, fingerprint, counts, trial, .. } = ended;
         let known = self.env.counts.exemptions();
         self.env.counts.exempt_like(&counts);
-        self.env.counts.tally(Tally::Endings);
-        self.env.counts.tally_many(Tally::EndingEvents, events - self.env.events);
+        let (trials, their_events) = match trial {
+            Some(Trial::PowerLoss(_)) => (Tally::TrialStarts, Tally::TrialStartEvents),
+            Some(Trial::Ending) | None => (Tally::Endings, Tally::EndingEvents),
+        };
+        self.env.counts.tally(trials);
+        self.env.counts.tally_many(their_events, events - self.env.events);
         // The chaos keeps its share of the events.
         self.env.setup.events += events - self.env.events;
         (self.env.events, self.env.choices, self.env.fingerprint) = (events, choices, fingerprint);
-        self.env.trace(None, "ending", || {
+        self.env.trace(None, "trial", || {
             let new = counts.exemptions().into_iter().filter(|name| !known.contains(name));
-            new.fold("the run goes on from before it".to_owned(), |all, name| all + "; it needed " + name)
+            new.fold("it is over, and the run goes on from before it".to_owned(), |all, name| {
+                all + "; it needed " + name
+            })
         });
         Ok(true)
     }
@@ -232,6 +251,14 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             }
             return Ok(true);
         }
+        if let (Some(Trial::PowerLoss(node)), Some(before)) = (self.env.trial, &self.resumes) {
+            let goes_on = !self.hosts.listens(node) && self.env.events < before.env.events + START_EVENTS_MAX;
+            return if goes_on && self.step()? {
+                Ok(true)
+            } else {
+                self.env.violation.take().map_or(Ok(false), Err)
+            };
+        }
         if !self.env.is_closing() {
             let Env { setup, events, now, .. } = &self.env;
             if *events < setup.events + self.overtime && *now < setup.horizon && self.step()? {
@@ -239,8 +266,8 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
                 if self.steps.is_multiple_of(4 * LOOK_EVERY) {
                     self.hosts.look(&mut self.env, &mut self.clients)?;
                 }
-                if self.env.ending == Ending::Due {
-                    self.try_ending()?;
+                if let Some(trial) = self.env.next_trial.take() {
+                    self.begin_trial(trial)?;
                 }
                 return Ok(true);
             }

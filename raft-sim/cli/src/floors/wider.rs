@@ -79,6 +79,8 @@ const SHARES: &[(Tally, Needs, u64)] = &[
     (Tally::HeldUntilFact, |_| true, 300),
     (Tally::Endings, |_| true, 300),
     (Tally::EndingEvents, |_| true, 300),
+    (Tally::TrialStarts, |_| true, 300),
+    (Tally::TrialStartEvents, |_| true, 300),
     (Tally::Bursts, |_| true, 200),
     (Tally::SharedCommands, |_| true, 150),
     (Tally::LeasesAndTransfers, |_| true, 87),

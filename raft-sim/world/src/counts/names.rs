@@ -272,6 +272,8 @@ counts! {
         HeldUntilFact "datagrams held back until a later fact",
         Endings "endings that were tried in the chaos",
         EndingEvents "events in such endings",
+        TrialStarts "power losses and starts that were tried in the chaos",
+        TrialStartEvents "events in such starts",
         Bursts "bursts of commands at one node",
         SharedCommands "commands sent before an earlier one of their session was answered",
         LeasesAndTransfers "runs with leases and transfers",

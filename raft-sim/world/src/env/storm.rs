@@ -25,7 +25,7 @@ pub(crate) struct Storm {
     pub(crate) lag_ppm: [u32; ACTIVITIES],
     /// The shortest and the longest time of a lag or a fault.
     pub(crate) spans: (u64, u64),
-    /// The events of the run at its beginning, without those of endings.
+    /// The events of the run at its beginning, without those of trials.
     pub(crate) since: u64,
 }
 
@@ -45,9 +45,9 @@ impl Event {
 }
 
 impl Env {
-    /// The events so far, without those of endings.
+    /// The events so far, without those of trials.
     pub(crate) fn own_events(&self) -> u64 {
-        self.events - self.counts.tallied(Tally::EndingEvents)
+        self.events - self.counts.tallied(Tally::EndingEvents) - self.counts.tallied(Tally::TrialStartEvents)
     }
 
     pub(crate) fn is_silent(&self) -> bool {

@@ -28,7 +28,6 @@ use super::faults::operator::REGROWTH;
 use super::faults::{Host, capacity};
 use crate::choices::Choices;
 use crate::cluster::phase::{Leadership, Phase, Stage};
-use crate::env::Ending;
 use crate::rules::fact::Fact;
 use crate::rules::progress::bad_link::Verdict;
 use crate::rules::progress::elections::check_outsiders;
@@ -91,11 +90,11 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
             if !is_calm || host.env.now < host.env.struck {
                 return still_waits(host.scene(), host.clients, deadline, core, "with no new request");
             }
-            if host.env.ending == Ending::Tried {
-                return Ok(true);
-            }
             if !scrub::are_disks_whole(host.scene(), members, deadline)? {
                 return Ok(false);
+            }
+            if host.env.trial.is_some() {
+                return Ok(true);
             }
             capacity::size_disks(host, None);
             Stage::Asking { deadline: host.scene().bound() }

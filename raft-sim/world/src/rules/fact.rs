@@ -238,7 +238,7 @@ facts! {
         /// The batch of a process is synced.
         BatchEnded { node, is_of_log: bool },
         /// An operation of any job has ended.
-        Performed { node, op: &'a DiskOp, has_failed: bool },
+        Performed { node, op: &'a DiskOp, job: &'a [DiskOp], has_failed: bool },
         /// That was a sync of the directory in a batch or a recovery.
         DirectorySynced { node },
         /// An operation fails, since the disk is too small by so many bytes.

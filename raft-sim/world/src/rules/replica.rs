@@ -8,6 +8,7 @@ pub(crate) mod epoch;
 pub(crate) mod errors;
 pub(crate) mod invariants;
 pub(crate) mod leases;
+pub(super) mod lost_state;
 pub(crate) mod one_history;
 pub(crate) mod outcomes;
 pub(crate) mod promises;

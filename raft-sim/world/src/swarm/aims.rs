@@ -7,7 +7,7 @@ use crate::choices::{Choices, Draw};
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Aims {
     ppm: u32,
-    tries_endings: bool,
+    makes_trials: bool,
 }
 
 impl Aims {
@@ -17,7 +17,7 @@ impl Aims {
         if wishes.is_users || d.below(4) == 0 {
             return Aims::default();
         }
-        Aims { ppm: d.log_uniform(32_000, 250_000) as u32, tries_endings: d.below(3) > 0 }
+        Aims { ppm: d.log_uniform(32_000, 250_000) as u32, makes_trials: d.below(8) > 0 }
     }
 
     pub(super) fn has_storms(self) -> bool {
@@ -52,7 +52,7 @@ impl Aims {
             setup.crash.recovery_ppm /= self.thinning().div_ceil(2);
             deployment.aimed_ppm = self.ppm;
             // A short life has an ending of its own.
-            deployment.tries_endings = self.tries_endings && setup.lives == 1;
+            deployment.makes_trials = self.makes_trials && setup.lives == 1;
         }
     }
 }

@@ -94,7 +94,7 @@ pub struct Deployment {
     pub(crate) aimed_ppm: u32,
     /// At some facts like those, the run tries how it would end.
     #[serde(skip_serializing_if = "is_zero")]
-    pub(crate) tries_endings: bool,
+    pub(crate) makes_trials: bool,
     /// Clients share sessions, so that a session has several commands under way.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) shares_sessions: bool,
@@ -241,8 +241,8 @@ impl Deployment {
         add("damage beyond repair", &|it| it.is_reckless = false);
         add("damage before repair", &|it| it.damages_again = false);
         add("further changes of the members", &|it| it.is_managed = false);
-        add("aimed faults", &|it| (it.aimed_ppm, it.tries_endings) = (0, false));
-        add("endings", &|it| it.tries_endings = false);
+        add("aimed faults", &|it| (it.aimed_ppm, it.makes_trials) = (0, false));
+        add("endings", &|it| it.makes_trials = false);
         add("shared sessions", &|it| it.shares_sessions = false);
         for (place, fault) in self.faults.iter().enumerate() {
             add(fault.what.words(), &|it| _ = it.faults.remove(place));

@@ -13,7 +13,7 @@ use crate::cluster::node::Process;
 use crate::counts::Tally;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::env::network::Catch;
-use crate::env::{ELSEWHERE, Ending, Event};
+use crate::env::{ELSEWHERE, Event, Trial};
 use crate::schedule::message_kind;
 use crate::swarm::Deployment;
 
@@ -30,7 +30,9 @@ const COPIES: u64 = 8;
 /// A storm begins so many times as often as it strikes, while those so far have taken less than so many tenths of the events.
 const STORMS: (u64, u64) = (16, 6);
 /// An [ending](crate::world) is tried so many times as often, while those so far have taken less than this part of the events.
-const ENDINGS: (u64, u64) = (1, 6);
+const ENDINGS: (u64, u64) = (2, 4);
+/// The same for the trial of a power loss after an operation of a disk.
+const POWER_LOSSES: (u64, u64) = (8, 12);
 
 /// What is known of the facts so far.
 #[derive(Clone, Debug)]
@@ -76,7 +78,11 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
             | Fact::Answers { .. }
             | Fact::StateChanged { .. }
     );
-    if !is_bookkeeping && !host.faults.aims.seen.is_empty() && !host.env.is_closing() {
+    if !is_bookkeeping
+        && !host.faults.aims.seen.is_empty()
+        && !host.env.is_closing()
+        && host.env.trial.is_none()
+    {
         consider(host, fact);
     }
 }
@@ -85,7 +91,7 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
 #[inline(never)]
 fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     let Some(node) = fact.node() else { return };
-    let kind = (fact.kind().0 << 8 | detail(fact)) << 16 | state(host, node);
+    let kind = (fact.kind().0 << 16 | detail(fact)) << 16 | state(host, node);
     let place = (kind.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - COUNTERS.ilog2())) as usize;
     let (aims, env) = (&mut host.faults.aims, &mut *host.env);
     aims.seen[place] += 1;
@@ -105,9 +111,13 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
         None => ppm * u64::from(may_begin) * STORMS.0,
     };
     let holds = ppm * u64::from(matches!(fact, Fact::Sent { .. }));
-    let may_end =
-        env.deployment.tries_endings && ENDINGS.1 * env.counts.tallied(Tally::EndingEvents) < env.events;
-    let chances = [strikes, holds, holds * COPIES, ppm * u64::from(may_end) * ENDINGS.0];
+    let may_try = |events, (times, part)| {
+        times * u64::from(env.deployment.makes_trials && part * env.counts.tallied(events) < env.own_events())
+    };
+    let ends = ppm * may_try(Tally::EndingEvents, ENDINGS);
+    let is_of_disk = matches!(fact, Fact::Performed { .. });
+    let loses_power = ppm * may_try(Tally::TrialStartEvents, POWER_LOSSES) * u64::from(is_of_disk);
+    let chances = [strikes, holds, holds * COPIES, ends, loses_power];
     let Some(case) = env.choices.rare(aims.stream, &chances.map(|ppm| ppm.min(PPM / 5) as u32)) else {
         return;
     };
@@ -122,7 +132,8 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
         }
         1 => env.network.catch(Some(Catch::Hold)),
         2 => env.network.catch(Some(Catch::Copy)),
-        _ => env.ending = Ending::Due,
+        3 => env.next_trial = Some(Trial::Ending),
+        _ => env.next_trial = Some(Trial::PowerLoss(node)),
     }
 }
 
@@ -132,7 +143,7 @@ fn detail(fact: Fact<'_>) -> u64 {
         |file: &str| u64::from(file.starts_with(SEGMENTS)) + 2 * u64::from(file.starts_with(SNAPSHOTS));
     match fact {
         Fact::Sent { envelope, .. } | Fact::Took { envelope, .. } => message_kind(&envelope.message).into(),
-        Fact::Performed { op, has_failed, .. } => {
+        Fact::Performed { op, job, has_failed, .. } => {
             let op = match op {
                 DiskOp::Create { file, .. } => of_file(file),
                 DiskOp::Write { file, .. } => 4 + of_file(file),
@@ -140,7 +151,8 @@ fn detail(fact: Fact<'_>) -> u64 {
                 DiskOp::Remove { file } => 12 + of_file(file),
                 DiskOp::SyncDirectory => 16,
             };
-            2 * op + u64::from(has_failed)
+            // Batches and recoveries of another length do something else.
+            (2 * op + u64::from(has_failed)) << 5 | job.len().min(31) as u64
         }
         Fact::Replied { outcome, .. } => match outcome {
             Outcome::Done(_) => 0,

@@ -4,7 +4,7 @@ use raft_core::journal::DiskOp;
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Hooks, Host, Window};
-use crate::cluster::node::Process;
+use crate::cluster::node::{Job, Process};
 use crate::counts::Tally;
 use crate::disk_ops::{SEGMENTS, bytes_of, fault_of, interrupt, is_sync, perform, shortfall};
 use crate::env::{Crash, Event};
@@ -37,7 +37,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return Ok(());
         }
         let Some(mut job) = self.cluster.nodes[node].job.take() else { return Ok(()) };
-        let ended = self.end_op(node, &job.ops[job.next])?;
+        let ended = self.end_op(node, &job)?;
         if ended.is_none() && job.ops[job.next] == DiskOp::SyncDirectory {
             self.tell(Fact::DirectorySynced { node })?;
         }
@@ -52,8 +52,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
     }
 
-    /// Performs an operation. Returns an effect if the operation failed.
-    pub(super) fn end_op(&mut self, node: usize, op: &DiskOp) -> Result<Option<Tally>, Breach> {
+    /// Performs the next operation of a job. Returns an effect if the operation failed.
+    pub(super) fn end_op(&mut self, node: usize, job: &Job) -> Result<Option<Tally>, Breach> {
+        let op = &job.ops[job.next];
         let shortfall = shortfall(self.env, node, op);
         if shortfall > 0 {
             self.tell(Fact::DiskFull { node, shortfall })?;
@@ -67,7 +68,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             perform(&mut self.env.machines[node].disk, op)
                 .map_err(|error| errors::invalid_op(node, op, &error))?;
         }
-        self.tell_often(Fact::Performed { node, op, has_failed: failed.is_some() })?;
+        self.tell_often(Fact::Performed { node, op, job: &job.ops, has_failed: failed.is_some() })?;
         if failed.is_none() {
             self.cue(Cue::DiskUsed { node, is_too_small: false })?;
         }

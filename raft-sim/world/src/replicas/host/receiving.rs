@@ -52,7 +52,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return Ok(());
         };
         let now = self.scene().reading(node);
-        match self.end_op(node, &job.ops[job.next])? {
+        match self.end_op(node, &job)? {
             None => {}
             // A full disk is the only failure that does not stop the node: it goes on without this snapshot.
             Some(Tally::DiskFull) => {

@@ -49,8 +49,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         else {
             return Ok(());
         };
-        let op = writing.job.ops[writing.job.next].clone();
-        match (self.end_op(node, &op)?, &op) {
+        match (self.end_op(node, &writing.job)?, &writing.job.ops[writing.job.next]) {
             (None, _) => {}
             (Some(Tally::DiskFull), DiskOp::Create { bytes, .. }) if self.is_put_off(node) => {
                 return self.put_off_snapshot(node, *bytes);

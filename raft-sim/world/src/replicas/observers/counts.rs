@@ -101,7 +101,7 @@ impl<'s> Audit<'_, 's> {
                 ChangeOutcome::LeaderChanged => Tally::ChangesCutOff,
             }),
             Fact::Performed { op: DiskOp::Sync { .. }, has_failed: false, .. } => counts.tally(Tally::Syncs),
-            Fact::Performed { node, op: DiskOp::Remove { file }, has_failed: false } => {
+            Fact::Performed { node, op: DiskOp::Remove { file }, has_failed: false, .. } => {
                 self.count_if(Tally::SegmentsRemoved, file.starts_with(SEGMENTS) && self.is(node, |_| true))
             }
             Fact::SealAsked { .. } => counts.tally(Tally::Seals),

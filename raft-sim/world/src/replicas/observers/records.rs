@@ -63,7 +63,9 @@ impl Audit<'_, '_> {
                 return env.network.name_message(packet, message.copied().unwrap_or(NO_MESSAGE));
             }
             Fact::Received { node, packet, .. } => return env.record_received(node, packet),
-            Fact::Performed { node, op, has_failed } => return disk_ops::record(env, node, op, has_failed),
+            Fact::Performed { node, op, has_failed, .. } => {
+                return disk_ops::record(env, node, op, has_failed);
+            }
             Fact::Applied { applied, .. } => {
                 What::Applied { index: applied.index.0, command: format!("{:016x}", applied.command) }
             }

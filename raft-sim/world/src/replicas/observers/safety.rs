@@ -47,7 +47,7 @@ impl Audit<'_, '_> {
                 let checked = oracles.recovered(node, restored, report, &machines[node].disk);
                 self.judge(node, || acts::recovered(restored), checked)?
             }
-            Fact::Performed { node, op, has_failed: false } => self.check_synced(node, op)?,
+            Fact::Performed { node, op, has_failed: false, .. } => self.check_synced(node, op)?,
             Fact::DirectorySynced { node } => self.check_files(node)?,
             Fact::Sealed { node } => self.check_sealed(node)?,
             Fact::Configured { node, is_other: true } => {

@@ -54,7 +54,7 @@ impl Room {
             }
             Fact::BatchBegun { node, ops, is_of_log: true } => self.check_segments(node, ops)?,
             Fact::DiskFull { node, shortfall } => check_full_start(scene, notes, node, shortfall)?,
-            Fact::Performed { node, op: DiskOp::Create { .. }, has_failed: false } => {
+            Fact::Performed { node, op: DiskOp::Create { .. }, has_failed: false, .. } => {
                 self.check_disk_use(scene, node)?
             }
             _ => {}

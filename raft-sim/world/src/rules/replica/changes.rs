@@ -3,14 +3,15 @@
 //! 1. Unless the change is forced, the voters change only if those of the target that have answered the leader lately could elect a
 //!    leader. Otherwise the cluster stands still for as long as the others are down.
 //! 2. A change is not done if a later leader had committed entries before it was asked for: its members may be other ones.
+//! 3. The outcome of a change says which members the cluster has. One that was cancelled in time is not done.
 
 use raft_core::message::VoteDecision;
-use raft_core::{ChangeId, ChangeOutcome, Configuration};
+use raft_core::{ChangeId, ChangeOutcome, Configuration, MemberSet, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::oracle::elects_with;
 
-use crate::cluster::Scene;
-use crate::rules::fact::Fact;
+use crate::cluster::{ByNode, Scene};
+use crate::rules::fact::{Fact, Order};
 use crate::rules::notes::Notes;
 use crate::rules::progress::office::Offices;
 
@@ -19,7 +20,19 @@ const LATELY_TIMEOUTS: u64 = 2;
 
 /// The rules about changes of the members.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Changes;
+pub(crate) struct Changes {
+    /// The last change of the members that each process has accepted.
+    accepted: ByNode<Option<Accepted>>,
+}
+
+#[derive(Clone, Debug)]
+struct Accepted {
+    term: Term,
+    before: MemberSet,
+    voters: MemberSet,
+    learners: MemberSet,
+    is_cancelled: bool,
+}
 
 impl Changes {
     #[inline(always)]
@@ -32,10 +45,64 @@ impl Changes {
     ) -> Result<(), Breach> {
         match fact {
             Fact::Joint { node } => check_joint(scene, offices, node)?,
-            Fact::ChangeEnded { node, id, outcome } => check_ended(scene, node, id, outcome)?,
+            Fact::Ordered { node, order, refusal: None } => self.note_order(scene, node, order),
+            Fact::ChangeEnded { node, id, outcome } => {
+                check_ended(scene, node, id, outcome)?;
+                self.check_outcome(scene, node, outcome)?
+            }
             _ => {}
         }
         Ok(())
+    }
+
+    /// A process has accepted an order. The host has not read its configurations since.
+    fn note_order(&mut self, scene: Scene<'_>, node: usize, order: Order<'_>) {
+        let accepted = &mut self.accepted[node];
+        match order {
+            Order::Members(target) => {
+                *accepted = scene.view(node).map(|view| Accepted {
+                    term: view.term,
+                    before: scene.cluster.roll.latest[node].1.voters.clone(),
+                    voters: target.voters.clone(),
+                    learners: target.learners.clone(),
+                    is_cancelled: false,
+                })
+            }
+            Order::Level(_) => *accepted = None,
+            Order::Cancel => accepted.iter_mut().for_each(|accepted| accepted.is_cancelled = true),
+            Order::Transfer(_) | Order::StepDown => {}
+        }
+    }
+
+    fn check_outcome(&mut self, scene: Scene<'_>, node: usize, outcome: ChangeOutcome) -> Result<(), Breach> {
+        let (Some(accepted), Some(running)) =
+            (self.accepted[node].take(), scene.cluster.nodes[node].running())
+        else {
+            return Ok(());
+        };
+        let raft = running.replica.raft();
+        let Some(committed) = raft.configuration_at(raft.standing().commit) else { return Ok(()) };
+        let has = |voters: &MemberSet| committed.voters == *voters && !committed.is_joint();
+        let is_reached = has(&accepted.voters) && committed.learners == accepted.learners;
+        let is_true = match outcome {
+            ChangeOutcome::Done => is_reached && !accepted.is_cancelled,
+            ChangeOutcome::Cancelled => has(&accepted.before) && accepted.is_cancelled,
+            ChangeOutcome::TimedOut => has(&accepted.before),
+            // In its own term it has seen the change through, and should say so.
+            ChangeOutcome::LeaderChanged => {
+                !(is_reached && raft.term() == accepted.term && accepted.voters != accepted.before)
+            }
+        };
+        if is_true {
+            return Ok(());
+        }
+        let (cancelled, Accepted { before, voters, .. }) =
+            (if accepted.is_cancelled { ", which it has agreed to cancel," } else { "" }, &accepted);
+        Err(broken(format!(
+            "n{} ends the change from {before:?} to {voters:?}{cancelled} as {outcome:?}, and has committed {:?}",
+            node + 1,
+            committed.voters
+        )))
     }
 }
 

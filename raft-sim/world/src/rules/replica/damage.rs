@@ -5,7 +5,7 @@ use raft_core::replica::StopReason;
 use raft_core::wire::WireError;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
-use crate::cluster::Scene;
+use crate::cluster::{ByNode, Scene};
 use crate::env::network::PACKET;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
@@ -15,6 +15,10 @@ use crate::rules::notes::Notes;
 pub(crate) struct Damage {
     /// The node that has just read damage.
     reader: Option<usize>,
+    /// A recovery has repaired the disk, and no fault has struck it since.
+    is_repaired: ByNode<bool>,
+    /// The members that have stopped it since then for what they had heard, as bits.
+    witnesses: ByNode<u16>,
 }
 
 impl Damage {
@@ -30,9 +34,9 @@ impl Damage {
             Fact::Decoded { node, is_corrupted: true, error: None, .. } => {
                 ("wire-checksum", node, "took a datagram with a flipped bit".to_owned())
             }
-            // Datagrams of two boots may contradict each other, and a packet may be for another link.
             Fact::Decoded { node, packet, is_corrupted: false, error: Some(error) }
-                if *error != WireError::Inconsistent && knows_its_kind(scene, node, packet) =>
+                if (*error != WireError::Inconsistent || !may_contradict(scene, packet))
+                    && knows_its_kind(scene, node, packet) =>
             {
                 ("intact-datagram", node, format!("refuses a datagram that is whole: {error}"))
             }
@@ -50,6 +54,19 @@ impl Damage {
             {
                 ("damage-read", node, "has read damaged data from its disk, and goes on".to_owned())
             }
+            Fact::Damaged { node, .. } | Fact::RolledBack { node, .. } | Fact::Shortened { node } => {
+                (self.is_repaired[node], self.witnesses[node]) = (false, 0);
+                return Ok(());
+            }
+            Fact::Recovered { node, .. } => {
+                self.is_repaired[node] = true;
+                return Ok(());
+            }
+            Fact::MetDamage { node } if self.is_repaired[node] => (
+                "repair-lasts",
+                node,
+                "finds damage, and no fault has struck its disk since its last start".to_owned(),
+            ),
             Fact::Recovers { node, restored, .. }
                 if restored.hard_state().abstaining && !nodes[node].damaged =>
             {
@@ -67,8 +84,15 @@ impl Damage {
                 ("scrub", node, format!("reports damage in a file that is whole: {damaged}"))
             }
             // It may stop again: other members may have heard of higher boots.
-            Fact::Stopped { node, reason: StopReason::SetBack { .. } } if nodes[node].was_set_back => {
-                return Ok(());
+            Fact::Stopped { node, reason: StopReason::SetBack { witness } } if nodes[node].was_set_back => {
+                let bit = scene.cluster.members.iter().position(|it| it == witness).map_or(0, |it| 1 << it);
+                let is_again = self.witnesses[node] & bit != 0;
+                self.witnesses[node] |= bit;
+                // There, old datagrams tell the witness of higher boots at any time.
+                if !is_again || scene.env.deployment.is_reckless {
+                    return Ok(());
+                }
+                ("repair-lasts", node, format!("stops again for a rollback of which {witness} has told it"))
             }
             Fact::StoppedAtRead { node, has_failed, .. } if has_failed || nodes[node].damaged => {
                 return Ok(());
@@ -80,6 +104,12 @@ impl Damage {
         };
         Err(Breach::new(FailureKind::Invariant, rule, format!("n{} {does}", node + 1)))
     }
+}
+
+/// Datagrams of two processes with one boot number may contradict each other, and a packet may be for another link.
+fn may_contradict(scene: Scene<'_>, packet: u32) -> bool {
+    let packet = scene.env.network.packet(packet);
+    packet.bytes.starts_with(&PACKET) || scene.cluster.nodes.iter().any(|node| node.repeats_boots)
 }
 
 /// A host without links can't read their packets.
