@@ -24,6 +24,8 @@ pub(super) struct Applying {
     pub(super) applied: Index,
     /// Bytes of entries handed out since the current snapshot. A restart replays them.
     pub(super) bytes_since_snapshot: u64,
+    /// The last entry of the next snapshot, and how many of those bytes it covers. Only a replica says so.
+    pub(super) frozen: Option<(Index, u64)>,
     phase: Phase,
 }
 
@@ -60,13 +62,14 @@ impl Applying {
             handed_out: Index(0),
             applied: Index(0),
             bytes_since_snapshot: 0,
+            frozen: None,
             phase: snapshot.map_or(ENTRIES, |snapshot| Phase::Snapshot(Box::new(snapshot), WriteNumber(0))),
         }
     }
 
     /// For a state machine that has applied the entries through this index.
     pub(super) fn after(applied: Index) -> Applying {
-        Applying { handed_out: applied, applied, bytes_since_snapshot: 0, phase: ENTRIES }
+        Applying { handed_out: applied, applied, bytes_since_snapshot: 0, frozen: None, phase: ENTRIES }
     }
 
     /// Notes an installed snapshot: it replaces the state next, whatever the host does now. It is durable with this write.

@@ -326,11 +326,15 @@ impl Leader {
         });
     }
 
-    /// Fails the change when this node steps down.
+    /// Ends the change when this node steps down. It has failed, unless its last entry was committed during a handover.
     pub(super) fn fail_change(&mut self, node: &mut Node) {
-        if let Some(change) = self.change.take() {
-            node.notices.push_back(Action::ChangeEnded(change.id, ChangeOutcome::LeaderChanged));
-        }
+        let Some(change) = self.change.take() else { return };
+        let present = node.configuration();
+        let target =
+            Configuration { feature_level: change.feature_level, ..change.target.configuration(present) };
+        let is_done = change.round == Round(0) && *present == target && node.is_configuration_committed();
+        let outcome = if is_done { ChangeOutcome::Done } else { ChangeOutcome::LeaderChanged };
+        node.notices.push_back(Action::ChangeEnded(change.id, outcome));
     }
 
     /// When the newcomers must have caught up.

@@ -72,8 +72,16 @@ impl Raft {
         rules.into_iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, why)| Err(why))
     }
 
-    /// Bytes of the entries after an index that were handed out, as far as they are in memory.
+    /// A snapshot through this index begins, and covers so many of the bytes that were applied since the current one.
+    pub(crate) fn note_frozen(&mut self, last: Index, bytes: u64) {
+        self.node.applying.frozen = Some((last, bytes));
+    }
+
+    /// Bytes of the entries after an index that were handed out. Without [`note_frozen`](Raft::note_frozen), only those in memory count.
     fn unsnapshotted_bytes_after(&self, index: Index) -> u64 {
+        if let Some((_, covered)) = self.node.applying.frozen.filter(|(last, _)| *last == index) {
+            return self.node.applying.bytes_since_snapshot.saturating_sub(covered);
+        }
         let applied = self
             .node
             .log

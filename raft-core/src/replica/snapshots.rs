@@ -127,6 +127,7 @@ impl<S: StateMachine> Replica<S> {
             "no snapshot is taken of a state behind the current one"
         );
         self.snapshotting = Some(form);
+        self.raft.note_frozen(last.index, self.applied_bytes());
         Some(DueSnapshot {
             last,
             configuration,
