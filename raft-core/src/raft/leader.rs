@@ -212,13 +212,16 @@ impl Leader {
         from: Sender,
         m: &AppendAcknowledgement,
     ) -> Result<(), Violation> {
+        // The log may have been cut behind the entry since it was sent.
+        let own =
+            (m.matched >= self.term_start).then_some(LogId { term: node.hard_state.term, index: m.matched });
         let Some(peer) = self.peer_answered(node, from, m.round) else { return Ok(()) };
         if m.matched > node.log.last().index {
             return Err(Violation::AcknowledgedBeyondLog(from.member));
         }
         peer.feature_level = m.feature_level;
         let is_news = peer.acknowledge(m.matched, node.now);
-        if is_news && let Some(entry) = node.log.id_at(m.matched) {
+        if is_news && let Some(entry) = node.log.id_at(m.matched).or(own) {
             node.note_acknowledged(from.member, entry);
         }
         if let Mode::Snapshot(transfer) = &peer.mode
