@@ -61,9 +61,6 @@ pub(crate) trait Servers {
     fn note_attempt(&mut self, _: Asker, _: OperationHandle, _: Option<SessionRequest>) -> u64 {
         0
     }
-
-    /// A client got the answer to an operation.
-    fn note_answered(&mut self, _: &Env) {}
 }
 
 /// A client's request on its way.

@@ -54,6 +54,8 @@ pub(crate) struct Env {
     pub(crate) choices: Choices,
     /// For faults that pick something when they strike.
     pub(crate) fault_stream: Stream,
+    /// For what is tried beside the run.
+    pub(crate) drill_stream: Stream,
     /// For the order in which a resumed process handles the events that waited for it.
     wake_stream: Stream,
     pub(crate) network: Network,
@@ -111,6 +113,7 @@ impl Env {
             storm: None,
             struck: 0,
             fault_stream: choices.stream("fault", 0, 0),
+            drill_stream: choices.stream("drill", 0, 0),
             wake_stream: choices.stream("wake", 0, 0),
             choices,
             network,
@@ -146,6 +149,12 @@ impl Env {
         let at = until + self.choices.below(self.wake_stream, WAKE_SPREAD);
         self.plan(at, event);
         Some(at)
+    }
+
+    /// If a process is handling the events that have waited for it: when it has had them all.
+    pub(crate) fn waking_until(&self, node: usize) -> Option<u64> {
+        let since = self.machines[node].condition.paused_until;
+        (since > 0 && (since..since + WAKE_SPREAD).contains(&self.now)).then(|| since + WAKE_SPREAD)
     }
 
     /// Sends a datagram. Returns an effect if it is lost at once.

@@ -23,7 +23,6 @@ use raft_core::replica::SessionRequest;
 use raft_sim_oracles::failure::Breach;
 
 use crate::clients::{Asker, Clients, Request, Servers};
-use crate::cluster::Scene;
 use crate::cluster::phase::{Phase, Stage};
 use crate::env::{Crash, Env, Event};
 use crate::erased::Program;
@@ -83,10 +82,6 @@ impl Servers for Replicas<'_> {
         request: Option<SessionRequest>,
     ) -> u64 {
         self.observers.rules.note_attempt(asker, operation, request)
-    }
-
-    fn note_answered(&mut self, env: &Env) {
-        self.observers.note_answered(Scene { env, cluster: self.state.cluster() });
     }
 }
 

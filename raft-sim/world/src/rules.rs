@@ -79,7 +79,6 @@ rules! {
     quiescence: progress::quiescence::Quiescence,
     refusals: replica::refusals::Refusals [stalls],
     invariants: replica::invariants::Invariants,
-    diagnoses: replica::diagnosis::Diagnoses,
     changes: replica::changes::Changes [office],
     outcomes: replica::outcomes::Outcomes,
     sessions: replica::sessions::EqualSessions,

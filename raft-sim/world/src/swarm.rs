@@ -426,6 +426,8 @@ fn draw_youth(setup: &mut Setup, choices: &mut Choices) {
     if !one_in(&mut d, 12) {
         return;
     }
+    // Each life has its own healing, which takes more events than its chaos.
+    setup.horizon /= 2;
     setup.lives = (setup.horizon / (setup.settings.election_timeout * YOUTH)) as u32;
     setup.events = u64::from(setup.lives) * d.between(300, 1_000);
     if setup.settings.snapshot_after_bytes < u64::MAX {

@@ -81,6 +81,8 @@ const SHARES: &[(Tally, Needs, u64)] = &[
     (Tally::EndingEvents, |_| true, 300),
     (Tally::TrialStarts, |_| true, 300),
     (Tally::TrialStartEvents, |_| true, 300),
+    (Tally::LatePolls, |_| true, 300),
+    (Tally::DamageDrills, |_| true, 400),
     (Tally::Bursts, |_| true, 200),
     (Tally::SharedCommands, |_| true, 150),
     (Tally::LeasesAndTransfers, |_| true, 87),

@@ -330,7 +330,6 @@ impl<'s> Turn<'_, 's> {
     fn succeeded(&mut self, client: usize, asking: &Asking<'s>, answer: &AnswerOf<'s>) {
         self.env.counts.tally(Tally::OpsOk);
         self.clients.all[client].vain = 0;
-        self.servers.note_answered(self.env);
         if asking.request.is_none() && matches!(asking.ask, Ask::Command(_)) {
             self.env.counts.tally(Tally::OpsWithoutSession);
         }

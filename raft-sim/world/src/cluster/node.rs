@@ -72,6 +72,8 @@ pub(crate) struct Running<'s> {
     pub(crate) tick_at: Option<u64>,
     /// Its clock was set back since its last tick.
     pub(crate) is_set_back: bool,
+    /// It has handled something since it was last asked for its actions.
+    pub(crate) has_deferred: bool,
     /// Open requests: the client, and the number of the answer that the client waits for.
     pub(crate) tickets: Map<Ticket, (u32, u32)>,
     pub(crate) leads: bool,

@@ -67,10 +67,11 @@ impl Scene<'_> {
             + further_tries * 4 * settings.retransmit_after.max(self.env.round_trip())
     }
 
-    /// On a new or idle link, so many bytes take a further round trip for each doubling of ten packets (RFC 6928). Pacing spreads the last
-    /// window over half of one more.
+    /// On a new or idle link, so many bytes take a further round trip for each doubling of the first window. That has ten packets (RFC 6928),
+    /// and the manual lets the links of a node share sixteen. Pacing spreads the last window over half of one more.
     pub(crate) fn slow_start(&self, bytes: u64) -> u64 {
-        let doublings = if self.env.deployment.linked == 0 { 0 } else { (1 + bytes / 12_000).ilog2() };
+        let first = (19_200 / (self.cluster.nodes.len() as u64 - 1).max(1)).min(12_000);
+        let doublings = if self.env.deployment.linked == 0 { 0 } else { (1 + bytes / first).ilog2() };
         u64::from(2 * doublings + doublings.min(1)) * self.env.round_trip() / 2
     }
 

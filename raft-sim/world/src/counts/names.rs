@@ -274,6 +274,8 @@ counts! {
         EndingEvents "events in such endings",
         TrialStarts "power losses and starts that were tried in the chaos",
         TrialStartEvents "events in such starts",
+        LatePolls "inputs that a host handled without a poll",
+        DamageDrills "starts from a damaged copy of a disk",
         Bursts "bursts of commands at one node",
         SharedCommands "commands sent before an earlier one of their session was answered",
         LeasesAndTransfers "runs with leases and transfers",

@@ -9,6 +9,7 @@ mod aims;
 pub(super) mod capacity;
 pub(super) mod clock_back;
 mod crashes;
+mod damage_drills;
 pub(super) mod divergence;
 pub(super) mod flaky;
 pub(super) mod foreign;
@@ -107,6 +108,7 @@ impl<'s> Hooks<'s> for Faults<'s> {
     fn cue(host: &mut Host<'_, 's>, cue: Cue<'_>) -> Result<(), Breach> {
         aims::handle(host, cue);
         storms::handle(host, cue)?;
+        damage_drills::handle(host, cue)?;
         further::handle(host, cue)?;
         load::handle(host, cue)?;
         capacity::handle(host, cue)?;

@@ -80,12 +80,6 @@ impl Observers {
         self.watch.marks.begin_event();
     }
 
-    /// A client got the answer to an operation.
-    pub(super) fn note_answered(&mut self, scene: Scene<'_>) {
-        let checked = self.rules.check(Fact::ClientAnswered, scene, &mut self.watch);
-        checked.expect("no rule fails on an answer that has arrived");
-    }
-
     /// Whether a node is receiving a snapshot of ten and more pieces.
     pub(super) fn is_in_long_transfer(&self, node: usize) -> bool {
         self.watch.is_in_long_transfer(node)

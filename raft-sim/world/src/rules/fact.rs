@@ -8,7 +8,8 @@ use raft_core::replica::{DetachError, Now, StopReason, Ticket};
 use raft_core::wire::WireError;
 use raft_core::{
     Boot, ChangeId, ChangeOutcome, Config, Configuration, Epoch, FeatureLevel, Index, Instant, Loaded, LogId,
-    Member, NodeId, Nonce, Refused, Restored, RoleChange, Span, Standing, Target, Term, Violation,
+    Member, NodeId, Nonce, Refused, RestoreError, Restored, RoleChange, Span, Standing, Target, Term,
+    Violation,
 };
 use raft_sim_oracles::failure::Act;
 
@@ -67,6 +68,8 @@ facts! {
         Unreadable { node },
         /// A recovery has read a disk on which each sector of these files is damaged.
         ReadRuin { node, files: &'a [&'a str], starts: bool },
+        /// Recoveries have read a damaged copy of the disk.
+        Reread { node, drill: &'a Reread },
         /// A recovery has read the disk, and begins to repair it.
         Repairs { node, report: &'a RecoveryReport },
         /// The recovery of a disk is done. The oracles have not seen it yet. `is_resumed`: it has kept a part of a snapshot.
@@ -101,6 +104,8 @@ facts! {
         Polled { node, number: u32 },
         /// It has answered, and its action is not performed yet.
         Acts { node },
+        /// It has handled something, and its host gives it more before it asks for actions.
+        Defers { node },
         /// It has no action left. If it has stopped, its host does not know yet.
         Exhausted { node },
         /// All actions of a node are performed. It may have stopped.
@@ -109,6 +114,8 @@ facts! {
         Rests { node, has_told: bool },
         /// A process has handled something that is no message. Its actions are not performed yet.
         Moved { node, by: Input, before: &'a Standing },
+        /// The fact before this one was the first of its kind, in a node of that state.
+        Unusual { node },
         /// A tick was due, and all actions are performed.
         Ticked { node },
         /// A tick that was not due has led to an action.
@@ -299,8 +306,6 @@ facts! {
         Outside { node },
     }
     of_cluster {
-        /// A client got the answer to an operation.
-        ClientAnswered,
         /// The operator has raised the limit for snapshots.
         LimitRaised,
         /// The processes that start from now on are of the next release.
@@ -322,6 +327,17 @@ facts! {
         /// The last stage is over.
         Finished,
     }
+}
+
+/// The course of a damage drill.
+pub(crate) struct Reread {
+    /// What the disk had before the damage.
+    pub(crate) before: Restored,
+    /// What the last start has found, and how many copies it had to repair; or the first refusal.
+    pub(crate) after: Result<(Restored, u64), RestoreError>,
+    /// The damage may have taken all copies of something that no peer has.
+    pub(crate) is_ruin: bool,
+    pub(crate) steps: String,
 }
 
 /// What a process has handled.

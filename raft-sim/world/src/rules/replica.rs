@@ -2,6 +2,7 @@
 
 pub(crate) mod changes;
 pub(crate) mod damage;
+mod damaged_start;
 pub(crate) mod diagnosis;
 pub(crate) mod divergence;
 pub(crate) mod epoch;

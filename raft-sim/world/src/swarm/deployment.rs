@@ -92,9 +92,12 @@ pub struct Deployment {
     /// In so many of a million cases, a kind of fact that occurs in a chaos of the usual length has a fault aimed at it.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) aimed_ppm: u32,
-    /// At some facts like those, the run tries how it would end.
-    #[serde(skip_serializing_if = "is_zero")]
+    /// At some facts like those, the run tries how it would end, or what a power loss would do.
+    #[serde(alias = "tries_endings", skip_serializing_if = "is_zero")]
     pub(crate) makes_trials: bool,
+    /// After a pause, a host handles all that has waited before it asks for actions.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) polls_late: bool,
     /// Clients share sessions, so that a session has several commands under way.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) shares_sessions: bool,
@@ -242,7 +245,8 @@ impl Deployment {
         add("damage before repair", &|it| it.damages_again = false);
         add("further changes of the members", &|it| it.is_managed = false);
         add("aimed faults", &|it| (it.aimed_ppm, it.makes_trials) = (0, false));
-        add("endings", &|it| it.makes_trials = false);
+        add("trials", &|it| it.makes_trials = false);
+        add("late polls", &|it| it.polls_late = false);
         add("shared sessions", &|it| it.shares_sessions = false);
         for (place, fault) in self.faults.iter().enumerate() {
             add(fault.what.words(), &|it| _ = it.faults.remove(place));

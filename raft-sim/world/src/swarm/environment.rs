@@ -62,6 +62,7 @@ pub(super) fn draw(
         deployment.loss_percent = d.log_uniform(1, LOSS_PERCENT_MAX.into()) as u8;
     }
     deployment.shares_sessions = one_in(d, 3) && !wishes.is_users;
+    deployment.polls_late = !one_in(d, 4) && !wishes.is_users;
     let stream = choices.stream("links", 0, 0);
     deployment.linked = draw_hosts(setup, &mut Draw::new(choices, stream));
     if matches!(setup.mode, Mode::Losses | Mode::Jam) {
@@ -72,6 +73,7 @@ pub(super) fn draw(
     }
     let stream = choices.stream("environment", 1, 0);
     let d = &mut Draw::new(choices, stream);
+    let options = (setup.settings.quiescence, setup.settings.lease_drift_ppm, setup.excuses_stale_reads);
     if origin == Origin::Defaults {
         (setup.settings, setup.excuses_stale_reads) = (Settings::default(), false);
     }
@@ -82,6 +84,10 @@ pub(super) fn draw(
     // A user's state machine brings its own sizes, and its answers are compared with its whole log.
     if origin == Origin::Defaults && !wishes.is_users {
         draw_sizes(setup, &mut deployment, d);
+        // Features that are off by default need their share of the storms.
+        if aims.has_storms() && deployment.catch_up_bytes == 0 {
+            (setup.settings.quiescence, setup.settings.lease_drift_ppm, setup.excuses_stale_reads) = options;
+        }
     }
     let stream = d.stream("environment", 4, 0);
     draw_applier(setup, &mut deployment, &mut d.of(stream), wishes, aims);
@@ -312,7 +318,7 @@ fn draw_machines(
 ) {
     deployment.has_flaky_disks = one_in(d, 6);
     deployment.disk_bytes = one_in(d, 6).then(|| d.log_uniform(64 << 10, 2 << 20));
-    deployment.puts_off_snapshots = deployment.disk_bytes.is_some_and(|bytes| bytes % 2 == 1);
+    deployment.puts_off_snapshots = deployment.disk_bytes.map_or(has_storms, |bytes| bytes % 2 == 1);
     deployment.apply_time = if one_in(d, 12) { d.log_uniform(10, 10_000) } else { 0 };
     if deployment.is_detached || wishes.has_store {
         deployment.apply_time = 0;
@@ -356,7 +362,7 @@ fn prefer_far_voter(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw
 
 /// A limit that the state outgrows, always or now and then.
 fn draw_snapshot_limit(deployment: &mut Deployment, d: &mut Draw<'_>) {
-    if one_in(d, 24) {
+    if one_in(d, 10) {
         deployment.snapshot_bytes_max = Some(d.log_uniform(64, 2_048));
     }
 }

@@ -33,6 +33,8 @@ const STORMS: (u64, u64) = (16, 6);
 const ENDINGS: (u64, u64) = (2, 4);
 /// The same for the trial of a power loss after an operation of a disk.
 const POWER_LOSSES: (u64, u64) = (8, 12);
+/// A [damage drill](super::damage_drills) comes so many times as often, and once in so many events at most.
+const DRILLS: (u64, u64) = (4, 1_500);
 
 /// What is known of the facts so far.
 #[derive(Clone, Debug)]
@@ -61,6 +63,9 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     let is_bookkeeping = matches!(
         fact,
         Fact::Polled { .. }
+            | Fact::Unusual { .. }
+            | Fact::Defers { .. }
+            | Fact::Reread { .. }
             | Fact::Acts { .. }
             | Fact::Exhausted { .. }
             | Fact::Drained { .. }
@@ -93,6 +98,9 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     let Some(node) = fact.node() else { return };
     let kind = (fact.kind().0 << 16 | detail(fact)) << 16 | state(host, node);
     let place = (kind.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - COUNTERS.ilog2())) as usize;
+    if host.faults.aims.seen[place] == 0 {
+        host.note(Fact::Unusual { node });
+    }
     let (aims, env) = (&mut host.faults.aims, &mut *host.env);
     aims.seen[place] += 1;
     let seen = aims.seen[place];
@@ -117,8 +125,10 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     let ends = ppm * may_try(Tally::EndingEvents, ENDINGS);
     let is_of_disk = matches!(fact, Fact::Performed { .. });
     let loses_power = ppm * may_try(Tally::TrialStartEvents, POWER_LOSSES) * u64::from(is_of_disk);
-    let chances = [strikes, holds, holds * COPIES, ends, loses_power];
-    let Some(case) = env.choices.rare(aims.stream, &chances.map(|ppm| ppm.min(PPM / 5) as u32)) else {
+    let may_drill = is_of_disk && DRILLS.1 * env.counts.tallied(Tally::DamageDrills) < env.own_events();
+    let drills = ppm * DRILLS.0 * u64::from(may_drill);
+    let chances = [strikes, holds, holds * COPIES, ends, loses_power, drills];
+    let Some(case) = env.choices.rare(aims.stream, &chances.map(|ppm| ppm.min(PPM / 6) as u32)) else {
         return;
     };
     match case {
@@ -133,7 +143,8 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
         1 => env.network.catch(Some(Catch::Hold)),
         2 => env.network.catch(Some(Catch::Copy)),
         3 => env.next_trial = Some(Trial::Ending),
-        _ => env.next_trial = Some(Trial::PowerLoss(node)),
+        4 => env.next_trial = Some(Trial::PowerLoss(node)),
+        _ => env.plan(env.now, Event::Aimed { node: node as u8, what: storms::DRILL }),
     }
 }
 

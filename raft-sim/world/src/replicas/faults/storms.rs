@@ -12,7 +12,7 @@ use super::{Cue, Host, load, versions};
 use crate::choices::Draw;
 use crate::counts::Tally;
 use crate::env::{ELSEWHERE, Env, Event, FLAP, Storm};
-use crate::schedule::{Fault, FaultKind, Shape, Target};
+use crate::schedule::{Fault, FaultKind, Shape, Target, nodes_of};
 use crate::swarm::catalogue::{self, Kind};
 
 /// What a storm can do to a node.
@@ -46,6 +46,8 @@ enum Tide {
     Query,
     /// Some clients turn to it.
     Requests,
+    /// It or the leader is busy for a moment, and its inputs pile up.
+    Busy,
     /// The leader hands over.
     Handover,
     /// One of the storm's [`Strike`]s.
@@ -53,12 +55,13 @@ enum Tide {
 }
 
 /// Each with the range of its rate, in beats of a million.
-const TIDES: [(Tide, u64, u64); 7] = [
+const TIDES: [(Tide, u64, u64); 8] = [
     (Tide::Entries, 200_000, 900_000),
     (Tide::Snapshots, 60_000, 900_000),
     (Tide::Flap, 30_000, 500_000),
     (Tide::Query, 30_000, 900_000),
     (Tide::Requests, 15_000, 500_000),
+    (Tide::Busy, 15_000, 400_000),
     (Tide::Handover, 8_000, 250_000),
     (Tide::Strike, 120_000, 900_000),
 ];
@@ -108,6 +111,7 @@ const PATIENCE: u64 = 2;
 /// What an [`Event::Aimed`] does at its node.
 pub(super) const STRIKE: u8 = 0;
 const BEAT: u8 = 1;
+pub(super) const DRILL: u8 = 2;
 
 /// The storms of a run.
 #[derive(Clone, Debug, Default)]
@@ -133,7 +137,7 @@ pub(crate) struct Storms {
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
         Cue::Due(Event::Aimed { what: BEAT, .. }) => beat(host),
-        Cue::Due(Event::Aimed { node, .. }) => strike(host, node.into()),
+        Cue::Due(Event::Aimed { node, what: STRIKE }) => strike(host, node.into()),
         _ => Ok(()),
     }
 }
@@ -255,6 +259,16 @@ fn turn(host: &mut Host<'_, '_>, storm: Storm, tide: Tide) -> Result<(), Breach>
         }
         (Tide::Query, _) => load::offer_query(host, focus)?,
         (Tide::Requests, _) => host.clients.hurry(env, Some(focus), number | number >> 16),
+        (Tide::Busy, _) => {
+            let node = leader.filter(|_| number % 4 == 3).unwrap_or(focus);
+            let duration = 1 + (number >> 2) % (2 * storm.spans.0);
+            if env.machines[node].condition.paused_until < env.now {
+                schedule(
+                    env,
+                    Fault { at: env.now, duration, what: FaultKind::Pause(Target::Nodes(1 << node)) },
+                );
+            }
+        }
         (Tide::Handover, Some(_)) => {
             let to = (number % 2 == 1).then_some(focus as u8);
             schedule(env, Fault { at: env.now, duration: 1, what: FaultKind::Transfer(to) });
@@ -302,7 +316,11 @@ fn strike(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     env.counts.tally(Tally::Strikes);
     match drawn {
         Strike::Requests => host.clients.hurry(env, Some(node), spared),
-        Strike::Burst => load::offer_burst(host, node)?,
+        Strike::Burst => {
+            // Only several followers together forward more than their leader takes.
+            let others = if spared >> 16 & 3 == 0 { 0 } else { host.cluster().addressed() };
+            nodes_of(others | 1 << node).try_for_each(|node| load::offer_burst(host, node))?
+        }
         Strike::EndLags => env.end_lags(node, !spared as u8),
         Strike::LetGo => {
             for packet in env.network.let_go(node, spared) {

@@ -49,6 +49,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         if let Some(running) = self.cluster.nodes[node].running_mut() {
             running.replica.note_drained();
+            running.has_deferred = false;
         }
         self.tell_often(Fact::Exhausted { node })?;
         self.end_if_stopped(node)?;
@@ -59,6 +60,23 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.follow_quiescence(node);
         self.arm_tick(node);
         self.cue(Cue::Drained { node, commands })
+    }
+
+    /// The same, unless the host first handles all that has piled up during a pause, as an event loop does. Returns whether it has polled.
+    pub(super) fn drain_or_defer(&mut self, node: usize) -> Result<bool, Breach> {
+        let until =
+            self.env.waking_until(node).filter(|_| self.env.deployment.polls_late && !self.env.is_closing());
+        let Some((until, running)) = until.zip(self.cluster.nodes[node].running_mut()) else {
+            return self.drain(node).map(|()| true);
+        };
+        running.has_deferred = true;
+        if running.tick_at.replace(until) != Some(until) {
+            self.env.plan(
+                until,
+                Event::Tick { node: node as u8, generation: self.env.machines[node].generation },
+            );
+        }
+        self.tell(Fact::Defers { node }).map(|()| false)
     }
 
     /// Tells what a state machine has done since the last call. Returns the number of its commands.

@@ -46,7 +46,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         match ended {
             None => {
                 self.begin_op(node)?;
-                self.drain(node)
+                self.drain_or_defer(node).map(drop)
             }
             Some(effect) => self.disk_failed(node, effect),
         }

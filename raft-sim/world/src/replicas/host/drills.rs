@@ -37,16 +37,15 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let settings = self.env.setup.settings.replica();
         let (sessions_max, session_bytes_max) = (settings.sessions_max, settings.session_bytes_max);
         let config = ReplicaConfig { sessions_max, session_bytes_max, ..ReplicaConfig::default() };
-        if self.dice(node).below(4) == 0 {
+        if self.dice().below(4) == 0 {
             self.drill_backup(node, &config)
         } else {
             self.drill_copy(node, &config)
         }
     }
 
-    fn dice(&mut self, node: usize) -> Draw<'_> {
-        let stream = self.env.choices.stream("drill", node as u64, 0);
-        Draw::new(&mut self.env.choices, stream)
+    fn dice(&mut self) -> Draw<'_> {
+        Draw::new(&mut self.env.choices, self.env.drill_stream)
     }
 
     fn drill_backup(&mut self, node: usize, config: &ReplicaConfig) -> Result<(), Breach> {
@@ -81,13 +80,13 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let (lacks_state, may_misfit) =
             (one.has_lost_store || one.lacks_state.is_some(), one.has_lost_log || one.repeats_boots);
         let mut spare = Spare { disk: self.env.machines[node].disk.clone(), store, timer: self.timer() };
-        lose_power(&mut spare.disk, &mut self.dice(node));
+        lose_power(&mut spare.disk, &mut self.dice());
         let before = match read(&spare.disk) {
             Ok(restored) => Some(restored),
             Err(RestoreError::SoleVoterDamaged { .. } | RestoreError::HardStateLost { .. }) => None,
             Err(_) => return Ok(()), // It has lost its identity.
         };
-        let damaged = decay(&mut spare.disk, &mut self.dice(node));
+        let damaged = decay(&mut spare.disk, &mut self.dice());
         let after = read(&spare.disk).ok();
         let stored = spare.store.as_ref().map_or(Index(0), |kept| kept.stored.index());
         let snapshot = before.as_ref().and_then(Restored::snapshot).filter(|snapshot| snapshot.length > 0);
@@ -99,7 +98,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let is_member =
             after.as_ref().is_some_and(|after| after.configuration().names(after.identity().member));
 
-        let d = &mut self.dice(node);
+        let d = &mut self.dice();
         let ahead = Index([1 << 32, 1 << 52, 1 << 61, u64::MAX / 2, u64::MAX][d.below(5) as usize]);
         let random = d.below(1 << 32);
         let (mut way, mut ahead) = (WayBack::Disk { ahead, random }, ahead);
@@ -131,7 +130,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         config: &ReplicaConfig,
     ) -> Result<Result<raft_core::LogId, BootstrapError>, Breach> {
         let (program, mut kept) = (self.program, None);
-        let d = &mut self.dice(node);
+        let d = &mut self.dice();
         let (mut crashes, mut survived) = (d.below(CRASHES_MAX + 1), 0);
         let result = loop {
             let fuse = crashes.checked_sub(1).map(|left| {

@@ -142,6 +142,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             decoder: Decoder::new(wire),
             tick_at: None,
             is_set_back: false,
+            has_deferred: false,
             tickets: Map::new(),
             leads: false,
             announced: None,

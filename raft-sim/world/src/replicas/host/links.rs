@@ -89,7 +89,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             if let Some(running) = self.cluster.nodes[node].running_mut() {
                 running.replica.handle_link(now, peer, room);
             }
-            self.drain(node)?;
+            self.drain_or_defer(node)?;
         }
         Ok(())
     }

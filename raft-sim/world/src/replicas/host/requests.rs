@@ -40,7 +40,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         };
         running.tickets.insert(ticket, request.asker);
         self.note(Fact::Asked { node, ticket, timeout, is_query });
-        self.drain(node)
+        self.drain_or_defer(node).map(drop)
     }
 
     /// A replica ended a request.

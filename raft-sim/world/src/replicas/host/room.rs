@@ -25,11 +25,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         one.capacity < u64::MAX && one.disk.used() > one.capacity - one.capacity / RESERVE_PART
     }
 
-    /// Whether a host goes on whose own snapshot has found no room.
-    pub(super) fn is_put_off(&self, node: usize) -> bool {
-        self.env.deployment.puts_off_snapshots && self.env.now >= self.env.machines[node].condition.full_until
-    }
-
     /// A host goes on without its snapshot of so many bytes.
     pub(super) fn put_off_snapshot(&mut self, node: usize, bytes: u64) -> Result<(), Breach> {
         self.tell(Fact::SnapshotPutOff { node, bytes })?;
@@ -44,7 +39,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(in crate::replicas) fn fits_put_off(&self, node: usize) -> Option<bool> {
         let one = &self.env.machines[node];
         let bytes = self.cluster.nodes[node].running()?.put_off?;
-        Some(one.capacity.saturating_sub(one.disk.used()) >= bytes)
+        Some(
+            self.env.now >= one.condition.full_until && one.capacity.saturating_sub(one.disk.used()) >= bytes,
+        )
     }
 
     /// The hosts ask for the snapshots that they have put off, where there is room now.

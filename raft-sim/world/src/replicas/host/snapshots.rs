@@ -51,7 +51,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         };
         match (self.end_op(node, &writing.job)?, &writing.job.ops[writing.job.next]) {
             (None, _) => {}
-            (Some(Tally::DiskFull), DiskOp::Create { bytes, .. }) if self.is_put_off(node) => {
+            (Some(Tally::DiskFull), DiskOp::Create { bytes, .. })
+                if self.env.deployment.puts_off_snapshots =>
+            {
                 return self.put_off_snapshot(node, *bytes);
             }
             (Some(effect), _) => return self.disk_failed(node, effect),
@@ -83,7 +85,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             self.tell(Fact::SnapshotRefused { node })?;
         }
         self.cue(Cue::SnapshotEnded { node })?;
-        self.drain(node)
+        self.drain_or_defer(node).map(drop)
     }
 
     /// The state that a process leaves if it ends while it writes a snapshot: a part of the present write.

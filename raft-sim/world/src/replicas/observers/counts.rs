@@ -100,6 +100,8 @@ impl<'s> Audit<'_, 's> {
                 ChangeOutcome::TimedOut => Tally::ChangesTimedOut,
                 ChangeOutcome::LeaderChanged => Tally::ChangesCutOff,
             }),
+            Fact::Defers { .. } => counts.tally(Tally::LatePolls),
+            Fact::Reread { .. } => counts.tally(Tally::DamageDrills),
             Fact::Performed { op: DiskOp::Sync { .. }, has_failed: false, .. } => counts.tally(Tally::Syncs),
             Fact::Performed { node, op: DiskOp::Remove { file }, has_failed: false, .. } => {
                 self.count_if(Tally::SegmentsRemoved, file.starts_with(SEGMENTS) && self.is(node, |_| true))

@@ -28,6 +28,11 @@ impl Audit<'_, '_> {
                 let checked = oracles.check_paper(node);
                 self.judge(node, || Act::new("handled"), checked)?
             }
+            Fact::Defers { node } => {
+                self.update_view(node);
+                let checked = self.cluster.oracles.check_paper(node);
+                self.judge(node, || Act::new("handled"), checked)?
+            }
             Fact::Sent { node, envelope } => self.check_sent(node, envelope)?,
             Fact::Takes { node, envelope } => self.show_message(node, envelope),
             Fact::Took { from, node, envelope, result, .. } => {

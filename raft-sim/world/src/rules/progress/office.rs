@@ -9,7 +9,7 @@
 //! And a leader that has such a reason must step down by its next tick: clients would wait for it in vain.
 
 use raft_core::message::{Envelope, Message, MessageClass};
-use raft_core::{Boot, Configuration, Index, Member, RoleChange, RoleName, Term};
+use raft_core::{Boot, Configuration, Index, Member, RoleName, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::oracle::quorum_value;
 
@@ -260,7 +260,14 @@ impl Offices {
             Fact::Replaced { node } => {
                 self.nodes.iter_mut().flatten().for_each(|office| office.note_replaced(node, scene.env.now))
             }
-            Fact::RoleChanged { node, change } => self.check_office(scene, node, change)?,
+            Fact::RoleChanged { node, change } => self.check_office(scene, node, change.role, change.term)?,
+            // The reason may be gone when the node announces that it has stepped down.
+            Fact::Defers { node } => {
+                let standing = scene.cluster.nodes[node].running().map(|it| it.replica.raft().standing());
+                if let Some(standing) = standing.filter(|it| it.role != RoleName::Leader) {
+                    self.check_office(scene, node, standing.role, standing.term)?
+                }
+            }
             Fact::Ticked { node } => self.check_outstayed(scene, node)?,
             _ => {}
         }
@@ -358,14 +365,20 @@ impl Offices {
     }
 
     /// A node's role changed. A leader that stepped down must have a reason.
-    fn check_office(&mut self, scene: Scene<'_>, node: usize, change: &RoleChange) -> Result<(), Breach> {
+    fn check_office(
+        &mut self,
+        scene: Scene<'_>,
+        node: usize,
+        role: RoleName,
+        term: Term,
+    ) -> Result<(), Breach> {
         let (now, nodes) = (scene.env.now, scene.cluster.nodes.len());
         let is_removed = scene.is_removed(node);
         let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
         let (before, batches) = (self.nodes[node].take(), self.batches[node]);
-        if change.role == RoleName::Leader {
+        if role == RoleName::Leader {
             let fresh = Office {
-                term: change.term,
+                term,
                 since: now,
                 had_quorum: now,
                 votes_took: now - running.campaigns_since.unwrap_or(now),
@@ -381,10 +394,10 @@ impl Offices {
                 outrun_since: None,
                 long_outrun_at: None,
             };
-            self.nodes[node] = Some(before.filter(|office| office.term == change.term).unwrap_or(fresh));
+            self.nodes[node] = Some(before.filter(|office| office.term == term).unwrap_or(fresh));
             return Ok(());
         }
-        let Some(office) = before.filter(|office| office.term == change.term && !office.is_excused) else {
+        let Some(office) = before.filter(|office| office.term == term && !office.is_excused) else {
             return Ok(());
         };
         // A late answer may tell a leader that its disk is a copy. Whether that is true is judged when it stops.

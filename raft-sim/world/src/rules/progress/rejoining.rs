@@ -160,12 +160,13 @@ fn is_copying(scene: Scene<'_>, node: usize) -> bool {
     on_disk.and_then(|running| running.writing.as_ref()).is_some_and(|it| it.written.meta().length > 0)
 }
 
-/// Whether a node can't begin a copy of its state on disk: the state is damaged, or a slow call from before the healing has not
-/// returned. Other rules bound both.
+/// Whether a node can't begin a copy of its state on disk: the state is damaged, the disk is full, or a slow call from before the
+/// healing has not returned. Other rules bound these.
 fn is_held_up(scene: Scene<'_>, node: usize) -> bool {
     let running = scene.cluster.nodes[node].running();
     running.is_some_and(|running| {
-        running.replica.is_on_disk() && (running.has_slow_work() || running.replica.is_damaged())
+        running.replica.is_on_disk()
+            && (running.has_slow_work() || running.replica.is_damaged() || running.put_off.is_some())
     })
 }
 

@@ -5,6 +5,7 @@
 //! that stayed small would allow an eighth at most, since twelve clients wait for one append at a time. And hardly any entry is
 //! sent twice in the second part.
 
+use raft_core::replica::Outcome;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use super::waste::Waste;
@@ -52,7 +53,12 @@ impl Throughput {
         waste: &Waste,
     ) -> Result<(), Breach> {
         match fact {
-            Fact::ClientAnswered => self.note_throughput(scene, waste),
+            // Where sessions are scarce, clients may expire each other's for any time. Those requests take the same way.
+            Fact::Answers { outcome, .. }
+                if !matches!(outcome, Outcome::Lost | Outcome::Unknown | Outcome::Refused(_)) =>
+            {
+                self.note_throughput(scene, waste)
+            }
             Fact::ChaosEnded => self.check_throughput(scene, notes, waste)?,
             _ => {}
         }

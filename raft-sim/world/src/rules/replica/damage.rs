@@ -62,6 +62,7 @@ impl Damage {
                 self.is_repaired[node] = true;
                 return Ok(());
             }
+            Fact::Reread { node, drill } => return super::damaged_start::check(node, drill),
             Fact::MetDamage { node } if self.is_repaired[node] => (
                 "repair-lasts",
                 node,

@@ -3,33 +3,9 @@
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::Scene;
-use crate::rules::fact::Fact;
-use crate::rules::notes::Notes;
 
-/// Events between two diagnoses.
-const STRIDE: u64 = 512;
-
-/// Asks a node now and then, whatever it is in the middle of.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Diagnoses;
-
-impl Diagnoses {
-    #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
-        match fact {
-            Fact::Rests { node, .. } if scene.env.events.is_multiple_of(STRIDE) => check(scene, node),
-            _ => Ok(()),
-        }
-    }
-}
-
-#[cold]
-fn check(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
+/// Asks a node, whatever it is in the middle of.
+pub(super) fn check(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
     let running = scene.cluster.nodes[node].running().filter(|running| running.replica.stopped().is_none());
     let Some((running, view)) = running.zip(scene.view(node)) else { return Ok(()) };
     let said = running.replica.raft().diagnose(scene.reading(node));

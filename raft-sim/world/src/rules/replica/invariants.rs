@@ -2,7 +2,7 @@
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
-use crate::cluster::Scene;
+use crate::cluster::{ByNode, Scene};
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
@@ -11,7 +11,10 @@ const CORE_CHECK_STRIDE: u64 = if cfg!(debug_assertions) { 16 } else { 256 };
 
 /// Each core keeps its own invariants.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Invariants;
+pub(crate) struct Invariants {
+    /// Something unusual has happened to the node. A wrong state often lasts only for a few events after that.
+    is_due: ByNode<bool>,
+}
 
 impl Invariants {
     #[inline(always)]
@@ -21,8 +24,16 @@ impl Invariants {
         scene: Scene<'_>,
         _: &mut Notes<'_>,
     ) -> Result<(), Breach> {
-        if let Fact::Rests { node, .. } = fact {
-            check_core(scene, node)?;
+        match fact {
+            Fact::Unusual { node } => self.is_due[node] = true,
+            Fact::Rests { node, .. }
+                if self.is_due[node] || scene.env.events.is_multiple_of(CORE_CHECK_STRIDE) =>
+            {
+                self.is_due[node] = false;
+                check_core(scene, node)?;
+                super::diagnosis::check(scene, node)?;
+            }
+            _ => {}
         }
         Ok(())
     }
@@ -30,8 +41,7 @@ impl Invariants {
 
 /// Checks the core's own invariants now and then. The check is slow, because it reads the whole log.
 fn check_core(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
-    let due = scene.env.events.is_multiple_of(CORE_CHECK_STRIDE);
-    let Some(running) = scene.cluster.nodes[node].running().filter(|_| due) else { return Ok(()) };
+    let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
     let broken = |what| Breach::new(FailureKind::Invariant, "core", format!("n{}: {what}", node + 1));
     let of_links = || running.linked.as_ref().map_or(Ok(()), |linked| linked.links.check_invariants());
     running.replica.check_invariants().and_then(|()| of_links()).map_err(broken)

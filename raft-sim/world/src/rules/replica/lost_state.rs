@@ -18,7 +18,7 @@ impl LostStates {
     pub(in crate::rules) fn see(
         &mut self,
         fact: Fact<'_>,
-        _: Scene<'_>,
+        scene: Scene<'_>,
         _: &mut Notes<'_>,
     ) -> Result<(), Breach> {
         match fact {
@@ -30,7 +30,14 @@ impl LostStates {
                 self.check(node, "answers a client")?
             }
             Fact::SnapshotBegun { node, .. } => self.check(node, "begins a snapshot")?,
-            Fact::SnapshotReplaced { node, .. } => self.check(node, "goes on with a snapshot of its own")?,
+            // The leader's snapshot may have come first, and end at the same entry.
+            Fact::SnapshotReplaced { node, before }
+                if scene.cluster.nodes[node]
+                    .running()
+                    .is_some_and(|it| it.replica.raft().snapshot_last() != before) =>
+            {
+                self.check(node, "goes on with a snapshot of its own")?
+            }
             _ => {}
         }
         Ok(())

@@ -154,7 +154,8 @@ impl Refusals {
             | Refused::SoleVoter
             | Refused::Snapshot(_) => false,
         };
-        if is_true { Ok(()) } else { Err(untrue(node, why)) }
+        // After a late poll, the reason may be gone.
+        if is_true || running.has_deferred { Ok(()) } else { Err(untrue(node, why)) }
     }
 
     /// A node has no action left. It must want a tick by the deadline of each open request, since nothing else may happen until then.

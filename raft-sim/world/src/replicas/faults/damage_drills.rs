@@ -1,0 +1,135 @@
+//! Damage drills: any damage strikes any file in a copy of a disk, and a node starts from it, with crashes in its recovery.
+//!
+//! The cluster bears little damage, and needs many events to repair it. A copy bears any, and costs only its recoveries.
+
+use raft_core::journal::read::HARD_STATE_FILES;
+use raft_core::journal::{DiskOp, JournalConfig, OnDamage, Recovery};
+use raft_core::{RestoreError, Restored};
+use raft_sim_oracles::failure::Breach;
+
+use super::storms::DRILL;
+use super::{Cue, Fact, Host};
+use crate::choices::Draw;
+use crate::disk::{SECTOR, VirtualDisk};
+use crate::disk_ops::{SEGMENTS, SNAPSHOTS, perform};
+use crate::env::Event;
+use crate::rules::fact::Reread;
+
+/// A larger disk takes longer to read, and has nothing else.
+const BYTES_MAX: u64 = 256 << 10;
+
+#[inline(always)]
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+    if let Cue::Due(Event::Aimed { node, what: DRILL }) = cue { drill(host, node.into()) } else { Ok(()) }
+}
+
+#[cold]
+fn drill(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
+    let env = &mut *host.env;
+    if env.machines[node].disk.used() > BYTES_MAX {
+        return Ok(());
+    }
+    let (disk, config) = (env.machines[node].disk.clone(), env.setup.settings.journal());
+    let mut copy =
+        Spare { disk, config, d: Draw::new(&mut env.choices, env.drill_stream), steps: Vec::new() };
+    copy.lose_power();
+    // After a start the hard state vouches for the whole log, so no damage can pass for a torn write.
+    let Ok((before, _)) = copy.start(OnDamage::Refuse) else { return Ok(()) };
+    let is_ruin = copy.damage();
+    let after = copy.start_with_crashes();
+    let steps = copy.steps.join(", ");
+    host.tell(Fact::Reread { node, drill: &Reread { before, after, is_ruin, steps } })
+}
+
+/// A machine beside the cluster.
+struct Spare<'a> {
+    disk: VirtualDisk,
+    config: JournalConfig,
+    d: Draw<'a>,
+    /// What was done to it, in words.
+    steps: Vec<String>,
+}
+
+impl Spare<'_> {
+    fn lose_power(&mut self) {
+        self.disk.power_loss(&mut || self.d.below(2) == 1);
+    }
+
+    /// What a whole recovery finds, and how many copies it repairs.
+    fn start(&mut self, on_damage: OnDamage) -> Result<(Restored, u64), RestoreError> {
+        let recovery = Recovery::start(self.config.clone(), &self.disk, on_damage)?;
+        self.perform(recovery.ops());
+        let repaired = recovery.report().copies_repaired + recovery.report().hard_state_copies_damaged;
+        Ok((recovery.finish().1, repaired))
+    }
+
+    fn perform(&mut self, ops: &[DiskOp]) {
+        ops.iter()
+            .try_for_each(|op| perform(&mut self.disk, op))
+            .expect("a recovery asks for valid operations");
+    }
+
+    /// Up to two recoveries end early, and one ends well. Returns what the start after that finds.
+    fn start_with_crashes(&mut self) -> Result<(Restored, u64), RestoreError> {
+        let crashes = self.d.below(3);
+        for _ in 0..crashes {
+            let recovery = Recovery::start(self.config.clone(), &self.disk, OnDamage::Abstain)?;
+            let (done, rest) = recovery.ops().split_at(self.d.below(recovery.ops().len() as u64) as usize);
+            self.perform(done);
+            let end = match (self.d.below(3), &rest[0]) {
+                (0, _) => "a kill",
+                (1, DiskOp::Sync { file }) => {
+                    self.disk.fail_sync(file, &mut || self.d.below(2) == 1).expect("the file exists");
+                    "a failed sync"
+                }
+                _ => {
+                    self.lose_power();
+                    "a power loss"
+                }
+            };
+            self.steps.push(format!("{end} after {} operations of a recovery", done.len()));
+        }
+        self.start(OnDamage::Abstain)?;
+        self.steps.push("a whole recovery and a power loss".to_owned());
+        self.lose_power();
+        // After a crash, a copy that was repaired in the cache alone looks whole.
+        self.start(OnDamage::Refuse)
+            .map(|(restored, repaired)| (restored, if crashes > 0 { 0 } else { repaired }))
+    }
+
+    /// Damages one or two places. Returns whether that may have taken all copies of something that no peer has.
+    fn damage(&mut self) -> bool {
+        let spared = HARD_STATE_FILES[self.d.below(2) as usize];
+        let (mut is_ruin, mut last) = (false, String::new());
+        for _ in 0..self.d.between(1, 2) {
+            let (disk, d) = (&mut self.disk, &mut self.d);
+            let has_bytes = |name: &&str| disk.read(name).is_some_and(|bytes| !bytes.is_empty());
+            let names: Vec<&str> = disk.names().filter(has_bytes).filter(|name| *name != spared).collect();
+            let file = names[d.below(names.len() as u64) as usize].to_owned();
+            let bytes = disk.read(&file).unwrap_or_default();
+            let used =
+                1 + bytes.chunks(SECTOR).rposition(|sector| *sector != [0; SECTOR]).unwrap_or(0) as u64;
+            // Headers and ends have code of their own.
+            let sector = [d.below(used), d.below(used.min(3)), used - 1][d.below(3) as usize];
+            let other = bytes[d.below(used) as usize * SECTOR..][..SECTOR].to_vec();
+            let (kind, bit) = (d.below(6), d.log_uniform(1, 8 * SECTOR as u64) as usize - 1);
+            let (what, _) = match kind {
+                0 => {
+                    ("a flipped bit", disk.rot(&file, sector, &mut |bytes| bytes[bit / 8] ^= 1 << (bit % 8)))
+                }
+                1 => ("zeros", disk.rot(&file, sector, &mut |bytes| bytes.fill(0))),
+                2 => ("ones", disk.rot(&file, sector, &mut |bytes| bytes.fill(0xff))),
+                3 => ("another sector", disk.rot(&file, sector, &mut |bytes| bytes.copy_from_slice(&other))),
+                4 => ("a cut", disk.cut_short(&file, sector)),
+                _ => ("the loss of the file", disk.lose(&file)),
+            };
+            let has_spare = file.starts_with(SEGMENTS)
+                || file.starts_with(SNAPSHOTS)
+                || HARD_STATE_FILES.contains(&&*file);
+            is_ruin |= !has_spare && (kind >= 4 || file == last);
+            self.steps.push(format!("{what} at sector {sector} of {file}"));
+            last = file;
+        }
+        is_ruin
+    }
+}
