@@ -1,10 +1,12 @@
 //! Defects that a review found, each as the shortest story that shows it.
 
-use super::cluster::{Cluster, Disk, log_of, member};
+use super::cluster::{Cluster, Disk, log_of, member, steady};
 use super::solo::*;
-use crate::action::Action;
+use crate::action::{Action, ChangeOutcome};
 use crate::config::Config;
+use crate::membership::Target;
 use crate::message::*;
+use crate::snapshot::SnapshotMeta;
 use crate::types::*;
 use crate::write::HardState;
 
@@ -92,4 +94,44 @@ fn polling_ends_only_when_nothing_is_left_to_say() {
     node.sync();
     let is_answered = |action: &Action| matches!(action, Action::ReadReady(ready, ..) if *ready == read);
     assert!(node.notices.iter().any(is_answered));
+}
+
+#[test]
+fn a_change_is_done_if_its_last_entry_commits_during_a_handover() {
+    for (matched, outcome) in [(2, ChangeOutcome::LeaderChanged), (3, ChangeOutcome::Done)] {
+        let mut node = Solo::leader(3, 2, &[1]);
+        node.hear(2, acknowledgement(2, 1, 2));
+        let mut target = Target::of_voters([1, 2, 3].map(member));
+        target.learners.extend([member(4)]);
+        let change = node.raft.change_membership(node.now, target).expect("it leads");
+        node.raft.transfer_leadership(node.now, Some(NodeId(2))).expect("server 2 is a voter");
+        node.drain();
+        node.hear(2, acknowledgement(2, 1, matched));
+        node.hear(2, heartbeat(3, 1, 0));
+        let ended = node.notices.iter().find_map(|notice| match notice {
+            Action::ChangeEnded(id, how) => Some((*id, *how)),
+            _ => None,
+        });
+        assert_eq!(ended, Some((change, outcome)));
+    }
+}
+
+#[test]
+fn a_follower_that_lost_an_entry_is_told_although_the_leader_had_compacted_it() {
+    let mut node = Solo::leader_with_config(3, 2, &[1], Config { trailing_entries: 0, ..steady() });
+    let last = node.propose("x").expect("it leads");
+    node.hear(3, acknowledgement(2, 1, 3));
+    let configuration = node.raft.configuration().clone();
+    let snapshot = SnapshotMeta { last, configuration, length: 1, digest: 0 };
+    node.disk.own_snapshots.push((snapshot.clone(), "x".into()));
+    node.raft.offer_snapshot(node.now, snapshot).expect("all is applied");
+    assert_eq!(node.raft.id_at(Index(2)), None);
+    node.hear(2, acknowledgement(2, 1, 2));
+    node.boots.insert(2, 2); // It starts from an older copy of its disk.
+    node.hear(2, Message::Recall(Recall { term: Term(2), nonce: Nonce(1) }));
+    let told = node.sent_to(2).into_iter().find_map(|message| match message {
+        Message::RecallAnswer(answer) => Some(answer.heard.acknowledged),
+        _ => None,
+    });
+    assert_eq!(told, Some(id(2, 2)));
 }

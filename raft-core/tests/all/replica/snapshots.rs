@@ -113,6 +113,17 @@ fn poll_snapshot(world: &mut World, id: u64) -> Option<SnapshotJob<Counter>> {
     })
 }
 
+fn write_snapshot(world: &mut World, id: u64, job: &SnapshotJob<Counter>) {
+    let now = world.now;
+    let node = world.nodes.get_mut(&id).unwrap();
+    let files = &mut node.files;
+    let written = job.write(&mut |op| {
+        perform(files, &[op]);
+        Ok::<(), String>(())
+    });
+    node.replica.handle_snapshot_written(now, &written.expect("the disk is whole"));
+}
+
 /// The first snapshot lacks what was applied while it was written. Who asks for another one then gets it.
 #[test]
 fn a_snapshot_that_is_asked_for_while_one_is_written_is_taken_afterwards() {
@@ -129,17 +140,29 @@ fn a_snapshot_that_is_asked_for_while_one_is_written_is_taken_afterwards() {
     world.at(leader).take_snapshot();
     assert!(poll_snapshot(&mut world, leader).is_none(), "one is being written");
 
-    let now = world.now;
-    let node = world.nodes.get_mut(&leader).unwrap();
-    let files = &mut node.files;
-    let written = first.write(&mut |op| {
-        perform(files, &[op]);
-        Ok::<(), String>(())
-    });
-    node.replica.handle_snapshot_written(now, &written.expect("the disk is whole"));
+    write_snapshot(&mut world, leader, &first);
     assert_eq!(world.at(leader).status().snapshot, first.last());
     world.settle();
     assert_eq!(world.at(leader).status().snapshot.index, applied, "nobody asked again");
+}
+
+#[test]
+fn entries_that_leave_the_cache_while_a_snapshot_is_written_count_towards_the_next_one() {
+    let mut world = compacting();
+    let leader = world.elect();
+    world.pass(SHORT);
+    world.at(leader).take_snapshot();
+    let first = poll_snapshot(&mut world, leader).expect("there is something to cover");
+    let covered = world.at(leader).raft().applied_since_snapshot();
+    for _ in 0..100 {
+        world.propose(leader, None, 1);
+        world.pass(Span::from_millis(1));
+    }
+    let later = world.at(leader).raft().applied_since_snapshot() - covered;
+    write_snapshot(&mut world, leader, &first);
+    assert_eq!(world.at(leader).raft().applied_since_snapshot(), later);
+    world.settle();
+    assert!(world.at(leader).status().snapshot > first.last(), "the next one is due at once");
 }
 
 /// No client is answered from a damaged state. Each one gets its answer from the leader's state, or learns that its command's outcome is
