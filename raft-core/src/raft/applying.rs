@@ -75,6 +75,7 @@ impl Applying {
     /// Notes an installed snapshot: it replaces the state next, whatever the host does now. It is durable with this write.
     pub(super) fn install(&mut self, snapshot: SnapshotMeta, needs: WriteNumber) {
         self.phase = Phase::Snapshot(Box::new(snapshot), needs);
+        self.frozen = None;
     }
 
     /// Notes that the state is damaged. If a snapshot replaces it already, that is enough.

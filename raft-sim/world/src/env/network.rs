@@ -80,7 +80,6 @@ pub(crate) struct Network {
     quiet: NetworkSetup,
     /// The links have only their latency, whatever the routes are.
     pub(crate) is_near: bool,
-    pub(crate) was_near: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -193,7 +192,6 @@ impl Network {
             healed: 0,
             quiet,
             is_near: false,
-            was_near: false,
         }
     }
 

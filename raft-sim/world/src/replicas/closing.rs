@@ -44,6 +44,9 @@ const CALM_TIMEOUTS: u64 = 2;
 /// The length of the third stage, in election timeouts. It is longer than the longest time to an election.
 pub(super) const STAY_TIMEOUTS: u64 = 4;
 
+/// No progress is demanded with a timeout that is too short, and a deadline grows with the log. Such a run waits for so many events at most.
+const UNFIT_EVENTS_MAX: u64 = 100_000;
+
 /// The state of each stage that has one. Only its own file can read or change it.
 #[derive(Clone, Debug)]
 pub(super) struct Stages {
@@ -81,6 +84,9 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
         return Ok(false);
     }
     host.tell(Fact::Looked { members, since })?;
+    if host.env.events > host.env.setup.events + UNFIT_EVENTS_MAX && host.has_short_timeout() {
+        return still_waits(host.scene(), host.clients, 0, core, "with a timeout that is too short");
+    }
     let next = match stage {
         Stage::Resting { deadline } => {
             // A client waits for its whole timeout if its node's process ends. Disks therefore have room before clients send

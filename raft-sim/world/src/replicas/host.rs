@@ -203,6 +203,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.observers.of(self.env, self.clients, self.cluster).excuses(failure)
     }
 
+    /// Whether the exemption `short-timeout` covers all rules of progress.
+    pub(super) fn has_short_timeout(&self) -> bool {
+        self.observers.has_short_timeout()
+    }
+
     #[allow(clippy::wildcard_enum_match_arm, reason = "the world handles the others")]
     pub(super) fn handle(&mut self, event: Event) -> Result<(), Breach> {
         match event {

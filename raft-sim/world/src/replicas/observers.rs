@@ -85,6 +85,10 @@ impl Observers {
         self.watch.is_in_long_transfer(node)
     }
 
+    pub(super) fn has_short_timeout(&self) -> bool {
+        self.excuses.is_advised
+    }
+
     /// The run is over.
     pub(super) fn findings(self, env: &mut Env, phase: &Phase) -> Findings {
         let (transfers, counts) = (self.watch.transfers, &mut env.counts);

@@ -166,8 +166,8 @@ pub(super) fn begin(host: &mut Host<'_, '_>, focus: usize) {
         since,
     };
     let rates = TIDES.map(|(_, least, most)| d.log_uniform(least, most) as u32);
-    env.network.is_near = d.below(8) < 7;
-    env.network.was_near |= env.network.is_near;
+    // A node that is too far away for an election stays so: its advice is judged.
+    env.network.is_near = d.below(8) < 7 && 2 * env.deployment.far_distance <= timeout;
     let (beats_left, depth, tightness) = (d.between(16, 80), d.log_uniform(1, 4), d.below(1 << 16));
     host.faults.storms = Storms {
         strikes,
@@ -191,6 +191,12 @@ fn beat(host: &mut Host<'_, '_>) -> Result<(), Breach> {
     let Some(storm) = host.env.storm else { return Ok(()) };
     let Storms { gap, rates, beats_left, .. } = host.faults.storms;
     if beats_left == 0 {
+        // A paused node would keep the settings of the storm.
+        let awake = host.env.machines.iter().map(|one| one.condition.paused_until).fold(0, u64::max);
+        if awake > host.env.now {
+            host.env.plan(awake, host.env.present);
+            return Ok(());
+        }
         host.env.trace(None, "calm", String::new);
         host.env.end_storm();
         host.clients.hurry(host.env, None, 0);

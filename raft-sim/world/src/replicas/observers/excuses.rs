@@ -15,10 +15,11 @@ use crate::exemptions::Exemption;
 use crate::rules::fact::Fact;
 
 /// Rules that each node can keep by itself, whatever the others have lost.
-const OF_ONE_NODE: [&str; 13] = [
+const OF_ONE_NODE: [&str; 14] = [
     "advice",
     "batch-synced",
     "busy-loop",
+    "damaged-start",
     "deadline",
     "disk-operation",
     "disk-use",
@@ -47,7 +48,7 @@ pub(super) struct Excuses {
     /// The cluster may have lost its quorum.
     is_quorum_lost: bool,
     /// A node has said that a timeout is too short.
-    is_advised: bool,
+    pub(super) is_advised: bool,
 }
 
 impl Audit<'_, '_> {

@@ -232,8 +232,7 @@ impl Elections {
     ) -> Result<(), Breach> {
         let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
         let Deployment { far, far_distance, .. } = scene.env.deployment;
-        let is_far = !scene.env.network.was_near
-            && (far >> from ^ far >> node) & 1 == 1
+        let is_far = (far >> from ^ far >> node) & 1 == 1
             && 2 * far_distance > scene.cluster.nodes[node].election_timeout;
         let is_recent = self.nodes[node]
             .asked

@@ -58,6 +58,11 @@ impl Changes {
     /// A process has accepted an order. The host has not read its configurations since.
     fn note_order(&mut self, scene: Scene<'_>, node: usize, order: Order<'_>) {
         let accepted = &mut self.accepted[node];
+        // An earlier change may have ended, and the host has not heard of that yet.
+        if scene.cluster.nodes[node].running().is_some_and(|running| running.has_deferred) {
+            *accepted = None;
+            return;
+        }
         match order {
             Order::Members(target) => {
                 *accepted = scene.view(node).map(|view| Accepted {
