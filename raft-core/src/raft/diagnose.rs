@@ -52,11 +52,12 @@ impl Raft {
     }
 
     fn leads(&self, now: Instant) -> Result<(), Obstacle> {
-        self.is_active()?;
         let node = &self.node;
-        if self.is_leader() {
+        // An only voter may lead while it still asks others what they have heard of it.
+        if self.is_leader() && node.stopped.is_none() {
             return Ok(());
         }
+        self.is_active()?;
         if let Some(leader) = self.leader() {
             return Err(Obstacle::Follows(leader));
         }
