@@ -139,8 +139,8 @@ pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
     setup.faults = faults::draw(&setup, choices, aims.thinning().into());
     // These runs measure how fast clients are served, and have sizes of their own.
     if (wishes.voters, wishes.clients, wishes.events) == (None, None, None) && origin != Origin::Defaults {
-        losses::draw(&mut setup, choices);
-        jam::draw(&mut setup, choices);
+        losses::draw(&mut setup, choices, aims);
+        jam::draw(&mut setup, choices, aims);
     }
     draw_leases(&mut setup, choices);
     draw_quiescence(&mut setup, choices);

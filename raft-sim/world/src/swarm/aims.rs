@@ -3,7 +3,7 @@
 use super::{Deployment, Mode, Setup, Wishes};
 use crate::choices::{Choices, Draw};
 
-/// Three seeds of four aim faults, and two thirds of those try endings.
+/// Three seeds of four aim faults, and most of those make trials.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Aims {
     ppm: u32,
@@ -27,6 +27,11 @@ impl Aims {
     /// A feature that one seed in so many has is about twice as frequent beside storms, which make the most of it.
     pub(super) fn odds(self, usual: u64) -> u64 {
         if self.ppm > 0 { usual.div_ceil(2) } else { usual }
+    }
+
+    /// A run that measures a rate has no use for storms. So it is three times as frequent among the seeds without them.
+    pub(super) fn odds_of_calm(self, usual: u64) -> u64 {
+        if self.ppm > 0 { usual } else { usual / 3 }
     }
 
     /// The other faults are so many times as far apart. With both kinds in full, the clients would get little done.
@@ -53,6 +58,9 @@ impl Aims {
             deployment.aimed_ppm = self.ppm;
             // A short life has an ending of its own.
             deployment.makes_trials = self.makes_trials && setup.lives == 1;
+        }
+        if deployment.aimed_ppm == 0 {
+            deployment.aims_from = 0;
         }
     }
 }

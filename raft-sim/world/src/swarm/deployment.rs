@@ -92,6 +92,9 @@ pub struct Deployment {
     /// In so many of a million cases, a kind of fact that occurs in a chaos of the usual length has a fault aimed at it.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) aimed_ppm: u32,
+    /// No storm begins before then, so that the first faults of the schedule meet as they were drawn.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) aims_from: u64,
     /// At some facts like those, the run tries how it would end, or what a power loss would do.
     #[serde(alias = "tries_endings", skip_serializing_if = "is_zero")]
     pub(crate) makes_trials: bool,
@@ -197,6 +200,7 @@ impl Deployment {
         let (begin, mut own) = (horizon * u64::from(life), self.clone());
         own.faults.retain(|fault| (begin..begin + horizon).contains(&fault.at));
         own.faults.iter_mut().for_each(|fault| fault.at -= begin);
+        own.aims_from = own.aims_from.saturating_sub(begin);
         if life > 0 {
             // That stage takes longer than all lives together.
             (own.catch_up_bytes, own.catches_up_by_log) = (0, false);
@@ -244,7 +248,7 @@ impl Deployment {
         add("damage beyond repair", &|it| it.is_reckless = false);
         add("damage before repair", &|it| it.damages_again = false);
         add("further changes of the members", &|it| it.is_managed = false);
-        add("aimed faults", &|it| (it.aimed_ppm, it.makes_trials) = (0, false));
+        add("aimed faults", &|it| (it.aimed_ppm, it.aims_from, it.makes_trials) = (0, 0, false));
         add("trials", &|it| it.makes_trials = false);
         add("late polls", &|it| it.polls_late = false);
         add("shared sessions", &|it| it.shares_sessions = false);

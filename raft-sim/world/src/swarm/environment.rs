@@ -137,7 +137,7 @@ pub(super) fn draw(
     draw_machines(setup, &mut deployment, &mut d.of(stream), origin, wishes, aims.has_storms());
     if !wishes.is_users {
         let stream = d.stream("rollbacks", 0, 0);
-        rollbacks::draw(setup, deployment.is_on_disk, &mut d.of(stream));
+        rollbacks::draw(setup, &mut deployment, &mut d.of(stream));
         let stream = d.stream("drills", 0, 0);
         draw_drills(setup, &mut deployment, &mut d.of(stream));
         let stream = d.stream("releases", 0, 0);
@@ -357,7 +357,8 @@ fn prefer_far_voter(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw
         (setup.crash.action_ppm, setup.crash.disk_ppm) = (0, 0);
     }
     setup.load.think = u64::from(setup.load.clients) * 8 * timeout;
-    setup.faults.retain(|fault| fault.at > 40 * timeout);
+    deployment.aims_from = 40 * timeout;
+    setup.faults.retain(|fault| fault.at > deployment.aims_from);
 }
 
 /// A limit that the state outgrows, always or now and then.

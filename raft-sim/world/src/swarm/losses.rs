@@ -1,6 +1,7 @@
 //! Runs in which links lose datagrams for a while, and no other fault strikes. Afterwards clients must get as many answers as
 //! before. Only these runs find a window, a length or a rate that losses made smaller and that never grows again.
 
+use super::aims::Aims;
 use super::{Mode, NetworkSetup, Setup, one_in};
 use crate::choices::{Choices, Draw};
 use crate::schedule::{Fault, FaultKind};
@@ -37,11 +38,11 @@ impl Setup {
     }
 }
 
-/// Turns one in 16 of the runs with drawn settings into such a run. The draws have a stream of their own.
-pub(super) fn draw(setup: &mut Setup, choices: &mut Choices) {
+/// Turns about one in ten of the runs with drawn settings into such a run. The draws have a stream of their own.
+pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, aims: Aims) {
     let stream = choices.stream("losses", 0, 0);
     let mut d = Draw::new(choices, stream);
-    if !one_in(&mut d, 16) || setup.mode != Mode::Swarm {
+    if !one_in(&mut d, aims.odds_of_calm(16)) || setup.mode != Mode::Swarm {
         return;
     }
     let timeout = setup.settings.election_timeout;

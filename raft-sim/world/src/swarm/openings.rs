@@ -22,6 +22,7 @@ pub(super) fn draw(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<
         _ => return,
     };
     let timeout = setup.settings.election_timeout;
+    deployment.aims_from = deployment.aims_from.max(TIMEOUTS * timeout);
     setup.faults.retain(|fault| fault.at > TIMEOUTS * timeout);
     let fault = |(at, duration, what): Move| Fault { at: at * timeout, duration: duration * timeout, what };
     setup.faults.extend(moves.into_iter().map(fault));

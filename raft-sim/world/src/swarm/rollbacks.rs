@@ -2,13 +2,13 @@
 //! for a while. Faults that are drawn one by one hardly ever meet in this way.
 
 use super::catalogue::split;
-use super::{Setup, one_in};
+use super::{Deployment, Setup, one_in};
 use crate::choices::Draw;
 use crate::schedule::{Fault, FaultKind, Shape, Target};
 
 /// A state on disk survives the rollback of its directory, which gives more cases.
-pub(super) fn draw(setup: &mut Setup, is_on_disk: bool, d: &mut Draw<'_>) {
-    if setup.voters < 3 || !one_in(d, if is_on_disk { 4 } else { 12 }) {
+pub(super) fn draw(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+    if setup.voters < 3 || !one_in(d, if deployment.is_on_disk { 4 } else { 12 }) {
         return;
     }
     let (voters, timeout) = (u64::from(setup.voters), setup.settings.election_timeout);
@@ -23,7 +23,8 @@ pub(super) fn draw(setup: &mut Setup, is_on_disk: bool, d: &mut Draw<'_>) {
     let (copied, age) = (timeout * d.between(4, 16), timeout * d.between(6, 16));
     let (end, away) = (copied + age - 1, timeout * d.between(2, 24));
     // The other faults begin when this one has had its effect.
-    setup.faults.retain(|fault| fault.at > end + away + 4 * timeout);
+    deployment.aims_from = end + away + 4 * timeout;
+    setup.faults.retain(|fault| fault.at > deployment.aims_from);
     let mut add = |at, duration, what| setup.faults.push(Fault { at, duration, what });
     add(copied, age, FaultKind::SetBack(Target::Nodes(restored)));
     add(copied, age, apart(behind));

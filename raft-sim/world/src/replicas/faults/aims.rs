@@ -112,7 +112,8 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     // that is cut short begins in the same way.
     let share = u64::from(env.deployment.aimed_ppm) * (env.events + USUAL_EVENTS / 4) / USUAL_EVENTS;
     let ppm = share * u64::from(stride) / u64::from(seen);
-    let may_begin = 10 * env.counts.tallied(Tally::StormEvents) <= STORMS.1 * env.own_events();
+    let may_begin = env.now >= env.deployment.aims_from
+        && 10 * env.counts.tallied(Tally::StormEvents) <= STORMS.1 * env.own_events();
     let strikes = match env.storm {
         Some(storm) if storm.focus == node => ppm * FOCUS,
         Some(_) => ppm * FOCUS / u64::from(ELSEWHERE),

@@ -108,6 +108,8 @@ impl Audit<'_, '_> {
             && let Some(raft) = self.cluster.nodes[to].running().map(|running| running.replica.raft())
             && (raft.is_leader(), raft.term()) == (true, answer.term)
             && !self.rollbacks.goes_on(from)
+            // An entry that the leader has compacted was committed without this acknowledgement.
+            && raft.id_at(answer.matched).is_some()
         {
             let acknowledged = LogId { term: answer.term, index: answer.matched };
             self.cluster.oracles.took(self.cluster.members[to], envelope.from, acknowledged);

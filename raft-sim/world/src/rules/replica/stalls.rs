@@ -56,6 +56,8 @@ impl Stalls {
             Fact::SealAsked { node } => self.nodes[node].ask_for_seal(),
             Fact::BatchBegun { node, is_of_log, .. } => self.note_batch(scene, node, is_of_log),
             Fact::BatchEnded { node, .. } | Fact::ClockSetBack { node } => self.nodes[node].end_batch(),
+            // A write may wait from now on, before its host has seen it.
+            Fact::Defers { node } => _ = self.nodes[node].busy_since.get_or_insert(scene.reading(node)),
             Fact::Drained { node } => self.note_writes(scene, node),
             Fact::Campaigns { node } => self.check_stalled_candidate(scene, node)?,
             Fact::Ticked { node } => self.check_stalled_leader(scene, node)?,
