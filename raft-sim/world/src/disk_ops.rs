@@ -122,20 +122,26 @@ pub fn perform(disk: &mut VirtualDisk, op: &DiskOp) -> Result<(), DiskError> {
 
 /// By how many bytes a full disk is too small for an operation; 0 if it has room.
 pub(crate) fn shortfall(env: &Env, node: usize, op: &DiskOp) -> u64 {
-    let bytes = match op {
+    env.shortfall(node, room_for(env, node, op))
+}
+
+/// The bytes that an operation adds to a disk.
+fn room_for(env: &Env, node: usize, op: &DiskOp) -> u64 {
+    match op {
         DiskOp::Create { bytes, .. } => *bytes,
         DiskOp::Write { file, offset, bytes } if env.machines[node].disk.is_end(file, *offset) => {
             bytes.len() as u64
         }
         DiskOp::Write { .. } | DiskOp::Sync { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => 0,
-    };
-    env.shortfall(node, bytes)
+    }
 }
 
 /// The fault that makes an operation fail, if there is one. The operation may then have had a part of its effect.
 pub(crate) fn fault_of(env: &mut Env, node: usize, op: &DiskOp) -> Option<Tally> {
     match op {
-        _ if shortfall(env, node, op) > 0 => Some(Tally::DiskFull),
+        _ if shortfall(env, node, op) > 0 || (room_for(env, node, op) > 0 && env.is_cramped()) => {
+            Some(Tally::DiskFull)
+        }
         DiskOp::Write { file, offset, bytes } => {
             env.fails_write(node, file, *offset, bytes).then_some(Tally::WriteErrors)
         }

@@ -84,7 +84,7 @@ rules! {
     sessions: replica::sessions::EqualSessions,
     throughput: progress::throughput::Throughput [waste],
     lost_states: replica::lost_state::LostStates,
-    asked_snapshots: progress::asked_snapshots::AskedSnapshots,
+    due_snapshots: progress::due_snapshots::DueSnapshots,
     room: progress::room::Room,
     time: replica::time::Times,
 }

@@ -23,6 +23,8 @@ pub(crate) struct Storm {
     pub(crate) is_silent: bool,
     /// By activity: so many of a million of its steps lag.
     pub(crate) lag_ppm: [u32; ACTIVITIES],
+    /// Other files often take the room that an incoming snapshot needs.
+    pub(crate) is_cramped: bool,
     /// The shortest and the longest time of a lag or a fault.
     pub(crate) spans: (u64, u64),
     /// The events of the run at its beginning, without those of trials.
@@ -52,6 +54,14 @@ impl Env {
 
     pub(crate) fn is_silent(&self) -> bool {
         self.storm.is_some_and(|storm| storm.is_silent)
+    }
+
+    /// Whether an incoming snapshot finds no room now, if it needs some.
+    pub(crate) fn is_cramped(&mut self) -> bool {
+        let storm = self
+            .storm
+            .filter(|storm| storm.is_cramped && matches!(self.present, Event::ReceivingDone { .. }));
+        storm.is_some_and(|storm| self.choices.below(storm.stream, 3) == 2)
     }
 
     /// Whether the step of a job does not end yet. Its event is planned again then.

@@ -140,6 +140,7 @@ impl<'s> Hooks<'s> for Faults<'s> {
     #[inline(always)]
     fn see(host: &mut Host<'_, 's>, fact: Fact<'_>) {
         aims::see(host, fact);
+        storms::see(host, fact);
     }
 
     fn crashes(host: &mut Host<'_, 's>, node: usize, window: Window) -> Result<bool, Breach> {

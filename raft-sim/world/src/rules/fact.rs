@@ -331,6 +331,8 @@ facts! {
 
 /// The course of a damage drill.
 pub(crate) struct Reread {
+    /// How many batches a sector of zeros near the end of the log takes, if it is not reported as damage.
+    pub(crate) hole: Option<u64>,
     /// What the disk had before the damage.
     pub(crate) before: Restored,
     /// What the last start has found, and how many copies it had to repair; or the first refusal.

@@ -1,10 +1,10 @@
 //! The rules of progress and of cost. They need the time, and must know what has struck.
 
 pub(crate) mod answers;
-pub(super) mod asked_snapshots;
 pub(crate) mod bad_link;
 pub(crate) mod busy_loop;
 pub(crate) mod catching_up;
+pub(super) mod due_snapshots;
 pub(crate) mod elections;
 pub(crate) mod handover;
 pub(crate) mod headway;

@@ -28,7 +28,7 @@ const FOCUS: u64 = 4;
 /// Of the messages that are picked, so many times as many are copied as are held back.
 const COPIES: u64 = 8;
 /// A storm begins so many times as often as it strikes, while those so far have taken less than so many tenths of the events.
-const STORMS: (u64, u64) = (16, 6);
+const STORMS: (u64, u64) = (32, 8);
 /// An [ending](crate::world) is tried so many times as often, while those so far have taken less than this part of the events.
 const ENDINGS: (u64, u64) = (2, 4);
 /// The same for the trial of a power loss after an operation of a disk.

@@ -2,8 +2,8 @@
 //!
 //! The cluster bears little damage, and needs many events to repair it. A copy bears any, and costs only its recoveries.
 
-use raft_core::journal::read::HARD_STATE_FILES;
-use raft_core::journal::{DiskOp, JournalConfig, OnDamage, Recovery};
+use raft_core::journal::read::{HARD_STATE_FILES, contents};
+use raft_core::journal::{DiskOp, JournalConfig, OnDamage, Recovery, View};
 use raft_core::{RestoreError, Restored};
 use raft_sim_oracles::failure::Breach;
 
@@ -33,12 +33,13 @@ fn drill(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     let mut copy =
         Spare { disk, config, d: Draw::new(&mut env.choices, env.drill_stream), steps: Vec::new() };
     copy.lose_power();
+    let hole = copy.make_hole();
     // After a start the hard state vouches for the whole log, so no damage can pass for a torn write.
     let Ok((before, _)) = copy.start(OnDamage::Refuse) else { return Ok(()) };
     let is_ruin = copy.damage();
     let after = copy.start_with_crashes();
     let steps = copy.steps.join(", ");
-    host.tell(Fact::Reread { node, drill: &Reread { before, after, is_ruin, steps } })
+    host.tell(Fact::Reread { node, drill: &Reread { hole, before, after, is_ruin, steps } })
 }
 
 /// A machine beside the cluster.
@@ -53,6 +54,22 @@ struct Spare<'a> {
 impl Spare<'_> {
     fn lose_power(&mut self) {
         self.disk.power_loss(&mut || self.d.below(2) == 1);
+    }
+
+    /// In a further copy, a sector near the end of the log reads as zeros. Returns how many batches are lost without a report.
+    fn make_hole(&mut self) -> Option<u64> {
+        let last_batch = |disk: &VirtualDisk| {
+            let view: View<'_> = disk.names().filter_map(|name| Some((name, disk.read(name)?))).collect();
+            contents(&view).ok().filter(|found| found.damage.is_none()).map(|found| found.last_batch)
+        };
+        let file = self.disk.names().filter(|name| name.starts_with(SEGMENTS)).last()?;
+        let used = used_sectors(self.disk.read(file)?);
+        // The other copy of the header may be missing yet.
+        let sector = Some(used - self.d.log_uniform(1, used)).filter(|sector| *sector >= 2)?;
+        let mut holed = self.disk.clone();
+        holed.rot(file, sector, &mut |bytes| bytes.fill(0));
+        let left = last_batch(&holed)?;
+        last_batch(&self.disk)?.checked_sub(left)
     }
 
     /// What a whole recovery finds, and how many copies it repairs.
@@ -107,8 +124,7 @@ impl Spare<'_> {
             let names: Vec<&str> = disk.names().filter(has_bytes).filter(|name| *name != spared).collect();
             let file = names[d.below(names.len() as u64) as usize].to_owned();
             let bytes = disk.read(&file).unwrap_or_default();
-            let used =
-                1 + bytes.chunks(SECTOR).rposition(|sector| *sector != [0; SECTOR]).unwrap_or(0) as u64;
+            let used = used_sectors(bytes);
             // Headers and ends have code of their own.
             let sector = [d.below(used), d.below(used.min(3)), used - 1][d.below(3) as usize];
             let other = bytes[d.below(used) as usize * SECTOR..][..SECTOR].to_vec();
@@ -132,4 +148,9 @@ impl Spare<'_> {
         }
         is_ruin
     }
+}
+
+/// The sectors of a file before the zeros at its end; one at least.
+fn used_sectors(bytes: &[u8]) -> u64 {
+    1 + bytes.chunks(SECTOR).rposition(|sector| *sector != [0; SECTOR]).unwrap_or(0) as u64
 }

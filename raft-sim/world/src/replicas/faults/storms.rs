@@ -8,11 +8,12 @@
 use raft_core::Index;
 use raft_sim_oracles::failure::Breach;
 
-use super::{Cue, Host, load, versions};
+use super::{Cue, Fact, Host, load, state_damage, versions};
 use crate::choices::Draw;
 use crate::counts::Tally;
+use crate::env::network::Catch;
 use crate::env::{ELSEWHERE, Env, Event, FLAP, Storm};
-use crate::schedule::{Fault, FaultKind, Shape, Target, nodes_of};
+use crate::schedule::{Fault, FaultKind, Shape, Target, message_kind, nodes_of};
 use crate::swarm::catalogue::{self, Kind};
 
 /// What a storm can do to a node.
@@ -23,8 +24,6 @@ enum Strike {
     Burst,
     /// Its jobs that lag end.
     EndLags,
-    /// Messages that were held back reach it.
-    LetGo,
     /// A cut of this storm ends early.
     Mend,
     ResetLinks,
@@ -50,30 +49,34 @@ enum Tide {
     Busy,
     /// The leader hands over.
     Handover,
+    /// Messages that were held back reach it, or another node.
+    LetGo,
+    /// Its state is damaged, if it follows.
+    StateDamage,
+    /// Its disk or the leader's has only its reserve left, and a session is closed there.
+    DiskLow,
     /// One of the storm's [`Strike`]s.
     Strike,
 }
 
-/// Each with the range of its rate, in beats of a million.
-const TIDES: [(Tide, u64, u64); 8] = [
-    (Tide::Entries, 200_000, 900_000),
-    (Tide::Snapshots, 60_000, 900_000),
-    (Tide::Flap, 30_000, 500_000),
-    (Tide::Query, 30_000, 900_000),
-    (Tide::Requests, 15_000, 500_000),
-    (Tide::Busy, 15_000, 400_000),
-    (Tide::Handover, 8_000, 250_000),
-    (Tide::Strike, 120_000, 900_000),
+/// One storm in so many has each, at a rate in this range: in beats of a million.
+const TIDES: [(Tide, u64, u64, u64); 11] = [
+    (Tide::Entries, 1, 200_000, 900_000),
+    (Tide::Snapshots, 1, 60_000, 900_000),
+    (Tide::Flap, 1, 30_000, 500_000),
+    (Tide::Query, 1, 30_000, 900_000),
+    (Tide::Requests, 1, 15_000, 500_000),
+    (Tide::Busy, 1, 15_000, 400_000),
+    (Tide::Handover, 1, 8_000, 250_000),
+    (Tide::LetGo, 1, 60_000, 500_000),
+    (Tide::StateDamage, 3, 120_000, 900_000),
+    (Tide::DiskLow, 8, 120_000, 500_000),
+    (Tide::Strike, 1, 120_000, 900_000),
 ];
 
 /// The strikes that each storm has, with their weights.
-const USUAL: [(Strike, u32); 5] = [
-    (Strike::Requests, 2),
-    (Strike::EndLags, 4),
-    (Strike::LetGo, 4),
-    (Strike::Mend, 2),
-    (Strike::Of(Kind::Isolate), 4),
-];
+const USUAL: [(Strike, u32); 4] =
+    [(Strike::Requests, 2), (Strike::EndLags, 4), (Strike::Mend, 2), (Strike::Of(Kind::Isolate), 4)];
 
 /// A storm has each of the others in one case of so many, if the run admits it.
 const ODDS: u64 = 3;
@@ -122,6 +125,8 @@ pub(crate) struct Storms {
     gap: u64,
     /// In so many of a million beats, each of the [`Tide`]s moves.
     rates: [u32; TIDES.len()],
+    /// Half of the messages of these kinds are held back, on their way to or from the focus.
+    late_kinds: u32,
     /// Its cuts, by their places in the schedule.
     cuts: Vec<u32>,
     /// The node in the focus is cut off.
@@ -139,6 +144,18 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
         Cue::Due(Event::Aimed { what: BEAT, .. }) => beat(host),
         Cue::Due(Event::Aimed { node, what: STRIKE }) => strike(host, node.into()),
         _ => Ok(()),
+    }
+}
+
+#[inline(always)]
+pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
+    if let Fact::Sent { node, envelope } = fact
+        && let Some(Storm { focus, stream, .. }) = host.env.storm
+        && (node == focus || envelope.to == host.cluster().members[focus])
+        && host.faults.storms.late_kinds >> message_kind(&envelope.message) & 1 == 1
+        && host.env.choices.below(stream, 2) == 1
+    {
+        host.env.network.catch(Some(Catch::Hold));
     }
 }
 
@@ -162,10 +179,14 @@ pub(super) fn begin(host: &mut Host<'_, '_>, focus: usize) {
         focus,
         is_silent: d.below(8) < 7,
         lag_ppm: LAG_PPM.map(|ppm| ppm * d.below(3) as u32),
+        is_cramped: d.below(4) == 3,
         spans: (gap, (32 * gap).min(TIMEOUTS_MAX * timeout)),
         since,
     };
-    let rates = TIDES.map(|(_, least, most)| d.log_uniform(least, most) as u32);
+    let rates = TIDES.map(|(_, odds, least, most)| {
+        d.log_uniform(least, most) as u32 * u32::from(d.below(odds) == odds - 1)
+    });
+    let late_kinds = (d.below(1 << 32) & d.below(1 << 32)) as u32 * u32::from(d.below(3) > 0);
     // A node that is too far away for an election stays so: its advice is judged.
     env.network.is_near = d.below(8) < 7 && 2 * env.deployment.far_distance <= timeout;
     let (beats_left, depth, tightness) = (d.between(16, 80), d.log_uniform(1, 4), d.below(1 << 16));
@@ -173,6 +194,7 @@ pub(super) fn begin(host: &mut Host<'_, '_>, focus: usize) {
         strikes,
         gap,
         rates,
+        late_kinds,
         cuts: Vec::new(),
         is_apart: false,
         beats_left,
@@ -275,6 +297,23 @@ fn turn(host: &mut Host<'_, '_>, storm: Storm, tide: Tide) -> Result<(), Breach>
                 );
             }
         }
+        (Tide::LetGo, _) => {
+            let other = (number >> 2) as usize % env.machines.len();
+            let node = [focus, focus, leader.unwrap_or(other), other][number as usize % 4];
+            for packet in env.network.let_go(node, env.choices.below(storm.stream, 1 << 32)) {
+                env.counts.tally(Tally::HeldUntilFact);
+                env.plan(env.now, Event::Deliver { packet });
+            }
+        }
+        (Tide::StateDamage, Some(leader)) if leader != focus => {
+            state_damage::damage_one_state(host, focus, storm.spans.0)?
+        }
+        (Tide::DiskLow, _) => {
+            let node = leader.filter(|_| number % 4 > 0).unwrap_or(focus);
+            let what = FaultKind::DiskLow(Target::Nodes(1 << node));
+            schedule(env, Fault { at: env.now, duration: 4 * storm.spans.0, what });
+            host.close_sessions(node, 1 + (number >> 2) % 4)?
+        }
         (Tide::Handover, Some(_)) => {
             let to = (number % 2 == 1).then_some(focus as u8);
             schedule(env, Fault { at: env.now, duration: 1, what: FaultKind::Transfer(to) });
@@ -284,7 +323,7 @@ fn turn(host: &mut Host<'_, '_>, storm: Storm, tide: Tide) -> Result<(), Breach>
             let node = if is_elsewhere { (number >> 8) as usize % env.machines.len() } else { focus };
             strike(host, node)?;
         }
-        (Tide::Entries | Tide::Handover, None) => {}
+        (Tide::Entries | Tide::Handover, None) | (Tide::StateDamage, _) => {}
     }
     Ok(())
 }
@@ -328,12 +367,6 @@ fn strike(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
             nodes_of(others | 1 << node).try_for_each(|node| load::offer_burst(host, node))?
         }
         Strike::EndLags => env.end_lags(node, !spared as u8),
-        Strike::LetGo => {
-            for packet in env.network.let_go(node, spared) {
-                env.counts.tally(Tally::HeldUntilFact);
-                env.plan(env.now, Event::Deliver { packet });
-            }
-        }
         Strike::Mend => storms.cuts.drain(..).for_each(|cut| env.network.mend(cut)),
         Strike::ResetLinks => host.reset_links(node)?,
         Strike::Version => versions::stray(host, node, storm.stream)?,

@@ -123,6 +123,19 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.drain(node)
     }
 
+    /// A node is asked so many times to close a session that does not exist, by a client that does not wait for the answers.
+    pub(in crate::replicas) fn close_sessions(&mut self, node: usize, count: u64) -> Result<(), Breach> {
+        let is_awake = self.env.now >= self.env.machines[node].condition.paused_until;
+        let now = self.scene().reading(node);
+        let Some(running) = self.cluster.nodes[node].running_mut().filter(|_| is_awake) else {
+            return Ok(());
+        };
+        let tickets: Vec<Ticket> =
+            (0..count).map(|_| running.replica.close_session(now, SessionId(0))).collect();
+        tickets.iter().for_each(|ticket| _ = running.tickets.insert(*ticket, (NOBODY, 0)));
+        self.drain(node)
+    }
+
     /// Requests this many sessions from a leader, for clients that do not wait for the answers.
     pub(in crate::replicas) fn ask_for_entries(&mut self, node: usize, entries: u64) {
         if self.env.now < self.env.machines[node].condition.paused_until {

@@ -7,6 +7,14 @@ use crate::rules::fact::Reread;
 
 #[cold]
 pub(super) fn check(node: usize, drill: &Reread) -> Result<(), Breach> {
+    // Only the last batch may be torn: each one shows that those before it were synced.
+    if let Some(batches @ 2..) = drill.hole {
+        let what = format!(
+            "on a copy of its disk, n{} takes a sector of zeros for the end of its log, and loses {batches} batches",
+            node + 1
+        );
+        return Err(Breach::new(FailureKind::Invariant, "damaged-start", what));
+    }
     let wrong = match &drill.after {
         Err(RestoreError::SoleVoterDamaged { .. }) => None,
         // A host would make a new member of it, with the old name.

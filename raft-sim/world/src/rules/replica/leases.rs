@@ -6,12 +6,16 @@
 
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::{Outcome, Ticket};
-use raft_core::{ReadBasis, Term};
+use raft_core::{Instant, Raft, ReadBasis, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
+use raft_sim_oracles::oracle::is_quorum;
 
 use crate::cluster::{ByNode, Scene};
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
+
+/// Events between two looks at what a clock that goes back would do to a lease.
+const SET_BACK_EVERY: u64 = 64;
 
 /// No two leaders answer reads at one time.
 #[derive(Clone, Debug, Default)]
@@ -52,6 +56,11 @@ impl Leases {
                 self.asked_in[node] = Some(request.term)
             }
             Fact::Rests { node, .. } if self.asked_in[node].is_some() => self.check_given_up(scene, node)?,
+            Fact::Rests { node, .. }
+                if scene.env.deployment.makes_trials && scene.env.events.is_multiple_of(SET_BACK_EVERY) =>
+            {
+                check_set_back(scene, node)?
+            }
             Fact::Started { node, .. } => (self.late[node], self.asked_in[node]) = Default::default(),
             Fact::Founded | Fact::FoundedAtLast { .. } => *self = Leases::default(),
             _ => {}
@@ -93,6 +102,28 @@ impl Leases {
             format!("n{} answers under a lease, and was asked after the election of {later}", node + 1);
         Err(Breach::new(FailureKind::Invariant, "lease", what))
     }
+}
+
+/// A clock that goes back hides how much time has passed. So a copy of a leader that sees this has no lease before it has heard others.
+#[cold]
+fn check_set_back(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
+    let (now, me) = (scene.reading(node), scene.cluster.members[node]);
+    let raft = scene.cluster.nodes[node].running().map(|running| running.replica.raft());
+    let needs_others = |raft: &&Raft| !is_quorum(raft.configuration(), |member| member == me);
+    let Some(mut raft) = raft.filter(|raft| raft.has_lease(now) && now.0 > 0).filter(needs_others).cloned()
+    else {
+        return Ok(());
+    };
+    let later = now.0 + scene.env.setup.settings.heartbeat_interval;
+    for (reading, is_after) in [(now.0, false), (now.0 - 1, true), (later, true)] {
+        raft.tick(Instant(reading));
+        while raft.poll_action().is_some() {}
+        if is_after && raft.has_lease(Instant(reading)) && needs_others(&&raft) {
+            let what = format!("n{} would keep its lease if its clock went back now", node + 1);
+            return Err(Breach::new(FailureKind::Invariant, "lease", what));
+        }
+    }
+    Ok(())
 }
 
 /// A node was elected. No leader of an earlier term may still answer reads alone, whether a client asks it or not.

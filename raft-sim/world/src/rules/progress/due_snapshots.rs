@@ -1,0 +1,99 @@
+//! A snapshot begins as soon as the manual says: when a host has asked for it, or `snapshot_after_bytes` are applied. A node that takes none
+//! goes on working, with a log that grows for ever, so hardly any other rule would notice.
+
+use raft_core::Index;
+use raft_sim_oracles::failure::{Breach, FailureKind};
+
+use crate::cluster::node::Reading;
+use crate::cluster::{ByNode, Scene};
+use crate::rules::fact::Fact;
+use crate::rules::notes::Notes;
+
+/// No entry counts for fewer bytes.
+const ENTRY_BYTES_LEAST: u64 = 32;
+
+/// What each process has applied since its last snapshot.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DueSnapshots {
+    nodes: ByNode<Due>,
+    /// The longest snapshot of any node.
+    longest: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Due {
+    is_asked: bool,
+    /// Its `pinned_bytes_max`.
+    pinned: u64,
+    /// The index at which its store has opened. What was applied before does not count.
+    opened: Index,
+    /// The padding of its commands since it last began or restored a snapshot.
+    padding: u64,
+}
+
+impl DueSnapshots {
+    #[inline(always)]
+    pub(in crate::rules) fn see(
+        &mut self,
+        fact: Fact<'_>,
+        scene: Scene<'_>,
+        _: &mut Notes<'_>,
+    ) -> Result<(), Breach> {
+        match fact {
+            Fact::Started { node, config } => {
+                self.nodes[node] = Due { pinned: config.pinned_bytes_max, ..Due::default() }
+            }
+            Fact::Opened { node, index, .. } => self.nodes[node].opened = index,
+            Fact::Reconfigured { node, config } => self.nodes[node].pinned = config.pinned_bytes_max,
+            Fact::SnapshotAsked { node } => self.nodes[node].is_asked = true,
+            Fact::Applied { node, applied } => self.nodes[node].padding += applied.padding_bytes,
+            Fact::SnapshotBegun { node, length, .. } => {
+                self.longest = self.longest.max(length);
+                (self.nodes[node].is_asked, self.nodes[node].padding) = (false, 0)
+            }
+            // A frozen state that is damaged is dropped.
+            Fact::StateLost { node, .. } => self.nodes[node].is_asked = false,
+            Fact::Restored { node, was_lost, .. } => {
+                self.nodes[node].is_asked &= !was_lost;
+                self.nodes[node].padding = 0
+            }
+            Fact::Rests { node, .. } if self.nodes[node].is_asked => self.check_waiting(scene, node)?,
+            Fact::Ticked { node } => self.check_waiting(scene, node)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// A node has nothing left to do.
+    fn check_waiting(&self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
+        let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
+        let (replica, raft) = (&running.replica, running.replica.raft());
+        let due = self.nodes[node];
+        let new = replica.applied().0.saturating_sub(raft.snapshot_last().index.max(due.opened).0);
+        let bytes = new * ENTRY_BYTES_LEAST + due.padding;
+        // After a snapshot that was too long, the next one waits for longer.
+        let has_grown = bytes >= scene.env.setup.settings.snapshot_after_bytes
+            && scene.env.deployment.snapshot_bytes_max.is_none();
+        if new == 0 || !(due.is_asked || has_grown) {
+            return Ok(());
+        }
+        let restores = running.reads.iter().any(|(_, (_, reading))| matches!(reading, Reading::Restore(_)));
+        let is_busy = running.writing.is_some() || running.work.is_some() || restores;
+        // The log behind the copy of a state on disk may grow as long as that copy.
+        let is_pinned =
+            raft.is_leader() && bytes <= due.pinned.max(if replica.is_on_disk() { self.longest } else { 0 });
+        let is_impossible = replica.is_damaged()
+            || replica.stopped().is_some()
+            || running.put_off.is_some()
+            || raft.configuration_at(replica.applied()).is_none_or(|then| then.voters.is_empty())
+            || scene.env.deployment.may_overfill(2 * scene.cluster.nodes.len() as u64);
+        if is_busy || is_pinned || is_impossible {
+            return Ok(());
+        }
+        let what = format!(
+            "n{} takes no snapshot though one is due, with {new} entries of {bytes} bytes or more applied since the last one",
+            node + 1
+        );
+        Err(Breach::new(FailureKind::Liveness, "snapshot-due", what))
+    }
+}
