@@ -82,6 +82,11 @@ impl LogBuilder {
         self.named.contains(&file)
     }
 
+    /// The highest of those numbers. Its file may be gone, and a new one with that number would pass for durable.
+    pub(super) fn highest_named(&self) -> u64 {
+        self.named.last().copied().unwrap_or(0)
+    }
+
     /// Where the log begins.
     pub(super) fn base(&self) -> Base {
         self.base

@@ -487,7 +487,7 @@ fn log_files(found: &Found, position: &Position, incoming: Option<Incoming>) -> 
         None => (log.last.index.next(), position.last_batch + 1),
     };
     live.push_back(LiveSegment { number: position.segment, first_index, first_batch });
-    let last_serial = serials(names).max().unwrap_or(0).max(reading.log.base().file);
+    let last_serial = serials(names).max().unwrap_or(0).max(reading.log.highest_named());
     let mut snapshots = SnapshotFiles::new(last_serial, incoming);
     if let Some((file, snapshot)) = snapshot {
         snapshots.complete.insert(*file, snapshot.clone());

@@ -263,7 +263,7 @@ fn write_checkpoint(
     configuration: &Configuration,
 ) -> Result<(u64, SnapshotMeta), RestoreError> {
     let serials = found.names.iter().filter_map(|name| snapshot::parse_name(name));
-    let serial = serials.fold(found.reading.log.base().file, u64::max) + 1;
+    let serial = serials.fold(found.reading.log.highest_named(), u64::max) + 1;
     let mut plan = |op| -> Result<(), Infallible> {
         found.repairs.push(op);
         Ok(())

@@ -179,3 +179,30 @@ fn a_snapshot_is_kept_although_no_file_is_left_that_names_it() {
         Some(Index(COVERED as u64))
     );
 }
+
+/// A salvage takes a snapshot for durable if a record names its file.
+#[test]
+fn a_restart_does_not_take_the_number_of_a_removed_snapshot_again() {
+    let write = |node: &mut Node, last| {
+        let mut perform = |op| {
+            node.disk.perform(&op);
+            Ok::<(), ()>(())
+        };
+        let plan = node.journal.plan_snapshot();
+        plan.write(last, &founding(), &|out| out.write(b"state"), &mut perform).expect("the disk is well")
+    };
+    let mut node = Node::start(Disk::initialised());
+    let log = [entry(1, 1, 10), entry(1, 2, 10), entry(1, 3, 10)];
+    node.submit(Write { hard_state: Some(voted(1)), append: log.clone().into(), ..Write::default() });
+    // The older file covers more, as if it had come from a leader.
+    let (older, newer) = (write(&mut node, log[1].id()), write(&mut node, log[0].id()));
+    for written in [&newer, &older] {
+        node.journal.handle_snapshot_written(written);
+        let discard = Discard { snapshot: written.meta().clone(), through: written.meta().last };
+        node.submit(Write { discard_through: Some(Box::new(discard)), ..Write::default() });
+        node.settle();
+    }
+    assert_eq!(node.disk.cache.keys().filter(|name| name.starts_with("snapshot-")).count(), 1);
+    let next = write(&mut Node::start(node.disk), log[2].id());
+    assert!(next.serial() > newer.serial());
+}
