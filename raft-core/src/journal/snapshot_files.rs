@@ -96,7 +96,8 @@ impl SnapshotFiles {
             DiskOp::SyncDirectory => true,
         });
         if is_made {
-            self.ops.extend([DiskOp::Remove { file: gone }, DiskOp::SyncDirectory]);
+            // It comes first: it makes room, and what follows a write without room is not performed.
+            self.ops.splice(..0, [DiskOp::Remove { file: gone }, DiskOp::SyncDirectory]);
         }
     }
 

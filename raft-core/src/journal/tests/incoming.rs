@@ -166,3 +166,22 @@ fn what_came_whole_stays_for_its_installation() {
     let restarted = Node::start(node.disk);
     assert_eq!((restarted.state.snapshot, restarted.state.content), (Some(incoming), whole));
 }
+
+#[test]
+fn two_attempts_without_room_leave_no_file() {
+    let content = content(30_000, 5);
+    let first = chunks(&meta(id(4, 30), &content), &content, 10_000).swap_remove(0);
+    let mut node = Node::start(Disk::initialised());
+    node.journal.receive(&Chunk { transfer: 1, ..first.clone() });
+    for transfer in [1, 2] {
+        let ops = job_of(&mut node);
+        let fails = ops.iter().position(|op| matches!(op, DiskOp::Write { .. })).expect("it writes a block");
+        node.disk.perform_all(&ops[..fails]);
+        if transfer == 1 {
+            node.journal.receive(&Chunk { transfer: 2, ..first.clone() });
+        }
+        assert_eq!(node.journal.handle_no_room(fails), Some(transfer));
+    }
+    node.settle();
+    assert_eq!(snapshot_files(&node), Vec::<String>::new());
+}
