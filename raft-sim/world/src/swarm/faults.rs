@@ -53,6 +53,8 @@ pub(super) fn draw(setup: &Setup, choices: &mut Choices, thinning: u64) -> Vec<F
     let mut faults = setup.faults.clone();
     for (number, (kind, gap, duration)) in (0..).zip(KINDS) {
         let stream = choices.stream("schedule", number, 0);
+        // Tails of several terms need more elections in a row than a storm has.
+        let thinning = if kind == Kind::Tails { 1 } else { thinning };
         draw_kind(setup, &mut Draw::new(choices, stream), (kind, gap * thinning, duration), &mut faults);
     }
     schedule::sort(&mut faults);

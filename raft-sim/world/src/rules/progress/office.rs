@@ -53,13 +53,16 @@ struct Batches {
     /// When the last batch ended, if it held nothing of the log. This batch may have been a seal, which the core does not see.
     /// Writes that came meanwhile waited longer than is visible.
     sealed: Option<u64>,
+    /// Since when its host has not asked for the next batch, although there may be one.
+    deferred: Option<u64>,
 }
 
 impl Batches {
     /// A batch begins.
     fn begin(&mut self, now: u64) {
-        if self.sealed != Some(now) {
-            self.since = now;
+        let ready = self.deferred.unwrap_or(now);
+        if self.sealed < Some(ready) {
+            self.since = ready;
         }
         self.began = now;
     }
@@ -263,11 +266,13 @@ impl Offices {
             Fact::RoleChanged { node, change } => self.check_office(scene, node, change.role, change.term)?,
             // The reason may be gone when the node announces that it has stepped down.
             Fact::Defers { node } => {
+                self.batches[node].deferred.get_or_insert(scene.env.now);
                 let standing = scene.cluster.nodes[node].running().map(|it| it.replica.raft().standing());
                 if let Some(standing) = standing.filter(|it| it.role != RoleName::Leader) {
                     self.check_office(scene, node, standing.role, standing.term)?
                 }
             }
+            Fact::Drained { node } => self.batches[node].deferred = None,
             Fact::Ticked { node } => self.check_outstayed(scene, node)?,
             _ => {}
         }
