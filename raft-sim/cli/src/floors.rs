@@ -262,7 +262,7 @@ pub(crate) fn of_effect(effect: Effect) -> (Needs, u64) {
         }
         Effect::CrashAtAction => (|setup| setup.crash.action_ppm > 0, 969),
         Effect::CrashAtDiskOp => (|setup| setup.crash.disk_ppm > 0, 925),
-        Effect::CrashHot => (|setup| setup.crash.action_ppm > 0, 849),
+        Effect::CrashHot => (|setup| setup.crash.action_ppm > 0, 492),
         Effect::CrashInTransfer => (|setup| has_peers(setup) && setup.crash.transfer_ppm > 0, 29),
         Effect::CrashInRecovery => (|setup| setup.crash.recovery_ppm > 0, 844),
         Effect::Restarts => (crashes, 981),
@@ -489,7 +489,7 @@ pub(crate) fn of_mark(mark: Mark, ingredient: Ingredient) -> (Needs, u64) {
         Mark::CommitOfEarlierTerm => 944,
         Mark::LeaderHeardOfHigherTerm => 253,
         Mark::LeaderLostQuorum => 864,
-        Mark::CandidateFollows => 221,
+        Mark::CandidateFollows => 114,
         Mark::PreVoteInVain => 216,
         Mark::SplitVote => 648,
         Mark::VoteRefusedShortLog => 512,

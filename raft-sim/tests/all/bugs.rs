@@ -7,7 +7,11 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 88] = [
+const ORACLES: [&str; 92] = [
+    "damaged-start",
+    "damaged-state",
+    "repair-lasts",
+    "snapshot-due",
     "advice",
     "availability",
     "membership-change",
@@ -206,7 +210,12 @@ fn every_header_says_what_who_and_where_from() {
             patch.name
         );
         let title = patch.field("title").expect("checked above").to_owned();
-        assert!(titles.insert(title), "{}: another patch has the same title", patch.name);
+        // The writers of two samples may make the same mistake.
+        assert!(
+            patch.field("harm").is_some() || titles.insert(title),
+            "{}: another patch has the same title",
+            patch.name
+        );
     }
 }
 

@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x51ad_e02c_8109_70c8, 0x26a4_6c31_0d34_167d),
-    (1, 0x50c5_aa36_8596_3536, 0x04ab_591f_2a16_d960),
-    (2, 0xe337_09ff_9054_1850, 0x585e_edda_8d0e_2421),
-    (3, 0xbc89_82ac_6852_35b4, 0xad3d_8034_f462_6e2e),
-    (4, 0x464f_af76_95ac_bd96, 0xaa34_e31d_7aec_b2c7),
-    (5, 0x57e2_bc6d_abd7_2780, 0xb663_ad17_cd49_0a64),
-    (6, 0x698f_f4c0_f699_7970, 0x8bd5_1ef3_79c1_f30e),
-    (7, 0xdff6_03a1_7bc8_546e, 0x39ad_d004_c8b2_d99e),
-    (8, 0xab28_d83a_14a9_970f, 0x98b1_e958_2a8b_7bcb),
-    (9, 0x5b2f_4064_57c8_c8aa, 0x45b3_9347_f958_9d18),
+    (0, 0x5070_47fb_c7a5_0fc3, 0xe98b_4308_3875_aed5),
+    (1, 0x8e01_4d2b_1f8c_b082, 0xb29f_4cf8_49b3_de72),
+    (2, 0xa238_42b2_ad51_808b, 0xfb35_56e8_0048_1965),
+    (3, 0x56c3_5c4c_aa52_9c39, 0xb638_6e6c_77e4_5997),
+    (4, 0xec63_8d2f_1453_4c04, 0x053b_4037_5718_3fe4),
+    (5, 0xd5dc_b634_2682_bf76, 0x9ff0_7fc4_5f9a_76f5),
+    (6, 0xcb61_d430_e5e0_30e1, 0x465a_17f3_c8bf_3b68),
+    (7, 0x6245_a26b_acf9_b2ba, 0x890c_44ea_2668_ee8e),
+    (8, 0x7903_6998_442e_c613, 0x31af_83d5_056c_9a3f),
+    (9, 0x3f12_fb8b_8581_9310, 0x1384_cd83_0860_ef89),
     (1_000_003, 0x5794_f6c1_18a1_bd12, 0xf432_631b_19ff_a3a9),
-    (u64::MAX, 0x367f_b91e_b13d_fa09, 0xde11_e68c_95f6_0bff),
+    (u64::MAX, 0x1de3_d98b_b6dd_fd3f, 0x030b_e523_94e7_e87f),
 ];
 
 #[test]

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
+use raft_sim::Plan;
 use raft_sim::choices::Choices;
 use raft_sim::schedule::{FaultKind, Shape};
 use raft_sim::swarm::{self, Mode, Noise, Settings, Setup};
@@ -18,6 +19,13 @@ fn setups() -> &'static [Setup] {
 
 fn with_mode(mode: Mode) -> impl Iterator<Item = &'static Setup> {
     setups().iter().filter(move |setup| setup.mode == mode)
+}
+
+/// As many setups without aimed faults. With those, a schedule is thin, and storms bring the faults.
+fn scheduled(mode: Mode) -> Vec<Setup> {
+    let plans = (0..).map(Plan::of_seed).filter(|plan| plan.setup().mode == mode);
+    let plain = plans.filter(|plan| plan.additions().iter().all(|it| it != "aimed faults"));
+    plain.take(with_mode(mode).count()).map(Setup::from).collect()
 }
 
 /// The kinds of a schedule, as a person would name them.
@@ -140,11 +148,11 @@ fn a_kind_without_a_schedule_is_off_half_of_the_time() {
 fn a_kind_with_a_schedule_is_planned_in_a_little_less_than_half_of_the_runs() {
     // Rings and bridges need four nodes; disks are set back where nodes ask what others have heard; and no clock jumps where leaders have
     // leases.
-    let can_be_all = |setup: &&Setup| {
+    let can_be_all = |setup: &Setup| {
         let settings = &setup.settings;
         setup.voters >= 4 && settings.recall_timeout > 0 && settings.lease_drift_ppm.is_none()
     };
-    let swarm: Vec<&Setup> = with_mode(Mode::Swarm).filter(can_be_all).collect();
+    let swarm: Vec<Setup> = scheduled(Mode::Swarm).into_iter().filter(can_be_all).collect();
     let mut on = BTreeMap::new();
     for setup in &swarm {
         for name in kinds_of(setup) {
@@ -163,12 +171,12 @@ fn a_kind_with_a_schedule_is_planned_in_a_little_less_than_half_of_the_runs() {
 }
 
 #[test]
-fn about_one_run_in_three_has_an_operator_and_only_those_have_spares() {
+fn nearly_every_other_run_has_an_operator_and_only_those_have_spares() {
     let is_of_members =
         |what: &FaultKind| what.is_operation() && !matches!(what, FaultKind::Upgrade | FaultKind::Downgrade);
     let has_operator = |setup: &&Setup| setup.faults.iter().any(|fault| is_of_members(&fault.what));
     let share = per_mille(setups().iter().filter(has_operator).count(), setups().len());
-    assert!((300..=400).contains(&share), "{share} of 1000 have an operator");
+    assert!((400..=500).contains(&share), "{share} of 1000 have an operator");
     for setup in setups().iter().filter(|setup| !has_operator(setup)) {
         assert!(setup.spares == 0 || setup.faults.is_empty() || setup.lives > 1, "seed {}", setup.seed);
     }
@@ -191,7 +199,7 @@ fn about_one_run_in_three_has_an_operator_and_only_those_have_spares() {
 fn everything_is_everything() {
     let mut lacking = BTreeMap::new();
     let mut runs = 0;
-    for setup in with_mode(Mode::Everything) {
+    for setup in &scheduled(Mode::Everything) {
         for (name, ppm) in intensities(setup) {
             assert!(ppm > 0, "seed {} has no {name}", setup.seed);
         }
@@ -287,9 +295,9 @@ fn some_disks_and_links_are_slow_all_the_time_and_never_in_a_control() {
 }
 
 #[test]
-fn about_a_third_of_the_runs_has_the_default_settings() {
+fn about_a_quarter_of_the_runs_has_the_default_settings() {
     let count = setups().iter().filter(|setup| setup.settings == Settings::default()).count();
-    assert!((250..=380).contains(&per_mille(count, setups().len())), "{count}");
+    assert!((200..=300).contains(&per_mille(count, setups().len())), "{count}");
 }
 
 /// What recovers from losses is compared with what was before them: nothing else may have changed.
@@ -312,7 +320,7 @@ fn some_runs_tell_no_node_from_another_and_some_leave_one_behind() {
         let (network, disk) = (&setup.network, &setup.disk);
         (network.jitter, network.asymmetry, disk.sync_latency) == (0, 1, 10) && setup.outage > 0
     };
-    assert!((30..=80).contains(&share(&is_even)), "{}", share(&is_even));
+    assert!((20..=80).contains(&share(&is_even)), "{}", share(&is_even));
     assert!((140..=220).contains(&share(&|setup| setup.laggard)), "{}", share(&|setup| setup.laggard));
 }
 
@@ -341,7 +349,11 @@ fn every_size_of_cluster_and_of_run_is_drawn() {
     for setup in setups() {
         *sizes.entry(setup.voters).or_default() += 1;
     }
-    assert!((1..=7).all(|voters| sizes.get(&voters).is_some_and(|runs| *runs > 100)), "{sizes:?}");
+    // Only runs without storms have six or seven.
+    assert!(
+        (1..=7).all(|voters| sizes.get(&voters) > Some(if voters > 5 { &30 } else { &100 })),
+        "{sizes:?}"
+    );
     // A short run with a steady load has up to 108,000 events.
     let is_long = |setup: &&Setup| setup.events >= 110_000 && setup.mode != Mode::Losses;
     let long = setups().iter().filter(is_long).count();

@@ -48,7 +48,7 @@ use crate::rules::Rules;
 use crate::schedule::{Target, nodes_of};
 use crate::swarm::{Deployment, Further};
 
-pub(super) use crate::rules::fact::{Fact, OldDisk, Order, Until};
+pub(super) use crate::rules::fact::{Fact, OldDisk, Order, Reread, Until};
 pub(super) use hooks::{Cue, Hooks, Window};
 pub(super) use settings::filler;
 

@@ -13,7 +13,7 @@ use crate::choices::Draw;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS, perform};
 use crate::env::Event;
-use crate::rules::fact::Reread;
+use crate::replicas::host::Reread;
 
 /// A larger disk takes longer to read, and has nothing else.
 const BYTES_MAX: u64 = 256 << 10;
