@@ -33,8 +33,10 @@ fn difference(before: &Restored, after: &Restored) -> Option<&'static str> {
     let (had, has) = (before.hard_state(), after.hard_state());
     let has_log = (before.last(), before.term_starts(), before.snapshot())
         == (after.last(), after.term_starts(), after.snapshot());
-    let knows_all =
-        before.configuration() == after.configuration() && before.knowledge() == after.knowledge();
+    // A segment without a needed entry may go, and what its batches knew goes with it.
+    let may_forget = before.base() == before.last();
+    let knows_all = before.configuration() == after.configuration()
+        && (may_forget || before.knowledge() == after.knowledge());
     let commit = after.knowledge().commit.min(after.last().index);
     let terms = term_at(before, commit).zip(term_at(after, commit));
     let promises = [
