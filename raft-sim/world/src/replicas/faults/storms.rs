@@ -309,7 +309,7 @@ fn turn(host: &mut Host<'_, '_>, storm: Storm, tide: Tide) -> Result<(), Breach>
             state_damage::damage_one_state(host, focus, storm.spans.0)?
         }
         (Tide::DiskLow, _) => {
-            let node = leader.filter(|_| number % 4 > 0).unwrap_or(focus);
+            let node = leader.filter(|_| !number.is_multiple_of(4)).unwrap_or(focus);
             let what = FaultKind::DiskLow(Target::Nodes(1 << node));
             schedule(env, Fault { at: env.now, duration: 4 * storm.spans.0, what });
             host.close_sessions(node, 1 + (number >> 2) % 4)?
