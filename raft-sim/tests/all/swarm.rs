@@ -164,8 +164,8 @@ fn a_kind_with_a_schedule_is_planned_in_a_little_less_than_half_of_the_runs() {
     for (name, share) in &shares {
         // The first needs runs that compare states, and whose members stay. The second may end what a run can prove.
         let least = if ["another state", "disk set back"].contains(name) { 180 } else { 380 };
-        // A rollback that loses entries brings a partition of its own.
-        let most = if *name == "halves" { 600 } else { 560 };
+        // A rollback that loses entries brings a partition of its own, and an operator brings stale leaders.
+        let most = if ["halves", "stale leader"].contains(name) { 600 } else { 560 };
         assert!((least..=most).contains(share), "{name} is planned in {share} of 1000 runs: {shares:?}");
     }
 }
