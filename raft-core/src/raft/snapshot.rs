@@ -104,6 +104,11 @@ impl Raft {
         self.node.applying.bytes_since_snapshot
     }
 
+    /// The bytes of the current snapshot; 0 without one.
+    pub(crate) fn snapshot_length(&self) -> u64 {
+        self.node.snapshot.as_ref().map_or(0, |snapshot| snapshot.length)
+    }
+
     pub(crate) fn is_receiving(&self) -> bool {
         self.node.receiving.is_some()
     }

@@ -84,7 +84,11 @@ impl<S: StateMachine> Replica<S> {
     /// What an operator should change, by what this node has met lately. Ask now and then.
     #[must_use]
     pub fn advice(&self) -> Option<Advice> {
-        let too_long = self.too_long().map(|TooLong { bytes, .. }| Advice::StateTooLong { bytes });
+        // A start with damage keeps any whole snapshot, also one that was refused. No follower takes that.
+        let kept =
+            Some(self.raft.snapshot_length()).filter(|bytes| *bytes > self.config.raft.snapshot_bytes_max);
+        let too_long =
+            self.too_long().map(|refused| refused.bytes).or(kept).map(|bytes| Advice::StateTooLong { bytes });
         // Without a leader, nothing is as urgent as what prevents its election.
         if self.raft.leader().is_none() {
             self.raft.advice().or(too_long)
