@@ -20,7 +20,6 @@ use roll::Roll;
 use versions::Versions;
 
 use crate::env::Env;
-use crate::swarm::Deployment;
 
 /// One value for each node that a run can have. Sets of nodes are the bits of a `u16`.
 pub(crate) type ByNode<T> = [T; u16::BITS as usize];
@@ -83,7 +82,7 @@ impl Scene<'_> {
 
     /// Whether the data of a state are wrong, and not only its digest.
     pub(crate) fn is_really_wrong(&self, differs: bool) -> bool {
-        differs && self.env.deployment.has_wrong_answers
+        differs && self.env.setup.has_wrong_answers
     }
 
     /// Whether a message is of another cluster, or of another epoch of ours.
@@ -115,34 +114,26 @@ impl Scene<'_> {
     /// new one.
     pub(crate) fn is_overfilled(&self, why: &Refused) -> bool {
         matches!(why, Refused::Membership(MembershipRefused::TooLarge))
-            && self.env.deployment.may_overfill(2 * self.cluster.nodes.len() as u64)
+            && self.env.setup.may_overfill(2 * self.cluster.nodes.len() as u64)
     }
 
     /// The limit of the deployment for snapshots, until the operator has raised it.
     pub(crate) fn snapshot_limit(&self) -> Option<u64> {
-        self.env.deployment.snapshot_bytes_max.filter(|_| !self.cluster.has_raised_limit)
+        self.env.setup.snapshot_bytes_max.filter(|_| !self.cluster.has_raised_limit)
     }
 
     /// Whether nothing ever gives a reason for a repeat or a second election.
     pub(crate) fn is_faultless(&self) -> bool {
-        let Deployment { faults, catch_up_bytes, steady, steady_reads, apply_time, .. } =
-            &self.env.deployment;
-        self.env.setup.is_faultless(self.env.deployment.longest_distance())
-            && faults.is_empty()
-            && (*catch_up_bytes, *steady, *steady_reads, *apply_time) == (0, 0, 0, 0)
-            && self.env.deployment.disk_bytes.is_none()
-            && self.env.deployment.aimed_ppm == 0
-            && !self.env.deployment.has_flaky_disks
-            && !self.env.deployment.has_failing_stores
+        self.env.setup.is_faultless()
     }
 
     /// Whether the operator does more than the schedule says.
     pub(crate) fn is_managed(&self) -> bool {
-        self.env.deployment.is_managed && self.env.has_changes
+        self.env.setup.is_managed && self.env.has_changes
     }
 
     /// Whether the run has a steady load, in the chaos or after it.
     pub(crate) fn has_load(&self) -> bool {
-        self.env.deployment.steady > 0 || self.env.deployment.catch_up_bytes > 0
+        self.env.setup.steady > 0 || self.env.setup.catch_up_bytes > 0
     }
 }

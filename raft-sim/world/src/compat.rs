@@ -1,5 +1,7 @@
 //! What is kept only for programs of earlier releases. New code uses none of it.
 
+pub(crate) mod plan;
+
 use crate::counts::{COUNTS, Counts, Effect, Tally};
 
 /// The names that [`crate::choices`] had in commit b2acc02.

@@ -17,7 +17,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use crate::choices::{Choices, Stream};
 use crate::counts::{Counts, Tally};
 use crate::schedule::FaultKind;
-use crate::swarm::{Deployment, Setup};
+use crate::swarm::Spec;
 use crate::trace::{Fingerprint, Trace};
 
 pub(crate) use events::{Event, Queue};
@@ -32,9 +32,8 @@ const WAKE_SPREAD: u64 = 4;
 /// All that is around the processes of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Env {
-    pub(crate) setup: Setup,
-    pub(crate) deployment: Deployment,
-    /// [`Setup::has_changes`] and [`Setup::has_set_backs`], which search all faults.
+    pub(crate) setup: Spec,
+    /// [`Spec::has_changes`] and [`Spec::has_set_backs`], which search all faults.
     pub(crate) has_changes: bool,
     pub(crate) has_set_backs: bool,
     /// Virtual time, in microseconds.
@@ -92,17 +91,16 @@ pub(crate) enum Trial {
 
 impl Env {
     /// An environment before its first event. Its disks are empty.
-    pub(crate) fn new(setup: Setup, deployment: Deployment, mut choices: Choices, trace: Trace) -> Env {
+    pub(crate) fn new(setup: Spec, mut choices: Choices, trace: Trace) -> Env {
         let nodes = usize::from(setup.nodes());
         let machines = (0..nodes).map(|node| Machine::new(&setup, &mut choices, node)).collect();
         let keeps = setup.faults.iter().any(|fault| fault.what == FaultKind::OldAnswers);
         let mut network = Network::new(setup.network.clone(), nodes, keeps, &mut choices);
-        network.route(deployment.distance, deployment.far, deployment.far_distance);
+        network.route(setup.distance, setup.far, setup.far_distance);
         Env {
             has_changes: setup.has_changes(),
             has_set_backs: setup.has_set_backs(),
             setup,
-            deployment,
             now: 0,
             events: 0,
             present: Event::Reads,
@@ -197,8 +195,7 @@ impl Env {
     /// The time from one node to another and back, with the jitter and the asymmetry of the links.
     pub(crate) fn round_trip(&self) -> u64 {
         let network = &self.setup.network;
-        2 * ((network.latency + network.jitter) * network.asymmetry.max(1)
-            + self.deployment.longest_distance())
+        2 * ((network.latency + network.jitter) * network.asymmetry.max(1) + self.setup.longest_distance())
     }
 
     /// How many times the longest command fills the queue of a link. A host without links sends a message at once, so it needs as many tries.
@@ -211,6 +208,6 @@ impl Env {
 
     fn is_always_linked(&self) -> bool {
         let downgrades = self.setup.faults.iter().any(|fault| matches!(fault.what, FaultKind::Downgrade));
-        self.deployment.linked == u16::MAX && !self.setup.old_version && !downgrades
+        self.setup.linked == u16::MAX && !self.setup.old_version && !downgrades
     }
 }

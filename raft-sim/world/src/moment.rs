@@ -63,8 +63,7 @@ impl<'s> Moment<'s> {
     ) -> Self {
         let mut choices = plan.setup.choices();
         choices.begin_life(life);
-        let Plan { setup, deployment } = plan.of_life(life);
-        let env = Env::new(setup, deployment, choices, Trace::default());
+        let env = Env::new(plan.of_life(life).into(), choices, Trace::default());
         Moment { world: World::new(env, workload, |env| Replicas::new(env, program)) }
     }
 

@@ -226,8 +226,7 @@ fn run_worlds<'s, H: Hosts<'s>>(
             break;
         };
         choices.begin_life(life);
-        let Plan { setup, deployment } = plan.of_life(life);
-        let env = Env::new(setup, deployment, choices, report.trace.anew());
+        let env = Env::new(plan.of_life(life).into(), choices, report.trace.anew());
         choices = run_life(world(env), events_left, &mut report);
         if let Some(failure) = &mut report.failure {
             failure.life = life;

@@ -7,9 +7,9 @@
 mod aims;
 pub(crate) mod catalogue;
 mod changes;
-mod deployment;
 mod environment;
 mod faults;
+mod further;
 mod jam;
 mod losses;
 mod membership;
@@ -20,6 +20,7 @@ mod rollbacks;
 mod scale;
 mod settings;
 mod setup;
+mod spec;
 mod text;
 mod versions;
 
@@ -27,15 +28,16 @@ use crate::choices::{Choices, Draw};
 use crate::schedule::{self, Deception, Fault, FaultKind};
 
 #[doc(hidden)]
-pub use deployment::Deployment;
-pub(crate) use deployment::{Further, STATE_BYTES_MAX, USUAL_PADDING};
+pub use crate::compat::plan::Deployment;
 use environment::Origin;
+pub(crate) use further::{Further, FurtherFault};
 pub(crate) use losses::Compared;
 use plan::Plan;
 #[doc(hidden)]
 pub use scale::scale_of;
 pub use settings::Settings;
 use setup::RATE_MAX;
+pub(crate) use spec::{STATE_BYTES_MAX, Spec, USUAL_PADDING};
 
 pub use setup::{CrashSetup, DiskSetup, LoadSetup, Mode, NetworkSetup, Noise, Setup};
 
@@ -75,6 +77,10 @@ pub fn draw(seed: u64, choices: &mut Choices) -> Setup {
 /// Draws the plan of a seed, as far as it is not decided.
 #[doc(hidden)]
 pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
+    draw_spec(seed, choices, wishes).into()
+}
+
+pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Spec {
     let origin = environment::origin(choices);
     let many_voters = environment::many_voters(choices, origin, wishes);
     let aims = aims::Aims::draw(choices, wishes);
@@ -93,7 +99,7 @@ pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
     let drawn = settings::draw(&mut d);
     let settings = if origin == Origin::Defaults { Settings::default() } else { drawn };
     let timeout = settings.election_timeout;
-    let mut setup = Setup {
+    let mut setup = Spec::from(Setup {
         seed,
         mode,
         scale: 1,
@@ -126,7 +132,7 @@ pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
         priorities: Vec::new(),
         faults: Vec::new(),
         decisions: None,
-    };
+    });
     draw_transfers(&mut setup, choices);
     draw_noise(&mut setup, choices);
     draw_speed(&mut setup, choices);
@@ -151,14 +157,14 @@ pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
         (setup.loses_leader, setup.loses_quorum) = (d.below(2) == 1, d.below(8) == 7);
     }
     setup.load.clients = wishes.clients.unwrap_or(setup.load.clients);
-    let mut deployment = environment::draw(&mut setup, choices, origin, wishes, aims);
-    aims.deploy(&mut setup, &mut deployment);
-    Plan { setup, deployment }
+    environment::draw(&mut setup, choices, origin, wishes, aims);
+    aims.deploy(&mut setup);
+    setup
 }
 
 /// In one run of four, idle clusters fall quiet. In half of these runs the clients pause so long that this happens often. The draws have a
 /// stream of their own.
-fn draw_quiescence(setup: &mut Setup, choices: &mut Choices) {
+fn draw_quiescence(setup: &mut Spec, choices: &mut Choices) {
     let stream = choices.stream("quiescence", 0, 0);
     let mut d = Draw::new(choices, stream);
     let (is_drawn, has_pauses, timeouts) = (d.below(4) == 3, d.below(2) == 1, d.between(1, 4));
@@ -171,7 +177,7 @@ fn draw_quiescence(setup: &mut Setup, choices: &mut Choices) {
 /// In one run of three, leaders have leases. In most of these runs, clocks never jump ahead, and keep their rates. In the others, with all
 /// faults or one time in four, the nodes are told that the clocks agree, and the clocks of leaders that are cut off go slow: some reads are
 /// stale then. The draws have a stream of their own.
-fn draw_leases(setup: &mut Setup, choices: &mut Choices) {
+fn draw_leases(setup: &mut Spec, choices: &mut Choices) {
     let stream = choices.stream("leases", 0, 0);
     let mut d = Draw::new(choices, stream);
     let (is_drawn, is_beyond) = (one_in(&mut d, 3), one_in(&mut d, 4));
@@ -196,7 +202,7 @@ fn draw_leases(setup: &mut Setup, choices: &mut Choices) {
 
 /// In one run of four, some nodes have a priority. Nodes without one are followers of any leader. The draws have a stream of their
 /// own.
-fn draw_priorities(setup: &mut Setup, choices: &mut Choices) {
+fn draw_priorities(setup: &mut Spec, choices: &mut Choices) {
     let stream = choices.stream("priorities", 0, 0);
     let mut d = Draw::new(choices, stream);
     if one_in(&mut d, 4) && setup.mode != Mode::Control {
@@ -208,7 +214,7 @@ fn draw_priorities(setup: &mut Setup, choices: &mut Choices) {
 const OUTAGE_TIMEOUTS_MAX: u64 = 300;
 
 /// One run in four ends its chaos with a long time in which no node reaches another one.
-fn draw_outage(setup: &mut Setup, choices: &mut Choices) {
+fn draw_outage(setup: &mut Spec, choices: &mut Choices) {
     let stream = choices.stream("outage", 0, 0);
     let mut d = Draw::new(choices, stream);
     let (is_drawn, timeouts) = (one_in(&mut d, 4), d.log_uniform(10, OUTAGE_TIMEOUTS_MAX));
@@ -220,7 +226,7 @@ fn draw_outage(setup: &mut Setup, choices: &mut Choices) {
 /// If the clocks agree and the healed links are clean, then in half of the runs all links and all disks are equally fast, and no
 /// node reaches another one for a while before the healing. All nodes then wait equally long for a leader, except for the
 /// timeouts that they draw themselves. A run without faults has no such outage. The draws have a stream of their own.
-fn draw_evenness(setup: &mut Setup, choices: &mut Choices) {
+fn draw_evenness(setup: &mut Spec, choices: &mut Choices) {
     let stream = choices.stream("evenness", 0, 0);
     let mut d = Draw::new(choices, stream);
     let (is_drawn, timeouts) = (one_in(&mut d, 2), d.between(4, 12));
@@ -317,7 +323,7 @@ fn draw_load(d: &mut Draw<'_>, timeout: u64) -> LoadSetup {
 
 /// In one run of four, snapshots are large and are sent in many small pieces. Crashes interrupt transfers. The draws have a
 /// stream of their own, so that they change no older draw.
-fn draw_transfers(setup: &mut Setup, choices: &mut Choices) {
+fn draw_transfers(setup: &mut Spec, choices: &mut Choices) {
     let stream = choices.stream("transfers", 0, 0);
     let mut d = Draw::new(choices, stream);
     setup.crash.transfer_ppm = intensity(&mut d, setup.mode, 100_000);
@@ -346,7 +352,7 @@ fn draw_transfers(setup: &mut Setup, choices: &mut Choices) {
 
 /// Disks that are always slow, and links with a limited rate. Each occurs in some runs, and is at most as slow as a cluster can
 /// work with. The draws have a stream of their own, and depend on the setup so far.
-fn draw_speed(setup: &mut Setup, choices: &mut Choices) {
+fn draw_speed(setup: &mut Spec, choices: &mut Choices) {
     let stream = choices.stream("speed", 0, 0);
     let mut d = Draw::new(choices, stream);
     let (settings, padding) = (&setup.settings, setup.load.padding);
@@ -408,7 +414,7 @@ fn draw_speed(setup: &mut Setup, choices: &mut Choices) {
 
 /// Another cluster on the same network, and clients that stay with one node. The draws have a stream of their own, so that they
 /// change no older draw.
-fn draw_neighbours(setup: &mut Setup, choices: &mut Choices) {
+fn draw_neighbours(setup: &mut Spec, choices: &mut Choices) {
     let stream = choices.stream("neighbours", 0, 0);
     let mut d = Draw::new(choices, stream);
     setup.network.foreign_ppm = intensity(&mut d, setup.mode, 50_000);
@@ -420,7 +426,7 @@ const YOUTH: u64 = 12;
 
 /// One run in twelve has many short lives. The first entries, the first snapshot and the first restart occur once a life, and so
 /// do the bugs that need them. Here all of them come early and often.
-fn draw_youth(setup: &mut Setup, choices: &mut Choices) {
+fn draw_youth(setup: &mut Spec, choices: &mut Choices) {
     let stream = choices.stream("youth", 0, 0);
     let mut d = Draw::new(choices, stream);
     if !one_in(&mut d, 12) {
@@ -440,7 +446,7 @@ fn draw_youth(setup: &mut Setup, choices: &mut Choices) {
 }
 
 /// In half of the runs, the links of the healed core are not clean. The draws have a stream of their own.
-fn draw_noise(setup: &mut Setup, choices: &mut Choices) {
+fn draw_noise(setup: &mut Spec, choices: &mut Choices) {
     let stream = choices.stream("noise", 0, 0);
     let mut d = Draw::new(choices, stream);
     let (mode, timeout) = (setup.mode, setup.settings.election_timeout);
@@ -494,7 +500,7 @@ mod tests {
             let json = serde_json::to_string(&setup).unwrap();
             assert_eq!(serde_json::from_str::<Setup>(&json).unwrap(), setup);
             assert!(setup.faults.is_sorted_by_key(|fault| fault.at));
-            assert_eq!(setup.is_faultless(0), setup.mode == Mode::Control, "seed {seed}");
+            assert_eq!(Spec::from(setup.clone()).is_faultless(), setup.mode == Mode::Control, "seed {seed}");
         }
     }
 }

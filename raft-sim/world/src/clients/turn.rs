@@ -136,7 +136,7 @@ impl<'s> Turn<'_, 's> {
 
     /// A client without a session may take that of another one, as the tasks of one program do. Returns whether it has.
     fn share_session(&mut self, client: usize) -> bool {
-        if !self.env.deployment.shares_sessions {
+        if !self.env.setup.shares_sessions {
             return false;
         }
         let all = &mut self.clients.all;
@@ -199,7 +199,7 @@ impl<'s> Turn<'_, 's> {
     /// Half of the requests have no padding. The others have up to the limit of the run. If long ones are rare, the first command in the
     /// healed core is the longest, at its leader and at a follower: there it must get through.
     fn padding(&mut self, stream: Stream, node: usize, is_command: bool) -> Bytes {
-        let (longest, long_ppm) = (self.env.setup.load.padding, self.env.deployment.long_ppm);
+        let (longest, long_ppm) = (self.env.setup.load.padding, self.env.setup.long_ppm);
         let leads = usize::from(self.servers.leads(node));
         let is_first = is_command
             && self.env.is_healed()

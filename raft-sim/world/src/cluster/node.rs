@@ -12,7 +12,7 @@ use crate::disk::VirtualDisk;
 use crate::disk_ops;
 use crate::erased::Remembered;
 use crate::store::{Disk, Remains};
-use crate::swarm::Setup;
+use crate::swarm::Spec;
 
 /// One node.
 #[derive(Clone, Debug)]
@@ -166,7 +166,7 @@ pub(crate) struct Job {
 
 impl<'s> Node<'s> {
     /// A node that was never started.
-    pub(crate) fn new(setup: &Setup) -> Node<'s> {
+    pub(crate) fn new(setup: &Spec) -> Node<'s> {
         Node {
             election_timeout: setup.settings.election_timeout,
             process: Process::Down,
@@ -220,7 +220,7 @@ impl<'s> Node<'s> {
 
 /// A disk with an initialised directory that was never used. A member that joins a cluster has an empty founding configuration.
 pub(crate) fn initialised(
-    setup: &Setup,
+    setup: &Spec,
     epoch: Epoch,
     member: Member,
     founding: &Configuration,

@@ -40,11 +40,8 @@ impl Scene<'_> {
 
     /// The time for so many entries, of which few are long if long commands are rare.
     pub(crate) fn entries_span(&self, entries: u64) -> u64 {
-        let short = if self.env.deployment.long_ppm > 0 {
-            entries.saturating_sub(self.env.long_commands + 2)
-        } else {
-            0
-        };
+        let short =
+            if self.env.setup.long_ppm > 0 { entries.saturating_sub(self.env.long_commands + 2) } else { 0 };
         entries * self.entry_span() - short * self.long_command_span()
     }
 
@@ -71,13 +68,13 @@ impl Scene<'_> {
     /// and the manual lets the links of a node share sixteen. Pacing spreads the last window over half of one more.
     pub(crate) fn slow_start(&self, bytes: u64) -> u64 {
         let first = (19_200 / (self.cluster.nodes.len() as u64 - 1).max(1)).min(12_000);
-        let doublings = if self.env.deployment.linked == 0 { 0 } else { (1 + bytes / first).ilog2() };
+        let doublings = if self.env.setup.linked == 0 { 0 } else { (1 + bytes / first).ilog2() };
         u64::from(2 * doublings + doublings.min(1)) * self.env.round_trip() / 2
     }
 
     /// The longest election timeout that a member may have.
     pub(crate) fn longest_timeout(&self) -> u64 {
-        let may_differ = self.env.deployment.varied != 0 && self.env.setup.settings.lease_drift_ppm.is_none();
+        let may_differ = self.env.setup.varied != 0 && self.env.setup.settings.lease_drift_ppm.is_none();
         self.env.setup.settings.election_timeout << u32::from(may_differ)
     }
 

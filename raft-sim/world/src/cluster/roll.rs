@@ -129,12 +129,12 @@ impl Scene<'_> {
 
     /// Whether faults strike now that no Raft can survive.
     pub(crate) fn is_reckless(&self) -> bool {
-        self.env.deployment.is_reckless && !self.env.is_closing()
+        self.env.setup.is_reckless && !self.env.is_closing()
     }
 
     /// Whether the disk of a node is whole, or may be damaged again.
     pub(crate) fn may_damage(&self, node: usize) -> bool {
-        self.env.deployment.damages_again || !self.cluster.nodes[node].damaged
+        self.env.setup.damages_again || !self.cluster.nodes[node].damaged
     }
 
     /// The vote of a node, by the state of its disk: a damaged one can't compare logs.

@@ -4,7 +4,7 @@ use super::{Env, Event};
 use crate::choices::{Choices, PPM, Stream};
 use crate::counts::Tally;
 use crate::disk::{Loss, VirtualDisk};
-use crate::swarm::Setup;
+use crate::swarm::Spec;
 use crate::trace::What;
 
 /// The machine of one node.
@@ -58,7 +58,7 @@ pub(crate) enum Crash {
 }
 
 impl Machine {
-    pub(super) fn new(setup: &Setup, choices: &mut Choices, node: usize) -> Machine {
+    pub(super) fn new(setup: &Spec, choices: &mut Choices, node: usize) -> Machine {
         let disk_stream = choices.stream("disk", node as u64, 0);
         let offset = choices.below(disk_stream, 1 << 40);
         Machine {

@@ -82,12 +82,12 @@ pub(super) struct Faults<'s> {
 }
 
 impl<'s> Faults<'s> {
-    pub(super) fn new(Env { deployment, choices, .. }: &mut Env) -> Faults<'s> {
+    pub(super) fn new(Env { setup, choices, .. }: &mut Env) -> Faults<'s> {
         Faults {
-            load: Load::new(deployment, choices),
+            load: Load::new(setup, choices),
             operator: Operator::new(choices),
             foreign: Foreign::new(choices),
-            aims: Aims::new(deployment, choices),
+            aims: Aims::new(setup, choices),
             storms: Storms::default(),
             capacity: Capacity::default(),
             divergence: Divergences::default(),

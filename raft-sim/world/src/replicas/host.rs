@@ -46,7 +46,7 @@ use crate::erased::Program;
 use crate::kv::release::{self, Release};
 use crate::rules::Rules;
 use crate::schedule::{Target, nodes_of};
-use crate::swarm::{Deployment, Further};
+use crate::swarm::{Further, Spec};
 
 pub(super) use crate::rules::fact::{Fact, OldDisk, Order, Reread, Until};
 pub(super) use hooks::{Cue, Hooks, Window};
@@ -82,24 +82,24 @@ pub(super) fn first_member(id: u64) -> Member {
 }
 
 /// The address of a member, which only the configuration has.
-pub(super) fn address_of(member: Member, deployment: &Deployment) -> String {
-    format!("{:0>1$}", format!("10.0.0.{}:7000", member.id.0), deployment.address_bytes as usize)
+pub(super) fn address_of(member: Member, setup: &Spec) -> String {
+    format!("{:0>1$}", format!("10.0.0.{}:7000", member.id.0), setup.address_bytes as usize)
 }
 
 impl<'s> State<'s> {
     /// Initialises the directory of each node.
     pub(super) fn new(env: &mut Env, program: Rc<dyn Program + 's>) -> State<'s> {
-        let Env { setup, deployment, machines, .. } = env;
+        let Env { setup, machines, .. } = env;
         let (voters, count) = (usize::from(setup.voters), usize::from(setup.nodes()));
         let members: Vec<Member> = (1..=count as u64).map(first_member).collect();
         let mut founding = Configuration::of_voters(members[..voters].iter().copied());
         founding.feature_level = Versions::new(setup.old_version).of(0);
-        let learners = nodes_of(deployment.learners).filter(|node| (voters..count).contains(node));
-        let absent = (0..deployment.absent_learners).map(|number| first_member(ABSENT + u64::from(number)));
+        let learners = nodes_of(setup.learners).filter(|node| (voters..count).contains(node));
+        let absent = (0..setup.absent_learners).map(|number| first_member(ABSENT + u64::from(number)));
         founding.learners = learners.map(|node| members[node]).chain(absent).collect();
-        if deployment.address_bytes > 0 {
+        if setup.address_bytes > 0 {
             founding.addresses =
-                founding.members().map(|member| (member, address_of(member, deployment))).collect();
+                founding.members().map(|member| (member, address_of(member, setup))).collect();
         }
         for (machine, member) in machines.iter_mut().zip(&members) {
             // A node that joins knows of no member.
@@ -108,7 +108,7 @@ impl<'s> State<'s> {
         }
         let mut oracles = Oracles::new(&founding, &members);
         oracles.limit_sessions(setup.settings.sessions_max, setup.settings.session_bytes_max);
-        let has_releases = deployment.faults.iter().any(|fault| fault.what == Further::NextRelease);
+        let has_releases = setup.further.iter().any(|fault| fault.what == Further::NextRelease);
         let cluster = Cluster {
             nodes: vec![Node::new(setup); count],
             roll: Roll::new(&founding, &members),
@@ -125,7 +125,7 @@ impl<'s> State<'s> {
             has_raised_limit: false,
             release: if has_releases { Release::Earlier } else { Release::Only },
         };
-        State { cluster, overrides: Overrides::new(deployment), program }
+        State { cluster, overrides: Overrides::new(setup), program }
     }
 
     pub(super) fn cluster(&self) -> &Cluster<'s> {

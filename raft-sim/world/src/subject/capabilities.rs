@@ -3,7 +3,7 @@
 use crate::choices::{Choices, PPM};
 use crate::schedule::{self, Change, Deception, Fault, FaultKind, MESSAGE_KINDS, Shape, Target};
 use crate::swarm::plan::Plan;
-use crate::swarm::{Deployment, Settings, Setup, Wishes, draw_as};
+use crate::swarm::{Settings, Setup, Spec, Wishes, draw_spec};
 
 /// What a [`Subject`](super::Subject) can do beyond elections, commands and queries. The default is nothing.
 ///
@@ -85,7 +85,9 @@ impl Capabilities {
     #[doc(hidden)]
     #[inline]
     pub fn plan_of(&self, seed: u64, wishes: &Wishes) -> Plan {
-        let Plan { setup, deployment } = draw_as(seed, &mut Choices::seeded(seed), wishes);
+        let drawn = draw_spec(seed, &mut Choices::seeded(seed), wishes);
+        let (distance, far, far_distance) = (drawn.distance, drawn.far, drawn.far_distance);
+        let Plan { setup, .. } = drawn.into();
         let (election_timeout, faults) = (setup.settings.election_timeout, &setup.faults);
         let mut faults: Vec<Fault> = faults.iter().flat_map(|fault| self.instead_of(fault)).collect();
         schedule::sort(&mut faults);
@@ -118,12 +120,9 @@ impl Capabilities {
         network.latency = network.latency.min(election_timeout / 60);
         network.jitter = network.jitter.min(election_timeout / 30);
         disk.sync_latency = disk.sync_latency.min(election_timeout / 40);
-        let distance = deployment.distance.min(election_timeout / 8);
-        let far_distance = deployment.far_distance.min(election_timeout / 8 - distance);
-        Plan {
-            setup,
-            deployment: Deployment { distance, far: deployment.far, far_distance, ..Deployment::default() },
-        }
+        let distance = distance.min(election_timeout / 8);
+        let far_distance = far_distance.min(election_timeout / 8 - distance);
+        Spec { distance, far, far_distance, ..setup.into() }.into()
     }
 
     /// The faults that stand for one of our replica.

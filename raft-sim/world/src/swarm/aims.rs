@@ -1,6 +1,6 @@
 //! How many faults a seed aims at facts. `replicas/faults/aims.rs` does that.
 
-use super::{Deployment, Mode, Setup, Wishes};
+use super::{Mode, Spec, Wishes};
 use crate::choices::{Choices, Draw};
 
 /// Three seeds of four aim faults, and most of those make trials.
@@ -50,17 +50,17 @@ impl Aims {
         }
     }
 
-    pub(super) fn deploy(self, setup: &mut Setup, deployment: &mut Deployment) {
+    pub(super) fn deploy(self, setup: &mut Spec) {
         if matches!(setup.mode, Mode::Swarm | Mode::Everything) {
             setup.crash.action_ppm /= self.thinning();
             setup.crash.disk_ppm /= self.thinning();
             setup.crash.recovery_ppm /= self.thinning().div_ceil(2);
-            deployment.aimed_ppm = self.ppm;
+            setup.aimed_ppm = self.ppm;
             // A short life has an ending of its own.
-            deployment.makes_trials = self.makes_trials && setup.lives == 1;
+            setup.makes_trials = self.makes_trials && setup.lives == 1;
         }
-        if deployment.aimed_ppm == 0 {
-            deployment.aims_from = 0;
+        if setup.aimed_ppm == 0 {
+            setup.aims_from = 0;
         }
     }
 }

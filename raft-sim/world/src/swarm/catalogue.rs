@@ -1,6 +1,6 @@
 //! The kinds of fault: which runs can have them, and what one of them does. Schedules and storms draw from here.
 
-use super::{Setup, faults, membership};
+use super::{Spec, faults, membership};
 use crate::choices::Draw;
 use crate::schedule::{Change, Deception, FaultKind, MESSAGE_KINDS, Shape, Target};
 
@@ -60,7 +60,7 @@ const HELD_KINDS: [u8; 31] = [
 
 impl Kind {
     /// Whether a cluster of this setup can have it.
-    pub(super) fn is_possible(self, setup: &Setup) -> bool {
+    pub(super) fn is_possible(self, setup: &Spec) -> bool {
         match self {
             // A damaged node needs others that are undamaged.
             Kind::Rot
@@ -118,7 +118,7 @@ impl Kind {
 }
 
 /// The kinds that may join the schedule of a run under way. The rules of a run depend on whether it has some of the others at all.
-pub(crate) fn admitted(setup: &Setup) -> impl Iterator<Item = Kind> {
+pub(crate) fn admitted(setup: &Spec) -> impl Iterator<Item = Kind> {
     let has = |is: fn(&FaultKind) -> bool| setup.faults.iter().any(|fault| is(&fault.what));
     let barred = [
         (Kind::ClockJump, !has_true_leases(setup)),
@@ -131,12 +131,12 @@ pub(crate) fn admitted(setup: &Setup) -> impl Iterator<Item = Kind> {
 }
 
 /// Whether leaders have leases, and the clocks keep the bound of those.
-fn has_true_leases(setup: &Setup) -> bool {
+fn has_true_leases(setup: &Spec) -> bool {
     setup.settings.lease_drift_ppm.is_some() && setup.keeps_leases()
 }
 
 /// Draws what a fault of this kind does.
-pub(crate) fn draw(setup: &Setup, d: &mut Draw<'_>, kind: Kind) -> FaultKind {
+pub(crate) fn draw(setup: &Spec, d: &mut Draw<'_>, kind: Kind) -> FaultKind {
     let nodes = setup.nodes();
     let one = |d: &mut Draw<'_>| d.below(nodes.into()) as u8;
     #[allow(clippy::wildcard_enum_match_arm, reason = "the others are no orders")]
@@ -174,7 +174,7 @@ fn draw_change(nodes: u8, one: u8, d: &mut Draw<'_>) -> Change {
     }
 }
 
-fn draw_fault(setup: &Setup, d: &mut Draw<'_>, kind: Kind) -> FaultKind {
+fn draw_fault(setup: &Spec, d: &mut Draw<'_>, kind: Kind) -> FaultKind {
     let nodes = u64::from(setup.nodes());
     let all = (1u16 << nodes) - 1;
     let leader = d.below(4) == 3;
@@ -267,7 +267,7 @@ fn draw_fault(setup: &Setup, d: &mut Draw<'_>, kind: Kind) -> FaultKind {
 
 /// How far a clock is set back. One clock in four goes back so far that a node that waits for it to catch up waits for the rest
 /// of the run.
-fn set_back(setup: &Setup, d: &mut Draw<'_>, number: u64) -> u64 {
+fn set_back(setup: &Spec, d: &mut Draw<'_>, number: u64) -> u64 {
     const HOUR: u64 = 3_600_000_000;
     let timeout = setup.settings.election_timeout;
     if number >> 60 == 3 { d.log_uniform(timeout, HOUR.max(1_000 * timeout)) } else { number % (timeout * 4) }

@@ -1,11 +1,11 @@
 //! Changes of the members at the worst moments, which independent faults hardly ever meet.
 
-use super::{Setup, one_in};
+use super::{Spec, one_in};
 use crate::choices::Draw;
 use crate::schedule::{Change, Deception, Fault, FaultKind, Shape, Target, kinds};
 
 /// Adds them to the faults of a run with an operator.
-pub(super) fn draw(setup: &mut Setup, d: &mut Draw<'_>) {
+pub(super) fn draw(setup: &mut Spec, d: &mut Draw<'_>) {
     across_rollbacks(setup, d);
     let (to_damaged, at_old_leader) = (one_in(d, 4), one_in(d, 2));
     let timeout = setup.settings.election_timeout;
@@ -23,7 +23,7 @@ pub(super) fn draw(setup: &mut Setup, d: &mut Draw<'_>) {
 }
 
 /// A member is added between the copy of a disk and its return.
-fn across_rollbacks(setup: &mut Setup, d: &mut Draw<'_>) {
+fn across_rollbacks(setup: &mut Spec, d: &mut Draw<'_>) {
     let duration = 8 * setup.settings.election_timeout;
     let mut changes = Vec::new();
     for fault in setup.faults.iter_mut().filter(|fault| matches!(fault.what, FaultKind::SetBack(_))).take(8) {
@@ -35,7 +35,7 @@ fn across_rollbacks(setup: &mut Setup, d: &mut Draw<'_>) {
 }
 
 /// The operator wants a node as the only voter whose disk is damaged, and that gets no entries. Then it thinks better of it.
-fn to_damaged_voter(setup: &mut Setup, at: u64, d: &mut Draw<'_>) {
+fn to_damaged_voter(setup: &mut Spec, at: u64, d: &mut Draw<'_>) {
     let (timeout, node) = (setup.settings.election_timeout, 1u16 << d.below(setup.voters.into()));
     let cut = (0..setup.nodes()).map(|from| node & !(1 << from)).collect();
     let messages = 1 << kinds::APPEND | 1 << kinds::CHUNK;

@@ -11,8 +11,8 @@ use raft_core::wire::LOSS_PERCENT_MAX;
 use raft_core::journal::JournalConfig;
 
 use super::aims::Aims;
-use super::deployment::{Deployment, Further, FurtherFault};
-use super::{Mode, Settings, Setup, Wishes, changes, one_in, openings, pairs, rollbacks};
+use super::further::{Further, FurtherFault};
+use super::{Mode, Settings, Spec, Wishes, changes, one_in, openings, pairs, rollbacks};
 use crate::choices::{Choices, Draw};
 use crate::schedule::{self, Fault, FaultKind, Target};
 
@@ -47,29 +47,22 @@ pub(super) fn many_voters(choices: &mut Choices, origin: Origin, wishes: &Wishes
     (origin == Origin::Defaults && !wishes.is_users && one_in(d, 32)).then(|| d.between(8, 11) as u8)
 }
 
-/// Draws the deployment of a seed, after all of its setup, and replaces the parts of the setup that were fitted to the settings.
-pub(super) fn draw(
-    setup: &mut Setup,
-    choices: &mut Choices,
-    origin: Origin,
-    wishes: &Wishes,
-    aims: Aims,
-) -> Deployment {
-    let mut deployment = Deployment::default();
+/// Comes after the other draws of a seed, and replaces the parts that were fitted to the settings.
+pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wishes: &Wishes, aims: Aims) {
     let stream = choices.stream("environment", 5, 0);
     let d = &mut Draw::new(choices, stream);
     if one_in(d, 4) && !wishes.is_users && !matches!(setup.mode, Mode::Losses | Mode::Jam) {
-        deployment.loss_percent = d.log_uniform(1, LOSS_PERCENT_MAX.into()) as u8;
+        setup.loss_percent = d.log_uniform(1, LOSS_PERCENT_MAX.into()) as u8;
     }
-    deployment.shares_sessions = one_in(d, 3) && !wishes.is_users;
-    deployment.polls_late = !one_in(d, 4) && !wishes.is_users;
+    setup.shares_sessions = one_in(d, 3) && !wishes.is_users;
+    setup.polls_late = !one_in(d, 4) && !wishes.is_users;
     let stream = choices.stream("links", 0, 0);
-    deployment.linked = draw_hosts(setup, &mut Draw::new(choices, stream));
+    setup.linked = draw_hosts(setup, &mut Draw::new(choices, stream));
     if matches!(setup.mode, Mode::Losses | Mode::Jam) {
         // Clients that wait for answers leave pauses, in which a follower without a reorder buffer recovers by itself.
         let is_unbuffered = setup.mode == Mode::Losses && setup.settings.reorder_bytes_max == 0;
-        deployment.steady = if is_unbuffered { setup.network.latency / 2 } else { 0 };
-        return deployment;
+        setup.steady = if is_unbuffered { setup.network.latency / 2 } else { 0 };
+        return;
     }
     let stream = choices.stream("environment", 1, 0);
     let d = &mut Draw::new(choices, stream);
@@ -78,83 +71,81 @@ pub(super) fn draw(
         (setup.settings, setup.excuses_stale_reads) = (Settings::default(), false);
     }
     if origin != Origin::Fitted {
-        draw_links(setup, &mut deployment, d);
+        draw_links(setup, d);
         draw_disks(setup, d);
     }
     // A user's state machine brings its own sizes, and its answers are compared with its whole log.
     if origin == Origin::Defaults && !wishes.is_users {
-        draw_sizes(setup, &mut deployment, d);
+        draw_sizes(setup, d);
         // Features that are off by default need their share of the storms.
-        if aims.has_storms() && deployment.catch_up_bytes == 0 {
+        if aims.has_storms() && setup.catch_up_bytes == 0 {
             (setup.settings.quiescence, setup.settings.lease_drift_ppm, setup.excuses_stale_reads) = options;
         }
     }
     let stream = d.stream("environment", 4, 0);
-    draw_applier(setup, &mut deployment, &mut d.of(stream), wishes, aims);
+    draw_applier(setup, &mut d.of(stream), wishes, aims);
     if !wishes.is_users {
         let stream = d.stream("time", 0, 0);
-        deployment.wakes_after = draw_time(setup, &mut d.of(stream));
+        setup.wakes_after = draw_time(setup, &mut d.of(stream));
     }
     if setup.mode == Mode::Control {
-        return deployment;
+        return;
     }
     if origin != Origin::Defaults {
-        deployment.varied = if one_in(d, 4) { d.below(1 << setup.nodes()) as u16 } else { 0 };
+        setup.varied = if one_in(d, 4) { d.below(1 << setup.nodes()) as u16 } else { 0 };
     }
     // A rollback that nobody can notice ends what a run can prove.
     if d.below(3) > 0 {
         setup.faults.retain(|fault| !matches!(fault.what, FaultKind::SetBack(_)));
     }
     if setup.spares > 0 {
-        deployment.learners =
-            if one_in(d, 4) { (d.below(1 << setup.spares) as u16) << setup.voters } else { 0 };
+        setup.learners = if one_in(d, 4) { (d.below(1 << setup.spares) as u16) << setup.voters } else { 0 };
         changes::draw(setup, d);
     }
     if origin == Origin::Defaults && one_in(d, 12) {
-        deployment.absent_learners = d.log_uniform(1, 48) as u8;
+        setup.absent_learners = d.log_uniform(1, 48) as u8;
     }
     if !wishes.is_users {
-        draw_disasters(setup, &mut deployment, d);
+        draw_disasters(setup, d);
         if origin == Origin::Fitted && setup.voters >= 3 && one_in(d, 12) {
-            prefer_far_voter(setup, &mut deployment, d);
+            prefer_far_voter(setup, d);
         }
         if origin != Origin::Defaults {
-            draw_snapshot_limit(&mut deployment, d);
-            pairs::draw(setup, &mut deployment, d);
+            draw_snapshot_limit(setup, d);
+            pairs::draw(setup, d);
         }
     }
-    (deployment.damages_again, deployment.is_managed) = (one_in(d, 2), setup.has_changes());
+    (setup.damages_again, setup.is_managed) = (one_in(d, 2), setup.has_changes());
     // Only an operator can give the new epoch other members than its founder.
-    setup.loses_quorum |= one_in(d, 4) && deployment.is_managed;
+    setup.loses_quorum |= one_in(d, 4) && setup.is_managed;
     if origin == Origin::Fitted && !wishes.is_users {
-        openings::draw(setup, &mut deployment, d);
+        openings::draw(setup, d);
     }
     if origin == Origin::Defaults && !wishes.is_users {
         let stream = d.stream("environment", 6, 0);
-        draw_long_transfers(setup, &mut deployment, &mut d.of(stream));
+        draw_long_transfers(setup, &mut d.of(stream));
     }
     let stream = d.stream("environment", 3, 0);
-    draw_machines(setup, &mut deployment, &mut d.of(stream), origin, wishes, aims.has_storms());
+    draw_machines(setup, &mut d.of(stream), origin, wishes, aims.has_storms());
     if !wishes.is_users {
         let stream = d.stream("rollbacks", 0, 0);
-        rollbacks::draw(setup, &mut deployment, &mut d.of(stream));
+        rollbacks::draw(setup, &mut d.of(stream));
         let stream = d.stream("drills", 0, 0);
-        draw_drills(setup, &mut deployment, &mut d.of(stream));
+        draw_drills(setup, &mut d.of(stream));
         let stream = d.stream("releases", 0, 0);
-        draw_release(setup, &mut deployment, &mut d.of(stream));
+        draw_release(setup, &mut d.of(stream));
     }
     let stream = d.stream("scrubbing", 0, 0);
-    deployment.scrub_pause = draw_scrubbing(setup, &mut d.of(stream));
+    setup.scrub_pause = draw_scrubbing(setup, &mut d.of(stream));
     let stream = d.stream("links", 1, 0);
-    draw_resets(setup, &mut deployment, &mut d.of(stream));
+    draw_resets(setup, &mut d.of(stream));
     setup.faults.retain(|fault| fault.at < setup.horizon);
     schedule::sort(&mut setup.faults);
-    deployment.faults.sort_by_key(|fault| fault.at);
-    deployment
+    setup.further.sort_by_key(|fault| fault.at);
 }
 
 /// In half of the seeds no host has links, and in an eighth only some have.
-fn draw_hosts(setup: &Setup, d: &mut Draw<'_>) -> u16 {
+fn draw_hosts(setup: &Spec, d: &mut Draw<'_>) -> u16 {
     match d.below(8) {
         0..4 => 0,
         4 => d.below(1 << setup.nodes()) as u16,
@@ -163,16 +154,16 @@ fn draw_hosts(setup: &Setup, d: &mut Draw<'_>) -> u16 {
 }
 
 /// A link hides losses from the core. So half of the runs with links lose what those hold, again and again.
-fn draw_resets(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
-    for _ in 0..if deployment.linked != 0 && one_in(d, 2) { d.log_uniform(2, 32) } else { 0 } {
+fn draw_resets(setup: &mut Spec, d: &mut Draw<'_>) {
+    for _ in 0..if setup.linked != 0 && one_in(d, 2) { d.log_uniform(2, 32) } else { 0 } {
         let at = d.log_uniform(setup.settings.election_timeout, 100 * setup.settings.election_timeout);
         let what = Further::ResetLinks(d.below(setup.nodes().into()) as u8);
-        deployment.faults.push(FurtherFault { at, what });
+        setup.further.push(FurtherFault { at, what });
     }
 }
 
 /// From a rack to between continents. Links may have a rate, and lose datagrams for ever.
-fn draw_links(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+fn draw_links(setup: &mut Spec, d: &mut Draw<'_>) {
     let network = &mut setup.network;
     network.latency = d.log_uniform(20, 2_000);
     network.jitter = d.log_uniform(1, 2 * network.latency);
@@ -184,13 +175,13 @@ fn draw_links(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) 
     };
     let nodes = u64::from(setup.voters + setup.spares);
     if one_in(d, 4) {
-        deployment.far = (0..nodes.div_ceil(3)).fold(0, |far, _| far | 1 << d.below(nodes));
-        deployment.far_distance = d.between(30_000, longest);
+        setup.far = (0..nodes.div_ceil(3)).fold(0, |far, _| far | 1 << d.below(nodes));
+        setup.far_distance = d.between(30_000, longest);
     } else {
-        deployment.distance = distance(d);
+        setup.distance = distance(d);
         if one_in(d, 4) && setup.mode != Mode::Control {
             let at = d.log_uniform(setup.horizon / 64, setup.horizon / 2);
-            deployment.faults.push(FurtherFault { at, what: Further::Reroute(distance(d)) });
+            setup.further.push(FurtherFault { at, what: Further::Reroute(distance(d)) });
         }
     }
     (network.bytes_per_second, network.queue_bytes) = (0, 0);
@@ -210,7 +201,7 @@ fn draw_links(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) 
 }
 
 /// From flash to a busy disk in a network.
-fn draw_disks(setup: &mut Setup, d: &mut Draw<'_>) {
+fn draw_disks(setup: &mut Spec, d: &mut Draw<'_>) {
     let disk = &mut setup.disk;
     disk.sync_latency = d.log_uniform(20, 5_000);
     let is_slow = setup.mode != Mode::Control;
@@ -220,61 +211,59 @@ fn draw_disks(setup: &mut Setup, d: &mut Draw<'_>) {
 }
 
 /// Long commands, large states and much load take their time, so few seeds have each of them.
-fn draw_sizes(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+fn draw_sizes(setup: &mut Spec, d: &mut Draw<'_>) {
     if one_in(d, 6) {
         setup.load.padding = d.log_uniform(16 << 10, setup.settings.command_bytes_max).min(1 << 20);
         // A few of them in each run.
-        deployment.long_ppm = ((1 << 30) / setup.load.padding) as u32;
+        setup.long_ppm = ((1 << 30) / setup.load.padding) as u32;
         if one_in(d, 4) && setup.mode != Mode::Control {
             // The longest command, on a link that hardly ever carries it whole.
-            (setup.load.padding, deployment.long_ppm) = (setup.settings.command_bytes_max - 1_024, 100);
+            (setup.load.padding, setup.long_ppm) = (setup.settings.command_bytes_max - 1_024, 100);
             setup.network.noise.loss_ppm = d.between(20_000, 50_000) as u32;
             if one_in(d, 2) {
                 // And that is long and narrow.
-                deployment.faults.clear();
-                (deployment.distance, deployment.far, deployment.far_distance) =
-                    (d.between(100_000, 130_000), 0, 0);
+                setup.further.clear();
+                (setup.distance, setup.far, setup.far_distance) = (d.between(100_000, 130_000), 0, 0);
                 (setup.network.bytes_per_second, setup.network.queue_bytes) = (2_500_000, 64 << 10);
             }
         }
     }
     if one_in(d, 4) {
-        deployment.steady = d.log_uniform(2_000, 50_000);
-        deployment.steady_more = if one_in(d, 8) { d.log_uniform(4, 64) as u8 } else { 0 };
+        setup.steady = d.log_uniform(2_000, 50_000);
+        setup.steady_more = if one_in(d, 8) { d.log_uniform(4, 64) as u8 } else { 0 };
     }
     if one_in(d, 8) {
-        deployment.state_bytes =
+        setup.state_bytes =
             if one_in(d, 8) { d.between(1 << 20, 3 << 20) } else { d.log_uniform(4 << 10, 256 << 10) };
     }
     if one_in(d, 4) {
-        deployment.address_bytes = if one_in(d, 8) { 2_000 } else { d.between(30, 120) };
+        setup.address_bytes = if one_in(d, 8) { 2_000 } else { d.between(30, 120) };
     }
     match d.below(8) {
         6 => {
-            deployment.catch_up_bytes =
+            setup.catch_up_bytes =
                 if one_in(d, 8) { d.between(16 << 20, 32 << 20) } else { d.between(2 << 20, 6 << 20) }
         }
         // The same as a state that is many times as large, with the default settings.
         5 | 7 => {
-            deployment.catch_up_bytes = d.between(1 << 20, 2 << 20);
-            setup.settings.snapshot_after_bytes = deployment.catch_up_bytes / 4;
+            setup.catch_up_bytes = d.between(1 << 20, 2 << 20);
+            setup.settings.snapshot_after_bytes = setup.catch_up_bytes / 4;
             setup.settings.trailing_entries = d.below(64);
         }
-        4 => (deployment.catch_up_bytes, deployment.catches_up_by_log) = (1 << 10, true),
+        4 => (setup.catch_up_bytes, setup.catches_up_by_log) = (1 << 10, true),
         _ => {}
     }
-    if deployment.catch_up_bytes > 0 && setup.mode != Mode::Control && one_in(d, 8) {
+    if setup.catch_up_bytes > 0 && setup.mode != Mode::Control && one_in(d, 8) {
         // A link that carries much less than a window.
         (setup.network.bytes_per_second, setup.network.queue_bytes) = (2_500_000, 64 << 10);
     }
 }
 
 /// Most snapshots have less than a block of their file. Where transfers are interrupted, some have many, and are needed often.
-fn draw_long_transfers(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
-    if setup.crash.transfer_ppm > 0 && deployment.catch_up_bytes + deployment.state_bytes == 0 && one_in(d, 2)
-    {
+fn draw_long_transfers(setup: &mut Spec, d: &mut Draw<'_>) {
+    if setup.crash.transfer_ppm > 0 && setup.catch_up_bytes + setup.state_bytes == 0 && one_in(d, 2) {
         let settings = &mut setup.settings;
-        deployment.state_bytes = d.between(48 << 10, 96 << 10);
+        setup.state_bytes = d.between(48 << 10, 96 << 10);
         (settings.chunk_bytes_max, settings.chunks_in_flight_max) =
             (d.between(2 << 10, 4 << 10), d.between(1, 4));
         (settings.snapshot_after_bytes, settings.trailing_entries) = (d.log_uniform(2 << 10, 16 << 10), 0);
@@ -283,62 +272,55 @@ fn draw_long_transfers(setup: &mut Setup, deployment: &mut Deployment, d: &mut D
 }
 
 /// A quarter of the state machines run beside their replicas, and half of those are on disk. A user's state is where the user has it.
-fn draw_applier(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>, wishes: &Wishes, aims: Aims) {
+fn draw_applier(setup: &mut Spec, d: &mut Draw<'_>, wishes: &Wishes, aims: Aims) {
     if !one_in(d, aims.odds(4)) && !wishes.has_store {
         return;
     }
     let timeout = setup.settings.election_timeout;
-    deployment.is_detached = !wishes.has_store;
-    deployment.work_time = match d.below(4) {
+    setup.is_detached = !wishes.has_store;
+    setup.work_time = match d.below(4) {
         0 => 0,
         1 => d.log_uniform(1, timeout),
         _ => d.between(timeout, 6 * timeout),
     };
-    deployment.is_on_disk = !wishes.is_users && one_in(d, 2);
-    if (deployment.is_on_disk || wishes.has_store) && setup.mode != Mode::Control {
-        deployment.has_failing_stores = one_in(d, 2) || setup.mode == Mode::Everything;
-        deployment.loses_stores = if one_in(d, 2) { 1 << d.below(setup.nodes().into()) } else { 0 };
+    setup.is_on_disk = !wishes.is_users && one_in(d, 2);
+    if (setup.is_on_disk || wishes.has_store) && setup.mode != Mode::Control {
+        setup.has_failing_stores = one_in(d, 2) || setup.mode == Mode::Everything;
+        setup.loses_stores = if one_in(d, 2) { 1 << d.below(setup.nodes().into()) } else { 0 };
     }
 }
 
 /// A quarter of the simulator's own state machines keep the time, and most of those ask for wake-ups.
-fn draw_time(setup: &Setup, d: &mut Draw<'_>) -> Option<u64> {
+fn draw_time(setup: &Spec, d: &mut Draw<'_>) -> Option<u64> {
     let timeout = setup.settings.election_timeout;
     one_in(d, 4).then(|| if one_in(d, 4) { 0 } else { d.log_uniform(1 + timeout / 64, 64 * timeout) })
 }
 
 /// Disks and state machines that are not what they should be, and readers that do not wait.
-fn draw_machines(
-    setup: &mut Setup,
-    deployment: &mut Deployment,
-    d: &mut Draw<'_>,
-    origin: Origin,
-    wishes: &Wishes,
-    has_storms: bool,
-) {
-    deployment.has_flaky_disks = one_in(d, 6);
-    deployment.disk_bytes = one_in(d, 6).then(|| d.log_uniform(64 << 10, 2 << 20));
-    deployment.puts_off_snapshots = deployment.disk_bytes.map_or(has_storms, |bytes| bytes % 2 == 1);
-    deployment.apply_time = if one_in(d, 12) { d.log_uniform(10, 10_000) } else { 0 };
-    if deployment.is_detached || wishes.has_store {
-        deployment.apply_time = 0;
+fn draw_machines(setup: &mut Spec, d: &mut Draw<'_>, origin: Origin, wishes: &Wishes, has_storms: bool) {
+    setup.has_flaky_disks = one_in(d, 6);
+    setup.disk_bytes = one_in(d, 6).then(|| d.log_uniform(64 << 10, 2 << 20));
+    setup.puts_off_snapshots = setup.disk_bytes.map_or(has_storms, |bytes| bytes % 2 == 1);
+    setup.apply_time = if one_in(d, 12) { d.log_uniform(10, 10_000) } else { 0 };
+    if setup.is_detached || wishes.has_store {
+        setup.apply_time = 0;
     }
     if wishes.is_users {
         return;
     }
     let timeout = setup.settings.election_timeout;
-    deployment.steady_reads = if one_in(d, 8) { d.log_uniform(timeout / 8, timeout) } else { 0 };
+    setup.steady_reads = if one_in(d, 8) { d.log_uniform(timeout / 8, timeout) } else { 0 };
     // A steady load uses up events, and the clients whose history is judged need their share. Storms silence it.
     if wishes.events.is_none() && !has_storms && setup.lives == 1 && setup.events < 50_000 {
-        setup.events *= if deployment.steady_reads > 0 { 3 } else { 1 + u64::from(deployment.steady > 0) };
+        setup.events *= if setup.steady_reads > 0 { 3 } else { 1 + u64::from(setup.steady > 0) };
     }
     let diverges = setup.faults.iter().any(|fault| matches!(fault.what, FaultKind::Diverge(..)));
-    deployment.has_wrong_answers = one_in(d, 12) && diverges;
-    if deployment.catches_up_by_log && one_in(d, 3) {
+    setup.has_wrong_answers = one_in(d, 12) && diverges;
+    if setup.catches_up_by_log && one_in(d, 3) {
         // The same as a log that is longer than the default cache: it comes from a slow disk, and over a near link with losses.
         (setup.settings.cache_bytes_max, setup.disk.read_latency) = (64 << 10, d.between(5_000, 20_000));
         setup.network.noise.loss_ppm = d.between(10_000, 30_000) as u32;
-        (deployment.distance, deployment.far, deployment.far_distance) = (0, 0, 0);
+        (setup.distance, setup.far, setup.far_distance) = (0, 0, 0);
     }
     if origin == Origin::Defaults && setup.lives == 1 && one_in(d, 64) {
         // Each start reads whole segments, so these runs are short.
@@ -348,29 +330,29 @@ fn draw_machines(
 }
 
 /// The voter with the highest priority is too far away to win an election.
-fn prefer_far_voter(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+fn prefer_far_voter(setup: &mut Spec, d: &mut Draw<'_>) {
     let (node, timeout) = (d.below(setup.voters.into()) as u8, setup.settings.election_timeout);
-    (deployment.far, deployment.far_distance) = (1 << node, d.between(timeout + 1, 2 * timeout));
+    (setup.far, setup.far_distance) = (1 << node, d.between(timeout + 1, 2 * timeout));
     setup.priorities = (0..setup.nodes()).map(|other| u8::from(other == node)).collect();
     // It asks only a leader that has lasted, and only while it has all committed entries.
     if setup.mode == Mode::Swarm {
         (setup.crash.action_ppm, setup.crash.disk_ppm) = (0, 0);
     }
     setup.load.think = u64::from(setup.load.clients) * 8 * timeout;
-    deployment.aims_from = 40 * timeout;
-    setup.faults.retain(|fault| fault.at > deployment.aims_from);
+    setup.aims_from = 40 * timeout;
+    setup.faults.retain(|fault| fault.at > setup.aims_from);
 }
 
 /// A limit that the state outgrows, always or now and then.
-fn draw_snapshot_limit(deployment: &mut Deployment, d: &mut Draw<'_>) {
+fn draw_snapshot_limit(setup: &mut Spec, d: &mut Draw<'_>) {
     if one_in(d, 10) {
-        deployment.snapshot_bytes_max = Some(d.log_uniform(64, 2_048));
+        setup.snapshot_bytes_max = Some(d.log_uniform(64, 2_048));
     }
 }
 
 /// What takes a majority, and what operators do then.
-fn draw_disasters(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
-    deployment.is_reckless = one_in(d, 24);
+fn draw_disasters(setup: &mut Spec, d: &mut Draw<'_>) {
+    setup.is_reckless = one_in(d, 24);
     if one_in(d, 32) && setup.nodes() >= 3 {
         // Each directory is copied at another time, and all are restored at once.
         let end = setup.settings.election_timeout * d.between(20, 60);
@@ -382,57 +364,57 @@ fn draw_disasters(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'
                 what: FaultKind::SetBack(Target::Nodes(1 << node)),
             });
         }
-        deployment.is_reckless = true;
-        deployment.faults.extend(one_in(d, 2).then_some(FurtherFault { at: end, what: Further::SkipRecall }));
+        setup.is_reckless = true;
+        setup.further.extend(one_in(d, 2).then_some(FurtherFault { at: end, what: Further::SkipRecall }));
     }
     if one_in(d, 16) {
-        found_anew(setup, deployment, d);
+        found_anew(setup, d);
     }
     if (1..=64).contains(&setup.settings.digest_every) && setup.voters >= 3 && one_in(d, 8) {
         // Often there is no leader, or a crash ends the wrong state before it has spread.
         for number in 0..16 {
             let at = setup.settings.election_timeout * (8 * number + d.between(3, 6));
-            deployment.faults.push(FurtherFault { at, what: Further::SpreadWrongState });
+            setup.further.push(FurtherFault { at, what: Further::SpreadWrongState });
         }
     }
 }
 
 /// The responses change in one run of eight, and in every other one with frequent snapshots. The manual asks for the latest feature level first, so these runs change no other version.
-fn draw_release(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+fn draw_release(setup: &mut Spec, d: &mut Draw<'_>) {
     let is_drawn = one_in(d, if setup.settings.snapshot_after_bytes < 64 << 10 { 2 } else { 8 });
     if is_drawn && !setup.old_version && !setup.faults.iter().any(|fault| fault.what.is_of_version()) {
         let at = setup.settings.election_timeout * d.log_uniform(6, 60);
-        deployment.faults.push(FurtherFault { at, what: Further::NextRelease });
+        setup.further.push(FurtherFault { at, what: Further::NextRelease });
     }
 }
 
 /// Half of the runs with unnoticed damage scrub, and some of the others.
-fn draw_scrubbing(setup: &Setup, d: &mut Draw<'_>) -> Option<u64> {
+fn draw_scrubbing(setup: &Spec, d: &mut Draw<'_>) -> Option<u64> {
     let decays = setup.faults.iter().any(|fault| matches!(fault.what, FaultKind::RotUnnoticed(..)));
     let timeout = setup.settings.election_timeout;
     one_in(d, if decays { 2 } else { 8 }).then(|| d.log_uniform(1 + timeout / 4, 8 * timeout))
 }
 
 /// States on disk and only voters have more cases, and so more drills.
-fn draw_drills(setup: &Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
-    for _ in 0..if deployment.is_on_disk || setup.voters == 1 || one_in(d, 4) { d.between(2, 6) } else { 0 } {
+fn draw_drills(setup: &mut Spec, d: &mut Draw<'_>) {
+    for _ in 0..if setup.is_on_disk || setup.voters == 1 || one_in(d, 4) { d.between(2, 6) } else { 0 } {
         let at = setup.settings.election_timeout * d.log_uniform(4, 100);
         // A spare often has nothing yet.
         let node = if one_in(d, 4) { setup.nodes() } else { setup.voters };
         let node = d.below(node.into()) as u8;
-        deployment.faults.push(FurtherFault { at, what: Further::Drill(node) });
+        setup.further.push(FurtherFault { at, what: Further::Drill(node) });
     }
 }
 
 /// The cluster is founded anew, once or twice. The disk that is left is cut off for a while before, and decays afterwards.
-pub(super) fn found_anew(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+pub(super) fn found_anew(setup: &mut Spec, d: &mut Draw<'_>) {
     let (timeout, mut at) = (setup.settings.election_timeout, 0);
     for _ in 0..d.between(1, 2) {
         let (node, lag) = (d.below(setup.voters.into()) as u8, timeout * d.below(8));
         let target = Target::Nodes(1 << node);
         at += lag + timeout * d.between(4, 24);
         setup.faults.push(Fault { at: at - lag, duration: lag + 1, what: FaultKind::Pause(target) });
-        deployment.faults.push(FurtherFault { at, what: Further::FoundAnew(node) });
+        setup.further.push(FurtherFault { at, what: Further::FoundAnew(node) });
         for _ in 0..d.below(4) {
             let what = FaultKind::Rot(target, d.below(1 << 62));
             setup.faults.push(Fault { at: at + timeout * d.between(8, 40), duration: timeout, what });

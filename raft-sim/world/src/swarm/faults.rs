@@ -1,7 +1,7 @@
 //! Draws the schedule. Each kind of fault has a stream of its own, so that a new kind changes no old schedule.
 
 use super::catalogue::{self, Kind};
-use super::{Mode, Setup};
+use super::{Mode, Spec};
 use crate::choices::{Choices, Draw};
 use crate::schedule::{self, Fault};
 
@@ -49,7 +49,7 @@ pub(super) const KINDS: [(Kind, u64, u64); 36] = [
 ];
 
 /// Adds faults to the operations that the setup has already. Their gaps are `thinning` times as long as usual.
-pub(super) fn draw(setup: &Setup, choices: &mut Choices, thinning: u64) -> Vec<Fault> {
+pub(super) fn draw(setup: &Spec, choices: &mut Choices, thinning: u64) -> Vec<Fault> {
     let mut faults = setup.faults.clone();
     for (number, (kind, gap, duration)) in (0..).zip(KINDS) {
         let stream = choices.stream("schedule", number, 0);
@@ -63,7 +63,7 @@ pub(super) fn draw(setup: &Setup, choices: &mut Choices, thinning: u64) -> Vec<F
 }
 
 fn draw_kind(
-    setup: &Setup,
+    setup: &Spec,
     d: &mut Draw<'_>,
     (kind, gap, duration): (Kind, u64, u64),
     faults: &mut Vec<Fault>,

@@ -2,12 +2,12 @@
 //! end. If a leader retransmits dropped messages as fast as before, they fill the queues again; these runs show this best.
 
 use super::aims::Aims;
-use super::{Mode, NetworkSetup, Setup, one_in};
+use super::{Mode, NetworkSetup, Spec, one_in};
 use crate::choices::{Choices, Draw};
 use crate::swarm::{CrashSetup, DiskSetup};
 
 /// Turns about one in ten of the runs with drawn settings into such a run. The draws have a stream of their own.
-pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, aims: Aims) {
+pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, aims: Aims) {
     let stream = choices.stream("jam", 0, 0);
     let mut d = Draw::new(choices, stream);
     if !one_in(&mut d, aims.odds_of_calm(14)) || setup.mode != Mode::Swarm {

@@ -2,7 +2,7 @@
 //! before. Only these runs find a window, a length or a rate that losses made smaller and that never grows again.
 
 use super::aims::Aims;
-use super::{Mode, NetworkSetup, Setup, one_in};
+use super::{Mode, NetworkSetup, Spec, one_in};
 use crate::choices::{Choices, Draw};
 use crate::schedule::{Fault, FaultKind};
 use crate::swarm::{CrashSetup, DiskSetup};
@@ -27,7 +27,7 @@ pub(crate) struct Compared {
     pub(crate) span: u64,
 }
 
-impl Setup {
+impl Spec {
     /// The parts to compare, if this is such a run. One that was edited or made small may have no room for them.
     pub(crate) fn compared(&self) -> Option<Compared> {
         let (Mode::Losses, [fault]) = (self.mode, self.faults.as_slice()) else { return None };
@@ -39,7 +39,7 @@ impl Setup {
 }
 
 /// Turns about one in ten of the runs with drawn settings into such a run. The draws have a stream of their own.
-pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, aims: Aims) {
+pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, aims: Aims) {
     let stream = choices.stream("losses", 0, 0);
     let mut d = Draw::new(choices, stream);
     if !one_in(&mut d, aims.odds_of_calm(16)) || setup.mode != Mode::Swarm {
@@ -98,10 +98,10 @@ mod tests {
 
     #[test]
     fn parts_are_compared_unless_an_edit_left_no_room_for_them() {
-        let mut setups = (0..).map(|seed| crate::swarm::draw(seed, &mut Choices::seeded(seed)));
+        let mut setups = (0..).map(|seed| Spec::from(crate::Plan::of_seed(seed)));
         let mut setup = setups.find(|setup| setup.mode == Mode::Losses).expect("one in 24 is");
         assert!(setup.compared().is_some());
-        assert_eq!(Setup { horizon: setup.horizon - 1, ..setup.clone() }.compared(), None);
+        assert_eq!(Spec { horizon: setup.horizon - 1, ..setup.clone() }.compared(), None);
         setup.faults[0].at = 1;
         assert_eq!(setup.compared(), None);
     }

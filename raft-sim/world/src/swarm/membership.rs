@@ -6,7 +6,7 @@
 use super::aims::Aims;
 use super::catalogue::{self, Kind};
 use super::setup::{CONFIGURATION_BYTES, mild_ppm_max};
-use super::{Mode, Setup, one_in};
+use super::{Mode, Spec, one_in};
 use crate::choices::{Choices, Draw};
 use crate::schedule::Fault;
 
@@ -27,7 +27,7 @@ pub(super) const KINDS: [(Kind, u64, u64); 6] = [
 ];
 
 /// Adds the spares and the operations to a setup that has no other faults yet.
-pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, aims: Aims) {
+pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, aims: Aims) {
     let stream = choices.stream("operator", 0, 0);
     let mut d = Draw::new(choices, stream);
     if !one_in(&mut d, aims.odds(3)) || !matches!(setup.mode, Mode::Swarm | Mode::Everything) {
@@ -52,7 +52,7 @@ pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, aims: Aims) {
 }
 
 /// Messages with a configuration are longer than others, and must arrive too.
-pub(super) fn make_room(setup: &mut Setup) {
+pub(super) fn make_room(setup: &mut Spec) {
     let padding = setup.load.padding + CONFIGURATION_BYTES;
     let (network, loss_max) =
         (&mut setup.network, mild_ppm_max(setup.settings.datagram_bytes_max, padding) as u32);
@@ -64,7 +64,7 @@ pub(super) fn make_room(setup: &mut Setup) {
     }
 }
 
-fn draw_kind(setup: &mut Setup, d: &mut Draw<'_>, (kind, gap, duration): (Kind, u64, u64)) {
+fn draw_kind(setup: &mut Spec, d: &mut Draw<'_>, (kind, gap, duration): (Kind, u64, u64)) {
     let hundredth = setup.settings.election_timeout / 100;
     let gap_mean = hundredth * d.log_uniform(gap, gap * 16);
     let duration_mean = hundredth * d.log_uniform(1, duration);

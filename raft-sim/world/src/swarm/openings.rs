@@ -1,6 +1,6 @@
 //! Some runs begin with a few faults in an order that chance hardly ever finds. The drawn faults follow.
 
-use super::{Deployment, Mode, Setup, one_in};
+use super::{Mode, Spec, one_in};
 use crate::choices::Draw;
 use crate::schedule::{Change, Fault, FaultKind, Shape, Target};
 
@@ -11,25 +11,25 @@ const TIMEOUTS: u64 = 28;
 type Move = (u64, u64, FaultKind);
 
 /// Replaces the first faults of some runs.
-pub(super) fn draw(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+pub(super) fn draw(setup: &mut Spec, d: &mut Draw<'_>) {
     if setup.voters < 3 || setup.lives > 1 {
         return;
     }
     let moves = match setup.spares {
         0 if one_in(d, 8) => wrong_state(setup, d),
         1.. if setup.mode == Mode::Swarm && one_in(d, 3) => unknown_leader(setup),
-        _ if setup.mode == Mode::Swarm && one_in(d, 6) => racing_snapshots(setup, deployment),
+        _ if setup.mode == Mode::Swarm && one_in(d, 6) => racing_snapshots(setup),
         _ => return,
     };
     let timeout = setup.settings.election_timeout;
-    deployment.aims_from = deployment.aims_from.max(TIMEOUTS * timeout);
+    setup.aims_from = setup.aims_from.max(TIMEOUTS * timeout);
     setup.faults.retain(|fault| fault.at > TIMEOUTS * timeout);
     let fault = |(at, duration, what): Move| Fault { at: at * timeout, duration: duration * timeout, what };
     setup.faults.extend(moves.into_iter().map(fault));
 }
 
 /// The state of the first node is wrong, and too few others run to outvote it. Then the operator makes those the only voters.
-fn wrong_state(setup: &mut Setup, d: &mut Draw<'_>) -> Vec<Move> {
+fn wrong_state(setup: &mut Spec, d: &mut Draw<'_>) -> Vec<Move> {
     let (all, up) = ((1u16 << setup.voters) - 1, (1u16 << (setup.voters / 2 + 1)) - 1);
     setup.settings.digest_every = d.between(2, 6);
     super::membership::make_room(setup);
@@ -42,7 +42,7 @@ fn wrong_state(setup: &mut Setup, d: &mut Draw<'_>) -> Vec<Move> {
 }
 
 /// The disk of the first node is copied, and returns when only a leader that the copy does not name has heard more.
-fn unknown_leader(setup: &mut Setup) -> Vec<Move> {
+fn unknown_leader(setup: &mut Spec) -> Vec<Move> {
     let (first, newcomer) = (Target::Nodes(1), setup.voters);
     // A restart of the first node would tell all members a newer boot.
     (setup.crash.action_ppm, setup.crash.disk_ppm, setup.crash.transfer_ppm) = (0, 0, 0);
@@ -56,9 +56,9 @@ fn unknown_leader(setup: &mut Setup) -> Vec<Move> {
 }
 
 /// Leaders come back with a tail, and get a snapshot while they take one of their own.
-fn racing_snapshots(setup: &mut Setup, deployment: &mut Deployment) -> Vec<Move> {
+fn racing_snapshots(setup: &mut Spec) -> Vec<Move> {
     // A node that has just taken a snapshot has nothing to cover by another one.
     (setup.settings.trailing_entries, setup.settings.snapshot_after_bytes) = (0, 64 << 10);
-    deployment.has_racing_snapshots = true;
+    setup.has_racing_snapshots = true;
     [4, 12, 20].map(|at| (at, 5, FaultKind::Overtake)).to_vec()
 }

@@ -1,7 +1,6 @@
 //! Rare features meet. By chance alone, hardly a run has two of them; so some seeds force a pair, and each pair is counted.
 
-use super::deployment::Deployment;
-use super::{Setup, environment, one_in};
+use super::{Spec, environment, one_in};
 use crate::choices::Draw;
 use crate::counts::{Counts, Tally};
 use crate::schedule::{Fault, FaultKind, Target};
@@ -46,10 +45,10 @@ const PAIRS: [(Feature, Feature, Tally); 21] = [
 ];
 
 /// Turns two features on, in one run of four.
-pub(super) fn draw(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+pub(super) fn draw(setup: &mut Spec, d: &mut Draw<'_>) {
     if one_in(d, 4) && setup.nodes() >= 3 {
         let (one, other, _) = PAIRS[d.below(PAIRS.len() as u64) as usize];
-        [one, other].into_iter().for_each(|feature| feature.force(setup, deployment, d));
+        [one, other].into_iter().for_each(|feature| feature.force(setup, d));
     }
 }
 
@@ -63,7 +62,7 @@ pub(crate) fn tally(counts: &mut Counts) {
 }
 
 impl Feature {
-    fn force(self, setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
+    fn force(self, setup: &mut Spec, d: &mut Draw<'_>) {
         let timeout = setup.settings.election_timeout;
         match self {
             Feature::Leases => {
@@ -88,7 +87,7 @@ impl Feature {
             }
             Feature::Epochs => {
                 setup.loses_quorum = true;
-                environment::found_anew(setup, deployment, d);
+                environment::found_anew(setup, d);
             }
             Feature::Rollback => {
                 setup.settings.recall_timeout = timeout / 3;
@@ -118,7 +117,7 @@ impl Feature {
 
 /// Adds a fault about every so many election timeouts. `fault` draws its duration and its kind.
 fn repeat(
-    setup: &mut Setup,
+    setup: &mut Spec,
     d: &mut Draw<'_>,
     timeouts: u64,
     fault: impl Fn(&mut Draw<'_>) -> (u64, FaultKind),

@@ -9,7 +9,7 @@ use raft_core::ConfigError;
 use serde::{Deserialize, Serialize};
 
 use crate::choices::Choices;
-use crate::swarm::{Deployment, Setup, USUAL_PADDING, Wishes, draw_as};
+use crate::swarm::{Deployment, Setup, Spec, Wishes, draw_as};
 use crate::text_file;
 
 pub(crate) use file::VERSION;
@@ -74,7 +74,7 @@ impl Plan {
     /// The first number that is not allowed.
     pub fn validate(&self) -> Result<(), ConfigError> {
         self.setup.validate()?;
-        self.deployment.validate(&self.setup)
+        Spec::from(self.clone()).validate_additions()
     }
 
     /// The plan as JSON that fits on a screen, like [`Setup::to_text`].
@@ -97,13 +97,7 @@ impl Plan {
     /// The plan of one life.
     #[doc(hidden)]
     pub fn of_life(&self, life: u32) -> Plan {
-        let mut own =
-            Plan { setup: self.setup.of_life(life), deployment: self.deployment.of_life(&self.setup, life) };
-        // Long commands take longer than all else in a life, so only the first lives have them.
-        if life > 1 && std::mem::take(&mut own.deployment.long_ppm) > 0 {
-            own.setup.load.padding = own.setup.load.padding.min(USUAL_PADDING);
-        }
-        own
+        Spec::from(self.clone()).of_life(life).into()
     }
 }
 

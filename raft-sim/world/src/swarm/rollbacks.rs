@@ -2,13 +2,13 @@
 //! for a while. Faults that are drawn one by one hardly ever meet in this way.
 
 use super::catalogue::split;
-use super::{Deployment, Setup, one_in};
+use super::{Spec, one_in};
 use crate::choices::Draw;
 use crate::schedule::{Fault, FaultKind, Shape, Target};
 
 /// A state on disk survives the rollback of its directory, which gives more cases.
-pub(super) fn draw(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<'_>) {
-    if setup.voters < 3 || !one_in(d, if deployment.is_on_disk { 4 } else { 12 }) {
+pub(super) fn draw(setup: &mut Spec, d: &mut Draw<'_>) {
+    if setup.voters < 3 || !one_in(d, if setup.is_on_disk { 4 } else { 12 }) {
         return;
     }
     let (voters, timeout) = (u64::from(setup.voters), setup.settings.election_timeout);
@@ -23,8 +23,8 @@ pub(super) fn draw(setup: &mut Setup, deployment: &mut Deployment, d: &mut Draw<
     let (copied, age) = (timeout * d.between(4, 16), timeout * d.between(6, 16));
     let (end, away) = (copied + age - 1, timeout * d.between(2, 24));
     // The other faults begin when this one has had its effect.
-    deployment.aims_from = end + away + 4 * timeout;
-    setup.faults.retain(|fault| fault.at > deployment.aims_from);
+    setup.aims_from = end + away + 4 * timeout;
+    setup.faults.retain(|fault| fault.at > setup.aims_from);
     let mut add = |at, duration, what| setup.faults.push(Fault { at, duration, what });
     add(copied, age, FaultKind::SetBack(Target::Nodes(restored)));
     add(copied, age, apart(behind));

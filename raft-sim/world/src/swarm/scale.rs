@@ -33,11 +33,6 @@ pub fn scale_of(command_bytes: u64, state_bytes: u64) -> u64 {
 }
 
 impl Setup {
-    /// No entry of the log is longer than this.
-    pub(crate) fn entry_bytes_max(&self) -> u64 {
-        self.load.padding + 512 * self.scale
-    }
-
     /// This setup for commands and states that are so many times as long.
     #[doc(hidden)]
     pub fn scaled(mut self, scale: u64) -> Setup {

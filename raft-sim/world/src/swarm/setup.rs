@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use raft_core::ConfigError;
 
+use super::Spec;
 use super::scale::SCALE_MAX;
 use super::settings::{Settings, is_false};
 use crate::choices::{Choices, Decisions, PPM};
@@ -122,92 +123,19 @@ impl Setup {
     /// Whether some nodes may be no members, or no longer.
     #[must_use]
     pub fn has_changes(&self) -> bool {
-        let changes = |what: &FaultKind| {
-            matches!(
-                what,
-                FaultKind::Change(_) | FaultKind::Wipe(_) | FaultKind::Retire(_) | FaultKind::CutOffChange(_)
-            )
-        };
-        self.spares > 0 || self.faults.iter().any(|fault| changes(&fault.what))
+        Spec::from(self.clone()).has_changes()
     }
 
     /// Whether disks are set back to an older state.
     #[doc(hidden)]
     pub fn has_set_backs(&self) -> bool {
-        self.faults.iter().any(|fault| matches!(fault.what, FaultKind::SetBack(_)))
-    }
-
-    /// By how many parts per million the fastest clock is faster than the slowest one, at most. None if a clock jumps ahead or changes its
-    /// rate: then there is no such bound.
-    pub(super) fn drift_ppm(&self) -> Option<u32> {
-        let rates = || self.clock_ppm.iter().map(|ppm| PPM.saturating_add_signed((*ppm).into()));
-        let (slowest, fastest) = (rates().min()?, rates().max()?);
-        let ppm = ((fastest - slowest) * PPM).div_ceil(slowest) as u32;
-        Some(ppm).filter(|_| !self.faults.iter().any(|fault| fault.what.breaks_leases()))
+        Spec::from(self.clone()).has_set_backs()
     }
 
     /// Whether the clocks are as good as the nodes are told, so that their leases must hold.
     #[must_use]
     pub fn keeps_leases(&self) -> bool {
-        self.drift_ppm().is_some_and(|ppm| Some(ppm) <= self.settings.lease_drift_ppm)
-    }
-
-    /// Whether the links always have only such faults as a cluster must tolerate.
-    #[must_use]
-    pub(crate) fn is_mild(&self) -> bool {
-        let configuration = if self.has_changes() { CONFIGURATION_BYTES } else { 0 };
-        let network = &self.network;
-        let late = network.loss_ppm + network.spike_ppm + network.corrupt_ppm + network.misdirect_ppm;
-        let datagram = self.settings.datagram_bytes_max / self.scale;
-        u64::from(late) <= mild_ppm_max(datagram, self.load.padding + configuration)
-    }
-
-    /// The setup of one life: its share of the time, and the faults that strike in it.
-    pub(crate) fn of_life(&self, life: u32) -> Setup {
-        let lives = u64::from(self.lives.max(1));
-        let horizon = self.horizon / lives;
-        let begin = horizon * u64::from(life);
-        let (events, outage) = (self.events / lives, self.outage / lives);
-        let mut own = Setup { lives: 1, events, horizon, outage, ..self.clone() };
-        own.faults.retain(|fault| (begin..begin + horizon).contains(&fault.at));
-        for fault in &mut own.faults {
-            fault.at -= begin;
-        }
-        own
-    }
-
-    /// Whether no fault strikes, links only take time, and clocks agree. Also, a message and its answer, the disk operations for
-    /// them and the next heartbeat together take less than an election timeout. Each datagram takes `distance` longer.
-    pub(crate) fn is_faultless(&self, distance: u64) -> bool {
-        let Setup { settings, network, disk, crash, clock_ppm, faults, outage, laggard, leftovers, .. } =
-            self;
-        let links = NetworkSetup {
-            latency: network.latency,
-            jitter: network.jitter,
-            asymmetry: network.asymmetry,
-            spike: network.spike,
-            old: network.old,
-            ..NetworkSetup::default()
-        };
-        let crashes = [crash.action_ppm, crash.disk_ppm, crash.recovery_ppm, crash.transfer_ppm];
-        let round_trip = 2 * ((network.latency + network.jitter) * network.asymmetry.max(1) + distance);
-        let span = round_trip + 8 * (disk.write_latency + disk.sync_latency) + settings.heartbeat_interval;
-        faults.is_empty()
-            // A spare may be added near the end and cut off, without a fault of the schedule: see `replicas/faults/late_news.rs`.
-            && self.spares == 0
-            && self.priorities.is_empty()
-            && !self.bad_link
-            && !self.loses_leader
-            && !self.loses_quorum
-            && !self.old_version
-            && *outage == 0
-            && !laggard
-            && !leftovers
-            && *network == links
-            && crashes == [0; 4]
-            && clock_ppm.iter().all(|ppm| *ppm == 0)
-            && (disk.sync_steady, disk.bytes_per_second) == (0, 0)
-            && span < settings.election_timeout
+        Spec::from(self.clone()).keeps_leases()
     }
 
     /// Checks that a run can start from this setup, even if it was edited.

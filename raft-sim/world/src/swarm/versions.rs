@@ -1,12 +1,12 @@
 //! Runs in which the operator replaces the version of the nodes, and goes back.
 
 use super::aims::Aims;
-use super::{Mode, Setup, one_in};
+use super::{Mode, Spec, one_in};
 use crate::choices::{Choices, Draw};
 use crate::schedule::{self, Fault, FaultKind};
 
 /// Turns one run in five into such a run, and more of those with storms. The draws have a stream of their own.
-pub(super) fn draw(setup: &mut Setup, choices: &mut Choices, aims: Aims) {
+pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, aims: Aims) {
     let stream = choices.stream("versions", 0, 0);
     let mut d = Draw::new(choices, stream);
     if !one_in(&mut d, aims.odds(5)) || !matches!(setup.mode, Mode::Swarm | Mode::Everything) {

@@ -30,7 +30,7 @@ pub(super) fn begin_catching_up(
     leader: usize,
 ) -> Result<bool, Breach> {
     let is_spared = |node: &usize| *node != leader && host.scene().can_elect_among(members & !(1 << *node));
-    let is_due = host.env.deployment.catch_up_bytes > 0 && !own.is_done;
+    let is_due = host.env.setup.catch_up_bytes > 0 && !own.is_done;
     let Some(follower) = nodes_of(members).find(is_spared).filter(|_| is_due) else { return Ok(false) };
     let cycle = host.scene().cycle().max(1);
     let allowed = window(host.scene()) / SHARE;
@@ -43,7 +43,7 @@ pub(super) fn begin_catching_up(
     let first = host.faults.load.begin(rate);
     own.is_done = true;
     own.stage = Some(CatchUp::new(host.scene(), follower));
-    host.set_ballast(host.env.deployment.catch_up_bytes);
+    host.set_ballast(host.env.setup.catch_up_bytes);
     host.env.trace(Some(follower), "steady writes", || format!("{commands} commands in {cycle} us"));
     host.env.machines[follower].condition.abandoned = true;
     host.crash(follower, Crash::Kill { down: None })?;

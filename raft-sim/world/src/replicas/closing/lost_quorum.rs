@@ -119,7 +119,7 @@ pub(super) fn disturb_regrowth(host: &mut Host<'_, '_>, members: u16) -> Result<
 /// The member that is left, if the run loses its quorum. Its disk is whole.
 fn draw_survivor(host: &mut Host<'_, '_>, members: u16) -> Option<usize> {
     // Without the rollback check, those who come back may elect a leader before they ask anybody.
-    let is_careful = host.config(0).raft.recall_timeout.0 == 0 && !host.env.deployment.is_reckless;
+    let is_careful = host.config(0).raft.recall_timeout.0 == 0 && !host.env.setup.is_reckless;
     if !host.env.setup.loses_quorum || is_careful {
         return None;
     }

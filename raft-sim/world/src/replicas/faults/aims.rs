@@ -15,7 +15,7 @@ use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::env::network::Catch;
 use crate::env::{ELSEWHERE, Event, Trial};
 use crate::schedule::message_kind;
-use crate::swarm::Deployment;
+use crate::swarm::Spec;
 
 /// The counters of the kinds. Kinds that share one are less likely to be picked.
 const COUNTERS: usize = 1 << 13;
@@ -45,8 +45,8 @@ pub(crate) struct Aims {
 }
 
 impl Aims {
-    pub(super) fn new(deployment: &Deployment, choices: &mut Choices) -> Aims {
-        let seen = vec![0; if deployment.aimed_ppm > 0 { COUNTERS } else { 0 }];
+    pub(super) fn new(setup: &Spec, choices: &mut Choices) -> Aims {
+        let seen = vec![0; if setup.aimed_ppm > 0 { COUNTERS } else { 0 }];
         Aims { stream: choices.stream("aims", 1, 0), seen }
     }
 }
@@ -110,9 +110,9 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     }
     // At first each kind is rare. With this factor, the picks are spread evenly. The length of the chaos has no part in it, so a run
     // that is cut short begins in the same way.
-    let share = u64::from(env.deployment.aimed_ppm) * (env.events + USUAL_EVENTS / 4) / USUAL_EVENTS;
+    let share = u64::from(env.setup.aimed_ppm) * (env.events + USUAL_EVENTS / 4) / USUAL_EVENTS;
     let ppm = share * u64::from(stride) / u64::from(seen);
-    let may_begin = env.now >= env.deployment.aims_from
+    let may_begin = env.now >= env.setup.aims_from
         && 10 * env.counts.tallied(Tally::StormEvents) <= STORMS.1 * env.own_events();
     let strikes = match env.storm {
         Some(storm) if storm.focus == node => ppm * FOCUS,
@@ -121,7 +121,7 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     };
     let holds = ppm * u64::from(matches!(fact, Fact::Sent { .. }));
     let may_try = |events, (times, part)| {
-        times * u64::from(env.deployment.makes_trials && part * env.counts.tallied(events) < env.own_events())
+        times * u64::from(env.setup.makes_trials && part * env.counts.tallied(events) < env.own_events())
     };
     let ends = ppm * may_try(Tally::EndingEvents, ENDINGS);
     let is_of_disk = matches!(fact, Fact::Performed { .. });

@@ -24,7 +24,7 @@ pub(crate) struct Capacity {
 #[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     match cue {
-        Cue::Deployed => size_disks(host, host.env.deployment.disk_bytes),
+        Cue::Deployed => size_disks(host, host.env.setup.disk_bytes),
         Cue::Begins { what: FaultKind::DiskLow(target), number, until, .. } => {
             for node in host.targets(*target) {
                 host.env.machines[node].condition.low_until = until;

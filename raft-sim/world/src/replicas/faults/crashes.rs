@@ -48,7 +48,7 @@ fn crash_in_transfer(host: &mut Host<'_, '_>, from: usize, to: usize) -> Result<
     host.env.counts.tally(Tally::CrashInTransfer);
     match host.env.choices.below(host.env.machines[to].crash_stream, 3) {
         // The receiver's next sync fails, and so it ends itself.
-        1 if host.env.deployment.state_bytes > 0 => {
+        1 if host.env.setup.state_bytes > 0 => {
             host.env.machines[to].condition.sync_error = true;
             Ok(())
         }

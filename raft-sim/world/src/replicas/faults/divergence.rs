@@ -47,7 +47,7 @@ fn remove_snapshots(host: &mut Host<'_, '_>, node: usize) {
     if !std::mem::replace(&mut host.faults.divergence.has_differed[node], true) {
         return;
     }
-    if host.env.deployment.is_on_disk {
+    if host.env.setup.is_on_disk {
         host.lose_store(node);
     }
     let disk = &mut host.env.machines[node].disk;

@@ -21,7 +21,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 }
 
 fn is_flaky(host: &Host<'_, '_>) -> bool {
-    host.env.deployment.has_flaky_disks && !host.env.is_closing()
+    host.env.setup.has_flaky_disks && !host.env.is_closing()
 }
 
 /// Whether a creation, a removal or a sync of the directory fails, and has no effect.

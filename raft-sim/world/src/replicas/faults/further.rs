@@ -21,21 +21,21 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 /// Before the first event.
 fn deploy(host: &mut Host<'_, '_>) {
     host.env.counts.tally_many(Tally::LargeClusters, (host.env.setup.voters > 7).into());
-    host.env.counts.tally_many(Tally::FarLinks, (host.env.deployment.far != 0).into());
+    host.env.counts.tally_many(Tally::FarLinks, (host.env.setup.far != 0).into());
     host.env.counts.tally_many(Tally::LongLinks, (host.env.round_trip() > 100_000).into());
     host.env
         .counts
         .tally_many(Tally::DefaultSettings, (host.env.setup.settings == Settings::default()).into());
-    let has_learners = host.env.deployment.learners != 0 || host.env.deployment.absent_learners > 0;
+    let has_learners = host.env.setup.learners != 0 || host.env.setup.absent_learners > 0;
     host.env.counts.tally_many(Tally::FoundingLearners, has_learners.into());
-    for fault in 0..host.env.deployment.faults.len() {
-        host.env.plan(host.env.deployment.faults[fault].at, Event::Further { fault: fault as u32 });
+    for fault in 0..host.env.setup.further.len() {
+        host.env.plan(host.env.setup.further[fault].at, Event::Further { fault: fault as u32 });
     }
     let prefers_far = |node: usize| host.scene().priority(node) > 0;
-    let is_too_far = host.env.deployment.far_distance > host.env.setup.settings.election_timeout;
+    let is_too_far = host.env.setup.far_distance > host.env.setup.settings.election_timeout;
     host.env.counts.tally_many(
         Tally::FarPriorities,
-        (is_too_far && nodes_of(host.env.deployment.far).any(prefers_far)).into(),
+        (is_too_far && nodes_of(host.env.setup.far).any(prefers_far)).into(),
     );
     host.env
         .counts
@@ -43,7 +43,7 @@ fn deploy(host: &mut Host<'_, '_>) {
 }
 
 fn route(host: &mut Host<'_, '_>, distance: u64) {
-    host.env.network.route(distance, host.env.deployment.far, host.env.deployment.far_distance);
+    host.env.network.route(distance, host.env.setup.far, host.env.setup.far_distance);
 }
 
 /// A further fault strikes, unless the run is closing.
@@ -51,7 +51,7 @@ fn further_fault(host: &mut Host<'_, '_>, number: u32) -> Result<(), Breach> {
     if host.env.is_closing() {
         return Ok(());
     }
-    let what = host.env.deployment.faults[number as usize].what;
+    let what = host.env.setup.further[number as usize].what;
     host.env.trace(None, what.words(), String::new);
     host.env.struck = host.env.struck.max(host.env.now);
     match what {

@@ -51,7 +51,7 @@ fn lower_bounds(host: &mut Host<'_, '_>, target: Target, by: u64) -> Result<(), 
         ] {
             *bound = (*bound / by).max(1);
         }
-        if host.env.deployment.varied >> node & 1 == 1 {
+        if host.env.setup.varied >> node & 1 == 1 {
             for span in [&mut config.heartbeat_interval, &mut config.retransmit_after] {
                 *span = Span(span.0.div_ceil(by.min(4)));
             }

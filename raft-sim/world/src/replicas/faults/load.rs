@@ -15,7 +15,7 @@ use crate::erased::Value;
 use crate::machine::Padded;
 use crate::replicas::host::filler;
 use crate::schedule::nodes_of;
-use crate::swarm::{Deployment, USUAL_PADDING};
+use crate::swarm::{Spec, USUAL_PADDING};
 use crate::workload::Ask;
 
 /// The bounds of a burst: the padding of a command, the appends that it takes, and its bytes.
@@ -38,9 +38,9 @@ pub(crate) struct Load<'s> {
 }
 
 impl<'s> Load<'s> {
-    pub(super) fn new(deployment: &Deployment, choices: &mut Choices) -> Load<'s> {
+    pub(super) fn new(setup: &Spec, choices: &mut Choices) -> Load<'s> {
         let stream = choices.stream("load", 0, 0);
-        let rate = (1 + u64::from(deployment.steady_more), Bytes::new(), deployment.steady);
+        let rate = (1 + u64::from(setup.steady_more), Bytes::new(), setup.steady);
         Load { stream, command: None, query: None, round: 0, rate, offered: 0 }
     }
 
@@ -75,11 +75,11 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 
 /// The load of the chaos, if there is one.
 fn begin_steady_load(host: &mut Host<'_, '_>) {
-    if host.env.deployment.steady > 0 {
-        host.env.plan(host.env.deployment.steady, Event::Load { round: 0 });
+    if host.env.setup.steady > 0 {
+        host.env.plan(host.env.setup.steady, Event::Load { round: 0 });
     }
-    if host.env.deployment.steady_reads > 0 {
-        host.env.plan(host.env.deployment.steady_reads, Event::Reads);
+    if host.env.setup.steady_reads > 0 {
+        host.env.plan(host.env.setup.steady_reads, Event::Reads);
     }
 }
 
@@ -92,7 +92,7 @@ fn offer_reads(host: &mut Host<'_, '_>) -> Result<(), Breach> {
         return Ok(());
     }
     host.env.count_event(Event::Reads, 0);
-    host.env.plan(host.env.now + host.env.deployment.steady_reads, Event::Reads);
+    host.env.plan(host.env.now + host.env.setup.steady_reads, Event::Reads);
     learn_requests(host);
     nodes_of(host.cluster().addressed()).try_for_each(|node| offer_known_query(host, node))
 }

@@ -11,7 +11,7 @@ const RARITY: u64 = 8;
 #[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     if let Cue::PowerFails { node } = cue
-        && host.env.deployment.loses_stores >> node & 1 == 1
+        && host.env.setup.loses_stores >> node & 1 == 1
         && !host.env.is_closing()
         && host.env.choices.below(host.env.fault_stream, RARITY) == RARITY - 1
     {

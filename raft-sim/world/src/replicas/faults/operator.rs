@@ -297,7 +297,7 @@ fn ask_for_members(host: &mut Host<'_, '_>, leader: usize, place: usize) -> Resu
     };
     let set = |mask: u16| -> MemberSet { nodes_of(mask).map(|node| host.cluster().members[node]).collect() };
     let (voters, learners) = (set(voters), set(learners));
-    let address = |member: Member| (member, address_of(member, &host.env.deployment));
+    let address = |member: Member| (member, address_of(member, &host.env.setup));
     let addresses = voters.iter().chain(&learners).map(address).collect();
     let is_forced = host.env.choices.below(host.faults.operator.stream, FORCED) == FORCED - 1;
     let target = raft_core::Target { voters, learners, addresses, is_forced };

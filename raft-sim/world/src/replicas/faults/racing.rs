@@ -29,7 +29,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 /// Whether an incoming snapshot, of which only the last sync is missing, waits for one that the node takes now. It is then
 /// installed while the batch that records the other one is under way, and that batch still speaks of the old tail.
 pub(super) fn awaits_own_snapshot(host: &mut Host<'_, '_>, node: usize) -> Result<bool, Breach> {
-    if !host.env.deployment.has_racing_snapshots {
+    if !host.env.setup.has_racing_snapshots {
         return Ok(false);
     }
     let has_tail = host.scene().view(node).is_some_and(|view| view.last.index > view.commit);

@@ -168,7 +168,7 @@ fn vanishing(host: &Host<'_, '_>, node: usize, file: &str) -> Option<bool> {
         |name: &str| disk.durable(name).is_some_and(|bytes| bytes.iter().take(SECTOR).any(|byte| *byte != 0));
     let is_later = |name: &str| name.starts_with(SEGMENTS) && name > file && has_header(name);
     let is_end = file.starts_with(SEGMENTS) && !disk.durable_names().any(is_later);
-    (if is_end { host.scene().is_reckless() } else { host.env.deployment.damages_again }).then_some(is_end)
+    (if is_end { host.scene().is_reckless() } else { host.env.setup.damages_again }).then_some(is_end)
 }
 
 fn note_silent_loss(host: &mut Host<'_, '_>, node: usize, has_struck: bool) {

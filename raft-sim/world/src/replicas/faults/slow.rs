@@ -16,7 +16,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) {
 
 /// A slow state machine has applied so many commands. Its host does nothing else for that time.
 fn spend(Host { env, .. }: &mut Host<'_, '_>, node: usize, commands: u64) {
-    let until = env.now + commands * env.deployment.apply_time;
+    let until = env.now + commands * env.setup.apply_time;
     if until > env.now && !env.is_closing() {
         env.counts.tally_many(Tally::SlowCommands, commands);
         let condition = &mut env.machines[node].condition;
@@ -42,7 +42,7 @@ pub(super) fn read_ends(Host { env, .. }: &mut Host<'_, '_>, node: usize, state_
 }
 
 pub(super) fn work_takes(Host { env, .. }: &mut Host<'_, '_>, node: usize, is_restore: bool) -> u64 {
-    let (stream, most) = (env.machines[node].disk_stream, env.deployment.work_time);
+    let (stream, most) = (env.machines[node].disk_stream, env.setup.work_time);
     if most == 0 || env.is_closing() {
         return 1;
     }

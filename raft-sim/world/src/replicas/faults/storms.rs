@@ -188,7 +188,7 @@ pub(super) fn begin(host: &mut Host<'_, '_>, focus: usize) {
     });
     let late_kinds = (d.below(1 << 32) & d.below(1 << 32)) as u32 * u32::from(d.below(3) > 0);
     // A node that is too far away for an election stays so: its advice is judged.
-    env.network.is_near = d.below(8) < 7 && 2 * env.deployment.far_distance <= timeout;
+    env.network.is_near = d.below(8) < 7 && 2 * env.setup.far_distance <= timeout;
     let (beats_left, depth, tightness) = (d.between(16, 80), d.log_uniform(1, 4), d.below(1 << 16));
     host.faults.storms = Storms {
         strikes,

@@ -65,7 +65,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// The same, unless the host first handles all that has piled up during a pause, as an event loop does. Returns whether it has polled.
     pub(super) fn drain_or_defer(&mut self, node: usize) -> Result<bool, Breach> {
         let until =
-            self.env.waking_until(node).filter(|_| self.env.deployment.polls_late && !self.env.is_closing());
+            self.env.waking_until(node).filter(|_| self.env.setup.polls_late && !self.env.is_closing());
         let Some((until, running)) = until.zip(self.cluster.nodes[node].running_mut()) else {
             return self.drain(node).map(|()| true);
         };

@@ -26,7 +26,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(in crate::replicas) fn diverge(&mut self, node: usize, number: u64) -> bool {
         let Some(running) = self.cluster.nodes[node].running_mut() else { return false };
         running.replica.observations_mut().diverge(number);
-        if self.env.deployment.has_wrong_answers {
+        if self.env.setup.has_wrong_answers {
             running.replica.lose_data();
         }
         self.cluster.has_diverged = true;

@@ -65,7 +65,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             .try_for_each(|op| perform(&mut disk, op))
             .expect("a new disk takes it");
         let mut spare =
-            Spare { disk, store: self.env.deployment.is_on_disk.then(Default::default), timer: self.timer() };
+            Spare { disk, store: self.env.setup.is_on_disk.then(Default::default), timer: self.timer() };
         let way = WayBack::Backup { bytes: &backup, now: TIME_OF_DAY };
         self.attempt(node, &mut spare, way, config)?.map_err(|error| restore::refused(node, &error))?;
         self.tell(Fact::Drilled { node, is_backup: true, is_salvaged: false })?;
@@ -76,7 +76,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let one = &self.cluster.nodes[node];
         let model = one.running().and_then(|running| running.replica.observations().model.as_deref());
         let kept = model.map_or(&one.store.kept, |model| model.unsynced.as_ref().unwrap_or(&model.synced));
-        let store = self.env.deployment.is_on_disk.then(|| kept.clone());
+        let store = self.env.setup.is_on_disk.then(|| kept.clone());
         let (lacks_state, may_misfit) =
             (one.has_lost_store || one.lacks_state.is_some(), one.has_lost_log || one.repeats_boots);
         let mut spare = Spare { disk: self.env.machines[node].disk.clone(), store, timer: self.timer() };

@@ -52,7 +52,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// The timer of an empty state, if the state keeps the time.
     pub(super) fn timer(&self) -> Option<Timer> {
-        self.env.deployment.wakes_after.map(Timer::new)
+        self.env.setup.wakes_after.map(Timer::new)
     }
 
     /// Tells a new state what no snapshot has.
@@ -134,7 +134,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         };
         let wire = self.env.setup.settings.wire();
         let mut encoder = Encoder::new(wire.clone());
-        encoder.expect_loss(self.env.deployment.loss_percent).expect("the deployment is valid");
+        encoder.expect_loss(self.env.setup.loss_percent).expect("the setup is valid");
         self.cluster.nodes[node].process = Process::Running(Box::new(Running {
             linked: self.new_links(node, replica.raft()),
             replica: Remembered::new(replica),

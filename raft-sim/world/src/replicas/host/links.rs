@@ -17,13 +17,11 @@ const NO_KIND: u8 = 31;
 
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(super) fn new_links(&self, node: usize, raft: &Raft) -> Option<Box<Linked>> {
-        (self.env.deployment.linked >> node & 1 == 1 && self.cluster.versions.of(node) != EARLIER).then(
-            || {
-                let mut links = Links::new(self.env.setup.settings.wire(), raft);
-                links.expect_loss(self.env.deployment.loss_percent).expect("the deployment is valid");
-                Box::new(Linked { links, tick_at: None, up: Vec::new() })
-            },
-        )
+        (self.env.setup.linked >> node & 1 == 1 && self.cluster.versions.of(node) != EARLIER).then(|| {
+            let mut links = Links::new(self.env.setup.settings.wire(), raft);
+            links.expect_loss(self.env.setup.loss_percent).expect("the setup is valid");
+            Box::new(Linked { links, tick_at: None, up: Vec::new() })
+        })
     }
 
     /// None after the replica has stopped.

@@ -16,7 +16,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(super) fn begin_scrubbing(&mut self, node: usize) {
         let (now, generation) = (self.env.now, self.env.machines[node].generation);
         let running = self.cluster.nodes[node].running_mut();
-        let Some((pause, running)) = self.env.deployment.scrub_pause.zip(running) else { return };
+        let Some((pause, running)) = self.env.setup.scrub_pause.zip(running) else { return };
         let mut scrubber = Scrubber::new(Instant(now));
         scrubber.set_pace(Instant(now), SCRUB_BYTES_PER_SECOND, Span(pause));
         running.scrubbing = Some(Box::new(Scrubbing { scrubber, job: None }));

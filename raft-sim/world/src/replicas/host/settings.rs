@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Hooks, Host};
 use crate::rules::fact::Fact;
-use crate::swarm::Deployment;
+use crate::swarm::Spec;
 
 /// What has changed for all nodes since the run began.
 #[derive(Clone, Debug)]
@@ -24,13 +24,8 @@ pub(super) struct Overrides {
 }
 
 impl Overrides {
-    pub(super) fn new(deployment: &Deployment) -> Overrides {
-        Overrides {
-            skips_recall: false,
-            tightness: None,
-            is_new: false,
-            ballast: filler(deployment.state_bytes),
-        }
+    pub(super) fn new(setup: &Spec) -> Overrides {
+        Overrides { skips_recall: false, tightness: None, is_new: false, ballast: filler(setup.state_bytes) }
     }
 }
 
@@ -54,7 +49,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if self.overrides.skips_recall {
             config.raft.recall_timeout = Span(0);
         }
-        if self.env.deployment.varied >> node & 1 == 1 {
+        if self.env.setup.varied >> node & 1 == 1 {
             let start = [self.env.setup.seed, node as u64, self.env.machines[node].generation.into()];
             vary(&mut config, xxh3_64(start.map(u64::to_le_bytes).as_flattened()));
         }

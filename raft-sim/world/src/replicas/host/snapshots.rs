@@ -51,9 +51,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         };
         match (self.end_op(node, &writing.job)?, &writing.job.ops[writing.job.next]) {
             (None, _) => {}
-            (Some(Tally::DiskFull), DiskOp::Create { bytes, .. })
-                if self.env.deployment.puts_off_snapshots =>
-            {
+            (Some(Tally::DiskFull), DiskOp::Create { bytes, .. }) if self.env.setup.puts_off_snapshots => {
                 return self.put_off_snapshot(node, *bytes);
             }
             (Some(effect), _) => return self.disk_failed(node, effect),

@@ -17,11 +17,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Where the state of the next process is.
     pub(super) fn home(&mut self, node: usize) -> Home {
         let has_store = self.program.has_store();
-        if !has_store && !self.env.deployment.is_on_disk {
-            return if self.env.deployment.is_detached { Home::Applier } else { Home::Replica };
+        if !has_store && !self.env.setup.is_on_disk {
+            return if self.env.setup.is_detached { Home::Applier } else { Home::Replica };
         }
         let (choices, stream) = (&mut self.env.choices, self.env.machines[node].disk_stream);
-        let is_struck = self.env.deployment.has_failing_stores && choices.below(stream, 2) == 1;
+        let is_struck = self.env.setup.has_failing_stores && choices.below(stream, 2) == 1;
         let fuse = is_struck.then(|| Fuse {
             after: choices.log_uniform(stream, 1, OPERATIONS_MAX) - 1,
             mishap: [Mishap::Crash, Mishap::Crash, Mishap::Error, Mishap::Full]

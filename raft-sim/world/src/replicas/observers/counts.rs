@@ -29,7 +29,7 @@ impl<'s> Audit<'_, 's> {
                     Tally::RoomAgain,
                     std::mem::take(&mut self.cluster.nodes[node].was_full).into(),
                 );
-                counts.tally_many(Tally::VariedStarts, (self.env.deployment.varied >> node & 1).into());
+                counts.tally_many(Tally::VariedStarts, (self.env.setup.varied >> node & 1).into());
             }
             Fact::Resumes { node } => self.count_return(node),
             Fact::Opened { node, .. } => {

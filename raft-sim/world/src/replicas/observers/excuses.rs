@@ -89,7 +89,7 @@ impl Audit<'_, '_> {
                 self.excuse_all(Exemption::LostState)
             }
             DetachError::Restore(RestoreError::Config(_))
-                if self.env.deployment.may_overfill(self.cluster.nodes.len() as u64) =>
+                if self.env.setup.may_overfill(self.cluster.nodes.len() as u64) =>
             {
                 self.excuse_all(Exemption::RefusedFounding)
             }

@@ -116,7 +116,7 @@ impl CatchUp {
                     let running = scene.cluster.nodes[*node].running();
                     running.is_some_and(|running| running.replica.raft().id_at(self.committed).is_some())
                 };
-                let by_log = scene.env.deployment.catches_up_by_log;
+                let by_log = scene.env.setup.catches_up_by_log;
                 let behind: Vec<usize> = nodes_of(others).filter(|node| !by_log && has_log(node)).collect();
                 if let Some(node) = behind.first().filter(|_| scene.env.now > deadline) {
                     let what =
@@ -187,7 +187,7 @@ pub(crate) fn window(scene: Scene<'_>) -> u64 {
 pub(crate) fn transfer_cycles(scene: Scene<'_>) -> u64 {
     let settings = &scene.env.setup.settings;
     let under_way = settings.chunk_bytes_max.saturating_mul(settings.chunks_in_flight_max);
-    scene.env.deployment.catch_up_bytes.div_ceil(carried(scene, under_way))
+    scene.env.setup.catch_up_bytes.div_ceil(carried(scene, under_way))
 }
 
 /// The time for a follower to make up so many entries.
@@ -197,7 +197,7 @@ fn log_span(scene: Scene<'_>, entries: u64) -> u64 {
 
 /// The time that the disks need for the state: it is read, written and read again, with a sync for each piece.
 fn state_span(scene: Scene<'_>) -> u64 {
-    let (disk, bytes) = (&scene.env.setup.disk, scene.env.deployment.catch_up_bytes);
+    let (disk, bytes) = (&scene.env.setup.disk, scene.env.setup.catch_up_bytes);
     let piece = 2 * (disk.sync_latency + disk.sync_steady + disk.write_latency) + disk.read_latency;
     let moved = (4 * bytes * PPM).checked_div(disk.bytes_per_second).unwrap_or(0);
     SHARE * (moved + piece * bytes.div_ceil(scene.env.setup.settings.chunk_bytes_max))

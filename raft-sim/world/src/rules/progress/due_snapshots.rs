@@ -73,7 +73,7 @@ impl DueSnapshots {
         let bytes = new * ENTRY_BYTES_LEAST + due.padding;
         // After a snapshot that was too long, the next one waits for longer.
         let has_grown = bytes >= scene.env.setup.settings.snapshot_after_bytes
-            && scene.env.deployment.snapshot_bytes_max.is_none();
+            && scene.env.setup.snapshot_bytes_max.is_none();
         if new == 0 || !(due.is_asked || has_grown) {
             return Ok(());
         }
@@ -86,7 +86,7 @@ impl DueSnapshots {
             || replica.stopped().is_some()
             || running.put_off.is_some()
             || raft.configuration_at(replica.applied()).is_none_or(|then| then.voters.is_empty())
-            || scene.env.deployment.may_overfill(2 * scene.cluster.nodes.len() as u64);
+            || scene.env.setup.may_overfill(2 * scene.cluster.nodes.len() as u64);
         if is_busy || is_pinned || is_impossible {
             return Ok(());
         }

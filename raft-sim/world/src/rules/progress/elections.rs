@@ -26,7 +26,7 @@ use crate::measures::Measure;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 use crate::schedule::nodes_of;
-use crate::swarm::{Deployment, Noise, Setup};
+use crate::swarm::{Noise, Spec};
 
 /// The race of candidates for the first leadership is over within this many election timeouts.
 const RACE_TIMEOUTS: u64 = 3;
@@ -177,11 +177,11 @@ impl Elections {
             return Ok(());
         }
         self.unled += 1;
-        let Setup { network, disk, settings, .. } = &scene.env.setup;
-        let is_long = 8 * scene.env.deployment.shortest_distance() > settings.election_timeout;
+        let Spec { network, disk, settings, .. } = &scene.env.setup;
+        let is_long = 8 * scene.env.setup.shortest_distance() > settings.election_timeout;
         let is_clean = network.noise == Noise::default()
             && 16 * (disk.sync_steady + disk.sync_latency) < scene.env.round_trip();
-        if self.unled - 1 > SPLITS_MAX && is_long && is_clean && scene.env.deployment.varied == 0 {
+        if self.unled - 1 > SPLITS_MAX && is_long && is_clean && scene.env.setup.varied == 0 {
             return Err(needless(format!(
                 "n{} begins {}, and {} votes before it were split",
                 node + 1,
@@ -231,7 +231,7 @@ impl Elections {
         round: Round,
     ) -> Result<(), Breach> {
         let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
-        let Deployment { far, far_distance, .. } = scene.env.deployment;
+        let Spec { far, far_distance, .. } = scene.env.setup;
         let is_far = (far >> from ^ far >> node) & 1 == 1
             && 2 * far_distance > scene.cluster.nodes[node].election_timeout;
         let is_recent = self.nodes[node]

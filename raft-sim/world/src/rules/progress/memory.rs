@@ -26,7 +26,7 @@ use crate::measures::Measure;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 use crate::schedule::nodes_of;
-use crate::swarm::Setup;
+use crate::swarm::Spec;
 
 /// The most bytes that a probe carries, unless a single entry is longer.
 const PROBE: u64 = 1_024;
@@ -42,7 +42,7 @@ const COPIES: u64 = 3;
 const NOTE: u64 = 48;
 
 /// The memory that a node of this setup may use, if its log has this many terms.
-fn allowed(setup: &Setup, has_links: bool, terms: u64) -> Memory {
+fn allowed(setup: &Spec, has_links: bool, terms: u64) -> Memory {
     let settings = &setup.settings;
     // A command with its overhead.
     let entry = setup.entry_bytes_max();
@@ -131,7 +131,7 @@ fn check_memory(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<
     let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
     let raft = running.replica.raft();
     let (has, allowed) =
-        (raft.memory(), allowed(&scene.env.setup, scene.env.deployment.linked != 0, raft.term().0));
+        (raft.memory(), allowed(&scene.env.setup, scene.env.setup.linked != 0, raft.term().0));
     let (open, open_max) = (running.tickets.len() as u64, scene.env.setup.settings.tickets_max);
     notes.measure(Measure::Memory, has.total() * 100 / allowed.total());
     let (settings, sessions) = (&scene.env.setup.settings, running.replica.sessions());
@@ -164,13 +164,10 @@ fn check_memory(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<
 /// A core has nothing large that its report leaves out.
 fn check_report(scene: Scene<'_>, node: usize, raft: &Raft, reported: &Memory) -> Result<(), Breach> {
     let (settings, peers) = (&scene.env.setup.settings, raft.configuration().members().count() as u64);
-    let members = (raft.configurations().len() as u64 + peers + 4)
-        * 2
-        * peers
-        * (scene.env.deployment.address_bytes + 48);
+    let members =
+        (raft.configurations().len() as u64 + peers + 4) * 2 * peers * (scene.env.setup.address_bytes + 48);
     let waiting = scene.view(node).map_or(0, |view| view.last.index.0.saturating_sub(view.applied.0));
-    let appends =
-        if scene.env.deployment.linked == 0 { settings.window_appends_max } else { APPENDS_ON_LINK };
+    let appends = if scene.env.setup.linked == 0 { settings.window_appends_max } else { APPENDS_ON_LINK };
     let noted = waiting + raft.term().0 + peers * (appends + 2) + 2 * settings.reads_max;
     let message = settings.append_bytes_max.max(settings.chunk_bytes_max) + scene.env.setup.entry_bytes_max();
     let most = COPIES * reported.total() + members + NOTE * noted + 2 * message + (2 << 10);

@@ -12,7 +12,7 @@ use crate::cluster::{ByNode, Scene};
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 use crate::schedule::nodes_of;
-use crate::swarm::Deployment;
+use crate::swarm::Spec;
 
 /// A follower asks for the leadership this often, in election timeouts.
 const CLAIM_TIMEOUTS: u64 = 8;
@@ -68,7 +68,7 @@ impl Priorities {
 /// A leader asks a node to succeed it, and only a priority is the reason. The node must be able to win: otherwise each request costs
 /// an election, and the leader must name the timeout to raise instead.
 pub(crate) fn check_preferred(scene: Scene<'_>, leader: usize, to: Member) -> Result<(), Breach> {
-    let Deployment { far, far_distance, .. } = scene.env.deployment;
+    let Spec { far, far_distance, .. } = scene.env.setup;
     let is_apart = |node: &usize| {
         ((far >> *node) ^ (far >> leader)) & 1 == 1 && scene.priority(*node) > scene.priority(leader)
     };

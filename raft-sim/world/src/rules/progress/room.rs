@@ -87,7 +87,7 @@ impl Room {
         };
         // Without snapshots the log grows, and the node says so.
         let between = settings.snapshot_after_bytes.max(settings.pinned_bytes_max);
-        if between > u64::from(u32::MAX) || scene.env.deployment.snapshot_bytes_max.is_some() {
+        if between > u64::from(u32::MAX) || scene.env.setup.snapshot_bytes_max.is_some() {
             return Ok(());
         }
         let entry = scene.env.setup.entry_bytes_max() + BATCH;

@@ -11,7 +11,7 @@ use crate::schedule::nodes_of;
 
 /// The members are at rest. Returns whether their disks are whole, and fails if that is overdue: two rounds after the deadline.
 pub(crate) fn are_disks_whole(scene: Scene<'_>, members: u16, deadline: u64) -> Result<bool, Breach> {
-    let Some(pause) = scene.env.deployment.scrub_pause else { return Ok(true) };
+    let Some(pause) = scene.env.setup.scrub_pause else { return Ok(true) };
     let Some(node) = nodes_of(members).find(|node| is_repairable(scene, *node)) else { return Ok(true) };
     let round = pause + takes(scene.env.machines[node].disk.used(), SCRUB_BYTES_PER_SECOND);
     if scene.env.now <= deadline + 2 * round {
@@ -28,7 +28,7 @@ fn is_repairable(scene: Scene<'_>, node: usize) -> bool {
     let Some(running) = one.running().filter(|_| !one.rotten.is_empty()) else { return false };
     let files: View<'_> = disk.durable_names().filter_map(|name| Some((name, disk.durable(name)?))).collect();
     let mut segments = files.values().filter_map(|bytes| SegmentReader::open(bytes));
-    scene.env.deployment.snapshot_bytes_max.is_none()
+    scene.env.setup.snapshot_bytes_max.is_none()
         && segments.all(|segment| segment.header().first_index <= running.replica.applied().next())
         && !read::contents(&files).is_ok_and(|contents| contents.damage.is_none())
 }

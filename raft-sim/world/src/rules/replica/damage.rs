@@ -90,7 +90,7 @@ impl Damage {
                 let is_again = self.witnesses[node] & bit != 0;
                 self.witnesses[node] |= bit;
                 // There, old datagrams tell the witness of higher boots at any time.
-                if !is_again || scene.env.deployment.is_reckless {
+                if !is_again || scene.env.setup.is_reckless {
                     return Ok(());
                 }
                 ("repair-lasts", node, format!("stops again for a rollback of which {witness} has told it"))

@@ -95,7 +95,7 @@ impl Outcomes {
         let index = applied.index;
         if let Some(Some(before)) = self.applied.insert(operation, Some(index))
             && before != index
-            && !scene.env.deployment.has_wrong_answers
+            && !scene.env.setup.has_wrong_answers
         {
             return Err(untrue(format!(
                 "n{} applies operation {operation} at {index}, after {before}",

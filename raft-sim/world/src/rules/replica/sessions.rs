@@ -36,7 +36,7 @@ impl EqualSessions {
         let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
         // A wrong state gives other responses. A new epoch after the healing begins without sessions.
         if running.replica.is_damaged()
-            || scene.env.deployment.has_wrong_answers
+            || scene.env.setup.has_wrong_answers
             || scene.cluster.lost_quorum.is_some()
         {
             return Ok(());

@@ -16,7 +16,7 @@ use crate::erased::{Action, AnyReplica, Home, Program, WayBack};
 use crate::machine::model::{Kept, Model};
 use crate::machine::timer::Timer;
 use crate::rules::replica::restore::{Likeness, Seen};
-use crate::swarm::Setup;
+use crate::swarm::Spec;
 
 /// A trial has so many rounds of so many microseconds. In each one, a message takes one hop.
 const ROUNDS: (u64, u64) = (2_000, 10_000);
@@ -78,7 +78,7 @@ struct Process<'s> {
 /// The first process does not start.
 pub(super) fn run<'s>(
     program: &(dyn Program + 's),
-    setup: &Setup,
+    setup: &Spec,
     spare: Spare,
     config: &ReplicaConfig,
 ) -> Result<Seen, String> {

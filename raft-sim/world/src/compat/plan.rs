@@ -1,0 +1,167 @@
+//! A public [`Plan`] and its file have two halves, split by age: the frozen [`Setup`], and all that came later. A run has one [`Spec`].
+
+use serde::{Deserialize, Serialize};
+
+use crate::Plan;
+use crate::swarm::{FurtherFault, Setup, Spec};
+
+/// Declares the later half, and converts. A field of [`Spec`] that is in neither list does not compile.
+macro_rules! halves {
+    (setup { $($old:ident),+ } deployment { $($(#[$serde:meta])* $visible:vis $new:ident: $type:ty,)+ }) => {
+        /// The additions to a setup. In the default, all of them are off.
+        #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+        #[serde(default, deny_unknown_fields)]
+        #[doc(hidden)]
+        pub struct Deployment {
+            $($(#[$serde])* $visible $new: $type,)+
+        }
+
+        impl From<Plan> for Spec {
+            fn from(Plan { setup, deployment }: Plan) -> Spec {
+                Spec { $($old: setup.$old,)+ $($new: deployment.$new,)+ }
+            }
+        }
+
+        impl From<Spec> for Plan {
+            fn from(spec: Spec) -> Plan {
+                Plan { setup: Setup { $($old: spec.$old,)+ }, deployment: Deployment { $($new: spec.$new,)+ } }
+            }
+        }
+    };
+}
+
+halves! {
+    setup {
+        seed, mode, scale, voters, spares, lives, events, horizon, skips_healing, outage, laggard, leftovers,
+        bad_link, loses_leader, loses_quorum, old_version, excuses_stale_reads, settings, network, disk,
+        crash, load, clock_ppm, priorities, faults, decisions
+    }
+    deployment {
+        distance: u64,
+        pub far: u16,
+        far_distance: u64,
+        #[serde(skip_serializing_if = "is_zero")]
+        loss_percent: u8,
+        #[serde(skip_serializing_if = "is_zero")]
+        linked: u16,
+        long_ppm: u32,
+        state_bytes: u64,
+        snapshot_bytes_max: Option<u64>,
+        address_bytes: u64,
+        learners: u16,
+        absent_learners: u8,
+        varied: u16,
+        steady: u64,
+        steady_more: u8,
+        steady_reads: u64,
+        apply_time: u64,
+        is_detached: bool,
+        work_time: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        wakes_after: Option<u64>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        scrub_pause: Option<u64>,
+        is_on_disk: bool,
+        has_failing_stores: bool,
+        loses_stores: u16,
+        disk_bytes: Option<u64>,
+        has_flaky_disks: bool,
+        has_racing_snapshots: bool,
+        puts_off_snapshots: bool,
+        has_wrong_answers: bool,
+        catch_up_bytes: u64,
+        catches_up_by_log: bool,
+        is_reckless: bool,
+        damages_again: bool,
+        is_managed: bool,
+        #[serde(skip_serializing_if = "is_zero")]
+        aimed_ppm: u32,
+        #[serde(skip_serializing_if = "is_zero")]
+        aims_from: u64,
+        #[serde(alias = "tries_endings", skip_serializing_if = "is_zero")]
+        makes_trials: bool,
+        #[serde(skip_serializing_if = "is_zero")]
+        polls_late: bool,
+        #[serde(skip_serializing_if = "is_zero")]
+        shares_sessions: bool,
+        #[serde(rename = "faults")]
+        further: Vec<FurtherFault>,
+    }
+}
+
+/// Without the field, an earlier release can read the plan.
+fn is_zero<T: Copy + Into<u64>>(number: &T) -> bool {
+    (*number).into() == 0
+}
+
+/// All additions are off.
+impl From<Setup> for Spec {
+    fn from(setup: Setup) -> Spec {
+        Plan::from(setup).into()
+    }
+}
+
+impl Deployment {
+    /// Each addition that is on: its words, and the deployment without it.
+    fn additions(&self) -> Vec<(String, Deployment)> {
+        let mut all = Vec::new();
+        let mut add = |words: &str, turn_off: &dyn Fn(&mut Deployment)| {
+            let mut without = self.clone();
+            turn_off(&mut without);
+            if without != *self {
+                all.push((words.to_owned(), without));
+            }
+        };
+        add(&format!("links {} us longer", self.distance), &|it| it.distance = 0);
+        add("far nodes", &|it| (it.far, it.far_distance) = (0, 0));
+        add("links", &|it| it.linked = 0);
+        add("parity", &|it| it.loss_percent = 0);
+        add("rare long commands", &|it| it.long_ppm = 0);
+        add(&format!("a state of {} bytes", self.state_bytes), &|it| it.state_bytes = 0);
+        add("a limit for snapshots", &|it| it.snapshot_bytes_max = None);
+        add("long addresses", &|it| it.address_bytes = 0);
+        add("founding learners", &|it| it.learners = 0);
+        add("absent learners", &|it| it.absent_learners = 0);
+        add("members with other settings", &|it| it.varied = 0);
+        add("steady load", &|it| (it.steady, it.steady_more) = (0, 0));
+        add("catching up under load", &|it| (it.catch_up_bytes, it.catches_up_by_log) = (0, false));
+        add("steady queries", &|it| it.steady_reads = 0);
+        add("a slow state machine", &|it| it.apply_time = 0);
+        add("detached state machines", &|it| it.is_detached = false);
+        add("slow work", &|it| it.work_time = 0);
+        add("replicated time", &|it| it.wakes_after = None);
+        add("scrubbing", &|it| it.scrub_pause = None);
+        add("states on disk", &|it| it.is_on_disk = false);
+        add("failing stores", &|it| it.has_failing_stores = false);
+        add("lost stores", &|it| it.loses_stores = 0);
+        add("small disks", &|it| it.disk_bytes = None);
+        add("flaky disks", &|it| it.has_flaky_disks = false);
+        add("snapshots that are put off", &|it| it.puts_off_snapshots = false);
+        add("racing snapshots", &|it| it.has_racing_snapshots = false);
+        add("wrong answers", &|it| it.has_wrong_answers = false);
+        add("damage beyond repair", &|it| it.is_reckless = false);
+        add("damage before repair", &|it| it.damages_again = false);
+        add("further changes of the members", &|it| it.is_managed = false);
+        add("aimed faults", &|it| (it.aimed_ppm, it.aims_from, it.makes_trials) = (0, 0, false));
+        add("trials", &|it| it.makes_trials = false);
+        add("late polls", &|it| it.polls_late = false);
+        add("shared sessions", &|it| it.shares_sessions = false);
+        for (place, fault) in self.further.iter().enumerate() {
+            add(fault.what.words(), &|it| _ = it.further.remove(place));
+        }
+        all
+    }
+
+    /// Candidates for the shrinker, the boldest first.
+    pub fn simpler(&self) -> Vec<Deployment> {
+        let none = (self.additions().len() > 1).then(Deployment::default);
+        none.into_iter().chain(self.additions().into_iter().map(|(_, without)| without)).collect()
+    }
+
+    /// Each addition that is on, in words. The shrinker counts each one like a fault.
+    pub fn parts(&self) -> Vec<String> {
+        let mut parts: Vec<String> = self.additions().into_iter().map(|(words, _)| words).collect();
+        parts.dedup();
+        parts
+    }
+}

@@ -1,0 +1,45 @@
+//! The faults of a schedule that the frozen `FaultKind` lacks.
+
+use serde::{Deserialize, Serialize};
+
+/// A fault that [`FaultKind`](crate::schedule::FaultKind) does not have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FurtherFault {
+    pub(crate) at: u64,
+    pub(crate) what: Further,
+}
+
+/// What a further fault does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Further {
+    /// The routes change for good: this is `distance` from now on.
+    Reroute(u64),
+    /// All disks but that of this node are lost, and the operator founds the cluster anew from it.
+    FoundAnew(u8),
+    /// From now on nodes start with `recall_timeout` 0, as if the operator wanted to restore all directories.
+    SkipRecall,
+    /// The state of the leader becomes wrong, and half of the members ask for it in place of their own.
+    SpreadWrongState,
+    /// The operator tries the way back from a backup or a copy of this node, on other machines.
+    Drill(u8),
+    /// All processes end, and start with a release whose responses have dropped a field.
+    NextRelease,
+    /// The host of this node drops its links with all that they hold, and makes new ones.
+    ResetLinks(u8),
+}
+
+impl Further {
+    pub(crate) fn words(self) -> &'static str {
+        match self {
+            Further::Reroute(_) => "other routes",
+            Further::FoundAnew(_) => "founding anew",
+            Further::SkipRecall => "starts without the rollback check",
+            Further::SpreadWrongState => "a wrong state that spreads",
+            Further::Drill(_) => "a restore drill",
+            Further::NextRelease => "a release with other responses",
+            Further::ResetLinks(_) => "a reset of links",
+        }
+    }
+}
