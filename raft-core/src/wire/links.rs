@@ -25,6 +25,8 @@ const ROOM_BYTES_MIN: u64 = 1 << 20;
 const OFFER_EVERY: Span = Span::from_millis(10);
 const OFFER_MESSAGES: u32 = 4;
 const OFFER_DOUBLINGS_MAX: u32 = 12;
+/// After so many messages in a row without a link, their sender gets urgent messages in both ways. A single one comes with each offer.
+const DOUBT_MESSAGES: u32 = 2;
 
 /// Carries the messages of one node to its peers. It repairs what is lost, and sends as much as each path carries, with no setting.
 ///
@@ -144,7 +146,12 @@ impl Links {
                 peer.drop_what_is_sent_again(message);
                 let room = datagram_bytes_max - PREFIX_BYTES - CHECKSUM_BYTES;
                 peer.link.outgoing().push(bytes, delivery_of(message), name, room);
-                return Ok(());
+                // A late packet may have brought the link up, for a peer that reads none any more. An election comes before it is given up.
+                if peer.unlinked_messages < DOUBT_MESSAGES
+                    || !matches!(delivery_of(message), Delivery::Urgent)
+                {
+                    return Ok(());
+                }
             }
             Some(peer) => {
                 if self.is_offering {

@@ -545,3 +545,20 @@ fn packets_of_version_1() {
     pass(&mut links, 1, 5, None);
     insta::assert_snapshot!(lines.join("\n"));
 }
+
+#[test]
+fn a_peer_that_speaks_without_a_link_after_a_late_packet_soon_reads_heartbeats_again() {
+    let (now, mut own, mut former) = (Instant(0), links(0, 1), links(1, 2));
+    let theirs = Envelope { from: member(1), to: member(0), ..heartbeat(1) };
+    former.send(now, &theirs).unwrap();
+    let [offer, plain] = [(); 2].map(|()| former.poll_transmit(now).unwrap().1.to_vec());
+    let mut decoder = Decoder::new(WireConfig::default());
+    let mut is_read_after = |datagram: &[u8]| {
+        own.handle_datagram(now, member(1), datagram).unwrap();
+        own.send(now, &heartbeat(2)).unwrap();
+        let read = std::iter::from_fn(|| Some(decoder.handle_datagram(now, own.poll_transmit(now)?.1)));
+        read.filter(|read| *read == Ok(Some(heartbeat(2)))).count() == 1
+    };
+    let read = [&offer, &plain, &plain, &plain, &offer].map(|datagram| is_read_after(datagram));
+    assert_eq!(read, [false, false, true, true, false]);
+}
