@@ -28,7 +28,8 @@ pub struct ReplicaConfig {
     /// A snapshot is also taken when the log has more terms than this, because each term needs memory.
     pub snapshot_after_terms: usize,
     /// A forwarded proposal without an answer is retransmitted after this time. The wait doubles each time,
-    /// up to 64 times this value. It goes only to the same leader in the same term.
+    /// up to 64 times this value. While the leader answers none, only a few are repeated at a time.
+    /// It goes only to the same leader in the same term.
     pub forward_retry: Span,
     /// Members compare the digests of their states after each entry whose index is a multiple of this number, and a replica that
     /// differs from a majority stops. 0 turns the comparison off. A digest costs one call of [`StateMachine::digest`] and one

@@ -95,7 +95,7 @@ impl<S: StateMachine> Replica<S> {
         if expired {
             self.give_up(ticket, Refused::TimedOut);
         } else {
-            self.tickets.send_again(ticket, now, self.config.forward_retry);
+            self.tickets.retry(ticket, now, self.config.forward_retry);
         }
     }
 
@@ -113,6 +113,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// Handles the leader's answer. An acceptance is not an outcome: the request ends when its entry is applied here.
     pub(super) fn handle_forward_answer(&mut self, from: Member, answer: &ForwardAnswer) {
+        self.tickets.note_answer(self.now);
         let Some((ticket, forwarded)) = self.tickets.forwarded(answer.request) else { return };
         if forwarded.to != from {
             return;

@@ -2,6 +2,7 @@
 
 mod fifo_map;
 mod invariants;
+mod repeats;
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::fifo_map::FifoMap;
+use self::repeats::Repeats;
 use super::Ticket;
 use super::admission::Request;
 use super::forward::dedup::FORWARD_WINDOW;
@@ -170,6 +172,7 @@ pub(super) struct Tickets<Q> {
     accepted: BTreeSet<(Index, Ticket)>,
     ready: BTreeSet<(Index, Ticket)>,
     timers: BTreeSet<(Instant, Ticket)>,
+    repeats: Repeats,
 }
 
 impl<Q> Tickets<Q> {
@@ -189,6 +192,7 @@ impl<Q> Tickets<Q> {
             accepted: self.accepted.clone(),
             ready: self.ready.clone(),
             timers: self.timers.clone(),
+            repeats: self.repeats,
         }
     }
 
@@ -206,6 +210,7 @@ impl<Q> Tickets<Q> {
             accepted: BTreeSet::new(),
             ready: BTreeSet::new(),
             timers: BTreeSet::new(),
+            repeats: Repeats::default(),
         }
     }
 

@@ -109,6 +109,51 @@ fn a_lost_forward_is_sent_again_and_a_lost_answer_does_no_harm() {
 }
 
 #[test]
+fn a_lost_burst_of_forwards_is_repeated_only_once_the_leader_answers() {
+    let mut world = World::new(3);
+    let leader = world.elect();
+    let follower = world.follower(leader);
+    world.loses = is_forward;
+    let tickets: Vec<_> = (0..200).map(|_| world.propose(follower, None, 1)).collect();
+    world.pass(Span::from_millis(1_000));
+    assert!((201..250).contains(&world.forwards().len()), "{}", world.forwards().len());
+    world.loses = |_| false;
+    world.pass(Span::from_millis(1_000));
+    assert!(tickets.iter().all(|ticket| matches!(world.reply(follower, *ticket), Some(Outcome::Done(_)))));
+    assert_eq!(world.at(leader).state().sum, 200);
+}
+
+#[test]
+fn a_tick_before_the_poll_keeps_no_forward_back() {
+    let mut world = World::new(3);
+    let leader = world.elect();
+    let follower = world.follower(leader);
+    world.pass(Span::from_millis(500));
+    (0..20).for_each(|_| _ = world.propose(follower, None, 1));
+    world.now = world.now.plus(world.config.forward_retry);
+    let now = world.now;
+    world.at(follower).tick(now);
+    world.settle();
+    assert_eq!(world.forwards().len(), 20);
+}
+
+#[test]
+fn a_young_forward_does_not_wait_for_old_ones_and_its_answer_brings_them_in_order() {
+    let mut world = World::new(3);
+    let leader = world.elect();
+    let follower = world.follower(leader);
+    world.loses = is_forward;
+    (1..=20).for_each(|by| _ = world.propose(follower, None, by));
+    world.pass(Span::from_millis(6_300));
+    world.propose(follower, None, 0);
+    world.settle();
+    world.loses = |_| false;
+    world.pass(Span::from_millis(300));
+    let order: Vec<u64> = world.state(leader).history.iter().map(|it| it.1).collect();
+    assert_eq!(order, (0..=20).collect::<Vec<u64>>());
+}
+
+#[test]
 fn an_unanswered_forward_is_unknown_when_the_term_changes_and_never_goes_to_a_second_leader() {
     let mut world = World::new(3);
     let leader = world.elect();
