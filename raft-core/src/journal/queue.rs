@@ -551,6 +551,11 @@ impl Journal {
         self.queue.clear();
     }
 
+    /// That of the directory. A forced bootstrap leaves its epoch as it was.
+    pub(crate) fn identity(&self) -> Identity {
+        self.identity
+    }
+
     /// What the disk has when the batch under way is done: the newest hard state, and the log's last index. The flag says whether there is
     /// such a batch. None if a queued write will replace entries.
     pub(crate) fn on_disk(&self) -> Option<(HardStateRecord, Index, bool)> {

@@ -145,7 +145,7 @@ impl<S: StateMachine> Run<'_, '_, S> {
         if let ReplicaAction::Send(envelope) = action {
             oracles.sent(envelope)?;
         } else if let ReplicaAction::Disk(batch) = action {
-            let written = read::written(self.player.replica().raft().identity(), &batch.ops);
+            let written = read::written(self.player.directory_identity(), &batch.ops);
             let unreadable = |file| {
                 Failure::new(FailureKind::Invariant, "journal", format!("{file}: a batch can't be read back"))
             };

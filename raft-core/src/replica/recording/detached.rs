@@ -17,7 +17,7 @@ use crate::types::Instant;
 
 impl<S: StateMachine> Recorder<S> {
     /// As [`record`](Recorder::record), for a detached replica whose applier has no work. A state on disk is not recorded: each
-    /// recording would begin with a copy of it. Returns whether the recording has begun.
+    /// recording would begin with a copy of it. Returns false then.
     pub fn record_detached(&mut self, head: Head, tape: Tape<S::Image>, applier: &Applier<S>) -> bool {
         self.record_seen(head, tape, || applier.see(Look::State))
     }

@@ -16,6 +16,7 @@ use crate::replica::work::{Done, Look};
 use crate::replica::{ActionOf, LoadOutcome, Replica, RestoredState, StateMachine, Work, Worked};
 use crate::snapshot::SourceError;
 use crate::types::{Index, Instant, LogId};
+use crate::write::Identity;
 
 /// A replica that goes on from a recorded image. [`Reader::player`](super::Reader::player) makes one.
 pub struct Player<S: StateMachine> {
@@ -171,6 +172,12 @@ impl<S: StateMachine<Query = ()>> Player<S> {
         let (hard_state, last, is_under_way) = self.replica.journal.on_disk()?;
         let last = if last == Index(0) { LogId::default() } else { self.replica.raft.id_at(last)? };
         Some(OnDisk { hard_state, last, is_under_way })
+    }
+
+    /// The identity with which [`written`](crate::journal::read::written) reads the batches. After a forced bootstrap, the node has a later epoch.
+    #[must_use]
+    pub fn directory_identity(&self) -> Identity {
+        self.replica.journal.identity()
     }
 
     /// A digest of the whole state apart from sessions and state machine, whose digests are in the checkpoints. The next recording of the

@@ -79,7 +79,7 @@ impl<S: StateMachine> Recorder<S> {
     }
 
     /// Begins a recording. Call it right after [`Replica::new`], or after a poll that found no action. `head.number` is set here. A
-    /// snapshot that had arrived in part before the start is given up.
+    /// snapshot that had arrived in part before the start is given up. While one comes in, the recording begins only after it.
     ///
     /// # Panics
     /// If the replica is detached: call [`record_detached`](Recorder::record_detached).
@@ -125,8 +125,8 @@ impl<S: StateMachine> Recorder<S> {
         recording.look = None;
         if recording.head.number > 0 {
             recording.check(&self.replica, digests);
-            recording.hand_over();
         }
+        recording.hand_over();
         recording.head.number += 1;
         recording.outputs = Outputs::default();
         let state = State { sessions, image: frozen, write: S::write };
@@ -138,6 +138,23 @@ impl<S: StateMachine> Recorder<S> {
     #[must_use]
     pub fn state_mut(&mut self) -> &mut S {
         self.replica.state_mut()
+    }
+
+    /// For the simulator: a copy whose recording goes on with another tape.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fork(&self, tape: Option<Tape<S::Image>>) -> Recorder<S>
+    where
+        Replica<S>: Clone,
+    {
+        let recording = self.recording.as_ref().zip(tape).map(|(own, tape)| Recording {
+            tape,
+            head: own.head.clone(),
+            events: own.events.clone(),
+            outputs: own.outputs.clone(),
+            ..*own
+        });
+        Recorder { replica: self.replica.clone(), recording, seen: self.seen.clone(), ..*self }
     }
 
     /// Ends the recording, and drops its tape.
@@ -154,6 +171,10 @@ impl<S: StateMachine> Recorder<S> {
             Some(action) => {
                 recording.outputs.note::<S>(action);
                 recording.polled += 1;
+            }
+            None if recording.head.number == 0 => {
+                self.end_round();
+                self.begin_anew();
             }
             None if recording.is_told => self.end_round(),
             None => {}
@@ -235,7 +256,8 @@ impl<I> Recording<I> {
     }
 
     pub(super) fn hand_out(&mut self, content: Content<I>) {
-        if !self.is_over {
+        // What happens before the first image can't be replayed.
+        if !self.is_over && self.head.number > 0 {
             self.is_over = !(self.tape)(Part(content));
         }
     }

@@ -3,12 +3,14 @@
 use std::sync::{Arc, Mutex};
 
 use raft_core::journal::{Files as Disk, JournalConfig, OnDamage, Recovery, initialise, perform};
+use raft_core::message::Message;
 use raft_core::replica::erased::{AnyCommand, AnyMachine};
 use raft_core::replica::recording::{Ending, Event, FormatError, Head, Part, Reader, Recorder, Tape};
 use raft_core::replica::{Applier, ReplicaAction, ReplicaConfig, StateMachine};
 use raft_core::snapshot::Sink;
 use raft_core::{Boot, Configuration, Instant, Span};
 
+use super::snapshots::compacting;
 use super::world::{Command, Counter, World, identity, member};
 
 /// The recordings of a node, oldest first.
@@ -217,4 +219,30 @@ fn other_files_are_refused_with_the_reason() {
     let reader = Reader::open(&file).expect("it is whole");
     assert_eq!((reader.head().program.as_str(), reader.head().boot), ("test", Boot(1)));
     assert!([1, 2, 3].map(member).contains(&reader.head().member));
+}
+
+#[test]
+fn a_recording_that_is_asked_for_while_a_snapshot_comes_in_begins_after_it() {
+    for mut world in [compacting(), compacting().detached()] {
+        let leader = world.elect();
+        let away = world.follower(leader);
+        world.cut_off = vec![away];
+        world.pass(world.config.raft.election_timeout);
+        for _ in 0..200 {
+            world.propose(leader, None, 1);
+            world.pass(Span::from_millis(1));
+        }
+        world.cut_off.clear();
+        world.loses = |it| matches!(&it.message, Message::SnapshotChunk(chunk) if chunk.offset > 0);
+        world.pass(Span::from_millis(2_000));
+        let (files, node) = (Files::default(), world.nodes.get_mut(&away).unwrap());
+        record(&mut node.replica, node.applier.as_ref(), files.clone());
+        world.pass(Span::from_millis(200));
+        assert!(files.lock().unwrap().is_empty(), "there is no image yet");
+        world.loses = |_| false;
+        world.pass(Span::from_millis(5_000));
+        world.assert_equal();
+        world.at(away).end();
+        assert!(files.lock().unwrap().iter().map(|file| replay(file).unwrap().rounds).sum::<u64>() > 0);
+    }
 }
