@@ -199,14 +199,30 @@ impl<'a, 'b> ReadAhead<'a, 'b> {
 }
 
 /// A batch's records and its length; none if the segment ends here.
-pub(super) fn read_batch(
+fn read_batch(
     place: Place,
     offset: u64,
     number: u64,
     ahead: &mut ReadAhead<'_, '_>,
 ) -> Result<Option<(Vec<Record>, u64)>, Unread> {
-    let damaged = || Unread::Damaged(offset, "a batch is not what was written".into());
-    let mut bytes = ahead.at_least(place.segment, offset, SECTOR as u64)?;
+    let Some((header, batch)) = intact_batch(place, offset, number, ahead)? else { return Ok(None) };
+    let records = record::decode(segment::payload(header, batch, &mut Vec::new()));
+    Ok(Some((records.ok_or_else(|| damaged_at(offset))?, batch.len() as u64)))
+}
+
+fn damaged_at(offset: u64) -> Unread {
+    Unread::Damaged(offset, "a batch is not what was written".into())
+}
+
+/// The same batch as it is on disk, with its checksums compared.
+pub(super) fn intact_batch<'a>(
+    place: Place,
+    offset: u64,
+    number: u64,
+    ahead: &'a mut ReadAhead<'_, '_>,
+) -> Result<Option<(segment::BatchHeader, &'a [u8])>, Unread> {
+    let damaged = || damaged_at(offset);
+    let bytes = ahead.at_least(place.segment, offset, SECTOR as u64)?;
     let Some(first) = bytes.first_chunk::<SECTOR>() else { return Ok(None) };
     let Some(header) = segment::batch_header(first, place, offset as usize) else {
         return if is_zero(first) { Ok(None) } else { Err(damaged()) };
@@ -215,13 +231,9 @@ pub(super) fn read_batch(
         return Err(damaged());
     }
     let length = usize::try_from(header.payload).map(segment::batch_bytes).map_err(|_| damaged())?;
-    if length > bytes.len() {
-        bytes = ahead.at_least(place.segment, offset, length as u64)?;
-    }
+    let bytes = ahead.at_least(place.segment, offset, length as u64)?;
     let batch = bytes.get(..length).filter(|batch| segment::is_intact(header, batch)).ok_or_else(damaged)?;
-    let mut scratch = Vec::new();
-    let records = record::decode(segment::payload(header, batch, &mut scratch)).ok_or_else(damaged)?;
-    Ok(Some((records, length as u64)))
+    Ok(Some((header, batch)))
 }
 
 /// The requested entries that were read so far. An index and a term determine an entry (Raft §5.3, Log Matching), so an older

@@ -8,7 +8,7 @@ use alloc::string::String;
 use core::fmt;
 
 use super::directory::ReadBytes;
-use super::index::{ReadAhead, read_batch};
+use super::index::{ReadAhead, intact_batch};
 use super::sector::SECTOR;
 use super::segment::{self, HEADER_BYTES, HeaderState, Place};
 use super::snapshot::{self, Home, Unread};
@@ -139,12 +139,12 @@ impl ScrubJob {
         let place = Place { identity_digest: self.identity_digest, segment: number };
         while at.batch < self.end && at.offset - self.at.offset < PIECE_BYTES {
             let lost = || Unread::Damaged(at.offset, "a batch was synced, and is not there".into());
-            let (_, bytes) = read_batch(place, at.offset, at.batch, &mut ahead)?.ok_or_else(lost)?;
-            (at.offset, at.batch) = (at.offset + bytes, at.batch + 1);
+            let (_, bytes) = intact_batch(place, at.offset, at.batch, &mut ahead)?.ok_or_else(lost)?;
+            (at.offset, at.batch) = (at.offset + bytes.len() as u64, at.batch + 1);
         }
         // A start would take anything but zeros for the remains of a batch.
         if self.is_open && at.batch == self.end {
-            read_batch(place, at.offset, at.batch, &mut ahead)?;
+            intact_batch(place, at.offset, at.batch, &mut ahead)?;
         }
         Ok(at.batch >= self.end)
     }

@@ -86,8 +86,7 @@ impl Groups {
     }
 }
 
-/// The product modulo x^8 + x^4 + x^3 + x + 1. Without a table or a branch, so that the compiler can multiply many bytes at once.
-#[inline(always)]
+/// The product modulo x^8 + x^4 + x^3 + x + 1.
 const fn times(mut a: u8, b: u8) -> u8 {
     let (mut product, mut bit) = (0, 0);
     while bit < 8 {
@@ -111,10 +110,15 @@ fn inverse(a: u8) -> u8 {
     INVERSES[usize::from(a)]
 }
 
-/// A shorter piece counts as filled with zeros.
+/// A shorter piece counts as filled with zeros. Without a table or a branch, so that the compiler can multiply many bytes at once.
 fn add_times(sum: &mut [u8], factor: u8, piece: &[u8]) {
+    // No call and no loop for each byte: a build for coverage would count them, and take minutes for one seed.
+    let [a, b, c, d, e, f, g, h] = core::array::from_fn(|bit| times(factor, 1 << bit));
     for (sum, byte) in sum.iter_mut().zip(piece) {
-        *sum ^= times(factor, *byte);
+        let bits = byte.cast_signed();
+        let low = a & (bits << 7 >> 7) as u8 ^ b & (bits << 6 >> 7) as u8 ^ c & (bits << 5 >> 7) as u8;
+        let middle = d & (bits << 4 >> 7) as u8 ^ e & (bits << 3 >> 7) as u8 ^ f & (bits << 2 >> 7) as u8;
+        *sum ^= low ^ middle ^ g & (bits << 1 >> 7) as u8 ^ h & (bits >> 7) as u8;
     }
 }
 
@@ -127,6 +131,16 @@ mod tests {
     fn the_field_is_that_of_the_standard() {
         assert_eq!([0x83, 0x13, 0x02].map(|b| times(0x57, b)), [0xc1, 0xfe, 0xae]);
         assert!((1..=255).all(|a| times(a, inverse(a)) == 1));
+    }
+
+    #[test]
+    fn each_byte_of_a_piece_is_multiplied() {
+        let piece: [u8; 256] = core::array::from_fn(|byte| byte as u8);
+        for factor in piece {
+            let mut sum = [1; 256];
+            add_times(&mut sum, factor, &piece);
+            assert_eq!(sum, piece.map(|byte| 1 ^ times(factor, byte)));
+        }
     }
 
     #[test]
