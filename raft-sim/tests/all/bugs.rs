@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 92] = [
+const ORACLES: [&str; 94] = [
     "damaged-start",
+    "recording",
+    "stored-log",
     "damaged-state",
     "repair-lasts",
     "snapshot-due",

@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x5070_47fb_c7a5_0fc3, 0xe98b_4308_3875_aed5),
-    (1, 0x8e01_4d2b_1f8c_b082, 0xb29f_4cf8_49b3_de72),
-    (2, 0xa238_42b2_ad51_808b, 0xfb35_56e8_0048_1965),
-    (3, 0x56c3_5c4c_aa52_9c39, 0xb638_6e6c_77e4_5997),
+    (0, 0xe476_2273_3e8c_f652, 0xe98b_4308_3875_aed5),
+    (1, 0x8e01_4d2b_1f8c_b082, 0x45d5_1709_6be7_9ece),
+    (2, 0xa238_42b2_ad51_808b, 0x511e_7636_0cfc_1260),
+    (3, 0x56c3_5c4c_aa52_9c39, 0x3cda_6b6e_3093_9d1b),
     (4, 0xec63_8d2f_1453_4c04, 0x053b_4037_5718_3fe4),
-    (5, 0xd5dc_b634_2682_bf76, 0x9ff0_7fc4_5f9a_76f5),
-    (6, 0xcb61_d430_e5e0_30e1, 0x465a_17f3_c8bf_3b68),
-    (7, 0x6245_a26b_acf9_b2ba, 0x890c_44ea_2668_ee8e),
-    (8, 0x7903_6998_442e_c613, 0x31af_83d5_056c_9a3f),
-    (9, 0x3f12_fb8b_8581_9310, 0x1384_cd83_0860_ef89),
+    (5, 0xd5dc_b634_2682_bf76, 0x97a0_dba3_8802_46cb),
+    (6, 0x4a90_ec86_ff51_8cde, 0xd786_8dd5_1e3b_f283),
+    (7, 0x6245_a26b_acf9_b2ba, 0x5063_b320_41a9_45d6),
+    (8, 0x7903_6998_442e_c613, 0xae43_97cb_0ce3_ca51),
+    (9, 0x5d48_dcf4_cb62_910e, 0x44e5_7e5a_8087_07f5),
     (1_000_003, 0x5794_f6c1_18a1_bd12, 0xf432_631b_19ff_a3a9),
-    (u64::MAX, 0x1de3_d98b_b6dd_fd3f, 0x030b_e523_94e7_e87f),
+    (u64::MAX, 0x41de_9a78_940b_1e48, 0x9343_e1b1_bc70_4c1c),
 ];
 
 #[test]

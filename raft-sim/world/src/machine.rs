@@ -62,6 +62,12 @@ pub(crate) struct Applied {
     pub(crate) differs: bool,
 }
 
+/// A state with the simulator's timer estimates its snapshot at fewer bytes than this.
+pub(crate) const ESTIMATE_MAX: u64 = 256;
+
+/// A command with this padding counts as one that frees room on the disk.
+pub(crate) const FREES_ROOM: &[u8] = b"frees room";
+
 /// A command as it is in the log. The padding lets batches span sectors, lets messages span datagrams, and fills the limits in
 /// bytes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -231,6 +237,15 @@ impl<S: StateMachine> StateMachine for Observed<S> {
 
     fn digest(&self) -> Option<u64> {
         self.inner.digest().map(|digest| digest ^ self.observations.head.difference)
+    }
+
+    fn frees_room(command: &Padded<S::Command>) -> bool {
+        command.padding == FREES_ROOM
+    }
+
+    /// An estimate may be missing, and may be wrong.
+    fn snapshot_bytes(&self) -> Option<u64> {
+        self.observations.head.timer.map(|timer| timer.time.as_micros() % ESTIMATE_MAX)
     }
 
     fn time(&self) -> Option<Time> {

@@ -6,7 +6,6 @@ use raft_sim_oracles::failure::{Breach, FailureKind, wanted};
 
 use crate::env::Env;
 use crate::erased::{AnyWorkload, Desk, Program};
-use crate::kv::Kv;
 use crate::machine::Machine;
 use crate::replicas::Replicas;
 use crate::run::FailureReport;
@@ -50,7 +49,8 @@ impl<'s> Moment<'s> {
 
     /// The same for the key-value store.
     pub fn of_store(plan: &Plan, life: u32) -> Self {
-        Moment::first(plan, life, Kv::default(), KvWorkload::new(&plan.setup.load))
+        let desk = Desk::own();
+        Moment::of(plan, life, desk.program(), desk.workload(KvWorkload::new(&plan.setup.load)))
     }
 
     /// Not generic, so that the caller's crate does not compile the world again.

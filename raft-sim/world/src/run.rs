@@ -126,13 +126,18 @@ impl FailureReport {
 #[must_use]
 pub fn run_seed(seed: u64, options: &RunOptions) -> RunReport {
     let plan = options.setup.as_ref().map(Plan::implied_by);
-    run_with(seed, plan.as_ref(), options, Kv::default(), KvWorkload::new)
+    run_own(seed, plan.as_ref(), options)
 }
 
 /// Runs a plan with the key-value store and its clients. The plan takes the place of [`RunOptions::setup`], which is not read.
 #[must_use]
 pub fn run_plan(plan: &Plan, options: &RunOptions) -> RunReport {
-    run_with(plan.setup.seed, Some(plan), options, Kv::default(), KvWorkload::new)
+    run_own(plan.setup.seed, Some(plan), options)
+}
+
+fn run_own(seed: u64, other: Option<&Plan>, options: &RunOptions) -> RunReport {
+    let desk = Desk::own();
+    run_replicas(seed, other, options, &desk.program(), &|load| desk.workload(KvWorkload::new(load)))
 }
 
 /// Runs a plan with any state machine. Without a plan, it runs that of the seed.

@@ -13,7 +13,6 @@ mod further;
 mod jam;
 mod losses;
 mod membership;
-mod openings;
 pub(crate) mod pairs;
 pub(crate) mod plan;
 mod rollbacks;

@@ -112,6 +112,17 @@ pub(crate) struct Running<'s> {
     pub(crate) scrubbing: Option<Box<Scrubbing>>,
     /// Its scrubber has reported a file.
     pub(crate) has_found_damage: bool,
+    pub(crate) recording: Recording,
+}
+
+/// The flight recording of a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Recording {
+    Off,
+    /// The next file begins at this event of the run.
+    Until(u64),
+    /// Its last file is not replayed yet.
+    Ended,
 }
 
 /// The links of a process.
@@ -135,6 +146,14 @@ pub(crate) struct Scrubbing {
 }
 
 impl Running<'_> {
+    /// The state is changed from outside, which no replay would repeat.
+    pub(crate) fn end_recording(&mut self) {
+        if self.recording != Recording::Off {
+            self.replica.end();
+            self.recording = Recording::Ended;
+        }
+    }
+
     /// Whether its state machine is in a call that takes time.
     pub(crate) fn has_slow_work(&self) -> bool {
         self.work.is_some() && self.is_work_slow

@@ -83,6 +83,8 @@ halves! {
         #[serde(skip_serializing_if = "is_zero")]
         polls_late: bool,
         #[serde(skip_serializing_if = "is_zero")]
+        recorded: u16,
+        #[serde(skip_serializing_if = "is_zero")]
         shares_sessions: bool,
         #[serde(rename = "faults")]
         further: Vec<FurtherFault>,
@@ -145,6 +147,7 @@ impl Deployment {
         add("aimed faults", &|it| (it.aimed_ppm, it.aims_from, it.makes_trials) = (0, 0, false));
         add("trials", &|it| it.makes_trials = false);
         add("late polls", &|it| it.polls_late = false);
+        add("a flight recording", &|it| it.recorded = 0);
         add("shared sessions", &|it| it.shares_sessions = false);
         for (place, fault) in self.further.iter().enumerate() {
             add(fault.what.words(), &|it| _ = it.further.remove(place));

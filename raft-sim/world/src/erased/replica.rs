@@ -10,10 +10,11 @@ use raft_core::journal::{
     WrittenSnapshot,
 };
 use raft_core::message::{Envelope, StateDigest};
+use raft_core::replica::recording::{FormatError, Head, Recorder};
 use raft_core::replica::sessions::Sessions;
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{
-    Applier, BootstrapError, DetachError, LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction,
+    Applier, BootstrapError, DetachError, DiskUse, LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction,
     ReplicaConfig, RestoreJob, Scrubber, SessionId, SessionRequest, SnapshotJob, StateMachine, StopReason,
     Ticket, Time, Work, Worked,
 };
@@ -21,7 +22,9 @@ use raft_core::{
     Advice, ChangeId, ChangeOutcome, Config, ConfigError, FeatureLevel, Index, Instant, LogId, Member,
     NodeId, Raft, Refused, Restored, RoleChange, Span, Status, Target, Violation,
 };
+use raft_sim_oracles::recording::Replay;
 
+use super::tools::Recordings;
 use super::way_back::{self, Operate, WayBack};
 use super::{Typed, Value};
 use crate::disk::VirtualDisk;
@@ -45,6 +48,15 @@ pub(crate) trait Program {
         Self: 's;
     /// Whether the state machine has a store of its own.
     fn has_store(&self) -> bool;
+    /// Replays a file of [`AnyReplica::take_recordings`].
+    fn replay(&self, file: &[u8]) -> Result<Replay, FormatError>;
+    /// The digest of the state to which the snapshot and the whole log of a disk lead. None for a user's state machine.
+    fn replay_directory(
+        &self,
+        disk: &VirtualDisk,
+        timer: Option<Timer>,
+        config: &ReplicaConfig,
+    ) -> Result<Option<u64>, String>;
     /// Makes a disk that of a new cluster. The state is in memory, or in the simulator's store.
     fn go_back(
         &self,
@@ -66,9 +78,9 @@ pub(crate) enum Home {
 }
 
 /// A replica, and what its host keeps beside it.
-#[derive(Clone, Debug)]
 struct Hosted<S: Machine> {
-    replica: Replica<Observed<S>>,
+    replica: Recorder<Observed<S>>,
+    recordings: Option<Recordings>,
     applier: Option<Applier<Observed<S>>>,
     work: Option<Work<Observed<S>>>,
     worked: Option<Worked<Observed<S>>>,
@@ -137,6 +149,7 @@ any_replica! {
         fn pending(&self) -> Vec<Ticket>;
         fn check_invariants(&self) -> Result<(), String>;
         fn is_damaged(&self) -> bool;
+        fn disk_use(&self) -> DiskUse;
         fn is_disk_idle(&self) -> bool;
         fn digest_at(&self, index: Index) -> Option<StateDigest>;
     }
@@ -165,6 +178,8 @@ any_replica! {
         fn take_snapshot(&mut self);
         fn repair(&mut self, damaged: &DamagedFile);
         fn seal(&mut self);
+        fn begin_anew(&mut self) -> bool;
+        fn end(&mut self);
         fn wake(&mut self, now: Instant);
     }
 }
@@ -194,6 +209,10 @@ pub(crate) trait AnyReplica: Untyped + Debug {
     fn end_work(&mut self, now: Instant);
     fn poll_scrub(&self, scrubber: &mut Scrubber, now: Instant) -> Option<ScrubJob>;
     fn finish_scrub(&self, scrubber: &mut Scrubber, now: Instant, scrubbed: Scrubbed) -> Option<DamagedFile>;
+    /// Begins to record, if this state machine can be recorded. The applier has no work.
+    fn record(&mut self, head: Head) -> bool;
+    /// The files of the recordings, but for the newest `open` ones.
+    fn take_recordings(&self, open: usize) -> Vec<Vec<u8>>;
     fn sessions(&self) -> &Sessions;
     /// The index of the state itself. Its replica learns of it when the work is over.
     fn state_index(&self) -> Index;
@@ -246,12 +265,35 @@ impl<S: Machine> Program for Typed<S, ()> {
         } else {
             (Replica::new(config, journal, restored, state, now, seed).map_err(DetachError::Restore)?, None)
         };
-        let inner = Hosted { replica, applier, work: None, worked: None, has_store };
+        let inner = Hosted {
+            replica: Recorder::new(replica),
+            recordings: None,
+            applier,
+            work: None,
+            worked: None,
+            has_store,
+        };
         Ok(Box::new(Typed { inner, desk: Rc::clone(&self.desk) }))
     }
 
     fn has_store(&self) -> bool {
         self.desk.has_store
+    }
+
+    fn replay(&self, file: &[u8]) -> Result<Replay, FormatError> {
+        (self.desk.tools.as_ref().expect("its tape has written the file").replay)(file)
+    }
+
+    fn replay_directory(
+        &self,
+        disk: &VirtualDisk,
+        timer: Option<Timer>,
+        config: &ReplicaConfig,
+    ) -> Result<Option<u64>, String> {
+        let Some(tools) = &self.desk.tools else { return Ok(None) };
+        let state = Observed { inner: self.desk.prototype.clone(), observations: Observations::new(timer) };
+        let replayed = (tools.replay_directory)(disk, state, config).map_err(|error| error.to_string())?;
+        Ok(replayed.state.inner.digest())
     }
 
     fn go_back(
@@ -274,7 +316,12 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
     where
         Self: 's,
     {
-        Box::new(self.clone())
+        let Hosted { replica, recordings, applier, work, worked, .. } = &self.inner;
+        let recordings = recordings.as_ref().map(Recordings::fork);
+        let tape = self.desk.tools.as_ref().zip(recordings.clone()).map(|(tools, files)| (tools.tape)(files));
+        let (applier, work, worked) = (applier.clone(), work.clone(), worked.clone());
+        let inner = Hosted { replica: replica.fork(tape), recordings, applier, work, worked, ..self.inner };
+        Box::new(Typed { inner, desk: Rc::clone(&self.desk) })
     }
 
     fn poll_action<'s>(&mut self) -> Option<Action<'s>>
@@ -358,6 +405,24 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
         scrubber.finish(now, scrubbed, &self.inner.replica)
     }
 
+    fn record(&mut self, head: Head) -> bool {
+        let Some(tools) = &self.desk.tools else { return false };
+        let tape = (tools.tape)(self.inner.recordings.insert(Recordings::default()).clone());
+        if let Some(applier) = &self.inner.applier {
+            return self.inner.replica.record_detached(head, tape, applier);
+        }
+        self.inner.replica.record(head, tape);
+        true
+    }
+
+    fn take_recordings(&self, open: usize) -> Vec<Vec<u8>> {
+        let Some(mut files) = self.inner.recordings.as_ref().map(Recordings::files) else {
+            return Vec::new();
+        };
+        let whole = files.len().saturating_sub(open);
+        files.drain(..whole).collect()
+    }
+
     fn sessions(&self) -> &Sessions {
         self.inner.applier.as_ref().map_or_else(|| self.inner.replica.sessions(), Applier::sessions)
     }
@@ -405,7 +470,7 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
         let Hosted { replica, applier, .. } = &mut self.inner;
         let backup = match applier {
             Some(applier) if !replica.is_damaged() => applier.backup().ok(),
-            _ => replica.backup(),
+            _ => Replica::clone(replica).backup(),
         };
         let mut bytes = Written(Vec::new());
         backup?.write(now, &mut bytes).ok().map(|()| bytes.0)
@@ -447,7 +512,8 @@ impl Clone for Box<dyn AnyReplica + '_> {
 
 impl<S: Machine> Debug for Typed<S, Hosted<S>> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.inner.fmt(f)
+        let Hosted { replica, applier, work, worked, .. } = &self.inner;
+        (&**replica, applier, work, worked).fmt(f)
     }
 }
 

@@ -46,17 +46,21 @@ pub(super) const STAY_TIMEOUTS: u64 = 4;
 
 /// No progress is demanded with a timeout that is too short, and a deadline grows with the log. Such a run waits for so many events at most.
 const UNFIT_EVENTS_MAX: u64 = 100_000;
+/// The same for a cluster that has two histories, or has no leader and can't elect one.
+const BROKEN_EVENTS_MAX: u64 = 4_000;
 
 /// The state of each stage that has one. Only its own file can read or change it.
 #[derive(Clone, Debug)]
 pub(super) struct Stages {
     bad_link: BadLinks,
     catching_up: CatchingUp,
+    /// The event since which the cluster is broken in that way.
+    broken_since: Option<u64>,
 }
 
 impl Stages {
     pub(super) fn new(choices: &mut Choices) -> Stages {
-        Stages { bad_link: BadLinks::new(choices), catching_up: CatchingUp::default() }
+        Stages { bad_link: BadLinks::new(choices), catching_up: CatchingUp::default(), broken_since: None }
     }
 }
 
@@ -87,6 +91,10 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
     if host.env.events > host.env.setup.events + UNFIT_EVENTS_MAX && host.has_short_timeout() {
         return still_waits(host.scene(), host.clients, 0, core, "with a timeout that is too short");
     }
+    stages.broken_since = host.is_broken().then(|| stages.broken_since.unwrap_or(host.env.events));
+    if stages.broken_since.is_some_and(|since| host.env.events > since + BROKEN_EVENTS_MAX) {
+        return still_waits(host.scene(), host.clients, 0, core, "after a loss that no Raft survives");
+    }
     let next = match stage {
         Stage::Resting { deadline } => {
             // A client waits for its whole timeout if its node's process ends. Disks therefore have room before clients send
@@ -103,7 +111,9 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
                 return Ok(true);
             }
             capacity::size_disks(host, None);
-            Stage::Asking { deadline: host.scene().bound() }
+            // Each client may end its operation, open a session, write, and close the session.
+            let asked = host.scene().entries_span(4 * u64::from(host.env.setup.load.clients));
+            Stage::Asking { deadline: host.scene().bound() + asked }
         }
         Stage::Asking { deadline } => {
             lost_quorum::disturb_regrowth(host, members)?;

@@ -156,7 +156,7 @@ impl<'s> Hooks<'s> for Faults<'s> {
     }
 
     fn loses_message(host: &mut Host<'_, 's>, node: usize, message: &Message) -> bool {
-        lost_handover::loses_handover(host, node, message)
+        lost_handover::loses_handover(host, node, message) || aims::loses_message(host, node)
     }
 
     fn fails_op(host: &mut Host<'_, 's>, node: usize, op: &DiskOp) -> bool {

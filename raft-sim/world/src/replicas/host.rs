@@ -16,6 +16,7 @@ mod links;
 mod operations;
 mod quiescence;
 mod receiving;
+mod recording;
 mod releases;
 mod requests;
 mod room;
@@ -48,7 +49,7 @@ use crate::rules::Rules;
 use crate::schedule::{Target, nodes_of};
 use crate::swarm::{Further, Spec};
 
-pub(super) use crate::rules::fact::{Fact, OldDisk, Order, Reread, Until};
+pub(super) use crate::rules::fact::{Fact, Inspected, OldDisk, Order, Reread, Until};
 pub(super) use hooks::{Cue, Hooks, Window};
 pub(super) use settings::filler;
 
@@ -206,6 +207,13 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Whether the exemption `short-timeout` covers all rules of progress.
     pub(super) fn has_short_timeout(&self) -> bool {
         self.observers.has_short_timeout()
+    }
+
+    /// Whether an exemption would cover that the cluster never converges.
+    pub(super) fn is_broken(&self) -> bool {
+        let has_no_leader = self.observers.may_lack_quorum() && self.cluster.leader().is_none();
+        self.cluster.has_two_histories
+            || (has_no_leader && !self.scene().can_elect_among(self.scene().reachable()))
     }
 
     #[allow(clippy::wildcard_enum_match_arm, reason = "the world handles the others")]

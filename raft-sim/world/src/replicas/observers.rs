@@ -89,6 +89,10 @@ impl Observers {
         self.excuses.is_advised
     }
 
+    pub(super) fn may_lack_quorum(&self) -> bool {
+        self.excuses.is_quorum_lost
+    }
+
     /// The run is over.
     pub(super) fn findings(self, env: &mut Env, phase: &Phase) -> Findings {
         let (transfers, counts) = (self.watch.transfers, &mut env.counts);

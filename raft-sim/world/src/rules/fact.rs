@@ -4,6 +4,7 @@ use std::fmt::{Debug, Display};
 
 use raft_core::journal::{DamagedFile, DiskOp, RecoveryReport};
 use raft_core::message::{Envelope, Message};
+use raft_core::replica::recording::FormatError;
 use raft_core::replica::{DetachError, Now, StopReason, Ticket};
 use raft_core::wire::WireError;
 use raft_core::{
@@ -12,6 +13,7 @@ use raft_core::{
     Violation,
 };
 use raft_sim_oracles::failure::Act;
+use raft_sim_oracles::recording::Replay;
 
 use super::reads::Reads;
 use crate::acts;
@@ -70,6 +72,8 @@ facts! {
         ReadRuin { node, files: &'a [&'a str], starts: bool },
         /// Recoveries have read a damaged copy of the disk.
         Reread { node, drill: &'a Reread },
+        /// A recovery has read a directory of an early layout, whose log ends at `last` and whose snapshot at `covered`.
+        ReadEarly { node, last: LogId, covered: Index, found: &'a Result<Restored, RestoreError> },
         /// A recovery has read the disk, and begins to repair it.
         Repairs { node, report: &'a RecoveryReport },
         /// The recovery of a disk is done. The oracles have not seen it yet. `is_resumed`: it has kept a part of a snapshot.
@@ -88,6 +92,8 @@ facts! {
         Crashes { node },
         /// It has ended, perhaps before it could run.
         Crashed { node },
+        /// A file of its flight recording was replayed.
+        Replayed { node, tape: Tape, replay: &'a Result<Replay, FormatError> },
         /// A process has stopped by itself. Further facts say what explains that.
         Stops { node, reason: &'a StopReason },
         /// It has stopped, or does not start, for a cause that the host has checked.
@@ -170,6 +176,8 @@ facts! {
         OfferedQuery { node, ticket: Ticket },
         /// It has accepted commands of a steady load, or of a burst.
         OfferedCommands { node, tickets: &'a [Ticket] },
+        /// It has accepted requests that free room on its disk.
+        AskedForRoom { node, tickets: &'a [Ticket] },
         /// It has answered a read under a lease that the clocks had outlived. The client gets no answer.
         OutlivedLease { node },
         /// A process ends a request, which is still among its open ones.
@@ -260,6 +268,8 @@ facts! {
         Loaded { node, reads: &'a Reads, loaded: &'a Loaded, asked_in: Option<Term> },
         /// A scrubber has reported a file that is in use.
         FoundDamage { node, damaged: &'a DamagedFile, has_failed: bool },
+        /// A scrubber has neither a job under way nor a time for the next one.
+        ScrubberIdles { node },
         /// A fault has damaged a disk.
         Damaged { node, kind: Tally, how: &'a str, until: Until<'a> },
         /// A disk has lost the end of its log, and nothing on it may show that.
@@ -294,6 +304,8 @@ facts! {
         SnapshotReplaced { node, before: LogId },
 
         // The operator and the stages.
+        /// A drill has applied the log of a copy of the disk, which ends at `last`, without a cluster.
+        LogReplayed { node, last: LogId, digest: &'a Result<Option<u64>, String> },
         /// A drill has ended attempts with so many crashes.
         Attempted { node, crashes: u64 },
         /// A drill has made a new cluster of a backup or of a copy of the disk. `is_salvaged`: it has more than a start would find.
@@ -333,13 +345,34 @@ facts! {
 pub(crate) struct Reread {
     /// How many batches a sector of zeros near the end of the log takes, if it is not reported as damage.
     pub(crate) hole: Option<u64>,
+    pub(crate) inspected: Option<Inspected>,
+    /// A forced bootstrap has kept the damaged log through this entry, and its first start has found that.
+    pub(crate) founded: Option<(LogId, Result<Restored, RestoreError>)>,
     /// What the disk had before the damage.
     pub(crate) before: Restored,
     /// What the last start has found, and how many copies it had to repair; or the first refusal.
     pub(crate) after: Result<(Restored, u64), RestoreError>,
     /// The damage may have taken all copies of something that no peer has.
     pub(crate) is_ruin: bool,
+    /// There was none.
+    pub(crate) is_whole: bool,
     pub(crate) steps: String,
+}
+
+/// What the tools say of a damaged directory, and what a start does.
+pub(crate) struct Inspected {
+    pub(crate) dump: String,
+    /// The last entry, unless the snapshot covers all.
+    pub(crate) log: Result<Option<LogId>, RestoreError>,
+    pub(crate) start: Result<LogId, RestoreError>,
+}
+
+/// What has happened to the file of a recording.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tape {
+    Whole,
+    Cut,
+    Flipped,
 }
 
 /// What a process has handled.

@@ -12,7 +12,7 @@ use raft_core::journal::JournalConfig;
 
 use super::aims::Aims;
 use super::further::{Further, FurtherFault};
-use super::{Mode, Settings, Spec, Wishes, changes, one_in, openings, pairs, rollbacks};
+use super::{Mode, Settings, Spec, Wishes, changes, one_in, pairs, rollbacks};
 use crate::choices::{Choices, Draw};
 use crate::schedule::{self, Fault, FaultKind, Target};
 
@@ -56,9 +56,12 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
     }
     setup.shares_sessions = one_in(d, 3) && !wishes.is_users;
     setup.polls_late = !one_in(d, 4) && !wishes.is_users;
+    setup.has_racing_snapshots = aims.has_storms() && one_in(d, 4);
     let stream = choices.stream("links", 0, 0);
     setup.linked = draw_hosts(setup, &mut Draw::new(choices, stream));
     if matches!(setup.mode, Mode::Losses | Mode::Jam) {
+        // Most of what these runs judge is done for peers without a link.
+        setup.linked *= choices.below(stream, 2) as u16;
         // Clients that wait for answers leave pauses, in which a follower without a reorder buffer recovers by itself.
         let is_unbuffered = setup.mode == Mode::Losses && setup.settings.reorder_bytes_max == 0;
         setup.steady = if is_unbuffered { setup.network.latency / 2 } else { 0 };
@@ -119,7 +122,7 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
     // Only an operator can give the new epoch other members than its founder.
     setup.loses_quorum |= one_in(d, 4) && setup.is_managed;
     if origin == Origin::Fitted && !wishes.is_users {
-        openings::draw(setup, d);
+        rollbacks::draw_unknown_leader(setup, d);
     }
     if origin == Origin::Defaults && !wishes.is_users {
         let stream = d.stream("environment", 6, 0);
@@ -132,6 +135,8 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
         rollbacks::draw(setup, &mut d.of(stream));
         let stream = d.stream("drills", 0, 0);
         draw_drills(setup, &mut d.of(stream));
+        let stream = d.stream("recording", 0, 0);
+        setup.recorded = draw_recording(setup, &mut d.of(stream));
         let stream = d.stream("releases", 0, 0);
         draw_release(setup, &mut d.of(stream));
     }
@@ -386,6 +391,21 @@ fn draw_release(setup: &mut Spec, d: &mut Draw<'_>) {
         let at = setup.settings.election_timeout * d.log_uniform(6, 60);
         setup.further.push(FurtherFault { at, what: Further::NextRelease });
     }
+}
+
+/// One node of some runs is recorded. Each file begins with all that the node has in memory, so these runs have nothing long.
+fn draw_recording(setup: &Spec, d: &mut Draw<'_>) -> u16 {
+    let is_small = setup.state_bytes == 0 && setup.long_ppm == 0;
+    // Only the founder of an epoch keeps its directory.
+    let founder = |fault: &FurtherFault| {
+        if let Further::FoundAnew(node) = fault.what { Some(node.into()) } else { None }
+    };
+    let node = setup
+        .further
+        .iter()
+        .find_map(founder)
+        .or_else(|| one_in(d, 5).then(|| d.below(setup.nodes().into())));
+    node.filter(|_| is_small && !setup.is_on_disk).map_or(0, |node| 1 << node)
 }
 
 /// Half of the runs with unnoticed damage scrub, and some of the others.

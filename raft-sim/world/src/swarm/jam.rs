@@ -6,11 +6,11 @@ use super::{Mode, NetworkSetup, Spec, one_in};
 use crate::choices::{Choices, Draw};
 use crate::swarm::{CrashSetup, DiskSetup};
 
-/// Turns about one in ten of the runs with drawn settings into such a run. The draws have a stream of their own.
+/// Turns about one in eight of the runs with drawn settings into such a run. The draws have a stream of their own.
 pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, aims: Aims) {
     let stream = choices.stream("jam", 0, 0);
     let mut d = Draw::new(choices, stream);
-    if !one_in(&mut d, aims.odds_of_calm(14)) || setup.mode != Mode::Swarm {
+    if !one_in(&mut d, aims.odds_of_calm(11)) || setup.mode != Mode::Swarm {
         return;
     }
     let timeout = setup.settings.election_timeout;

@@ -38,15 +38,15 @@ impl Spec {
     }
 }
 
-/// Turns about one in ten of the runs with drawn settings into such a run. The draws have a stream of their own.
+/// Turns about one in eight of the runs with drawn settings into such a run. The draws have a stream of their own.
 pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, aims: Aims) {
     let stream = choices.stream("losses", 0, 0);
     let mut d = Draw::new(choices, stream);
-    if !one_in(&mut d, aims.odds_of_calm(16)) || setup.mode != Mode::Swarm {
+    if !one_in(&mut d, aims.odds_of_calm(11)) || setup.mode != Mode::Swarm {
         return;
     }
     let timeout = setup.settings.election_timeout;
-    let (is_long, loss) = (d.below(2) == 1, d.between(200_000, 350_000) as u32);
+    let (is_long, loss) = (one_in(&mut d, 3), d.between(200_000, 350_000) as u32);
     setup.mode = Mode::Losses;
     (setup.voters, setup.spares, setup.lives, setup.events) = (3, 0, 1, 1 << 32);
     setup.horizon = (QUIET + LOSSY + RECOVERY + MEASURED) * timeout;

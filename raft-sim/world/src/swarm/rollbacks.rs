@@ -1,11 +1,11 @@
-//! A rollback that matters: only a bare majority has the newest entries, one of its members loses them, and the others of it are away
-//! for a while. Faults that are drawn one by one hardly ever meet in this way.
+//! Rollbacks that matter. Faults that are drawn one by one, or aimed, hardly ever meet in these ways.
 
 use super::catalogue::split;
-use super::{Spec, one_in};
+use super::{Mode, Spec, one_in};
 use crate::choices::Draw;
-use crate::schedule::{Fault, FaultKind, Shape, Target};
+use crate::schedule::{Change, Fault, FaultKind, Shape, Target};
 
+/// Only a bare majority has the newest entries, one of its members loses them, and the others of it are away for a while.
 /// A state on disk survives the rollback of its directory, which gives more cases.
 pub(super) fn draw(setup: &mut Spec, d: &mut Draw<'_>) {
     if setup.voters < 3 || !one_in(d, if setup.is_on_disk { 4 } else { 12 }) {
@@ -34,4 +34,31 @@ pub(super) fn draw(setup: &mut Spec, d: &mut Draw<'_>) {
         1 => add(end, away, FaultKind::PowerLoss(Target::Nodes(informed | behind))),
         _ => add(end, away, apart(informed)),
     }
+}
+
+/// The disk of the first node is copied, and returns when only a leader that the copy does not name has heard more.
+pub(super) fn draw_unknown_leader(setup: &mut Spec, d: &mut Draw<'_>) {
+    if setup.voters < 3 || setup.spares == 0 || setup.lives > 1 || setup.mode != Mode::Swarm || !one_in(d, 3)
+    {
+        return;
+    }
+    let (first, newcomer) = (Target::Nodes(1), setup.voters);
+    // A restart of the first node would tell all members a newer boot.
+    (setup.crash.action_ppm, setup.crash.disk_ppm, setup.crash.transfer_ppm) = (0, 0, 0);
+    let cut = (0..setup.nodes()).map(|node| if node == 0 { (1 << setup.nodes()) - 2 } else { 1 }).collect();
+    // Each with its beginning and its duration, in election timeouts.
+    let faults = [
+        (4, 14, FaultKind::Partition { shape: Shape::Isolate, cut, messages: u32::MAX }),
+        (8, 16, FaultKind::SetBack(first)),
+        (8, 6, FaultKind::Change(Change::To { voters: (2 << newcomer) - 1, learners: 0 })),
+        (14, 3, FaultKind::Transfer(Some(newcomer))),
+    ];
+    let timeout = setup.settings.election_timeout;
+    setup.aims_from = setup.aims_from.max(28 * timeout);
+    setup.faults.retain(|fault| fault.at > 28 * timeout);
+    setup.faults.extend(faults.map(|(at, duration, what)| Fault {
+        at: at * timeout,
+        duration: duration * timeout,
+        what,
+    }));
 }

@@ -58,6 +58,8 @@ pub(crate) struct Spec {
     pub(crate) puts_off_snapshots: bool,
     /// After a pause, a host handles all that has waited before it asks for actions.
     pub(crate) polls_late: bool,
+    /// The nodes whose hosts keep a flight recording.
+    pub(crate) recorded: u16,
 
     // The network.
     pub(crate) network: NetworkSetup,

@@ -1,4 +1,4 @@
-//! The seed aims at facts: at one of them a [storm](super::storms) begins or strikes, a message is held back, or an ending is tried.
+//! The seed aims at facts: at one of them a [storm](super::storms) begins or strikes, messages are held back or lost, or an ending is tried.
 //!
 //! A clock finds the long states of a node, and hardly ever a window of a few events. So facts are sorted into *kinds*: what has
 //! happened, to which message or file, and in which state of the node. The more often a kind has occurred in the run, the less likely it is
@@ -27,6 +27,8 @@ const USUAL_EVENTS: u64 = 30_000;
 const FOCUS: u64 = 4;
 /// Of the messages that are picked, so many times as many are copied as are held back.
 const COPIES: u64 = 8;
+/// The messages that follow a fact are lost so many times as often.
+const MUTES: u64 = 2;
 /// A storm begins so many times as often as it strikes, while those so far have taken less than so many tenths of the events.
 const STORMS: (u64, u64) = (32, 8);
 /// An [ending](crate::world) is tried so many times as often, while those so far have taken less than this part of the events.
@@ -42,12 +44,14 @@ pub(crate) struct Aims {
     stream: Stream,
     /// By kind: how often it has occurred. Empty if the run has no aims.
     seen: Vec<u32>,
+    /// All that this node sends in this event is lost, and no link repairs it.
+    muted: Option<(usize, u64)>,
 }
 
 impl Aims {
     pub(super) fn new(setup: &Spec, choices: &mut Choices) -> Aims {
         let seen = vec![0; if setup.aimed_ppm > 0 { COUNTERS } else { 0 }];
-        Aims { stream: choices.stream("aims", 1, 0), seen }
+        Aims { stream: choices.stream("aims", 1, 0), seen, muted: None }
     }
 }
 
@@ -66,6 +70,8 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
             | Fact::Unusual { .. }
             | Fact::Defers { .. }
             | Fact::Reread { .. }
+            | Fact::ReadEarly { .. }
+            | Fact::Replayed { .. }
             | Fact::Acts { .. }
             | Fact::Exhausted { .. }
             | Fact::Drained { .. }
@@ -90,6 +96,16 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     {
         consider(host, fact);
     }
+}
+
+/// Whether a message is lost, since it follows a fact that was picked.
+pub(super) fn loses_message(Host { env, faults, .. }: &mut Host<'_, '_>, node: usize) -> bool {
+    let is_lost = faults.aims.muted == Some((node, env.events)) && !env.is_closing();
+    if is_lost {
+        env.struck = env.struck.max(env.now);
+        env.counts.tally(Tally::LostAfterFact);
+    }
+    is_lost
 }
 
 /// Counts a fact, and perhaps picks it.
@@ -128,8 +144,8 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     let loses_power = ppm * may_try(Tally::TrialStartEvents, POWER_LOSSES) * u64::from(is_of_disk);
     let may_drill = is_of_disk && DRILLS.1 * env.counts.tallied(Tally::DamageDrills) < env.own_events();
     let drills = ppm * DRILLS.0 * u64::from(may_drill);
-    let chances = [strikes, holds, holds * COPIES, ends, loses_power, drills];
-    let Some(case) = env.choices.rare(aims.stream, &chances.map(|ppm| ppm.min(PPM / 6) as u32)) else {
+    let chances = [strikes, holds, holds * COPIES, ends, loses_power, drills, ppm * MUTES];
+    let Some(case) = env.choices.rare(aims.stream, &chances.map(|ppm| ppm.min(PPM / 7) as u32)) else {
         return;
     };
     match case {
@@ -145,7 +161,8 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
         2 => env.network.catch(Some(Catch::Copy)),
         3 => env.next_trial = Some(Trial::Ending),
         4 => env.next_trial = Some(Trial::PowerLoss(node)),
-        _ => env.plan(env.now, Event::Aimed { node: node as u8, what: storms::DRILL }),
+        5 => env.plan(env.now, Event::Aimed { node: node as u8, what: storms::DRILL }),
+        _ => aims.muted = Some((node, env.events)),
     }
 }
 

@@ -1,10 +1,13 @@
 //! Damage drills: any damage strikes any file in a copy of a disk, and a node starts from it, with crashes in its recovery.
 //!
-//! The cluster bears little damage, and needs many events to repair it. A copy bears any, and costs only its recoveries.
+//! The cluster bears little damage, and needs many events to repair it. A copy bears any, and costs only its recoveries. Some drills take a
+//! directory of an early layout instead, whose recovery is a migration.
 
-use raft_core::journal::read::{HARD_STATE_FILES, contents};
-use raft_core::journal::{DiskOp, JournalConfig, OnDamage, Recovery, View};
-use raft_core::{RestoreError, Restored};
+mod early;
+
+use raft_core::journal::read::{HARD_STATE_FILES, contents, dump, durable_log};
+use raft_core::journal::{DiskOp, JournalConfig, OnDamage, Recovery, View, found_anew};
+use raft_core::{LogId, RestoreError, Restored};
 use raft_sim_oracles::failure::Breach;
 
 use super::storms::DRILL;
@@ -13,8 +16,10 @@ use crate::choices::Draw;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS, perform};
 use crate::env::Event;
-use crate::replicas::host::Reread;
+use crate::replicas::host::{Inspected, Reread};
 
+/// One drill in so many migrates.
+const MIGRATIONS: u64 = 6;
 /// A larger disk takes longer to read, and has nothing else.
 const BYTES_MAX: u64 = 256 << 10;
 
@@ -26,6 +31,9 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 #[cold]
 fn drill(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     let env = &mut *host.env;
+    if env.choices.below(env.drill_stream, MIGRATIONS) == MIGRATIONS - 1 {
+        return migrate(host, node);
+    }
     if env.machines[node].disk.used() > BYTES_MAX {
         return Ok(());
     }
@@ -36,10 +44,45 @@ fn drill(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     let hole = copy.make_hole();
     // After a start the hard state vouches for the whole log, so no damage can pass for a torn write.
     let Ok((before, _)) = copy.start(OnDamage::Refuse) else { return Ok(()) };
-    let is_ruin = copy.damage();
+    let other = &env.machines[(node + 1) % env.machines.len()].disk;
+    let is_ruin =
+        if env.machines.len() > 1 && copy.d.below(12) == 11 { copy.mix_with(other) } else { copy.damage() };
+    let inspected = copy.inspect();
+    let founded = copy.found_anew();
     let after = copy.start_with_crashes();
     let steps = copy.steps.join(", ");
-    host.tell(Fact::Reread { node, drill: &Reread { hole, before, after, is_ruin, steps } })
+    host.tell(Fact::Reread {
+        node,
+        drill: &Reread { hole, inspected, founded, before, after, is_ruin, is_whole: false, steps },
+    })
+}
+
+fn migrate(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
+    let mut d = Draw::new(&mut host.env.choices, host.env.drill_stream);
+    let (disk, last, covered) = early::directory(&mut d);
+    let batch_bytes_max = d.log_uniform(64, 4_096);
+    let config = JournalConfig { segment_bytes: 4_096, batch_bytes_max, ..JournalConfig::default() };
+    let found = Recovery::start(config.clone(), &disk, OnDamage::Refuse).map(|recovery| recovery.finish().1);
+    let mut copy =
+        Spare { disk, config, d, steps: vec![format!("an early layout with a log through {last}")] };
+    let is_whole = copy.d.below(4) < 3;
+    let is_ruin = !is_whole && copy.damage();
+    let (after, steps) = (copy.start_with_crashes(), copy.steps.join(", "));
+    host.tell(Fact::ReadEarly { node, last, covered, found: &found })?;
+    let Ok(before) = found else { return Ok(()) };
+    host.tell(Fact::Reread {
+        node,
+        drill: &Reread {
+            hole: None,
+            inspected: None,
+            founded: None,
+            before,
+            after,
+            is_ruin,
+            is_whole,
+            steps,
+        },
+    })
 }
 
 /// A machine beside the cluster.
@@ -59,8 +102,7 @@ impl Spare<'_> {
     /// In a further copy, a sector near the end of the log reads as zeros. Returns how many batches are lost without a report.
     fn make_hole(&mut self) -> Option<u64> {
         let last_batch = |disk: &VirtualDisk| {
-            let view: View<'_> = disk.names().filter_map(|name| Some((name, disk.read(name)?))).collect();
-            contents(&view).ok().filter(|found| found.damage.is_none()).map(|found| found.last_batch)
+            contents(&view(disk)).ok().filter(|found| found.damage.is_none()).map(|found| found.last_batch)
         };
         let file = self.disk.names().filter(|name| name.starts_with(SEGMENTS)).last()?;
         let used = used_sectors(self.disk.read(file)?);
@@ -70,6 +112,45 @@ impl Spare<'_> {
         holed.rot(file, sector, &mut |bytes| bytes.fill(0));
         let left = last_batch(&holed)?;
         last_batch(&self.disk)?.checked_sub(left)
+    }
+
+    /// Now and then the operator looks at the damage first.
+    fn inspect(&mut self) -> Option<Inspected> {
+        (self.d.below(8) == 7).then(|| Inspected {
+            dump: dump(&view(&self.disk)),
+            log: durable_log(&view(&self.disk)).map(|log| log.last().copied()),
+            start: Recovery::start(self.config.clone(), &self.disk, OnDamage::Refuse)
+                .map(|it| it.finish().1.last()),
+        })
+    }
+
+    /// The operator copies a file of another member into the directory. A start may refuse that.
+    fn mix_with(&mut self, other: &VirtualDisk) -> bool {
+        let file = other.names().nth(self.d.below(other.names().count() as u64) as usize).unwrap_or_default();
+        let bytes = other.read(file).filter(|bytes| (1..=BYTES_MAX).contains(&(bytes.len() as u64)));
+        let Some(bytes) = bytes else { return false };
+        self.steps.push(format!("a copy of {file} from another member"));
+        self.perform(&[
+            DiskOp::Create { file: file.to_owned(), bytes: bytes.len() as u64 },
+            DiskOp::Write { file: file.to_owned(), offset: 0, bytes: bytes.to_vec() },
+            DiskOp::Sync { file: file.to_owned() },
+            DiskOp::SyncDirectory,
+        ]);
+        true
+    }
+
+    /// Now and then a further copy founds a cluster. Returns the end of the log that it keeps, and what its first start finds.
+    fn found_anew(&mut self) -> Option<(LogId, Result<Restored, RestoreError>)> {
+        let random = self.d.below(4).checked_sub(3)?;
+        let recovery = Recovery::start(self.config.clone(), &self.disk, OnDamage::Abstain).ok()?;
+        let (repairs, (journal, restored)) = (recovery.ops().to_vec(), recovery.finish());
+        let (anew, damaged) = (found_anew(journal, &restored, random).ok()?, self.disk.clone());
+        self.perform(&repairs);
+        self.perform(&anew.ops);
+        self.lose_power();
+        let found = self.start(OnDamage::Refuse).map(|(found, _)| found);
+        self.disk = damaged;
+        Some((restored.last(), found))
     }
 
     /// What a whole recovery finds, and how many copies it repairs.
@@ -116,6 +197,11 @@ impl Spare<'_> {
 
     /// Damages one or two places. Returns whether that may have taken all copies of something that no peer has.
     fn damage(&mut self) -> bool {
+        if self.d.below(32) == 31 {
+            HARD_STATE_FILES.iter().for_each(|file| _ = self.disk.cut_short(file, 0));
+            self.steps.push("the loss of all records of the hard state".to_owned());
+            return true;
+        }
         let spared = HARD_STATE_FILES[self.d.below(2) as usize];
         let (mut is_ruin, mut last) = (false, String::new());
         for _ in 0..self.d.between(1, 2) {
@@ -148,6 +234,10 @@ impl Spare<'_> {
         }
         is_ruin
     }
+}
+
+fn view(disk: &VirtualDisk) -> View<'_> {
+    disk.names().filter_map(|name| Some((name, disk.read(name)?))).collect()
 }
 
 /// The sectors of a file before the zeros at its end; one at least.

@@ -12,7 +12,7 @@ use crate::choices::{Choices, Draw, Stream};
 use crate::counts::Tally;
 use crate::env::Event;
 use crate::erased::Value;
-use crate::machine::Padded;
+use crate::machine::{FREES_ROOM, Padded};
 use crate::replicas::host::filler;
 use crate::schedule::nodes_of;
 use crate::swarm::{Spec, USUAL_PADDING};
@@ -162,6 +162,13 @@ pub(super) fn offer_burst(host: &mut Host<'_, '_>, node: usize) -> Result<(), Br
     env.long_commands += if padding > USUAL_PADDING { count } else { 0 };
     env.counts.tally(Tally::Bursts);
     host.offer_commands(node, &Padded { command, attempt: 0, padding: filler(padding) }, count)
+}
+
+/// A node gets a command that frees room.
+pub(super) fn offer_deletion(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
+    let is_awake = host.env.now >= host.env.machines[node].condition.paused_until;
+    let Some(command) = any_command(host).filter(|_| is_awake) else { return Ok(()) };
+    host.offer_commands(node, &Padded { command, attempt: 0, padding: FREES_ROOM.into() }, 1)
 }
 
 fn any_command<'s>(host: &mut Host<'_, 's>) -> Option<Value<'s>> {

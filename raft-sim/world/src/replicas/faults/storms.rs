@@ -41,6 +41,8 @@ enum Tide {
     Snapshots,
     /// The node in the focus is cut off, or is back.
     Flap,
+    /// Its host polls only after all that this beat brings.
+    LatePoll,
     /// It gets a query.
     Query,
     /// Some clients turn to it.
@@ -53,17 +55,18 @@ enum Tide {
     LetGo,
     /// Its state is damaged, if it follows.
     StateDamage,
-    /// Its disk or the leader's has only its reserve left, and a session is closed there.
+    /// Its disk or the leader's has only its reserve left, and clients ask for what frees room.
     DiskLow,
     /// One of the storm's [`Strike`]s.
     Strike,
 }
 
 /// One storm in so many has each, at a rate in this range: in beats of a million.
-const TIDES: [(Tide, u64, u64, u64); 11] = [
+const TIDES: [(Tide, u64, u64, u64); 12] = [
     (Tide::Entries, 1, 200_000, 900_000),
     (Tide::Snapshots, 1, 60_000, 900_000),
     (Tide::Flap, 1, 30_000, 500_000),
+    (Tide::LatePoll, 2, 250_000, 900_000),
     (Tide::Query, 1, 30_000, 900_000),
     (Tide::Requests, 1, 15_000, 500_000),
     (Tide::Busy, 1, 15_000, 400_000),
@@ -285,6 +288,10 @@ fn turn(host: &mut Host<'_, '_>, storm: Storm, tide: Tide) -> Result<(), Breach>
                 env.trace(Some(focus), "back", String::new);
             }
         }
+        (Tide::LatePoll, _) => {
+            let until = &mut env.machines[focus].condition.paused_until;
+            *until = env.now.max(*until);
+        }
         (Tide::Query, _) => load::offer_query(host, focus)?,
         (Tide::Requests, _) => host.clients.hurry(env, Some(focus), number | number >> 16),
         (Tide::Busy, _) => {
@@ -312,6 +319,7 @@ fn turn(host: &mut Host<'_, '_>, storm: Storm, tide: Tide) -> Result<(), Breach>
             let node = leader.filter(|_| !number.is_multiple_of(4)).unwrap_or(focus);
             let what = FaultKind::DiskLow(Target::Nodes(1 << node));
             schedule(env, Fault { at: env.now, duration: 4 * storm.spans.0, what });
+            load::offer_deletion(host, focus)?;
             host.close_sessions(node, 1 + (number >> 2) % 4)?
         }
         (Tide::Handover, Some(_)) => {

@@ -53,6 +53,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         self.tell_often(Fact::Exhausted { node })?;
         self.end_if_stopped(node)?;
+        self.follow_recording(node)?;
         self.begin_work(node);
         self.tell_often(Fact::Drained { node })?;
         self.follow_configurations(node)?;

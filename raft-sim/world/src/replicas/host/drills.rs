@@ -86,6 +86,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Err(RestoreError::SoleVoterDamaged { .. } | RestoreError::HardStateLost { .. }) => None,
             Err(_) => return Ok(()), // It has lost its identity.
         };
+        let is_whole = |before: &&Restored| !before.hard_state().abstaining && spare.store.is_none();
+        if let Some(before) = before.as_ref().filter(is_whole) {
+            let digest = &self.program.replay_directory(&spare.disk, spare.timer, config);
+            self.tell(Fact::LogReplayed { node, last: before.last(), digest })?;
+        }
         let damaged = decay(&mut spare.disk, &mut self.dice());
         let after = read(&spare.disk).ok();
         let stored = spare.store.as_ref().map_or(Index(0), |kept| kept.stored.index());

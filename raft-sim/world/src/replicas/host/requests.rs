@@ -7,7 +7,7 @@ use raft_sim_oracles::failure::Breach;
 use super::{Hooks, Host};
 use crate::clients::{Body, OutcomeOf, Request};
 use crate::erased::Value;
-use crate::machine::Padded;
+use crate::machine::{FREES_ROOM, Padded};
 use crate::rules::fact::Fact;
 use crate::workload::Ask;
 
@@ -77,7 +77,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let ticket = running.replica.query(now, query);
         running.tickets.insert(ticket, (STEADY, 0));
         self.tell(Fact::OfferedQuery { node, ticket })?;
-        self.drain(node)
+        self.drain_or_defer(node).map(drop)
     }
 
     /// A node gets a command of the steady load so many times, if it runs. Its session does not exist.
@@ -97,6 +97,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             tickets.push(ticket);
         }
         self.tell(Fact::OfferedCommands { node, tickets: &tickets })?;
+        if command.padding == FREES_ROOM {
+            self.tell(Fact::AskedForRoom { node, tickets: &tickets })?;
+        }
         self.drain(node)
     }
 
@@ -108,6 +111,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             if running.replica.observations().is_resting == is_resting || !running.replica.is_timed() {
                 continue;
             }
+            running.end_recording();
             let was_paused = running.replica.observations().has_paused_wake_ups();
             running.replica.observations_mut().is_resting = is_resting;
             if was_paused && running.leads {
@@ -133,6 +137,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let tickets: Vec<Ticket> =
             (0..count).map(|_| running.replica.close_session(now, SessionId(0))).collect();
         tickets.iter().for_each(|ticket| _ = running.tickets.insert(*ticket, (NOBODY, 0)));
+        self.tell(Fact::AskedForRoom { node, tickets: &tickets })?;
         self.drain(node)
     }
 

@@ -101,6 +101,10 @@ impl<'s> Audit<'_, 's> {
                 ChangeOutcome::LeaderChanged => Tally::ChangesCutOff,
             }),
             Fact::Defers { .. } => counts.tally(Tally::LatePolls),
+            Fact::Replayed { .. } => counts.tally(Tally::Recordings),
+            Fact::LogReplayed { .. } => counts.tally(Tally::LogsReplayed),
+            Fact::ReadEarly { .. } => counts.tally(Tally::Migrations),
+            Fact::AskedForRoom { .. } => counts.tally(Tally::AskedForRoom),
             Fact::Reread { .. } => counts.tally(Tally::DamageDrills),
             Fact::Performed { op: DiskOp::Sync { .. }, has_failed: false, .. } => counts.tally(Tally::Syncs),
             Fact::Performed { node, op: DiskOp::Remove { file }, has_failed: false, .. } => {

@@ -15,7 +15,7 @@ use crate::exemptions::Exemption;
 use crate::rules::fact::Fact;
 
 /// Rules that each node can keep by itself, whatever the others have lost.
-const OF_ONE_NODE: [&str; 14] = [
+const OF_ONE_NODE: [&str; 15] = [
     "advice",
     "batch-synced",
     "busy-loop",
@@ -26,6 +26,7 @@ const OF_ONE_NODE: [&str; 14] = [
     "message-size",
     "one-history",
     "recall-first",
+    "recording",
     "ruined-disk",
     "set-back",
     "snapshot-allocated",
@@ -46,7 +47,7 @@ pub(super) struct Excuses {
     /// From now on only the rules [`OF_ONE_NODE`] hold.
     all: Option<Exemption>,
     /// The cluster may have lost its quorum.
-    is_quorum_lost: bool,
+    pub(super) is_quorum_lost: bool,
     /// A node has said that a timeout is too short.
     pub(super) is_advised: bool,
 }

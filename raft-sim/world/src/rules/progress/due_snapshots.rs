@@ -6,6 +6,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::node::Reading;
 use crate::cluster::{ByNode, Scene};
+use crate::machine::ESTIMATE_MAX;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
@@ -16,7 +17,7 @@ const ENTRY_BYTES_LEAST: u64 = 32;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DueSnapshots {
     nodes: ByNode<Due>,
-    /// The longest snapshot of any node.
+    /// The longest snapshot of any node, or estimate of one.
     longest: u64,
 }
 
@@ -51,6 +52,9 @@ impl DueSnapshots {
                 self.longest = self.longest.max(length);
                 (self.nodes[node].is_asked, self.nodes[node].padding) = (false, 0)
             }
+            Fact::SnapshotReplaced { node, .. } | Fact::SnapshotRefused { node } => {
+                self.note_estimate(scene, node)
+            }
             // A frozen state that is damaged is dropped.
             Fact::StateLost { node, .. } => self.nodes[node].is_asked = false,
             Fact::Restored { node, was_lost, .. } => {
@@ -62,6 +66,15 @@ impl DueSnapshots {
             _ => {}
         }
         Ok(())
+    }
+
+    /// A state that keeps the time estimates its length, and its sessions come on top.
+    fn note_estimate(&mut self, scene: Scene<'_>, node: usize) {
+        if let Some(running) = scene.cluster.nodes[node].running().filter(|it| it.replica.is_timed()) {
+            let sessions = running.replica.sessions();
+            self.longest =
+                self.longest.max(ESTIMATE_MAX + sessions.bytes() + 64 * (1 + sessions.count() as u64));
+        }
     }
 
     /// A node has nothing left to do.

@@ -68,6 +68,8 @@ struct Candidate {
     heard_leader: Option<Instant>,
     /// The round of its last pre-vote, if it has not campaigned in earnest or heard a leader since.
     asked: Option<Round>,
+    /// The reading of its clock when it last asked.
+    asked_at: Instant,
     /// A member answered that pre-vote: the node is no member.
     is_told: bool,
 }
@@ -141,7 +143,12 @@ impl Elections {
         match fact {
             Fact::Started { node, .. } => self.nodes[node] = Candidate::default(),
             Fact::Sent { node, envelope: Envelope { message: Message::PreVote(question), .. } } => {
-                self.nodes[node].asked = Some(question.round)
+                (self.nodes[node].asked, self.nodes[node].asked_at) =
+                    (Some(question.round), scene.reading(node))
+            }
+            // It has given the pre-vote up, perhaps for a rollback check, which drops the answers.
+            Fact::RoleChanged { node, change } if change.role == RoleName::Follower => {
+                self.nodes[node].asked = None
             }
             Fact::Took { from, node, envelope, result, .. } => {
                 self.check_took(scene, (from, node), envelope, result.is_ok())?
@@ -204,7 +211,7 @@ impl Elections {
         let (raft, own) = (running.replica.raft(), &mut self.nodes[to]);
         // A node that has just started does not follow yet.
         if is_ok && term_of_leader(envelope) == Some(raft.term()) && raft.leader().is_some() {
-            *own = Candidate { heard_leader: Some(scene.reading(to)), asked: None, is_told: false };
+            *own = Candidate { heard_leader: Some(scene.reading(to)), ..Candidate::default() };
         }
         // A member that lags behind does not know who came later.
         if let Message::NotMember(told) = &envelope.message {
@@ -216,14 +223,14 @@ impl Elections {
         let Message::PreVoteAnswer(answer) = &envelope.message else { return Ok(()) };
         let is_own = (envelope.to, envelope.to_boot) == (scene.cluster.members[to], raft.boot())
             && !scene.is_foreign(envelope);
-        if !is_own || scene.env.has_set_backs {
+        if !is_own || !is_ok || scene.env.has_set_backs || answer.term != raft.term() {
             return Ok(());
         }
         self.check_advised(scene, (from, to), answer.round)
     }
 
-    /// A node has handled an answer to one of its pre-votes. If it has never had a leader, and that voter is too far away for an election,
-    /// it must say so.
+    /// A node has handled an answer to one of its pre-votes. If it still has no leader, and the answer has taken most of an election timeout, it
+    /// must say so.
     fn check_advised(
         &self,
         scene: Scene<'_>,
@@ -237,10 +244,18 @@ impl Elections {
         let is_recent = self.nodes[node]
             .asked
             .is_some_and(|asked| (asked.0.saturating_sub(RECENT)..=asked.0).contains(&round.0));
-        let is_first = running.replica.raft().term() == Term(0) && !running.lost_time;
-        if is_far && is_recent && is_first && running.replica.advice().is_none() {
+        let is_first = running.replica.raft().term() == Term(0);
+        let took = scene.reading(node).since(self.nodes[node].asked_at).0;
+        let is_late = self.nodes[node].asked == Some(round)
+            && 3 * took > 2 * scene.cluster.nodes[node].election_timeout
+            && running.replica.raft().standing().role == RoleName::PreCandidate;
+        if ((is_far && is_first) || is_late)
+            && is_recent
+            && !running.lost_time
+            && running.replica.advice().is_none()
+        {
             let what = format!(
-                "n{} answers n{} after more than an election timeout, and that names no setting",
+                "n{} answers n{} too late for an election, and that names no setting",
                 from + 1,
                 node + 1
             );

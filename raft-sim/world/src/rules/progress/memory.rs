@@ -11,16 +11,19 @@
 //! | the log, once all of it is applied | the limit of the cache, exactly |
 //! | responses for sessions | their limit, exactly: at the end, and always if the feature level was never raised |
 //! | open requests | as many as there are tickets |
+//! | messages that have arrived in part, or wait on a link | what `WireConfig` and `Links` state for each peer |
 //!
 //! Each other part may exceed its bound by one entry: below the bound, one more entry is accepted, however long it is. A new leader's
 //! first entry and its probe are always accepted.
 //!
 //! The core reports these parts itself. So now and then its whole state is encoded, and must not be much longer than the report.
 
+use raft_core::wire::{JOINING_MESSAGES_MAX, Links};
 use raft_core::{Memory, Raft};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::Scene;
+use crate::cluster::node::Running;
 use crate::cluster::versions::EARLIER;
 use crate::measures::Measure;
 use crate::rules::fact::Fact;
@@ -154,11 +157,44 @@ fn check_memory(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<
             format!("n{} has {open} open requests, and {open_max} tickets", node + 1)
         }
         None if scene.env.events.is_multiple_of(ENCODING_STRIDE) => {
-            return check_report(scene, node, raft, &has);
+            return check_report(scene, node, raft, &has).and_then(|()| check_wire(scene, node, running));
         }
         None => return Ok(()),
     };
     Err(Breach::new(FailureKind::Liveness, "memory", what))
+}
+
+fn check_wire(scene: Scene<'_>, node: usize, running: &Running<'_>) -> Result<(), Breach> {
+    let settings = &scene.env.setup.settings;
+    // Each member that there ever was may have sent something.
+    let peers = scene.cluster.members.iter().map(|member| member.incarnation.0 >> 8).sum::<u64>();
+    let (links, of_link) =
+        (running.linked.as_ref().map(|it| &it.links), (32 << 20) + 4 * settings.message_bytes_max);
+    let queued = links.and_then(|links| links.figures().map(|(_, link)| link.queue_bytes).max());
+    let parts = [
+        (
+            "half-joined messages",
+            running.decoder.joining_messages() as u64,
+            peers * JOINING_MESSAGES_MAX as u64,
+        ),
+        (
+            "bytes of half-joined messages",
+            running.decoder.joining_bytes() as u64,
+            peers * settings.joining_bytes_max,
+        ),
+        (
+            "bytes that links have received",
+            links.map_or(0, Links::joining_bytes) as u64,
+            peers * (settings.joining_bytes_max + of_link),
+        ),
+        ("bytes for one link", queued.unwrap_or(0), of_link),
+    ];
+    let Some((part, has, most)) = parts.into_iter().find(|(_, has, most)| has > most) else { return Ok(()) };
+    Err(Breach::new(
+        FailureKind::Liveness,
+        "memory",
+        format!("n{} keeps {has} {part}; {most} will do", node + 1),
+    ))
 }
 
 /// A core has nothing large that its report leaves out.

@@ -4,6 +4,7 @@
 //! **The bound.** Such a follower asks every [`CLAIM_TIMEOUTS`], and each leadership that it has lost doubles that time. One request may
 //! come too early, and one transfer may fail, so each step to a higher priority takes at most three such times.
 
+use raft_core::message::{Envelope, Message};
 use raft_core::{Member, RoleName};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
@@ -25,6 +26,8 @@ const CLAIMS: u64 = 3;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Priorities {
     lost: ByNode<u32>,
+    /// The member whose claim a node has just handled, and the event.
+    claim: Option<(Member, u64)>,
 }
 
 impl Priorities {
@@ -40,6 +43,17 @@ impl Priorities {
             Fact::RoleAnnounced { node, change } => {
                 let has_led = scene.cluster.nodes[node].running().is_some_and(|running| running.leads);
                 self.lost[node] += u32::from(has_led && change.role != RoleName::Leader);
+            }
+            Fact::Took { envelope: Envelope { from, message: Message::Claim(claim), .. }, .. }
+                if claim.priority > 0 =>
+            {
+                self.claim = Some((*from, scene.env.events))
+            }
+            // After a pause, the timer of another transfer may be due too.
+            Fact::Sent { node, envelope: Envelope { to, message: Message::TimeoutNow(_), .. } }
+                if self.claim == Some((*to, scene.env.events)) && scene.env.waking_until(node).is_none() =>
+            {
+                check_preferred(scene, node, *to)?
             }
             _ => {}
         }

@@ -54,6 +54,10 @@ impl OfLeader {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rejoinings {
     nodes: ByNode<Option<Rejoining>>,
+    /// The node has written a snapshot above the limit, and so has none to send until the operator raises that.
+    is_too_long: ByNode<bool>,
+    /// An append from before this time may be lost, and only a later heartbeat shows that.
+    healed: u64,
 }
 
 impl Rejoinings {
@@ -70,6 +74,8 @@ impl Rejoinings {
                 self.check_rejoining(scene, notes, (from, node), envelope)?
             }
             Fact::SnapshotReplaced { node, .. } => self.note_copied(scene, node),
+            Fact::SnapshotTooLong { node, .. } => self.is_too_long[node] = true,
+            Fact::Healed => self.healed = scene.env.now,
             _ => {}
         }
         Ok(())
@@ -124,7 +130,10 @@ impl Rejoinings {
         });
         let (term, since, end) = (message.term, scene.env.now, scene.end_of(to));
         let next = match (rejoining, message.kind) {
-            _ if !is_named => None,
+            _ if !is_named || self.is_too_long[from] => None,
+            (Rejoining::Started, Kind::Heartbeat) if since <= self.healed + scene.env.round_trip() / 2 => {
+                Some(rejoining)
+            }
             (Rejoining::Follows { term: before, .. }, _) if before != term => None,
             (Rejoining::Follows { since: before, end: had, .. }, kind) => {
                 if !is_copying(scene, from) && !is_held_up(scene, from) {

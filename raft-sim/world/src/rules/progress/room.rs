@@ -4,12 +4,17 @@
 //! 2. A full disk keeps a node from starting only if the node needs all that is on it. What an earlier process left unfinished may be
 //!    what filled the disk, and then the node would never start again.
 //! 3. The segments that a process makes are twice as long as what it writes into them, at most. Each repair may cost one more.
+//! 4. Once a snapshot is recorded, no segment stays that has only entries before its trailing ones. A leader may keep all since the
+//!    snapshot before, and more if its state is on disk.
+//! 5. Then the node also tells its host truly how long that snapshot is, and how much its log can grow without another file.
 //!
 //! **The bound.** There are four snapshots at most: the current one, the one before it, one being written and one coming in. The log
 //! has what lies between two snapshots twice, since a follower may need it, and the trailing entries; and whatever the node has not
 //! applied yet. In the worst case each entry of 32 bytes has a batch of its own, of three sectors.
 
+use raft_core::Index;
 use raft_core::journal::DiskOp;
+use raft_core::journal::read::SegmentReader;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::node::Process;
@@ -32,6 +37,8 @@ pub(crate) struct Room {
     longest_snapshot: u64,
     /// By process: the bytes of segments that it may still make.
     credit: ByNode<i64>,
+    /// By process: its new snapshot makes the log through this entry needless.
+    needless: ByNode<Option<Index>>,
 }
 
 impl Room {
@@ -46,7 +53,18 @@ impl Room {
             Fact::SnapshotBegun { length, .. } => {
                 self.longest_snapshot = self.longest_snapshot.max(length * 9 / 8 + (16 << 10))
             }
+            Fact::SnapshotReplaced { node, before } => {
+                self.needless[node] = needless(scene, node, before.index)
+            }
+            Fact::Rests { node, .. }
+                if self.needless[node].is_some() && scene.cluster.nodes[node].job.is_none() =>
+            {
+                self.needless[node].take().map_or(Ok(()), |through| {
+                    check_cut(scene, node, through).and_then(|()| check_told(scene, node))
+                })?
+            }
             Fact::Started { node, .. } => {
+                self.needless[node] = None;
                 self.credit[node] = 2 * scene.env.setup.settings.segment_bytes as i64
             }
             Fact::FoundDamage { node, .. } => {
@@ -102,6 +120,46 @@ impl Room {
         }
         Err(broken(format!("n{} uses {used} bytes of its disk; {allowed} will do", node + 1)))
     }
+}
+
+/// None while the disk is behind: an entry is not discarded before it is written.
+fn needless(scene: Scene<'_>, node: usize, before: Index) -> Option<Index> {
+    let one = &scene.cluster.nodes[node];
+    let running = one.running().filter(|running| one.job.is_none() && !running.has_deferred)?;
+    let last = running.replica.raft().snapshot_last().index;
+    let through = Index(last.0.saturating_sub(scene.env.setup.settings.trailing_entries));
+    if running.leads { (!running.replica.is_on_disk()).then_some(through.min(before)) } else { Some(through) }
+}
+
+#[cold]
+fn check_cut(scene: Scene<'_>, node: usize, through: Index) -> Result<(), Breach> {
+    let (one, disk) = (&scene.cluster.nodes[node], &scene.env.machines[node].disk);
+    let runs = one.running().is_some_and(|running| running.replica.stopped().is_none());
+    let second = disk.names().filter(|name| name.starts_with(SEGMENTS)).nth(1).filter(|_| runs);
+    match second.and_then(|name| Some(SegmentReader::open(disk.read(name)?)?.header().first_index)) {
+        Some(first) if first <= through => Err(broken(format!(
+            "n{} keeps a segment that ends before {first}, and needs nothing through {through}",
+            node + 1
+        ))),
+        Some(_) | None => Ok(()),
+    }
+}
+
+#[cold]
+fn check_told(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
+    let (one, disk) = (&scene.cluster.nodes[node], &scene.env.machines[node].disk);
+    let running = one.running().filter(|running| running.replica.stopped().is_none() && !one.damaged);
+    let last = disk.names().filter(|name| name.starts_with(SEGMENTS)).last().and_then(|name| disk.read(name));
+    let Some((running, last)) = running.zip(last) else { return Ok(()) };
+    let (told, snapshot) = (running.replica.disk_use(), scene.cluster.oracles.snapshot_bytes(node));
+    let room = last.len().checked_sub(told.segment_room as usize).map(|used| &last[used..]);
+    if told.snapshot == snapshot && room.is_some_and(|room| room.iter().take(SECTOR).all(|byte| *byte == 0)) {
+        return Ok(());
+    }
+    Err(broken(format!(
+        "n{} reports {told:?}, and has less room or a snapshot of {snapshot} bytes",
+        node + 1
+    )))
 }
 
 /// An operation fails, since the disk is too small by so many bytes.

@@ -29,8 +29,8 @@ use crate::swarm::Mode;
 
 /// The most retransmissions of an append, before a leader treats the follower as unknown.
 const REPEATS_MAX: u64 = 3;
-/// If full queues are the only fault, they drop at most so many times what they take.
-const JAM_DROPS_MAX: u64 = 2;
+/// If full queues are the only fault, they drop at most so many quarters of what they take. This core mostly drops three.
+const JAM_QUARTERS_MAX: u64 = 5;
 /// The overhead of an append in bytes: the frames of its datagrams, and its own fields.
 const FRAME: u64 = 200;
 /// Entries that are sent again are judged only in runs of at least this many election timeouts.
@@ -329,8 +329,8 @@ impl Waste {
             scene.env.network.overflows().filter(|(.., overflowed)| *overflowed > 0)
         {
             let offices = self.links.get(&ends).map_or(0, |link| link.offices);
-            let times = if scene.env.setup.mode == Mode::Jam { JAM_DROPS_MAX } else { REPEATS_MAX };
-            let allowed = times * (passed + offices.max(1) * burst);
+            let quarters = if scene.env.setup.mode == Mode::Jam { JAM_QUARTERS_MAX } else { 4 * REPEATS_MAX };
+            let allowed = quarters * (passed + offices.max(1) * burst) / 4;
             notes.measure(Measure::Overflow, overflowed * 100 / allowed);
             if overflowed > allowed && overflowed <= allowed * queuefuls {
                 notes.exempt(Exemption::LongCommand);

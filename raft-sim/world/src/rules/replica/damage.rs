@@ -63,6 +63,10 @@ impl Damage {
                 return Ok(());
             }
             Fact::Reread { node, drill } => return super::damaged_start::check(node, drill),
+            Fact::ReadEarly { node, last, covered, found } => {
+                return super::damaged_start::check_early(node, (last, covered), found);
+            }
+            Fact::ScrubberIdles { node } => ("scrub", node, "will never scrub again".to_owned()),
             Fact::MetDamage { node } if self.is_repaired[node] => (
                 "repair-lasts",
                 node,

@@ -1,9 +1,9 @@
 //! A node that starts from a damaged disk has all that it had, or abstains. It keeps its term and its vote, and its repair lasts.
 
-use raft_core::{Index, RestoreError, Restored, Term};
+use raft_core::{Index, LogId, Payload, RestoreError, Restored, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
-use crate::rules::fact::Reread;
+use crate::rules::fact::{Inspected, Reread};
 
 #[cold]
 pub(super) fn check(node: usize, drill: &Reread) -> Result<(), Breach> {
@@ -22,17 +22,68 @@ pub(super) fn check(node: usize, drill: &Reread) -> Result<(), Breach> {
         Err(_) if drill.is_ruin => None,
         Err(error) => Some(format!("refuses to start ({error})")),
         Ok((_, 1..)) if !drill.is_ruin => Some("has not repaired a damaged copy".to_owned()),
+        Ok((after, _)) if drill.is_whole && after.hard_state().abstaining => Some("abstains".to_owned()),
         Ok((after, _)) => difference(&drill.before, after).map(str::to_owned),
     };
-    let Some(wrong) = wrong else { return Ok(()) };
+    let of_founding = || drill.founded.as_ref().and_then(|(kept, found)| founding_mistake(*kept, found));
+    let of_tools = drill.inspected.as_ref().filter(|it| !agrees(it));
+    let of_tools =
+        of_tools.map(|Inspected { log, start, .. }| format!("finds {start:?}, and the tools show {log:?}"));
+    let Some(wrong) = wrong.or_else(of_founding).or(of_tools) else { return Ok(()) };
     let what = format!("on a copy of its disk, n{} {wrong}, after {}", node + 1, drill.steps);
     Err(Breach::new(FailureKind::Invariant, "damaged-start", what))
+}
+
+/// An early directory has what its release wrote. Each byte of a command there is its index.
+#[cold]
+pub(super) fn check_early(
+    node: usize,
+    written: (LogId, Index),
+    found: &Result<Restored, RestoreError>,
+) -> Result<(), Breach> {
+    let is_same = |found: &Restored| {
+        let covered = found.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);
+        let has_commands = found.entries().iter().all(|entry| match &entry.payload {
+            Payload::Command(bytes) => **bytes == [entry.index.0 as u8; 100],
+            other => *other == Payload::Noop,
+        });
+        (found.last(), covered) == written && found.hard_state().term == written.0.term && has_commands
+    };
+    let wrong = match found {
+        Ok(found) if is_same(found) => return Ok(()),
+        Ok(_) => "finds another log or term in it".to_owned(),
+        Err(error) => format!("refuses it ({error})"),
+    };
+    let what = format!("n{} gets a directory of an early layout, and {wrong}", node + 1);
+    Err(Breach::new(FailureKind::Invariant, "damaged-start", what))
+}
+
+fn agrees(Inspected { dump, log, start }: &Inspected) -> bool {
+    match (log, start) {
+        (Ok(shown), Ok(last)) => shown.is_none_or(|shown| shown == *last),
+        (Err(error), Err(_)) => dump.trim_end().ends_with(&error.to_string()),
+        (Ok(_), Err(_)) | (Err(_), Ok(_)) => false,
+    }
+}
+
+fn founding_mistake(kept: LogId, found: &Result<Restored, RestoreError>) -> Option<String> {
+    let wrong = match found {
+        Err(error) => &format!("refuses to start ({error})"),
+        Ok(found) if found.hard_state().abstaining => "abstains",
+        Ok(found) if found.last().index <= kept.index || found.last().term <= kept.term => "has no new entry",
+        Ok(found) if found.knowledge().commit > kept.index => {
+            "takes entries for committed that it has not kept"
+        }
+        Ok(_) => return None,
+    };
+    Some(format!("founds a cluster and then {wrong}"))
 }
 
 fn difference(before: &Restored, after: &Restored) -> Option<&'static str> {
     let (had, has) = (before.hard_state(), after.hard_state());
     let has_log = (before.last(), before.term_starts(), before.snapshot())
-        == (after.last(), after.term_starts(), after.snapshot());
+        == (after.last(), after.term_starts(), after.snapshot())
+        && before.entries().iter().rev().zip(after.entries().iter().rev()).all(|(had, has)| had == has);
     // A segment without a needed entry may go, and what its batches knew goes with it.
     let may_forget = before.base() == before.last();
     let knows_all = before.configuration() == after.configuration()

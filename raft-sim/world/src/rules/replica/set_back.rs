@@ -2,9 +2,10 @@
 //!
 //! - If its disk was set back and remembers that members use the rollback check, it asks before it goes on.
 //! - No node knows that its disk is the newest one. So if a member that has not answered turns out to be up, it asks that one before it votes.
+//! - If it goes on without the answer of a member to which an earlier process has acknowledged entries, that one tells it unasked.
 
-use raft_core::Nonce;
 use raft_core::message::{Envelope, Message};
+use raft_core::{Boot, Member, Nonce};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::{ByNode, Scene};
@@ -18,6 +19,12 @@ pub(crate) struct RollbackChecks {
     must_ask: ByNode<bool>,
     /// By the node that asks, and by the member.
     questions: ByNode<ByNode<Question>>,
+    /// By process: its settings have the check, and the members stay.
+    is_on: ByNode<bool>,
+    /// By process, and by member: the boot that has acknowledged entries to it, until another one speaks.
+    promised: ByNode<ByNode<Option<Boot>>>,
+    /// By process: the member that it must tell before it rests.
+    untold: ByNode<Option<Member>>,
 }
 
 /// What a process has done to hear from one member.
@@ -40,6 +47,7 @@ impl RollbackChecks {
         scene: Scene<'_>,
         _: &mut Notes<'_>,
     ) -> Result<(), Breach> {
+        self.check_told(fact, scene)?;
         match fact {
             Fact::Recovered { node, restored, .. } => {
                 let is_used = restored.knowledge().heard.iter().any(|(_, heard)| heard.nonce != Nonce(0));
@@ -71,6 +79,54 @@ impl RollbackChecks {
             _ => {}
         }
         Ok(())
+    }
+
+    #[inline(always)]
+    fn check_told(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
+        match fact {
+            Fact::Started { node, config } => {
+                (self.promised[node], self.untold[node]) = Default::default();
+                self.is_on[node] = config.recall_timeout.0 > 0 && !scene.env.has_changes;
+            }
+            Fact::Reconfigured { node, config } => self.is_on[node] &= config.recall_timeout.0 > 0,
+            Fact::Took { node, from, envelope, result: Ok(()), .. } if self.is_on[node] => {
+                self.note_boot(scene, (from, node), envelope)
+            }
+            Fact::Sent { node, envelope: Envelope { to, message: Message::RecallAnswer(_), .. } } => {
+                self.untold[node].take_if(|untold| untold == to);
+            }
+            Fact::Rests { node, .. } => {
+                let runs = |_: &Member| {
+                    scene.cluster.nodes[node].running().is_some_and(|it| it.replica.stopped().is_none())
+                };
+                if let Some(member) = self.untold[node].take().filter(runs) {
+                    let what = format!(
+                        "n{} hears a new start of {member}, and does not tell it what it had promised",
+                        node + 1
+                    );
+                    return Err(Breach::new(FailureKind::Invariant, "set-back", what));
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn note_boot(&mut self, scene: Scene<'_>, (from, node): (usize, usize), envelope: &Envelope) {
+        let Some(running) = scene.cluster.nodes[node].running() else { return };
+        // A node drops what was meant for an earlier start of it.
+        if ![Boot(0), running.replica.raft().boot()].contains(&envelope.to_boot)
+            || scene.cluster.epochs.len() > 1
+        {
+            return;
+        }
+        let promised = &mut self.promised[node][from];
+        if promised.take_if(|boot| *boot < envelope.from_boot).is_some() {
+            self.untold[node] =
+                Some(envelope.from).filter(|_| !matches!(envelope.message, Message::Recall(_)));
+        } else if running.leads && matches!(envelope.message, Message::AppendAcknowledgement(_)) {
+            *promised = Some(envelope.from_boot).max(*promised);
+        }
     }
 
     #[inline(always)]

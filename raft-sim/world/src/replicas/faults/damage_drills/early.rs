@@ -1,0 +1,46 @@
+//! Directories of early version 1. The journal of commit b2acc02 wrote `early.bin`, for one of three voters: appends, truncations, two
+//! snapshots of its own and one of a leader, each followed by a seal. The file is a list of [`Step`]s in postcard.
+
+use raft_core::{Index, LogId, Term};
+use serde::Deserialize;
+
+use crate::choices::Draw;
+use crate::disk::VirtualDisk;
+
+/// One write of the journal, and what the directory has after it.
+#[derive(Deserialize)]
+struct Step<'a> {
+    term: Term,
+    last: Index,
+    covered: Index,
+    /// Each with its file, a length or an offset, and bytes.
+    #[serde(borrow)]
+    changes: Vec<(Change, &'a str, u64, &'a [u8])>,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+enum Change {
+    Create,
+    Write,
+    Remove,
+}
+
+/// The directory after any step, the end of its log, and that of its snapshot.
+pub(super) fn directory(d: &mut Draw<'_>) -> (VirtualDisk, LogId, Index) {
+    let steps: Vec<Step<'_>> = postcard::from_bytes(include_bytes!("early.bin")).expect("it is such a list");
+    let (mut disk, through) = (VirtualDisk::default(), d.below(steps.len() as u64) as usize);
+    for &(change, file, number, bytes) in steps[..=through].iter().flat_map(|step| &step.changes) {
+        let done = match change {
+            Change::Create => {
+                disk.create(file, number);
+                disk.sync(file)
+            }
+            Change::Write => disk.write(file, number, bytes).and_then(|()| disk.sync(file)),
+            Change::Remove => disk.remove(file),
+        };
+        done.expect("the journal asked for valid operations");
+    }
+    disk.sync_directory();
+    let Step { term, last, covered, .. } = steps[through];
+    (disk, LogId { term, index: last }, covered)
+}
