@@ -58,3 +58,19 @@ fn to_damaged_voter(setup: &mut Spec, at: u64, d: &mut Draw<'_>) {
         Fault { at: at + 5 * timeout, duration: 1, what: FaultKind::CancelChange },
     ]);
 }
+
+/// Some runs begin so: the state of the first node is wrong, and too few others run to outvote it. Then the operator makes those the only voters.
+pub(super) fn draw_around_wrong_state(setup: &mut Spec, d: &mut Draw<'_>) {
+    if setup.voters < 3 || setup.spares > 0 || setup.lives > 1 || !one_in(d, 8) {
+        return;
+    }
+    let (all, up) = ((1u16 << setup.voters) - 1, (1u16 << (setup.voters / 2 + 1)) - 1);
+    setup.settings.digest_every = d.between(2, 6);
+    super::membership::make_room(setup);
+    setup.open_with([
+        (1, 20, FaultKind::Pause(Target::Nodes(all & !up))),
+        (6, 1, FaultKind::Diverge(Target::Nodes(1), d.below(1 << 62))),
+        (12, 8, FaultKind::Change(Change::To { voters: up & !1, learners: 1 })),
+        (22, 6, FaultKind::Change(Change::To { voters: all, learners: 0 })),
+    ]);
+}

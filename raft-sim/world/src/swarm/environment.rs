@@ -122,6 +122,7 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
     // Only an operator can give the new epoch other members than its founder.
     setup.loses_quorum |= one_in(d, 4) && setup.is_managed;
     if origin == Origin::Fitted && !wishes.is_users {
+        changes::draw_around_wrong_state(setup, d);
         rollbacks::draw_unknown_leader(setup, d);
     }
     if origin == Origin::Defaults && !wishes.is_users {

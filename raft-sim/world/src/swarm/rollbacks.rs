@@ -46,19 +46,10 @@ pub(super) fn draw_unknown_leader(setup: &mut Spec, d: &mut Draw<'_>) {
     // A restart of the first node would tell all members a newer boot.
     (setup.crash.action_ppm, setup.crash.disk_ppm, setup.crash.transfer_ppm) = (0, 0, 0);
     let cut = (0..setup.nodes()).map(|node| if node == 0 { (1 << setup.nodes()) - 2 } else { 1 }).collect();
-    // Each with its beginning and its duration, in election timeouts.
-    let faults = [
+    setup.open_with([
         (4, 14, FaultKind::Partition { shape: Shape::Isolate, cut, messages: u32::MAX }),
         (8, 16, FaultKind::SetBack(first)),
         (8, 6, FaultKind::Change(Change::To { voters: (2 << newcomer) - 1, learners: 0 })),
         (14, 3, FaultKind::Transfer(Some(newcomer))),
-    ];
-    let timeout = setup.settings.election_timeout;
-    setup.aims_from = setup.aims_from.max(28 * timeout);
-    setup.faults.retain(|fault| fault.at > 28 * timeout);
-    setup.faults.extend(faults.map(|(at, duration, what)| Fault {
-        at: at * timeout,
-        duration: duration * timeout,
-        what,
-    }));
+    ]);
 }

@@ -149,6 +149,19 @@ impl Spec {
         self.voters + self.spares
     }
 
+    /// Replaces the first faults. Each new one has its beginning and its duration, in election timeouts.
+    pub(super) fn open_with(&mut self, faults: [(u64, u64, FaultKind); 4]) {
+        let timeout = self.settings.election_timeout;
+        let end = 28 * timeout;
+        self.aims_from = self.aims_from.max(end);
+        self.faults.retain(|fault| fault.at > end);
+        self.faults.extend(faults.map(|(at, duration, what)| Fault {
+            at: at * timeout,
+            duration: duration * timeout,
+            what,
+        }));
+    }
+
     /// No entry of the log is longer than this.
     pub(crate) fn entry_bytes_max(&self) -> u64 {
         self.load.padding + 512 * self.scale
