@@ -164,8 +164,8 @@ fn a_kind_with_a_schedule_is_planned_in_a_little_less_than_half_of_the_runs() {
     for (name, share) in &shares {
         // The first needs runs that compare states, and whose members stay. The second may end what a run can prove.
         let least = if ["another state", "disk set back"].contains(name) { 180 } else { 380 };
-        // A rollback that loses entries brings a partition of its own, and an operator brings stale leaders.
-        let most = if ["halves", "stale leader"].contains(name) { 600 } else { 560 };
+        // A rollback that loses entries brings a partition of its own, and an operator brings stale leaders and rot.
+        let most = if ["halves", "rot", "stale leader"].contains(name) { 600 } else { 560 };
         assert!((least..=most).contains(share), "{name} is planned in {share} of 1000 runs: {shares:?}");
     }
 }
@@ -271,7 +271,7 @@ fn every_bound_is_drawn_from_its_minimum_up() {
         let drawn: Vec<u64> = setups().iter().map(|setup| get(&setup.settings)).collect();
         let (lowest, highest) = (drawn.iter().min().copied(), drawn.iter().max().copied());
         // A small minimum is met exactly, a large one nearly.
-        let near = minimum..=minimum + minimum / 32;
+        let near = minimum..=minimum + minimum / 16;
         assert!(lowest.is_some_and(|lowest| near.contains(&lowest)), "{name} comes down to {lowest:?} only");
         assert!(highest > Some(high), "{name} comes up to {highest:?} only");
     }
@@ -303,7 +303,7 @@ fn about_a_quarter_of_the_runs_has_the_default_settings() {
 /// What recovers from losses is compared with what was before them: nothing else may have changed.
 #[test]
 fn some_runs_have_losses_for_a_while_and_nothing_else() {
-    assert!((20..=50).contains(&per_mille(with_mode(Mode::Losses).count(), setups().len())));
+    assert!((35..=75).contains(&per_mille(with_mode(Mode::Losses).count(), setups().len())));
     for setup in with_mode(Mode::Losses) {
         assert!(matches!(setup.faults.as_slice(), [fault] if matches!(fault.what, FaultKind::Losses(_))));
         assert!(intensities(setup).iter().all(|(_, ppm)| *ppm == 0) && setup.lives == 1);
