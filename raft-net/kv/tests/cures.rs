@@ -160,7 +160,6 @@ fn a_setup_waits_for_an_election_of_any_length() {
 #[test]
 fn a_founding_that_is_refused_has_founded_nothing_or_says_that_it_has() {
     let mut cluster = Cluster::unfounded(2);
-    cluster.election_timeout_ms = None;
     let [one, twin, alone, secretive, new, secret] =
         ["one", "twin", "alone", "secretive", "new", "secret"].map(|name| path(&cluster, name));
     let (setup, connect) = (json!({"clientAddrs": [cluster.address(2)]}), json!({"url": cluster.address(2)}));
@@ -193,7 +192,8 @@ fn a_founding_that_is_refused_has_founded_nothing_or_says_that_it_has() {
 
     launch(&mut cluster, 2, &["--id", "2", "--data", &new]);
     cluster.wait_ready(1);
-    assert_eq!(cluster.ask(1, "POST", "/setup", &setup.to_string()).status, 200);
+    let again = cluster.ask(1, "POST", "/setup", &setup.to_string());
+    assert_eq!(again.status, 200, "{again:?}");
 }
 
 #[test]
