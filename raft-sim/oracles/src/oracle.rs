@@ -166,6 +166,13 @@ impl Oracles {
         self.ghost.committed.end()
     }
 
+    /// The term of the entry that is committed at an index.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn committed_term(&self, index: Index) -> Option<raft_core::Term> {
+        self.ghost.committed.get(index).map(|held| held.term)
+    }
+
     /// A node sends a message. Call this when the message leaves, before the message can reach another node.
     ///
     /// # Errors

@@ -6,6 +6,7 @@ pub(crate) mod changes;
 pub(crate) mod node;
 pub(crate) mod phase;
 pub(crate) mod physics;
+pub(crate) mod rehearsal;
 pub(crate) mod roll;
 pub(crate) mod versions;
 pub(crate) mod view;

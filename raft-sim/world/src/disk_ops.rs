@@ -49,6 +49,8 @@ pub(crate) struct Unreadable<'a> {
     /// How many more reads succeed.
     left: Cell<u64>,
     has_failed: Cell<bool>,
+    /// Only one read fails.
+    is_passing: bool,
     /// The free bytes that it admits to.
     room: u64,
 }
@@ -56,7 +58,12 @@ pub(crate) struct Unreadable<'a> {
 impl<'a> Unreadable<'a> {
     /// The first `reads` reads succeed.
     pub(crate) fn after(disk: &'a VirtualDisk, reads: u64) -> Unreadable<'a> {
-        Unreadable { disk, left: Cell::new(reads), has_failed: Cell::new(false), room: 0 }
+        Unreadable { disk, left: Cell::new(reads), has_failed: Cell::new(false), is_passing: false, room: 0 }
+    }
+
+    /// The reads after the one that fails succeed again.
+    pub(crate) fn once(self) -> Unreadable<'a> {
+        Unreadable { is_passing: true, ..self }
     }
 
     pub(crate) fn with_room(self, room: u64) -> Unreadable<'a> {
@@ -74,6 +81,7 @@ impl<'a> Unreadable<'a> {
                 self.left.set(left);
                 Ok(())
             }
+            None if self.is_passing && self.has_failed() => Ok(()),
             None => {
                 self.has_failed.set(true);
                 Err(ReadFailed::Failed("I/O error".to_owned()))

@@ -62,7 +62,7 @@ pub(crate) struct Applied {
     pub(crate) differs: bool,
 }
 
-/// A state with the simulator's timer estimates its snapshot at fewer bytes than this.
+/// A state with the simulator's timer or store estimates its snapshot at fewer bytes than this.
 pub(crate) const ESTIMATE_MAX: u64 = 256;
 
 /// A command with this padding counts as one that frees room on the disk.
@@ -245,7 +245,10 @@ impl<S: StateMachine> StateMachine for Observed<S> {
 
     /// An estimate may be missing, and may be wrong.
     fn snapshot_bytes(&self) -> Option<u64> {
-        self.observations.head.timer.map(|timer| timer.time.as_micros() % ESTIMATE_MAX)
+        let Observations { head, model, .. } = &self.observations;
+        let any = head.timer.map(|timer| timer.time.as_micros());
+        any.or(model.as_ref().map(|model| model.stored.index().0).filter(|index| index % 4 > 0))
+            .map(|any| any % ESTIMATE_MAX)
     }
 
     fn time(&self) -> Option<Time> {

@@ -86,6 +86,7 @@ rules! {
     lost_states: replica::lost_state::LostStates,
     due_snapshots: progress::due_snapshots::DueSnapshots,
     room: progress::room::Room,
+    rehearsals: replica::rehearsals::Rehearsals [office, versions],
     replays: replica::replays::Replays,
     time: replica::time::Times,
 }

@@ -12,7 +12,7 @@ use raft_core::journal::{
 use raft_core::message::{Envelope, StateDigest};
 use raft_core::replica::recording::{FormatError, Head, Recorder};
 use raft_core::replica::sessions::Sessions;
-use raft_core::replica::store::Misfit;
+use raft_core::replica::store::{Misfit, StoreError};
 use raft_core::replica::{
     Applier, BootstrapError, DetachError, DiskUse, LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction,
     ReplicaConfig, RestoreJob, Scrubber, SessionId, SessionRequest, SnapshotJob, StateMachine, StopReason,
@@ -30,7 +30,7 @@ use super::{Typed, Value};
 use crate::disk::VirtualDisk;
 use crate::machine::model::Model;
 use crate::machine::timer::Timer;
-use crate::machine::{Machine, Observations, Observed, Padded, Written};
+use crate::machine::{Machine, Observations, Observed, Padded, Written, snapshot_of};
 use crate::store::Disk;
 
 /// Starts replicas with the empty state machine.
@@ -113,8 +113,8 @@ pub(crate) enum Action<'s> {
 /// A [`SnapshotJob`] of any state machine.
 pub(crate) trait Frozen {
     fn last(&self) -> LogId;
-    /// The operations that write the snapshot, or the error in words.
-    fn write(&self) -> Result<(Vec<DiskOp>, WrittenSnapshot), String>;
+    /// The operations that write the snapshot, or the error in words. A copy that fits in `room` bytes is written in one pass.
+    fn write(&self, room: u64) -> Result<(Vec<DiskOp>, WrittenSnapshot), String>;
 }
 
 /// Declares the trait, and implements the methods whose signatures do not name the state machine by those of `Replica`.
@@ -161,6 +161,8 @@ any_replica! {
         fn handle_receive_done(&mut self, now: Instant);
         fn handle_no_room(&mut self, now: Instant, performed: usize);
         fn handle_disk_failed(&mut self, now: Instant);
+        fn handle_applier_failed(&mut self, now: Instant, error: StoreError);
+        fn handle_snapshot_failed(&mut self, now: Instant, what: &str);
         fn handle_disk_low(&mut self, is_low: bool);
         fn handle_loaded(&mut self, now: Instant, outcome: LoadOutcome);
         fn handle_snapshot_written(&mut self, now: Instant, written: &WrittenSnapshot);
@@ -229,6 +231,8 @@ pub(crate) trait AnyReplica: Untyped + Debug {
     fn lose_data(&mut self);
     /// The bytes of a backup at this time since 1970, unless the state is damaged.
     fn backup(&mut self, now: Duration) -> Option<Vec<u8>>;
+    /// The state alone, as in a snapshot.
+    fn state_bytes(&self) -> Vec<u8>;
     fn state_time(&self) -> Option<Time>;
     /// Exchanges the state with the one that the desk has for this node.
     fn swap_with_desk(&mut self, node: usize);
@@ -476,6 +480,10 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
         backup?.write(now, &mut bytes).ok().map(|()| bytes.0)
     }
 
+    fn state_bytes(&self) -> Vec<u8> {
+        snapshot_of(self.inner.state())
+    }
+
     fn state_time(&self) -> Option<Time> {
         self.inner.state().time()
     }
@@ -494,9 +502,9 @@ impl<I> Frozen for SnapshotJob<I> {
         SnapshotJob::last(self)
     }
 
-    fn write(&self) -> Result<(Vec<DiskOp>, WrittenSnapshot), String> {
+    fn write(&self, room: u64) -> Result<(Vec<DiskOp>, WrittenSnapshot), String> {
         let mut ops = Vec::new();
-        let written = SnapshotJob::write(self, &mut |op| {
+        let written = SnapshotJob::write_within(self, room, &mut |op| {
             ops.push(op);
             Ok::<(), Infallible>(())
         });

@@ -6,6 +6,7 @@ use raft_core::replica::store::{Mark, Store, StoreError, Stored};
 use raft_core::replica::{Now, StateMachine};
 use raft_core::snapshot::Source;
 
+use super::model::Call;
 use super::{Head, ImageOf, Observed, Padded, Unread, Written};
 
 impl<S: StateMachine> Observed<S> {
@@ -15,6 +16,10 @@ impl<S: StateMachine> Observed<S> {
         Head { ballast: Bytes::new(), ..*head }.write(&mut bytes);
         S::write(&inner.freeze(), &mut bytes);
         bytes.0.into()
+    }
+
+    fn call_model(&mut self, call: Call) -> Result<(), StoreError> {
+        self.observations.model.as_mut().map_or(Ok(()), |model| model.call(call))
     }
 
     /// Replaces the state, and returns its bytes for the simulator's store.
@@ -35,6 +40,7 @@ impl<S: StateMachine> Store<Observed<S>> for Observed<S> {
     }
 
     fn advance(&mut self, now: Now) -> Result<(), StoreError> {
+        self.call_model(Call::Advance)?;
         match self.inner.store() {
             Some(store) => store.advance(now)?,
             None => self.inner.advance(now),
@@ -44,6 +50,7 @@ impl<S: StateMachine> Store<Observed<S>> for Observed<S> {
     }
 
     fn apply(&mut self, index: Index, padded: Padded<S::Command>) -> Result<S::Response, StoreError> {
+        self.call_model(Call::Apply)?;
         let Some(store) = self.inner.store() else { return Ok(StateMachine::apply(self, index, padded)) };
         // A store has no digest within a batch.
         let applied = self.observations.begin(index, &padded);
@@ -69,6 +76,7 @@ impl<S: StateMachine> Store<Observed<S>> for Observed<S> {
     }
 
     fn query(&mut self, query: S::Query) -> Result<S::Answer, StoreError> {
+        self.call_model(Call::Query)?;
         match self.inner.store() {
             Some(store) => store.query(query),
             None => Ok(self.inner.query(query)),
@@ -76,6 +84,7 @@ impl<S: StateMachine> Store<Observed<S>> for Observed<S> {
     }
 
     fn freeze(&mut self) -> Result<ImageOf<S>, StoreError> {
+        self.call_model(Call::Freeze)?;
         let image = match self.inner.store() {
             Some(store) => store.freeze()?,
             None => self.inner.freeze(),

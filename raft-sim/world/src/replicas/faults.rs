@@ -27,6 +27,8 @@ pub(super) mod operator;
 pub(super) mod overtake;
 pub(super) mod racing;
 pub(super) mod read_errors;
+mod recordings;
+mod rehearsals;
 pub(super) mod rot;
 pub(super) mod set_back;
 mod slow;
@@ -51,12 +53,13 @@ use racing::Racing;
 use raft_core::journal::DiskOp;
 use raft_core::message::Message;
 use raft_sim_oracles::failure::Breach;
+use rehearsals::Rehearsals;
 use set_back::SetBacks;
 use slow_clock::SlowClock;
 use storms::Storms;
 use tails::Tails;
 
-use super::host::{self, Cue, Fact, Hooks, Window};
+use super::host::{self, Cue, Fact, Hooks, Tape, Window};
 use crate::env::Env;
 
 /// The host with these faults.
@@ -67,6 +70,7 @@ pub(super) type Host<'a, 's> = host::Host<'a, 's, Faults<'s>>;
 pub(super) struct Faults<'s> {
     aims: Aims,
     storms: Storms,
+    rehearsals: Rehearsals,
     pub(super) capacity: Capacity,
     pub(super) divergence: Divergences,
     pub(super) foreign: Foreign,
@@ -89,6 +93,7 @@ impl<'s> Faults<'s> {
             foreign: Foreign::new(choices),
             aims: Aims::new(setup, choices),
             storms: Storms::default(),
+            rehearsals: Rehearsals::new(choices),
             capacity: Capacity::default(),
             divergence: Divergences::default(),
             forgotten: Forgotten::default(),
@@ -107,6 +112,7 @@ impl<'s> Hooks<'s> for Faults<'s> {
     #[inline(always)]
     fn cue(host: &mut Host<'_, 's>, cue: Cue<'_>) -> Result<(), Breach> {
         aims::handle(host, cue);
+        rehearsals::handle(host, cue)?;
         storms::handle(host, cue)?;
         damage_drills::handle(host, cue)?;
         further::handle(host, cue)?;
@@ -157,6 +163,10 @@ impl<'s> Hooks<'s> for Faults<'s> {
 
     fn loses_message(host: &mut Host<'_, 's>, node: usize, message: &Message) -> bool {
         lost_handover::loses_handover(host, node, message) || aims::loses_message(host, node)
+    }
+
+    fn spoil_recording(host: &mut Host<'_, 's>, file: &mut Vec<u8>) -> Tape {
+        recordings::spoil(host, file)
     }
 
     fn fails_op(host: &mut Host<'_, 's>, node: usize, op: &DiskOp) -> bool {

@@ -49,7 +49,7 @@ use crate::rules::Rules;
 use crate::schedule::{Target, nodes_of};
 use crate::swarm::{Further, Spec};
 
-pub(super) use crate::rules::fact::{Fact, Inspected, OldDisk, Order, Reread, Until};
+pub(super) use crate::rules::fact::{Fact, Inspected, OldDisk, Order, Reread, Tape, Until};
 pub(super) use hooks::{Cue, Hooks, Window};
 pub(super) use settings::filler;
 

@@ -18,6 +18,7 @@ use raft_sim_oracles::recording::Replay;
 use super::reads::Reads;
 use crate::acts;
 use crate::clients::{Asker, OutcomeOf};
+use crate::cluster::rehearsal::Rehearsal;
 use crate::counts::Tally;
 use crate::erased::Action;
 use crate::exemptions::Exemption;
@@ -92,6 +93,10 @@ facts! {
         Crashes { node },
         /// It has ended, perhaps before it could run.
         Crashed { node },
+        /// A copy of it has taken a step.
+        Rehearsed { node, copy: &'a Rehearsal<'a> },
+        /// That copy is thrown away.
+        RehearsalEnded { node, copy: &'a Rehearsal<'a> },
         /// A file of its flight recording was replayed.
         Replayed { node, tape: Tape, replay: &'a Result<Replay, FormatError> },
         /// A process has stopped by itself. Further facts say what explains that.
@@ -290,8 +295,8 @@ facts! {
         SnapshotAsked { node },
         /// The process has begun to take it.
         SnapshotGranted { node },
-        /// A process begins to write its own snapshot.
-        SnapshotBegun { node, ops: &'a [DiskOp], last: LogId, length: u64 },
+        /// A process begins to write its own snapshot, whose file may grow to `room` bytes.
+        SnapshotBegun { node, ops: &'a [DiskOp], last: LogId, length: u64, room: u64 },
         /// It goes on without that snapshot, for which the disk has no room.
         SnapshotPutOff { node, bytes: u64 },
         /// It goes on without an incoming one.
@@ -306,6 +311,8 @@ facts! {
         // The operator and the stages.
         /// A drill has applied the log of a copy of the disk, which ends at `last`, without a cluster.
         LogReplayed { node, last: LogId, digest: &'a Result<Option<u64>, String> },
+        /// A drill has offered something that must be refused.
+        Misled { node, by: &'a str, is_taken: bool },
         /// A drill has ended attempts with so many crashes.
         Attempted { node, crashes: u64 },
         /// A drill has made a new cluster of a backup or of a copy of the disk. `is_salvaged`: it has more than a start would find.
@@ -352,11 +359,35 @@ pub(crate) struct Reread {
     pub(crate) before: Restored,
     /// What the last start has found, and how many copies it had to repair; or the first refusal.
     pub(crate) after: Result<(Restored, u64), RestoreError>,
-    /// The damage may have taken all copies of something that no peer has.
-    pub(crate) is_ruin: bool,
-    /// There was none.
-    pub(crate) is_whole: bool,
+    /// The damage may have taken all copies of something that no peer has, or a file is not for this member or version.
+    pub(crate) may_refuse: bool,
+    /// There was damage.
+    pub(crate) may_abstain: bool,
+    /// All its entries are from the cluster of the run.
+    pub(crate) is_of_cluster: bool,
     pub(crate) steps: String,
+}
+
+impl Reread {
+    /// Two starts, with no damage between them.
+    pub(crate) fn new(
+        before: Restored,
+        after: Result<(Restored, u64), RestoreError>,
+        steps: &[String],
+    ) -> Reread {
+        let (hole, inspected, founded, may_refuse, may_abstain) = Default::default();
+        Reread {
+            hole,
+            inspected,
+            founded,
+            before,
+            after,
+            may_refuse,
+            may_abstain,
+            is_of_cluster: true,
+            steps: steps.join(", "),
+        }
+    }
 }
 
 /// What the tools say of a damaged directory, and what a start does.

@@ -14,6 +14,7 @@ pub(crate) mod one_history;
 pub(crate) mod outcomes;
 pub(crate) mod promises;
 pub(crate) mod refusals;
+pub(super) mod rehearsals;
 pub(super) mod replays;
 pub(crate) mod reserve;
 pub(crate) mod restore;

@@ -36,7 +36,9 @@ const ENDINGS: (u64, u64) = (2, 4);
 /// The same for the trial of a power loss after an operation of a disk.
 const POWER_LOSSES: (u64, u64) = (8, 12);
 /// A [damage drill](super::damage_drills) comes so many times as often, and once in so many events at most.
-const DRILLS: (u64, u64) = (4, 1_500);
+const DRILLS: (u64, u64) = (4, 500);
+/// The same for a [rehearsal](super::rehearsals), after the first so many.
+const REHEARSALS: (u64, u64, u64) = (4, 70, 16);
 
 /// What is known of the facts so far.
 #[derive(Clone, Debug)]
@@ -69,6 +71,9 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
         Fact::Polled { .. }
             | Fact::Unusual { .. }
             | Fact::Defers { .. }
+            | Fact::Misled { .. }
+            | Fact::Rehearsed { .. }
+            | Fact::RehearsalEnded { .. }
             | Fact::Reread { .. }
             | Fact::ReadEarly { .. }
             | Fact::Replayed { .. }
@@ -144,6 +149,14 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     let loses_power = ppm * may_try(Tally::TrialStartEvents, POWER_LOSSES) * u64::from(is_of_disk);
     let may_drill = is_of_disk && DRILLS.1 * env.counts.tallied(Tally::DamageDrills) < env.own_events();
     let drills = ppm * DRILLS.0 * u64::from(may_drill);
+    if env.counts.tallied(Tally::Rehearsals) < env.own_events() / REHEARSALS.1 + REHEARSALS.2 {
+        host.faults.rehearsals.consider(
+            &mut env.choices,
+            node,
+            fact,
+            (ppm * REHEARSALS.0).min(PPM / 2) as u32,
+        );
+    }
     let chances = [strikes, holds, holds * COPIES, ends, loses_power, drills, ppm * MUTES];
     let Some(case) = env.choices.rare(aims.stream, &chances.map(|ppm| ppm.min(PPM / 7) as u32)) else {
         return;
@@ -209,7 +222,20 @@ fn state(host: &Host<'_, '_>, node: usize) -> u64 {
         cluster.roll.latest[node].0 > cluster.roll.committed.0 || cluster.roll.latest[node].1.is_joint();
     let lags = host.env.machines[node].condition.lagging != 0;
     let (leads, is_quiet, is_lost) = (running.leads, running.is_quiet, running.replica.is_damaged());
-    bits([true, leads, campaigns, is_quiet, writes, receives, works, lags, changes, one.damaged, is_lost])
+    let repairs = leads && cluster.nodes.iter().any(|other| other.damaged && other.abstained);
+    bits([
+        true,
+        leads,
+        campaigns,
+        is_quiet,
+        writes,
+        receives,
+        works,
+        lags,
+        changes,
+        one.damaged || repairs,
+        is_lost,
+    ])
 }
 
 fn bits<const N: usize>(flags: [bool; N]) -> u64 {

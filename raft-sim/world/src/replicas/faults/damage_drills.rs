@@ -4,24 +4,29 @@
 //! directory of an early layout instead, whose recovery is a migration.
 
 mod early;
+mod harm;
 
 use raft_core::journal::read::{HARD_STATE_FILES, contents, dump, durable_log};
 use raft_core::journal::{DiskOp, JournalConfig, OnDamage, Recovery, View, found_anew};
 use raft_core::{LogId, RestoreError, Restored};
 use raft_sim_oracles::failure::Breach;
 
+use self::harm::{Harm, used_sectors};
 use super::storms::DRILL;
 use super::{Cue, Fact, Host};
 use crate::choices::Draw;
+use crate::counts::{Counts, Tally};
 use crate::disk::{SECTOR, VirtualDisk};
-use crate::disk_ops::{SEGMENTS, SNAPSHOTS, perform};
-use crate::env::Event;
+use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable, perform};
+use crate::env::{Env, Event};
 use crate::replicas::host::{Inspected, Reread};
 
 /// One drill in so many migrates.
 const MIGRATIONS: u64 = 6;
 /// A larger disk takes longer to read, and has nothing else.
 const BYTES_MAX: u64 = 256 << 10;
+/// A read that fails is among the first so many of a recovery.
+const READS_MAX: u64 = 24;
 
 #[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
@@ -37,24 +42,41 @@ fn drill(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     if env.machines[node].disk.used() > BYTES_MAX {
         return Ok(());
     }
-    let (disk, config) = (env.machines[node].disk.clone(), env.setup.settings.journal());
-    let mut copy =
-        Spare { disk, config, d: Draw::new(&mut env.choices, env.drill_stream), steps: Vec::new() };
+    let one = host.cluster().nodes[node].running();
+    let has_snapshot_job =
+        one.is_some_and(|it| it.writing.is_some() || it.receiving.is_some() || !it.incoming.is_empty());
+    (0..if has_snapshot_job { 4 } else { 1 }).try_for_each(|_| drill_unsettled(host, node))?;
+    drill_settled(host, node)
+}
+
+/// Damage strikes a directory that is in the middle of its work. It may pass for a torn write, so only two starts after it are compared.
+fn drill_unsettled(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
+    let mut copy = Spare::of(host.env, node);
+    copy.fail_syncs();
+    copy.damage(|file| file.starts_with(SEGMENTS) || file.starts_with(SNAPSHOTS));
+    let Ok((before, _)) = copy.start(OnDamage::Abstain) else { return Ok(()) };
+    let drill = &Reread::new(before, copy.start_again(), &copy.steps);
+    host.tell(Fact::Reread { node, drill })
+}
+
+/// After a start the hard state vouches for the whole log, so no damage can pass for a torn write.
+fn drill_settled(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
+    let machines = &host.env.machines;
+    let other = (machines.len() > 1).then(|| machines[(node + 1) % machines.len()].disk.clone());
+    let mut copy = Spare::of(host.env, node);
     copy.lose_power();
     let hole = copy.make_hole();
-    // After a start the hard state vouches for the whole log, so no damage can pass for a torn write.
+    let is_founder = copy.d.below(5) == 4 && copy.found_anew().is_some();
+    copy.steps.extend(is_founder.then(|| "a forced bootstrap".to_owned()));
     let Ok((before, _)) = copy.start(OnDamage::Refuse) else { return Ok(()) };
-    let other = &env.machines[(node + 1) % env.machines.len()].disk;
-    let is_ruin =
-        if env.machines.len() > 1 && copy.d.below(12) == 11 { copy.mix_with(other) } else { copy.damage() };
-    let inspected = copy.inspect();
-    let founded = copy.found_anew();
-    let after = copy.start_with_crashes();
-    let steps = copy.steps.join(", ");
-    host.tell(Fact::Reread {
-        node,
-        drill: &Reread { hole, inspected, founded, before, after, is_ruin, is_whole: false, steps },
-    })
+    let Harm { may_refuse, may_abstain } = copy.harm(other.as_ref());
+    let (inspected, damaged) = (copy.inspect(), copy.disk.clone());
+    let founded = (copy.d.below(4) == 3).then(|| copy.found_anew()).flatten();
+    copy.disk = damaged;
+    let plain = Reread::new(before, copy.start_with_crashes(may_abstain), &copy.steps);
+    let drill =
+        &Reread { hole, inspected, founded, may_refuse, may_abstain, is_of_cluster: !is_founder, ..plain };
+    host.tell(Fact::Reread { node, drill })
 }
 
 fn migrate(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
@@ -63,26 +85,16 @@ fn migrate(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     let batch_bytes_max = d.log_uniform(64, 4_096);
     let config = JournalConfig { segment_bytes: 4_096, batch_bytes_max, ..JournalConfig::default() };
     let found = Recovery::start(config.clone(), &disk, OnDamage::Refuse).map(|recovery| recovery.finish().1);
-    let mut copy =
-        Spare { disk, config, d, steps: vec![format!("an early layout with a log through {last}")] };
-    let is_whole = copy.d.below(4) < 3;
-    let is_ruin = !is_whole && copy.damage();
-    let (after, steps) = (copy.start_with_crashes(), copy.steps.join(", "));
+    let steps = vec![format!("an early layout with a log through {last}")];
+    let mut copy = Spare { disk, config, d, counts: &mut host.env.counts, steps, newest_record: 0 };
+    let may_abstain = copy.d.below(4) == 3;
+    let may_refuse = may_abstain && copy.damage(|_| true);
+    let (after, steps) = (copy.start_with_crashes(may_abstain), copy.steps);
     host.tell(Fact::ReadEarly { node, last, covered, found: &found })?;
     let Ok(before) = found else { return Ok(()) };
-    host.tell(Fact::Reread {
-        node,
-        drill: &Reread {
-            hole: None,
-            inspected: None,
-            founded: None,
-            before,
-            after,
-            is_ruin,
-            is_whole,
-            steps,
-        },
-    })
+    let drill =
+        &Reread { may_refuse, may_abstain, is_of_cluster: false, ..Reread::new(before, after, &steps) };
+    host.tell(Fact::Reread { node, drill })
 }
 
 /// A machine beside the cluster.
@@ -90,11 +102,20 @@ struct Spare<'a> {
     disk: VirtualDisk,
     config: JournalConfig,
     d: Draw<'a>,
+    counts: &'a mut Counts,
+    /// The sector of the hard state that was written last.
+    newest_record: u64,
     /// What was done to it, in words.
     steps: Vec<String>,
 }
 
 impl Spare<'_> {
+    fn of(env: &mut Env, node: usize) -> Spare<'_> {
+        let (disk, config) = (env.machines[node].disk.clone(), env.setup.settings.journal());
+        let d = Draw::new(&mut env.choices, env.drill_stream);
+        Spare { disk, config, d, counts: &mut env.counts, steps: Vec::new(), newest_record: 0 }
+    }
+
     fn lose_power(&mut self) {
         self.disk.power_loss(&mut || self.d.below(2) == 1);
     }
@@ -124,54 +145,60 @@ impl Spare<'_> {
         })
     }
 
-    /// The operator copies a file of another member into the directory. A start may refuse that.
-    fn mix_with(&mut self, other: &VirtualDisk) -> bool {
-        let file = other.names().nth(self.d.below(other.names().count() as u64) as usize).unwrap_or_default();
-        let bytes = other.read(file).filter(|bytes| (1..=BYTES_MAX).contains(&(bytes.len() as u64)));
-        let Some(bytes) = bytes else { return false };
-        self.steps.push(format!("a copy of {file} from another member"));
-        self.perform(&[
-            DiskOp::Create { file: file.to_owned(), bytes: bytes.len() as u64 },
-            DiskOp::Write { file: file.to_owned(), offset: 0, bytes: bytes.to_vec() },
-            DiskOp::Sync { file: file.to_owned() },
-            DiskOp::SyncDirectory,
-        ]);
-        true
-    }
-
-    /// Now and then a further copy founds a cluster. Returns the end of the log that it keeps, and what its first start finds.
+    /// The copy founds a cluster. Returns the end of the log that it keeps, and what its first start finds.
     fn found_anew(&mut self) -> Option<(LogId, Result<Restored, RestoreError>)> {
-        let random = self.d.below(4).checked_sub(3)?;
         let recovery = Recovery::start(self.config.clone(), &self.disk, OnDamage::Abstain).ok()?;
         let (repairs, (journal, restored)) = (recovery.ops().to_vec(), recovery.finish());
-        let (anew, damaged) = (found_anew(journal, &restored, random).ok()?, self.disk.clone());
+        let anew = found_anew(journal, &restored, 0).ok()?;
         self.perform(&repairs);
         self.perform(&anew.ops);
         self.lose_power();
         let found = self.start(OnDamage::Refuse).map(|(found, _)| found);
-        self.disk = damaged;
         Some((restored.last(), found))
     }
 
-    /// What a whole recovery finds, and how many copies it repairs.
+    /// A whole recovery.
     fn start(&mut self, on_damage: OnDamage) -> Result<(Restored, u64), RestoreError> {
         let recovery = Recovery::start(self.config.clone(), &self.disk, on_damage)?;
         self.perform(recovery.ops());
-        let repaired = recovery.report().copies_repaired + recovery.report().hard_state_copies_damaged;
-        Ok((recovery.finish().1, repaired))
+        Ok(findings(recovery))
     }
 
     fn perform(&mut self, ops: &[DiskOp]) {
-        ops.iter()
-            .try_for_each(|op| perform(&mut self.disk, op))
-            .expect("a recovery asks for valid operations");
+        for op in ops {
+            perform(&mut self.disk, op).expect("a recovery asks for valid operations");
+            if let DiskOp::Write { file, offset, .. } = op
+                && file == HARD_STATE_FILES[0]
+            {
+                self.newest_record = offset / SECTOR as u64;
+            }
+        }
+    }
+
+    /// A read of a recovery may fail. Then its process is started again, unless it goes on without that read.
+    fn plan_recovery(&mut self, on_damage: OnDamage) -> Result<Recovery, RestoreError> {
+        let reads = if self.d.below(3) == 2 { self.d.below(READS_MAX) } else { u64::MAX };
+        let files = Unreadable::after(&self.disk, reads).once();
+        let recovery = Recovery::start(self.config.clone(), &files, on_damage);
+        if !files.has_failed() {
+            return recovery;
+        }
+        self.counts.tally(Tally::ReadErrorsInDrills);
+        self.steps.push(format!("an error after {reads} reads"));
+        match recovery {
+            Err(RestoreError::Unreadable { .. }) => {
+                Recovery::start(self.config.clone(), &self.disk, on_damage)
+            }
+            recovery => recovery,
+        }
     }
 
     /// Up to two recoveries end early, and one ends well. Returns what the start after that finds.
-    fn start_with_crashes(&mut self) -> Result<(Restored, u64), RestoreError> {
+    fn start_with_crashes(&mut self, may_abstain: bool) -> Result<(Restored, u64), RestoreError> {
+        let on_damage = if may_abstain { OnDamage::Abstain } else { OnDamage::Refuse };
         let crashes = self.d.below(3);
         for _ in 0..crashes {
-            let recovery = Recovery::start(self.config.clone(), &self.disk, OnDamage::Abstain)?;
+            let recovery = self.plan_recovery(on_damage)?;
             let (done, rest) = recovery.ops().split_at(self.d.below(recovery.ops().len() as u64) as usize);
             self.perform(done);
             let end = match (self.d.below(3), &rest[0]) {
@@ -187,60 +214,26 @@ impl Spare<'_> {
             };
             self.steps.push(format!("{end} after {} operations of a recovery", done.len()));
         }
-        self.start(OnDamage::Abstain)?;
-        self.steps.push("a whole recovery and a power loss".to_owned());
-        self.lose_power();
+        let recovery = self.plan_recovery(on_damage)?;
+        self.perform(recovery.ops());
         // After a crash, a copy that was repaired in the cache alone looks whole.
-        self.start(OnDamage::Refuse)
-            .map(|(restored, repaired)| (restored, if crashes > 0 { 0 } else { repaired }))
+        self.start_again().map(|(restored, repaired)| (restored, if crashes > 0 { 0 } else { repaired }))
     }
 
-    /// Damages one or two places. Returns whether that may have taken all copies of something that no peer has.
-    fn damage(&mut self) -> bool {
-        if self.d.below(32) == 31 {
-            HARD_STATE_FILES.iter().for_each(|file| _ = self.disk.cut_short(file, 0));
-            self.steps.push("the loss of all records of the hard state".to_owned());
-            return true;
-        }
-        let spared = HARD_STATE_FILES[self.d.below(2) as usize];
-        let (mut is_ruin, mut last) = (false, String::new());
-        for _ in 0..self.d.between(1, 2) {
-            let (disk, d) = (&mut self.disk, &mut self.d);
-            let has_bytes = |name: &&str| disk.read(name).is_some_and(|bytes| !bytes.is_empty());
-            let names: Vec<&str> = disk.names().filter(has_bytes).filter(|name| *name != spared).collect();
-            let file = names[d.below(names.len() as u64) as usize].to_owned();
-            let bytes = disk.read(&file).unwrap_or_default();
-            let used = used_sectors(bytes);
-            // Headers and ends have code of their own.
-            let sector = [d.below(used), d.below(used.min(3)), used - 1][d.below(3) as usize];
-            let other = bytes[d.below(used) as usize * SECTOR..][..SECTOR].to_vec();
-            let (kind, bit) = (d.below(6), d.log_uniform(1, 8 * SECTOR as u64) as usize - 1);
-            let (what, _) = match kind {
-                0 => {
-                    ("a flipped bit", disk.rot(&file, sector, &mut |bytes| bytes[bit / 8] ^= 1 << (bit % 8)))
-                }
-                1 => ("zeros", disk.rot(&file, sector, &mut |bytes| bytes.fill(0))),
-                2 => ("ones", disk.rot(&file, sector, &mut |bytes| bytes.fill(0xff))),
-                3 => ("another sector", disk.rot(&file, sector, &mut |bytes| bytes.copy_from_slice(&other))),
-                4 => ("a cut", disk.cut_short(&file, sector)),
-                _ => ("the loss of the file", disk.lose(&file)),
-            };
-            let has_spare = file.starts_with(SEGMENTS)
-                || file.starts_with(SNAPSHOTS)
-                || HARD_STATE_FILES.contains(&&*file);
-            is_ruin |= !has_spare && (kind >= 4 || file == last);
-            self.steps.push(format!("{what} at sector {sector} of {file}"));
-            last = file;
-        }
-        is_ruin
+    /// The power fails after a recovery.
+    fn start_again(&mut self) -> Result<(Restored, u64), RestoreError> {
+        self.steps.push("a whole recovery and a power loss".to_owned());
+        self.lose_power();
+        Recovery::start(self.config.clone(), &self.disk, OnDamage::Refuse).map(findings)
     }
+}
+
+/// What a recovery finds, and how many copies it repairs.
+fn findings(recovery: Recovery) -> (Restored, u64) {
+    let repaired = recovery.report().copies_repaired + recovery.report().hard_state_copies_damaged;
+    (recovery.finish().1, repaired)
 }
 
 fn view(disk: &VirtualDisk) -> View<'_> {
     disk.names().filter_map(|name| Some((name, disk.read(name)?))).collect()
-}
-
-/// The sectors of a file before the zeros at its end; one at least.
-fn used_sectors(bytes: &[u8]) -> u64 {
-    1 + bytes.chunks(SECTOR).rposition(|sector| *sector != [0; SECTOR]).unwrap_or(0) as u64
 }

@@ -171,6 +171,11 @@ pub(super) fn offer_deletion(host: &mut Host<'_, '_>, node: usize) -> Result<(),
     host.offer_commands(node, &Padded { command, attempt: 0, padding: FREES_ROOM.into() }, 1)
 }
 
+/// A command and a query, as far as the load has learned them.
+pub(super) fn known_requests<'s>(host: &Host<'_, 's>) -> (Option<Value<'s>>, Option<Value<'s>>) {
+    (host.faults.load.command.clone(), host.faults.load.query.clone())
+}
+
 fn any_command<'s>(host: &mut Host<'_, 's>) -> Option<Value<'s>> {
     if host.faults.load.command.is_none() {
         learn_requests(host);

@@ -110,6 +110,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if self.env.events.is_multiple_of(TICK_EARLY_EVERY) {
             self.tick_early(node)?;
         }
+        self.cue(Cue::Takes { node, envelope })?;
         self.tell_often(Fact::Takes { node, envelope })?;
         // Late words of an earlier incarnation say nothing about the present one.
         if self.cluster.members[from] == envelope.from && !self.scene().is_foreign(envelope) {

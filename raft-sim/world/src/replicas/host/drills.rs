@@ -2,6 +2,7 @@
 //! would leave them, and goes the way back on other machines. The copy may decay, and attempts may end in a crash. The run itself goes
 //! on untouched; `faults/founding.rs` has the forced bootstraps that replace its cluster.
 
+mod mishaps;
 mod trial;
 
 use std::time::Duration;
@@ -9,15 +10,16 @@ use std::time::Duration;
 use raft_core::journal::{JournalConfig, OnDamage, Recovery, Unfinished};
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{BootstrapError, ReplicaConfig};
-use raft_core::{Configuration, Epoch, Index, RestoreError, Restored};
+use raft_core::{Configuration, Epoch, Index, LogId, RestoreError, Restored};
 use raft_sim_oracles::failure::Breach;
 
+use self::mishaps::{decay, lose_power, spoiled};
 use self::trial::Spare;
 use super::{Fact, Hooks, Host};
 use crate::choices::Draw;
 use crate::cluster::node::initialised;
-use crate::disk::{SECTOR, VirtualDisk};
-use crate::disk_ops::{SEGMENTS, SNAPSHOTS, perform};
+use crate::disk::VirtualDisk;
+use crate::disk_ops::{SNAPSHOTS, perform};
 use crate::erased::WayBack;
 use crate::rules::replica::restore::{self, Likeness};
 
@@ -54,7 +56,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return Ok(());
         };
         let Some(backup) = replica.backup(TIME_OF_DAY) else { return Ok(()) };
-        let (due, member) = (
+        let (mut due, member) = (
             Likeness { digest: replica.true_digest(), time: replica.state_time() },
             self.cluster.members[node],
         );
@@ -66,7 +68,23 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             .expect("a new disk takes it");
         let mut spare =
             Spare { disk, store: self.env.setup.is_on_disk.then(Default::default), timer: self.timer() };
-        let way = WayBack::Backup { bytes: &backup, now: TIME_OF_DAY };
+        for _ in 0..self.dice().below(4) {
+            let way = WayBack::Backup { bytes: &spoiled(&backup, &mut self.dice()), now: TIME_OF_DAY };
+            let is_taken = spare.go_back(self.program, way, config, None, &mut None).0.is_ok()
+                || read(&spare.disk).is_ok();
+            self.tell(Fact::Misled { node, by: "a damaged backup", is_taken })?;
+        }
+        let way = if self.dice().below(4) == 3 {
+            spare.store = spare.store.map(|_| Default::default());
+            WayBack::State {
+                bytes: &replica.state_bytes(),
+                last: LogId { term: replica.raft().term(), index: Index(1 << 40) },
+            }
+        } else {
+            let lost_time = Duration::from_secs(self.dice().below(3));
+            due.time = due.time.map(|time| time + lost_time);
+            WayBack::Backup { bytes: &backup, now: TIME_OF_DAY + lost_time }
+        };
         self.attempt(node, &mut spare, way, config)?.map_err(|error| restore::refused(node, &error))?;
         self.tell(Fact::Drilled { node, is_backup: true, is_salvaged: false })?;
         self.try_out(node, spare, config, (due, self.cluster.oracles.committed()))
@@ -103,10 +121,15 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let is_member =
             after.as_ref().is_some_and(|after| after.configuration().names(after.identity().member));
 
+        self.try_wrong_store(node, &spare, config)?;
+        let is_plain = damaged.is_empty() && is_member && before.as_ref().filter(is_whole).is_some();
         let d = &mut self.dice();
         let ahead = Index([1 << 32, 1 << 52, 1 << 61, u64::MAX / 2, u64::MAX][d.below(5) as usize]);
         let random = d.below(1 << 32);
         let (mut way, mut ahead) = (WayBack::Disk { ahead, random }, ahead);
+        if is_plain && ahead <= Index(1 << 52) {
+            way = WayBack::Log { ahead, random };
+        }
         let mut result = self.attempt(node, &mut spare, way, config)?;
         // The operator follows the advice.
         if let Err(BootstrapError::Index { most, .. }) = result {
@@ -126,6 +149,20 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.try_out(node, spare, config, (Likeness { digest, time: None }, ahead))
     }
 
+    /// The operator takes the store of the next node for that of this one.
+    fn try_wrong_store(&mut self, node: usize, spare: &Spare, config: &ReplicaConfig) -> Result<(), Breach> {
+        let other = (node + 1) % self.cluster.nodes.len();
+        let kept = &self.cluster.nodes[other].store.kept;
+        if other == node || kept.stored.index() == Index(0) {
+            return Ok(());
+        }
+        let mut mixed = Spare { disk: spare.disk.clone(), store: Some(kept.clone()), timer: spare.timer };
+        let way = WayBack::Disk { ahead: Index(1 << 32), random: 0 };
+        let is_taken = mixed.go_back(self.program, way, config, None, &mut None).0.is_ok()
+            || trial::starts(self.program, mixed, config);
+        self.tell(Fact::Misled { node, by: "the store of another member", is_taken })
+    }
+
     /// Repeats a way back until no crash ends it. Returns the last entry that the first attempt has planned to keep.
     fn attempt(
         &mut self,
@@ -133,7 +170,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         spare: &mut Spare,
         way: WayBack<'_>,
         config: &ReplicaConfig,
-    ) -> Result<Result<raft_core::LogId, BootstrapError>, Breach> {
+    ) -> Result<Result<LogId, BootstrapError>, Breach> {
         let (program, mut kept) = (self.program, None);
         let d = &mut self.dice();
         let (mut crashes, mut survived) = (d.below(CRASHES_MAX + 1), 0);
@@ -151,7 +188,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             lose_power(&mut spare.disk, d);
             let has_changed = spare.store.as_ref().map(|kept| &kept.stored) != stored.as_ref();
             let is_done = |restored: &Restored| restored.base().index >= Index(1 << 32);
-            let is_new = matches!(way, WayBack::Backup { .. });
+            let is_new = matches!(way, WayBack::Backup { .. } | WayBack::State { .. });
             match read(&spare.disk) {
                 Ok(restored) if is_done(&restored) => break Ok(()),
                 Ok(_) if has_changed || is_new => return Err(restore::starts_half_done(node)),
@@ -193,41 +230,4 @@ fn not_replaced(cut: &Restored, uncut: Option<&Restored>) -> Index {
         !uncut.hard_state().abstaining && start.is_some_and(|start| start.term == last.term)
     };
     if uncut.is_some_and(holds) { last.index } else { cut.knowledge().commit.min(last.index) }
-}
-
-fn lose_power(disk: &mut VirtualDisk, d: &mut Draw<'_>) {
-    let mut luck = [0, u64::MAX, d.below(1 << 62)][d.below(3) as usize];
-    disk.power_loss(&mut || {
-        luck = luck.rotate_left(1);
-        luck & 1 == 1
-    });
-}
-
-/// Damages up to two places of the log, its snapshots and the hard state. Returns their files.
-fn decay(disk: &mut VirtualDisk, d: &mut Draw<'_>) -> Vec<String> {
-    let mut damaged = Vec::new();
-    for _ in 0..d.below(3) {
-        let prefix = [SEGMENTS, SEGMENTS, SEGMENTS, SNAPSHOTS, "hard-state-"][d.below(5) as usize];
-        let mut files: Vec<String> =
-            disk.names().filter(|name| name.starts_with(prefix)).map(str::to_owned).collect();
-        // One hard-state file is as good as both.
-        if prefix != "hard-state-" && !files.is_empty() {
-            files = vec![files.swap_remove(d.below(files.len() as u64) as usize)];
-        }
-        for file in files {
-            let written = disk
-                .read(&file)
-                .unwrap_or_default()
-                .chunks(SECTOR)
-                .take_while(|sector| *sector != [0; SECTOR]);
-            let sector = d.below(written.count() as u64 + 1);
-            if prefix == "hard-state-" || d.below(8) == 0 {
-                disk.lose(&file);
-            } else {
-                disk.rot(&file, sector, &mut |bytes| bytes[SECTOR / 4] ^= 1);
-            }
-            damaged.push(file);
-        }
-    }
-    damaged
 }

@@ -5,7 +5,7 @@ use raft_core::message::{Envelope, Message};
 use raft_core::{ChangeOutcome, Term};
 use raft_sim_oracles::failure::Breach;
 
-use super::{Fact, Host};
+use super::{Fact, Host, Tape};
 use crate::env::Event;
 use crate::schedule::FaultKind;
 
@@ -24,6 +24,8 @@ pub(in crate::replicas) enum Cue<'a> {
     Started { node: usize },
     /// A process has sent a message.
     Sent { node: usize, envelope: &'a Envelope },
+    /// A process is about to handle a message.
+    Takes { node: usize, envelope: &'a Envelope },
     /// A process asks for votes, or leads.
     Stands { node: usize, leads: bool },
     /// A process that did not lead was elected.
@@ -80,6 +82,9 @@ pub(in crate::replicas) trait Hooks<'s>: Sized {
 
     /// Whether a message of a node is lost before it reaches a link.
     fn loses_message(host: &mut Host<'_, 's, Self>, node: usize, message: &Message) -> bool;
+
+    /// What happens to the file of a recording before it is replayed.
+    fn spoil_recording(host: &mut Host<'_, 's, Self>, file: &mut Vec<u8>) -> Tape;
 
     /// Whether an operation fails that the disk would take.
     fn fails_op(host: &mut Host<'_, 's, Self>, node: usize, op: &DiskOp) -> bool;

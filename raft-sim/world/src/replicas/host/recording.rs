@@ -5,12 +5,9 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Fact, Hooks, Host};
 use crate::cluster::node::Recording;
-use crate::rules::fact::Tape;
 
 /// A file covers between so many events of the run.
 const EVENTS: (u64, u64) = (32, 2_048);
-/// One file in so many is cut off, and one has a flipped bit.
-const SPOILED: u64 = 16;
 
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// A process has no action left.
@@ -56,19 +53,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         // After a trial, the run has these files again.
         let running = self.cluster.nodes[node].running().filter(|_| self.env.trial.is_none());
         for mut file in running.map(|running| running.replica.take_recordings(open)).unwrap_or_default() {
-            let (choices, stream) = (&mut self.env.choices, self.env.drill_stream);
-            let place = choices.log_uniform(stream, 1, file.len() as u64) as usize - 1;
-            let tape = match choices.below(stream, SPOILED) {
-                1 => {
-                    file.truncate(place);
-                    Tape::Cut
-                }
-                2 => {
-                    file[place] ^= 1;
-                    Tape::Flipped
-                }
-                _ => Tape::Whole,
-            };
+            let tape = F::spoil_recording(self, &mut file);
             self.tell(Fact::Replayed { node, tape, replay: &self.program.replay(&file) })?;
         }
         Ok(())

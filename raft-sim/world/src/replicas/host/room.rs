@@ -26,7 +26,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// A host goes on without its snapshot of so many bytes.
-    pub(super) fn put_off_snapshot(&mut self, node: usize, bytes: u64) -> Result<(), Breach> {
+    pub(super) fn put_off_snapshot(&mut self, node: usize, file: &str, bytes: u64) -> Result<(), Breach> {
+        let _ = self.env.machines[node].disk.remove(file); // Only a file that was to grow exists.
         self.tell(Fact::SnapshotPutOff { node, bytes })?;
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         running.replica.handle_snapshot_put_off();

@@ -15,11 +15,22 @@ use crate::rules::fact::Fact;
 use crate::rules::reads::Reads;
 use crate::rules::replica::errors;
 
+/// How far the file of a copy may grow: not at all, less than any copy needs, less than some do, or as it likes.
+const ROOMS: [u64; 4] = [0, 4 << 10, 8 << 10, u64::MAX];
+
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// A replica froze its state. The content of the snapshot is fixed now, and each disk operation takes its time.
     pub(super) fn start_writing(&mut self, node: usize, job: &dyn Frozen) -> Result<(), Breach> {
-        let (ops, written) = job.write().map_err(|error| errors::unwritten(node, &error))?;
-        self.tell(Fact::SnapshotBegun { node, ops: &ops, last: job.last(), length: written.meta().length })?;
+        let room =
+            if self.env.setup.is_on_disk { self.env.choices.pick(self.env.drill_stream, &ROOMS) } else { 0 };
+        let (ops, written) = job.write(room).map_err(|error| errors::unwritten(node, &error))?;
+        self.tell(Fact::SnapshotBegun {
+            node,
+            ops: &ops,
+            last: job.last(),
+            length: written.meta().length,
+            room,
+        })?;
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         running.writing = Some(Writing { job: Job { ops, next: 0 }, written });
         self.plan_writing(node);
@@ -51,8 +62,13 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         };
         match (self.end_op(node, &writing.job)?, &writing.job.ops[writing.job.next]) {
             (None, _) => {}
-            (Some(Tally::DiskFull), DiskOp::Create { bytes, .. }) if self.env.setup.puts_off_snapshots => {
-                return self.put_off_snapshot(node, *bytes);
+            (Some(Tally::DiskFull), DiskOp::Create { file, bytes }) if self.env.setup.puts_off_snapshots => {
+                return self.put_off_snapshot(node, file, *bytes);
+            }
+            (Some(Tally::DiskFull), DiskOp::Write { file, offset, bytes })
+                if self.env.setup.puts_off_snapshots =>
+            {
+                return self.put_off_snapshot(node, file, offset + bytes.len() as u64);
             }
             (Some(effect), _) => return self.disk_failed(node, effect),
         }

@@ -6,7 +6,7 @@ use raft_sim_oracles::failure::Breach;
 use super::{Hooks, Host};
 use crate::env::Crash;
 use crate::erased::Home;
-use crate::machine::model::Model;
+use crate::machine::model::{Failing, Model};
 use crate::rules::fact::Fact;
 use crate::store::{self, Disk, Fuse, Mishap, Remains};
 
@@ -33,7 +33,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             let disk = Disk::of_process(std::mem::take(&mut one.store.files), fuse);
             return Home::Files(one.store_disk.insert(disk).clone());
         }
-        Home::Model(Model::new(one.store.kept.clone(), fuse.map(|fuse| fuse.after)))
+        Home::Model(Model::new(
+            one.store.kept.clone(),
+            fuse.map(|fuse| Failing::drawn(fuse.after, fuse.sectors)),
+        ))
     }
 
     /// After the chaos, no fault strikes a store.
@@ -43,7 +46,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             one.store_disk.iter().for_each(Disk::heal);
             let model =
                 one.running_mut().and_then(|running| running.replica.observations_mut().model.as_mut());
-            model.into_iter().for_each(|model| model.fails_after = None);
+            model.into_iter().for_each(|model| model.failing = None);
         }
     }
 

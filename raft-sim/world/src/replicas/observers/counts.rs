@@ -10,7 +10,7 @@ use crate::cluster::versions::EARLIER;
 use crate::counts::Tally;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::env::Event;
-use crate::rules::fact::{Fact, Input, Order, StopCause};
+use crate::rules::fact::{Fact, Input, Order, StopCause, Tape};
 
 impl<'s> Audit<'_, 's> {
     #[inline(always)]
@@ -101,7 +101,16 @@ impl<'s> Audit<'_, 's> {
                 ChangeOutcome::LeaderChanged => Tally::ChangesCutOff,
             }),
             Fact::Defers { .. } => counts.tally(Tally::LatePolls),
-            Fact::Replayed { .. } => counts.tally(Tally::Recordings),
+            Fact::Replayed { tape, .. } => {
+                counts.tally(Tally::Recordings);
+                counts.tally_many(Tally::RecordingsSpoiled, (tape != Tape::Whole).into());
+            }
+            Fact::RehearsalEnded { copy, .. } => {
+                counts.tally(Tally::Rehearsals);
+                counts.tally_many(Tally::ForgedMessages, copy.forgeries());
+                counts.tally_many(Tally::RehearsedStops, copy.replica.stopped().is_some().into());
+            }
+            Fact::Misled { .. } => counts.tally(Tally::WrongSources),
             Fact::LogReplayed { .. } => counts.tally(Tally::LogsReplayed),
             Fact::ReadEarly { .. } => counts.tally(Tally::Migrations),
             Fact::AskedForRoom { .. } => counts.tally(Tally::AskedForRoom),
@@ -114,7 +123,11 @@ impl<'s> Audit<'_, 's> {
             Fact::Loaded { node, loaded, asked_in, .. } => self.count_load(node, loaded, asked_in),
             Fact::Replaced { .. } => counts.tally(Tally::Wiped),
             Fact::SnapshotGranted { .. } => counts.tally(Tally::SnapshotsAsked),
-            Fact::SnapshotBegun { node, length, .. } => {
+            Fact::SnapshotBegun { node, length, ops, .. } => {
+                counts.tally_many(
+                    Tally::CopiesInOnePass,
+                    matches!(ops, [DiskOp::Create { bytes: 0, .. }, ..]).into(),
+                );
                 counts.tally(Tally::SnapshotsFrozen);
                 let is_copy = length > 0 && self.is(node, |running| running.replica.is_on_disk());
                 self.env.counts.tally_many(Tally::StatesCopied, is_copy.into());

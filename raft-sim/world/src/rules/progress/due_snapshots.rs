@@ -68,9 +68,12 @@ impl DueSnapshots {
         Ok(())
     }
 
-    /// A state that keeps the time estimates its length, and its sessions come on top.
+    /// A state that keeps the time, or is in the simulator's store, estimates its length, and its sessions come on top.
     fn note_estimate(&mut self, scene: Scene<'_>, node: usize) {
-        if let Some(running) = scene.cluster.nodes[node].running().filter(|it| it.replica.is_timed()) {
+        if let Some(running) = scene.cluster.nodes[node]
+            .running()
+            .filter(|it| it.replica.is_timed() || scene.env.setup.is_on_disk)
+        {
             let sessions = running.replica.sessions();
             self.longest =
                 self.longest.max(ESTIMATE_MAX + sessions.bytes() + 64 * (1 + sessions.count() as u64));

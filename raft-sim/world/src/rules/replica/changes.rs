@@ -44,7 +44,9 @@ impl Changes {
         offices: &Offices,
     ) -> Result<(), Breach> {
         match fact {
-            Fact::Joint { node } => check_joint(scene, offices, node)?,
+            Fact::Joint { node } if !scene.cluster.changes.forces(node) => {
+                check_joint(scene, offices, node, &scene.cluster.roll.latest[node].1.voters)?
+            }
             Fact::Ordered { node, order, refusal: None } => self.note_order(scene, node, order),
             Fact::ChangeEnded { node, id, outcome } => {
                 check_ended(scene, node, id, outcome)?;
@@ -111,9 +113,14 @@ impl Changes {
     }
 }
 
-/// A leader has appended a joint configuration.
-fn check_joint(scene: Scene<'_>, offices: &Offices, leader: usize) -> Result<(), Breach> {
-    let target = Configuration::of_voters(&scene.cluster.roll.latest[leader].1.voters);
+/// A leader has appended a joint configuration that leads to these voters, and was not forced to.
+pub(super) fn check_joint(
+    scene: Scene<'_>,
+    offices: &Offices,
+    leader: usize,
+    voters: &MemberSet,
+) -> Result<(), Breach> {
+    let target = Configuration::of_voters(voters);
     let since = scene.env.now.saturating_sub(LATELY_TIMEOUTS * scene.cluster.nodes[leader].election_timeout);
     let Some(running) = scene.cluster.nodes[leader].running() else { return Ok(()) };
     let Some(office) = offices.of(leader).filter(|office| !office.is_excused && !running.lost_time) else {
@@ -136,7 +143,7 @@ fn check_joint(scene: Scene<'_>, offices: &Offices, leader: usize) -> Result<(),
             Some(_) => VoteDecision::Granted,
         }
     };
-    if !scene.cluster.changes.forces(leader) && !elects_with(&target, known_vote) {
+    if !elects_with(&target, known_vote) {
         let what = format!(
             "n{} changes the voters to {:?}, and those that answer it can't elect anybody",
             leader + 1,

@@ -62,10 +62,11 @@ impl Damage {
                 self.is_repaired[node] = true;
                 return Ok(());
             }
-            Fact::Reread { node, drill } => return super::damaged_start::check(node, drill),
+            Fact::Reread { node, drill } => return super::damaged_start::check(scene, node, drill),
             Fact::ReadEarly { node, last, covered, found } => {
                 return super::damaged_start::check_early(node, (last, covered), found);
             }
+            Fact::Misled { node, by, is_taken: true } => ("restore", node, format!("begins from {by}")),
             Fact::ScrubberIdles { node } => ("scrub", node, "will never scrub again".to_owned()),
             Fact::MetDamage { node } if self.is_repaired[node] => (
                 "repair-lasts",

@@ -1,12 +1,14 @@
 //! A node that starts from a damaged disk has all that it had, or abstains. It keeps its term and its vote, and its repair lasts.
 
-use raft_core::{Index, LogId, Payload, RestoreError, Restored, Term};
+use raft_core::{Config, Epoch, Index, Instant, LogId, Payload, Raft, RestoreError, Restored, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
+use crate::cluster::Scene;
 use crate::rules::fact::{Inspected, Reread};
 
 #[cold]
-pub(super) fn check(node: usize, drill: &Reread) -> Result<(), Breach> {
+pub(super) fn check(scene: Scene<'_>, node: usize, drill: &Reread) -> Result<(), Breach> {
+    check_commit(scene, node, drill)?;
     // Only the last batch may be torn: each one shows that those before it were synced.
     if let Some(batches @ 2..) = drill.hole {
         let what = format!(
@@ -19,10 +21,20 @@ pub(super) fn check(node: usize, drill: &Reread) -> Result<(), Breach> {
         Err(RestoreError::SoleVoterDamaged { .. }) => None,
         // A host would make a new member of it, with the old name.
         Err(RestoreError::NotInitialised) => Some("takes its directory for a new one".to_owned()),
-        Err(_) if drill.is_ruin => None,
+        Err(error)
+            if drill.may_refuse
+                && (drill.may_abstain || matches!(error, RestoreError::Unsupported { .. })) =>
+        {
+            None
+        }
         Err(error) => Some(format!("refuses to start ({error})")),
-        Ok((_, 1..)) if !drill.is_ruin => Some("has not repaired a damaged copy".to_owned()),
-        Ok((after, _)) if drill.is_whole && after.hard_state().abstaining => Some("abstains".to_owned()),
+        Ok((_, 1..)) if !drill.may_refuse => Some("has not repaired a damaged copy".to_owned()),
+        Ok((after, _))
+            if !drill.may_refuse
+                && epoch_of(after).zip(epoch_of(&drill.before)).is_some_and(|(has, had)| has != had) =>
+        {
+            Some("is in another epoch".to_owned())
+        }
         Ok((after, _)) => difference(&drill.before, after).map(str::to_owned),
     };
     let of_founding = || drill.founded.as_ref().and_then(|(kept, found)| founding_mistake(*kept, found));
@@ -32,6 +44,30 @@ pub(super) fn check(node: usize, drill: &Reread) -> Result<(), Breach> {
     let Some(wrong) = wrong.or_else(of_founding).or(of_tools) else { return Ok(()) };
     let what = format!("on a copy of its disk, n{} {wrong}, after {}", node + 1, drill.steps);
     Err(Breach::new(FailureKind::Invariant, "damaged-start", what))
+}
+
+/// Damage may bring entries back that a leader had replaced. The node must not take those for committed.
+fn check_commit(scene: Scene<'_>, node: usize, drill: &Reread) -> Result<(), Breach> {
+    let Ok((after, _)) = &drill.after else { return Ok(()) };
+    let commit = after.knowledge().commit.min(after.last().index);
+    let terms = term_at(after, commit).zip(scene.cluster.oracles.committed_term(commit));
+    if terms.is_none_or(|(own, committed)| own == committed)
+        || !drill.is_of_cluster
+        || scene.cluster.epochs.len() > 1
+    {
+        return Ok(());
+    }
+    let what = format!(
+        "on a copy of its disk, n{} takes a replaced entry at {commit} for committed, after {}",
+        node + 1,
+        drill.steps
+    );
+    Err(Breach::new(FailureKind::Invariant, "commit-quorum", what))
+}
+
+/// The epoch in which a core that starts from this would speak.
+fn epoch_of(disk: &Restored) -> Option<Epoch> {
+    Raft::new(Config::default(), disk.clone(), Instant(0), 0).ok().map(|raft| raft.identity().epoch)
 }
 
 /// An early directory has what its release wrote. Each byte of a command there is its index.

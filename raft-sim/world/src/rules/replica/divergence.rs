@@ -1,7 +1,7 @@
 //! Once a majority has compared its digests with those of a node whose state is wrong, the node must stop at once. A node whose state
-//! is right never does.
+//! is right never does. A copy of a leader's state is no second opinion, so it tells no digest before it has compared some.
 
-use raft_core::message::{Message, StateDigest};
+use raft_core::message::{Envelope, Message, StateDigest};
 use raft_core::replica::StopReason;
 use raft_core::{Boot, Index, Member, MemberSet, Violation};
 use raft_sim_oracles::failure::{Breach, FailureKind};
@@ -56,7 +56,10 @@ impl Divergence {
     ) -> Result<(), Breach> {
         match fact {
             Fact::Diverged { node } => self.comparisons[node] = Comparisons::default(),
-            Fact::Sent { node, envelope } => self.note_own_digest(scene, node, &envelope.message),
+            Fact::Sent { node, envelope: Envelope { message: Message::StateDigest(digest), .. } } => {
+                check_witness(scene, node, digest.last.index)?;
+                self.note_own_digest(scene, node, *digest)
+            }
             // A digest that leaves no majority possible is reported, and counts all the same.
             Fact::Took { node, envelope, result: Ok(()) | Err(Violation::StatesDiffer { .. }), .. } => {
                 if let Message::StateDigest(digest) = envelope.message {
@@ -96,8 +99,7 @@ impl Divergence {
     }
 
     /// A node with a wrong state tells its digest.
-    fn note_own_digest(&mut self, scene: Scene<'_>, node: usize, message: &Message) {
-        let Message::StateDigest(digest) = *message else { return };
+    fn note_own_digest(&mut self, scene: Scene<'_>, node: usize, digest: StateDigest) {
         let Some(running) = scene.cluster.nodes[node].running().filter(|_| scene.differs(node)) else {
             return;
         };
@@ -204,6 +206,20 @@ impl Divergence {
             }
         }
     }
+}
+
+/// A node tells the digest of its state at this index.
+fn check_witness(scene: Scene<'_>, node: usize, index: Index) -> Result<(), Breach> {
+    let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
+    let (copies, at) = running.copied;
+    if copies == 0
+        || index <= at
+        || running.replica.applied().0 > at.0 + scene.env.setup.settings.digest_every
+    {
+        return Ok(());
+    }
+    let what = format!("n{} has copied a state at {at}, and speaks for it at {index} already", node + 1);
+    Err(Breach::new(FailureKind::Invariant, "divergence", what))
 }
 
 /// The number of the last digest that a node took, counted from the beginning of the log.

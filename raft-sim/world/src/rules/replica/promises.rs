@@ -37,7 +37,8 @@ fn check_size(node: usize, message: &Message, settings: &Settings) -> Result<(),
 }
 
 /// The file of a node's own snapshot is created with its whole length: a full disk shows at once, and not in the middle.
-fn check_allocated(node: usize, ops: &[DiskOp]) -> Result<(), Breach> {
+/// Only within the room that its host has named may it grow instead.
+fn check_allocated(node: usize, ops: &[DiskOp], room: u64) -> Result<(), Breach> {
     let (mut created, mut written) = (0, 0);
     for op in ops {
         match op {
@@ -46,7 +47,7 @@ fn check_allocated(node: usize, ops: &[DiskOp]) -> Result<(), Breach> {
             DiskOp::Sync { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => {}
         }
     }
-    if created == written {
+    if created == written || (created == 0 && written <= room) {
         return Ok(());
     }
     let what = format!("n{} creates a file of {created} bytes for a snapshot of {written}", node + 1);
@@ -114,7 +115,7 @@ impl Promises {
             Fact::Took { node, envelope: Envelope { message: Message::RecallAnswer(_), .. }, .. }
             | Fact::ClockSetBack { node } => self.recalls[node].end(),
             Fact::BatchBegun { node, ops, .. } => check_batch(node, ops)?,
-            Fact::SnapshotBegun { node, ops, .. } => check_allocated(node, ops)?,
+            Fact::SnapshotBegun { node, ops, room, .. } => check_allocated(node, ops, room)?,
             _ => {}
         }
         Ok(())

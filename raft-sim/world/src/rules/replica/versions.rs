@@ -1,17 +1,20 @@
 //! No node uses a feature level that its own version or that of another member does not know.
 
-use raft_core::message::Message;
+use raft_core::message::{Envelope, Message};
 use raft_core::{Configuration, FeatureLevel, Index, Member, Raft};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
-use crate::cluster::Scene;
 use crate::cluster::versions::{EARLIER, level_of};
+use crate::cluster::{ByNode, Scene};
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
 /// The rules about feature levels.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Levels;
+pub(crate) struct Levels {
+    /// By leader: the nodes whose last answer has named the earlier level, as bits.
+    earlier: ByNode<u16>,
+}
 
 impl Levels {
     #[inline(always)]
@@ -23,10 +26,48 @@ impl Levels {
     ) -> Result<(), Breach> {
         match fact {
             Fact::Sent { node, envelope } => check_level(scene, node, &envelope.message)?,
-            Fact::LevelAccepted { node, present, to } => check_raise(scene, node, present, to)?,
+            Fact::LevelAccepted { node, present, to } => self.check_raise(scene, node, present, to)?,
+            Fact::Elected { node, .. } => self.earlier[node] = 0,
+            Fact::Took { node, from, envelope, result: Ok(()), before }
+                if envelope.message.term() == before.term =>
+            {
+                self.note_answer(scene, (from, node), envelope)
+            }
             _ => {}
         }
         Ok(())
+    }
+
+    fn note_answer(&mut self, scene: Scene<'_>, (from, node): (usize, usize), envelope: &Envelope) {
+        let level = match &envelope.message {
+            Message::AppendAcknowledgement(answer) => answer.feature_level,
+            Message::HeartbeatAnswer(answer) => answer.feature_level,
+            _ => return,
+        };
+        let is_earlier = level == EARLIER && scene.cluster.members[from] == envelope.from;
+        self.earlier[node] = self.earlier[node] & !(1 << from) | u16::from(is_earlier) << from;
+    }
+
+    /// A leader has accepted to change the feature level of this configuration.
+    pub(super) fn check_raise(
+        &self,
+        scene: Scene<'_>,
+        leader: usize,
+        present: &Configuration,
+        to: FeatureLevel,
+    ) -> Result<(), Breach> {
+        // A member that is on no node has lost its disk, or has never run.
+        let is_old = |member: &Member| match scene.cluster.members.iter().position(|own| own == member) {
+            Some(node) => {
+                scene.cluster.versions.once >> node & 1 == 0 || self.earlier[leader] >> node & 1 == 1
+            }
+            None => scene.cluster.members.iter().all(|own| own.id != member.id),
+        };
+        let Some(member) = present.members().filter(|_| to > present.feature_level).find(is_old) else {
+            return Ok(());
+        };
+        let what = format!("n{} raises the level, and {member} does not know it", leader + 1);
+        Err(Breach::new(FailureKind::Invariant, "feature-level", what))
     }
 }
 
@@ -53,24 +94,5 @@ fn check_level(scene: Scene<'_>, node: usize, message: &Message) -> Result<(), B
         return Ok(());
     }
     let what = format!("n{} sends {}, which the earlier version does not know", node + 1, message.name());
-    Err(Breach::new(FailureKind::Invariant, "feature-level", what))
-}
-
-/// A leader has accepted to change the feature level of this configuration.
-fn check_raise(
-    scene: Scene<'_>,
-    leader: usize,
-    present: &Configuration,
-    to: FeatureLevel,
-) -> Result<(), Breach> {
-    // A member that is on no node has lost its disk, or has never run.
-    let never_knew = |member: &Member| match scene.cluster.members.iter().position(|own| own == member) {
-        Some(node) => scene.cluster.versions.once >> node & 1 == 0,
-        None => scene.cluster.members.iter().all(|own| own.id != member.id),
-    };
-    let Some(member) = present.members().filter(|_| to > present.feature_level).find(never_knew) else {
-        return Ok(());
-    };
-    let what = format!("n{} raises the level, and {member} never knew it", leader + 1);
     Err(Breach::new(FailureKind::Invariant, "feature-level", what))
 }

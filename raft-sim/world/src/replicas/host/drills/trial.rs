@@ -13,7 +13,7 @@ use crate::cluster::node::initialised;
 use crate::disk::VirtualDisk;
 use crate::disk_ops::perform;
 use crate::erased::{Action, AnyReplica, Home, Program, WayBack};
-use crate::machine::model::{Kept, Model};
+use crate::machine::model::{Failing, Kept, Model};
 use crate::machine::timer::Timer;
 use crate::rules::replica::restore::{Likeness, Seen};
 use crate::swarm::Spec;
@@ -42,10 +42,9 @@ impl Spare {
         kept: &mut Option<LogId>,
     ) -> (Result<(), BootstrapError>, bool) {
         let remains = Rc::new(RefCell::new((self.store.clone().unwrap_or_default(), false)));
-        let model = self
-            .store
-            .clone()
-            .map(|kept| Model::new(kept, fuse.map(|(_, store)| store)).reporting_to(&remains));
+        let model = self.store.clone().map(|kept| {
+            Model::new(kept, fuse.map(|(disk, store)| Failing::drawn(store, disk))).reporting_to(&remains)
+        });
         let (mut left, mut is_struck) = (fuse.map_or(u64::MAX, |(disk, _)| disk), false);
         let mut operate = |disk: &mut VirtualDisk, op: DiskOp| {
             is_struck |= left == 0;
@@ -110,6 +109,11 @@ pub(super) fn run<'s>(
     })
 }
 
+/// Whether a process starts on a machine.
+pub(super) fn starts(program: &dyn Program, spare: Spare, config: &ReplicaConfig) -> bool {
+    Process::start(program, spare, config).is_ok()
+}
+
 impl<'s> Process<'s> {
     fn start(
         program: &(dyn Program + 's),
@@ -147,7 +151,7 @@ impl<'s> Process<'s> {
                     replica.handle_receive_done(now);
                 }
                 Some(Action::TakeSnapshot(job)) => {
-                    let Ok((ops, written)) = job.write() else { return };
+                    let Ok((ops, written)) = job.write(u64::MAX) else { return };
                     perform_all(disk, &ops);
                     replica.handle_snapshot_written(now, &written);
                 }

@@ -1,0 +1,202 @@
+//! A copy of one process that goes on alone. It has no peers, and nothing that it writes reaches a disk.
+
+use raft_core::journal::{Directory, WrittenSnapshot};
+use raft_core::message::Envelope;
+use raft_core::replica::store::StoreError;
+use raft_core::replica::{SessionId, Ticket};
+use raft_core::{ChangeId, FeatureLevel, Instant, NodeId, Span, Status, Target};
+
+use super::node::{Node, Reading};
+use crate::disk::VirtualDisk;
+use crate::erased::{Action, AnyReplica, Value};
+use crate::machine::Padded;
+use crate::machine::model::Failing;
+
+/// A replica that has more actions than this at once is in a loop.
+pub(crate) const ACTIONS_MAX: usize = 100_000;
+
+/// What can happen to the copy.
+#[derive(Clone, Debug)]
+pub(crate) enum Stimulus<'s> {
+    Tick,
+    /// The time passes until the tick that it asks for.
+    Wait,
+    /// Its clock shows less at the next call.
+    ClockBack(Span),
+    /// Those of its jobs end that these bits name: the batch, the incoming snapshot, its own one, a read, the work.
+    Finish(u8),
+    Message {
+        envelope: Envelope,
+        is_forged: bool,
+    },
+    Command(Padded<Value<'s>>),
+    Query(Value<'s>),
+    Open,
+    Close,
+    Members(Target),
+    Level(FeatureLevel),
+    Cancel,
+    Transfer(Option<NodeId>),
+    StepDown,
+    Wake,
+    TakeSnapshot,
+    RequestSnapshot,
+    /// The simulator's store will fail.
+    FailStore(Failing),
+    FailDisk,
+    FailApplier,
+    FailSnapshot,
+}
+
+/// What a call has returned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Returned {
+    Nothing,
+    Error,
+    Ticket(Ticket),
+    Change(ChangeId),
+}
+
+/// A stimulus, and what has come of it.
+pub(crate) struct Step<'s> {
+    pub(crate) stimulus: Stimulus<'s>,
+    pub(crate) now: Instant,
+    pub(crate) returned: Returned,
+    pub(crate) actions: Vec<Action<'s>>,
+    pub(crate) status: Status,
+    pub(crate) is_stopped: bool,
+}
+
+/// The copy, with its jobs and all its steps.
+pub(crate) struct Rehearsal<'s> {
+    pub(crate) replica: Box<dyn AnyReplica + 's>,
+    pub(crate) steps: Vec<Step<'s>>,
+    now: Instant,
+    has_batch: bool,
+    is_receiving: bool,
+    written: Option<WrittenSnapshot>,
+    /// Only those of the original: later ones may be of what no disk has.
+    reads: Vec<Reading>,
+    pub(crate) has_work: bool,
+    change: ChangeId,
+}
+
+impl<'s> Rehearsal<'s> {
+    /// None unless the node runs, and its host has seen all that it has to say.
+    pub(crate) fn of(node: &Node<'s>, now: Instant) -> Option<Rehearsal<'s>> {
+        let running = node.running().filter(|running| !running.has_deferred && !running.is_set_back)?;
+        // A copy would share a user's store.
+        let mut replica = node.store_disk.is_none().then(|| running.replica.fork())?;
+        replica.end();
+        Some(Rehearsal {
+            replica,
+            steps: Vec::new(),
+            now,
+            has_batch: node.job.is_some(),
+            is_receiving: running.receiving.is_some(),
+            written: running.writing.as_ref().map(|writing| writing.written.clone()),
+            reads: running.reads.values().map(|(_, reading)| reading.clone()).collect(),
+            has_work: running.work.is_some(),
+            change: ChangeId(0),
+        })
+    }
+
+    /// Takes one step. `disk` is that of the original.
+    pub(crate) fn take(&mut self, stimulus: Stimulus<'s>, disk: &VirtualDisk) {
+        let returned = self.call(&stimulus, disk);
+        if let Returned::Change(id) = returned {
+            self.change = id;
+        }
+        let mut actions = Vec::new();
+        while let Some(action) = self.replica.poll_action().filter(|_| actions.len() < ACTIONS_MAX) {
+            self.has_batch |= matches!(action, Action::Disk(_));
+            self.is_receiving |= matches!(action, Action::Receive(_));
+            actions.push(action);
+        }
+        self.has_work = self.has_work || self.replica.begin_work().is_some();
+        let (status, is_stopped) = (self.replica.status(), self.replica.stopped().is_some());
+        self.steps.push(Step { stimulus, now: self.now, returned, actions, status, is_stopped });
+    }
+
+    /// How many forged messages it has had.
+    pub(crate) fn forgeries(&self) -> u64 {
+        self.steps
+            .iter()
+            .filter(|step| matches!(step.stimulus, Stimulus::Message { is_forged: true, .. }))
+            .count() as u64
+    }
+
+    /// All stimuli so far.
+    pub(crate) fn words(&self) -> String {
+        self.steps.iter().map(|step| format!("{:?}", step.stimulus)).collect::<Vec<_>>().join(", ")
+    }
+
+    fn call(&mut self, stimulus: &Stimulus<'s>, disk: &VirtualDisk) -> Returned {
+        let (replica, now) = (&mut *self.replica, self.now);
+        let of = |is_ok| if is_ok { Returned::Nothing } else { Returned::Error };
+        match stimulus {
+            Stimulus::Tick => replica.tick(now),
+            Stimulus::Wait => {
+                self.now = replica.next_tick().map_or(now, |due| due.max(now));
+                replica.tick(self.now);
+            }
+            Stimulus::ClockBack(span) => self.now = Instant(now.0.saturating_sub(span.0)),
+            Stimulus::Finish(jobs) => self.finish(*jobs, disk),
+            Stimulus::Message { envelope, .. } => {
+                return of(replica.handle_message(now, envelope.clone()).is_ok());
+            }
+            Stimulus::Command(command) => {
+                return Returned::Ticket(replica.propose(now, None, command.clone()));
+            }
+            Stimulus::Query(query) => return Returned::Ticket(replica.query(now, query)),
+            Stimulus::Open => return Returned::Ticket(replica.open_session(now)),
+            Stimulus::Close => return Returned::Ticket(replica.close_session(now, SessionId(0))),
+            Stimulus::Members(target) => {
+                return replica
+                    .change_membership(now, target.clone())
+                    .map_or(Returned::Error, Returned::Change);
+            }
+            Stimulus::Level(level) => {
+                return replica.change_feature_level(now, *level).map_or(Returned::Error, Returned::Change);
+            }
+            Stimulus::Cancel => return of(replica.cancel_change(now, self.change).is_ok()),
+            Stimulus::Transfer(to) => return of(replica.transfer_leadership(now, *to).is_ok()),
+            Stimulus::StepDown => return of(replica.step_down(now).is_ok()),
+            Stimulus::RequestSnapshot => return of(replica.request_snapshot(now).is_ok()),
+            Stimulus::Wake => replica.wake(now),
+            Stimulus::TakeSnapshot => replica.take_snapshot(),
+            Stimulus::FailStore(failing) => {
+                replica.observations_mut().model.iter_mut().for_each(|model| model.failing = Some(*failing))
+            }
+            Stimulus::FailDisk => replica.handle_disk_failed(now),
+            Stimulus::FailApplier => replica.handle_applier_failed(now, StoreError::new("it has panicked")),
+            Stimulus::FailSnapshot => replica.handle_snapshot_failed(now, "the state can't be read"),
+        }
+        Returned::Nothing
+    }
+
+    fn finish(&mut self, jobs: u8, disk: &VirtualDisk) {
+        let (replica, now, ends) = (&mut *self.replica, self.now, |job: u8| jobs >> job & 1 == 1);
+        if ends(0) && std::mem::take(&mut self.has_batch) {
+            replica.handle_batch_done(now);
+        }
+        if ends(1) && std::mem::take(&mut self.is_receiving) {
+            replica.handle_receive_done(now);
+        }
+        if let Some(written) = self.written.take_if(|_| ends(2)) {
+            replica.handle_snapshot_written(now, &written);
+        }
+        match self.reads.pop_if(|_| ends(3)) {
+            Some(Reading::Restore(job)) => _ = replica.restore(now, &job, disk),
+            Some(Reading::Load(job)) => replica.handle_loaded(
+                now,
+                job.run(&mut |file, offset, bytes| Directory::read(disk, file, offset, bytes)),
+            ),
+            None => {}
+        }
+        if ends(4) && std::mem::take(&mut self.has_work) {
+            replica.run_work(disk, u64::MAX);
+            replica.end_work(now);
+        }
+    }
+}

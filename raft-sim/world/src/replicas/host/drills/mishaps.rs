@@ -1,0 +1,54 @@
+//! What happens to the copies of a drill.
+
+use crate::choices::Draw;
+use crate::disk::{SECTOR, VirtualDisk};
+use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
+
+/// A backup with a flipped bit, without its end, or with more after it.
+pub(super) fn spoiled(backup: &[u8], d: &mut Draw<'_>) -> Vec<u8> {
+    let (mut bytes, far) = (backup.to_vec(), d.log_uniform(1, backup.len() as u64) as usize);
+    let place = if d.below(2) == 0 { far - 1 } else { backup.len() - far };
+    match d.below(5) {
+        0 | 1 => bytes[place] ^= 1 << d.below(8),
+        2 | 3 => bytes.truncate(place),
+        _ => bytes.extend_from_slice(&backup[..far]),
+    }
+    bytes
+}
+
+pub(super) fn lose_power(disk: &mut VirtualDisk, d: &mut Draw<'_>) {
+    let mut luck = [0, u64::MAX, d.below(1 << 62)][d.below(3) as usize];
+    disk.power_loss(&mut || {
+        luck = luck.rotate_left(1);
+        luck & 1 == 1
+    });
+}
+
+/// Damages up to two places of the log, its snapshots and the hard state. Returns their files.
+pub(super) fn decay(disk: &mut VirtualDisk, d: &mut Draw<'_>) -> Vec<String> {
+    let mut damaged = Vec::new();
+    for _ in 0..d.below(3) {
+        let prefix = [SEGMENTS, SEGMENTS, SEGMENTS, SNAPSHOTS, "hard-state-"][d.below(5) as usize];
+        let mut files: Vec<String> =
+            disk.names().filter(|name| name.starts_with(prefix)).map(str::to_owned).collect();
+        // One hard-state file is as good as both.
+        if prefix != "hard-state-" && !files.is_empty() {
+            files = vec![files.swap_remove(d.below(files.len() as u64) as usize)];
+        }
+        for file in files {
+            let written = disk
+                .read(&file)
+                .unwrap_or_default()
+                .chunks(SECTOR)
+                .take_while(|sector| *sector != [0; SECTOR]);
+            let sector = d.below(written.count() as u64 + 1);
+            if prefix == "hard-state-" || d.below(8) == 0 {
+                disk.lose(&file);
+            } else {
+                disk.rot(&file, sector, &mut |bytes| bytes[SECTOR / 4] ^= 1);
+            }
+            damaged.push(file);
+        }
+    }
+    damaged
+}
