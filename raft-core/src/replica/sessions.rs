@@ -236,6 +236,11 @@ impl Sessions {
         (sessions.open.len() <= sessions_max).then_some(sessions)
     }
 
+    /// The last entry that has used any session.
+    pub(super) fn last_use(&self) -> Index {
+        self.by_use.last_key_value().map_or(Index(0), |(index, _)| *index)
+    }
+
     fn enqueue(&mut self, session: SessionId, index: Index) {
         let last = self.by_use.last_key_value();
         assert!(last.is_none_or(|(last, _)| *last < index), "entries are applied in order");

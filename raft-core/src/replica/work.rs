@@ -6,7 +6,7 @@ use core::fmt;
 
 use super::applier::{Applied, Applier, Glance, Rules};
 use super::sessions::Sessions;
-use super::snapshots::{DueSnapshot, read_sessions};
+use super::snapshots::DueSnapshot;
 use super::{RestoreJob, SessionId, StateMachine, StopReason, Ticket};
 use crate::entry::Entry;
 use crate::journal::ReadBytes;
@@ -220,7 +220,7 @@ impl<S: StateMachine> Applier<S> {
     ) -> Result<Result<Option<StateDigest>, SourceError>, StopReason> {
         let unread = if self.state.store().is_some() {
             let mut source = Watched { source: job.plan.open(read), error: None };
-            match read_sessions(&mut source, job.plan.snapshot().length, job.limits()) {
+            match job.read_sessions(&mut source) {
                 Ok(sessions) => match self.install(job.last, sessions, &mut source) {
                     Ok(()) => None,
                     Err(error) => Some(source.error.ok_or(error)?),

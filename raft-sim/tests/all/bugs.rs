@@ -7,8 +7,13 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 94] = [
+const ORACLES: [&str; 99] = [
     "damaged-start",
+    "void-message",
+    "fail-stop",
+    "alone",
+    "random-timeout",
+    "store-calls",
     "recording",
     "stored-log",
     "damaged-state",

@@ -55,6 +55,8 @@ pub(crate) struct Env {
     pub(crate) fault_stream: Stream,
     /// For what is tried beside the run.
     pub(crate) drill_stream: Stream,
+    /// For the room that a host gives the copy of a state.
+    pub(crate) room_stream: Stream,
     /// For the order in which a resumed process handles the events that waited for it.
     wake_stream: Stream,
     pub(crate) network: Network,
@@ -111,6 +113,7 @@ impl Env {
             storm: None,
             struck: 0,
             fault_stream: choices.stream("fault", 0, 0),
+            room_stream: choices.stream("room for copies", 0, 0),
             drill_stream: choices.stream("drill", 0, 0),
             wake_stream: choices.stream("wake", 0, 0),
             choices,

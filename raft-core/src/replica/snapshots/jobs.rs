@@ -110,7 +110,7 @@ pub(in crate::replica) fn read_content<S: StateMachine>(
 }
 
 /// Reads the beginning of such a content.
-pub(in crate::replica) fn read_sessions(
+fn read_sessions(
     source: &mut dyn Source,
     bytes: u64,
     (sessions_max, session_bytes_max): (usize, u64),
@@ -148,8 +148,17 @@ pub struct RestoredState<S> {
 }
 
 impl RestoreJob {
-    pub(in crate::replica) fn limits(&self) -> (usize, u64) {
-        (self.sessions_max, self.session_bytes_max)
+    /// Reads the beginning of the content.
+    pub(in crate::replica) fn read_sessions(&self, source: &mut dyn Source) -> Result<Sessions, SourceError> {
+        let limits = (self.sessions_max, self.session_bytes_max);
+        let sessions = read_sessions(source, self.plan.snapshot().length, limits)?;
+        // The digest of a snapshot does not cover its last entry, so a faulty leader may have named another one.
+        let used = sessions.last_use();
+        if used > self.last.index {
+            let what = format!("it ends at {}, and a session was used at {used}", self.last);
+            return Err(SourceError { what });
+        }
+        Ok(sessions)
     }
 
     /// Reads the snapshot. `read` returns the requested number of bytes of a file in the data directory, from an offset on.
@@ -158,7 +167,8 @@ impl RestoreJob {
     /// The file can't be read, differs from the file that was written, or is refused by the state machine's `restore`.
     pub fn read<S: StateMachine>(&self, read: &mut ReadBytes<'_>) -> Result<RestoredState<S>, SourceError> {
         let mut source = self.plan.open(read);
-        let restored = read_content(&mut source, self.plan.snapshot().length, self.limits())?;
+        let sessions = self.read_sessions(&mut source)?;
+        let restored = RestoredState { state: S::restore(&mut source)?, sessions };
         source.finish()?;
         Ok(restored)
     }
@@ -213,7 +223,46 @@ mod tests {
     use alloc::rc::Rc;
 
     use super::*;
-    use crate::{ClusterId, Epoch, Identity, Incarnation, Member, NodeId};
+    use crate::journal::{self, Directory, Files, Founding, JournalConfig, OnDamage, Recovery};
+    use crate::{ClusterId, Epoch, Identity, Incarnation, Index, Member, NodeId, Term, Write};
+
+    #[test]
+    fn a_snapshot_whose_sessions_are_newer_than_its_last_entry_is_refused() {
+        let member = Member { id: NodeId(1), incarnation: Incarnation(1) };
+        let (identity, members) =
+            (Identity { cluster: ClusterId(1), epoch: Epoch(0), member }, Configuration::of_voters([member]));
+        let recover = |files: &mut Files| {
+            let recovery =
+                Recovery::start(JournalConfig::default(), files, OnDamage::Refuse).expect("it is whole");
+            journal::perform(files, recovery.ops());
+            recovery.finish()
+        };
+        let mut sessions = Sessions::new(1, 1);
+        let _ = sessions.open(Index(100));
+        let errors = [99, 100].map(|index| {
+            let (mut files, last) = (Files::new(), LogId { term: Term(1), index: Index(index) });
+            journal::perform(&mut files, &journal::initialise(identity, &members));
+            let (mut journal, restored) = recover(&mut files);
+            let content = |out: &mut dyn Sink| write_content(&sessions, &|_| (), out);
+            let written = journal.plan_snapshot().write::<()>(last, &members, &content, &mut |op| {
+                journal::perform(&mut files, &[op]);
+                Ok(())
+            });
+            let written = written.expect("the disk takes all");
+            journal.handle_snapshot_written(&written);
+            let install = Write { install: Some(written.meta().clone().into()), ..Write::default() };
+            journal::perform(
+                &mut files,
+                &Founding::first(&restored, last.term).ops(journal, &restored, install),
+            );
+
+            let plan = recover(&mut files).0.plan_restore().expect("there is a snapshot");
+            let job = RestoreJob { plan, last, sessions_max: 1, session_bytes_max: 1 };
+            let mut read = |file: &str, offset, bytes| files.read(file, offset, bytes);
+            job.read_sessions(&mut job.plan.open(&mut read)).err().map(|error| error.what)
+        });
+        assert_eq!(errors, [Some("it ends at t1.i99, and a session was used at i100".into()), None]);
+    }
 
     #[test]
     fn a_state_is_read_once_if_it_is_known_to_fit() {

@@ -1,13 +1,14 @@
-//! A copy of one process that goes on alone. It has no peers, and nothing that it writes reaches a disk.
+//! A copy of one process that goes on alone. It has no peers, and writes to a copy of its disk.
 
-use raft_core::journal::{Directory, WrittenSnapshot};
+use raft_core::journal::{Directory, DiskOp};
 use raft_core::message::Envelope;
 use raft_core::replica::store::StoreError;
 use raft_core::replica::{SessionId, Ticket};
 use raft_core::{ChangeId, FeatureLevel, Instant, NodeId, Span, Status, Target};
 
-use super::node::{Node, Reading};
+use super::node::{Job, Node, Reading, Writing};
 use crate::disk::VirtualDisk;
+use crate::disk_ops::{is_sync, perform};
 use crate::erased::{Action, AnyReplica, Value};
 use crate::machine::Padded;
 use crate::machine::model::Failing;
@@ -72,12 +73,15 @@ pub(crate) struct Rehearsal<'s> {
     pub(crate) replica: Box<dyn AnyReplica + 's>,
     pub(crate) steps: Vec<Step<'s>>,
     now: Instant,
-    has_batch: bool,
-    is_receiving: bool,
-    written: Option<WrittenSnapshot>,
-    /// Only those of the original: later ones may be of what no disk has.
+    batch: Option<Vec<DiskOp>>,
+    receiving: Option<Vec<DiskOp>>,
+    writing: Option<Writing>,
     reads: Vec<Reading>,
-    pub(crate) has_work: bool,
+    /// Whether the work of the applier reads a snapshot, if it has one.
+    pub(crate) work: Option<bool>,
+    /// Few rehearsals read, so the disk is copied only then, and these operations wait for that.
+    done: Vec<DiskOp>,
+    disk: Option<VirtualDisk>,
     change: ChangeId,
 }
 
@@ -88,15 +92,18 @@ impl<'s> Rehearsal<'s> {
         // A copy would share a user's store.
         let mut replica = node.store_disk.is_none().then(|| running.replica.fork())?;
         replica.end();
+        let rest = |job: &Job| job.ops[job.next..].to_vec();
         Some(Rehearsal {
             replica,
             steps: Vec::new(),
             now,
-            has_batch: node.job.is_some(),
-            is_receiving: running.receiving.is_some(),
-            written: running.writing.as_ref().map(|writing| writing.written.clone()),
+            batch: node.job.as_ref().map(rest),
+            receiving: running.receiving.as_ref().map(rest),
+            writing: running.writing.clone(),
             reads: running.reads.values().map(|(_, reading)| reading.clone()).collect(),
-            has_work: running.work.is_some(),
+            work: running.work,
+            done: Vec::new(),
+            disk: None,
             change: ChangeId(0),
         })
     }
@@ -108,14 +115,32 @@ impl<'s> Rehearsal<'s> {
             self.change = id;
         }
         let mut actions = Vec::new();
-        while let Some(action) = self.replica.poll_action().filter(|_| actions.len() < ACTIONS_MAX) {
-            self.has_batch |= matches!(action, Action::Disk(_));
-            self.is_receiving |= matches!(action, Action::Receive(_));
+        while let Some(mut action) = self.replica.poll_action().filter(|_| actions.len() < ACTIONS_MAX) {
+            match &mut action {
+                Action::Disk(batch) => self.batch = Some(std::mem::take(&mut batch.ops)),
+                Action::Receive(job) => self.receiving = Some(std::mem::take(&mut job.ops)),
+                Action::RestoreSnapshot(job) => self.reads.push(Reading::Restore(job.clone())),
+                Action::Load(job) => self.reads.push(Reading::Load(job.clone())),
+                // A new snapshot of its own takes longer than the rehearsal.
+                Action::TakeSnapshot(_)
+                | Action::Send(_)
+                | Action::Reply(..)
+                | Action::ChangeEnded(..)
+                | Action::RoleChanged(_) => {}
+            }
             actions.push(action);
         }
-        self.has_work = self.has_work || self.replica.begin_work().is_some();
+        self.work = self.work.or_else(|| self.replica.begin_work());
         let (status, is_stopped) = (self.replica.status(), self.replica.stopped().is_some());
         self.steps.push(Step { stimulus, now: self.now, returned, actions, status, is_stopped });
+    }
+
+    pub(crate) fn has_jobs(&self) -> bool {
+        self.batch.is_some()
+            || self.receiving.is_some()
+            || self.writing.is_some()
+            || self.work.is_some()
+            || !self.reads.is_empty()
     }
 
     /// How many forged messages it has had.
@@ -175,17 +200,26 @@ impl<'s> Rehearsal<'s> {
         Returned::Nothing
     }
 
-    fn finish(&mut self, jobs: u8, disk: &VirtualDisk) {
+    fn finish(&mut self, jobs: u8, original: &VirtualDisk) {
         let (replica, now, ends) = (&mut *self.replica, self.now, |job: u8| jobs >> job & 1 == 1);
-        if ends(0) && std::mem::take(&mut self.has_batch) {
+        if let Some(ops) = self.batch.take_if(|_| ends(0)) {
+            self.done.extend(ops);
             replica.handle_batch_done(now);
         }
-        if ends(1) && std::mem::take(&mut self.is_receiving) {
+        if let Some(ops) = self.receiving.take_if(|_| ends(1)) {
+            self.done.extend(ops);
             replica.handle_receive_done(now);
         }
-        if let Some(written) = self.written.take_if(|_| ends(2)) {
+        if let Some(Writing { mut job, written }) = self.writing.take_if(|_| ends(2)) {
+            self.done.extend(job.ops.split_off(job.next));
             replica.handle_snapshot_written(now, &written);
         }
+        if !self.reads.is_empty() || self.work == Some(true) {
+            let disk = self.disk.get_or_insert_with(|| original.clone());
+            // No power fails here. A fault may have taken a file, which a read then shows.
+            self.done.drain(..).filter(|op| !is_sync(op)).for_each(|op| _ = perform(disk, &op));
+        }
+        let disk = self.disk.as_ref().unwrap_or(original);
         match self.reads.pop_if(|_| ends(3)) {
             Some(Reading::Restore(job)) => _ = replica.restore(now, &job, disk),
             Some(Reading::Load(job)) => replica.handle_loaded(
@@ -194,7 +228,7 @@ impl<'s> Rehearsal<'s> {
             ),
             None => {}
         }
-        if ends(4) && std::mem::take(&mut self.has_work) {
+        if self.work.take_if(|_| ends(4)).is_some() {
             replica.run_work(disk, u64::MAX);
             replica.end_work(now);
         }

@@ -361,7 +361,7 @@ pub(crate) struct Reread {
     pub(crate) after: Result<(Restored, u64), RestoreError>,
     /// The damage may have taken all copies of something that no peer has, or a file is not for this member or version.
     pub(crate) may_refuse: bool,
-    /// There was damage.
+    /// There was damage. Without any, a start that may refuse must do so.
     pub(crate) may_abstain: bool,
     /// All its entries are from the cluster of the run.
     pub(crate) is_of_cluster: bool,

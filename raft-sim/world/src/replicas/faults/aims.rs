@@ -38,7 +38,7 @@ const POWER_LOSSES: (u64, u64) = (8, 12);
 /// A [damage drill](super::damage_drills) comes so many times as often, and once in so many events at most.
 const DRILLS: (u64, u64) = (4, 500);
 /// The same for a [rehearsal](super::rehearsals), after the first so many.
-const REHEARSALS: (u64, u64, u64) = (4, 70, 16);
+const REHEARSALS: (u64, u64, u64) = (4, 100, 16);
 
 /// What is known of the facts so far.
 #[derive(Clone, Debug)]
@@ -149,14 +149,9 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     let loses_power = ppm * may_try(Tally::TrialStartEvents, POWER_LOSSES) * u64::from(is_of_disk);
     let may_drill = is_of_disk && DRILLS.1 * env.counts.tallied(Tally::DamageDrills) < env.own_events();
     let drills = ppm * DRILLS.0 * u64::from(may_drill);
-    if env.counts.tallied(Tally::Rehearsals) < env.own_events() / REHEARSALS.1 + REHEARSALS.2 {
-        host.faults.rehearsals.consider(
-            &mut env.choices,
-            node,
-            fact,
-            (ppm * REHEARSALS.0).min(PPM / 2) as u32,
-        );
-    }
+    let may_rehearse = env.counts.tallied(Tally::Rehearsals) < env.own_events() / REHEARSALS.1 + REHEARSALS.2;
+    let rehearses = (ppm * REHEARSALS.0 * u64::from(may_rehearse)).min(PPM / 2);
+    host.faults.rehearsals.consider(&mut env.choices, node, fact, rehearses as u32);
     let chances = [strikes, holds, holds * COPIES, ends, loses_power, drills, ppm * MUTES];
     let Some(case) = env.choices.rare(aims.stream, &chances.map(|ppm| ppm.min(PPM / 7) as u32)) else {
         return;

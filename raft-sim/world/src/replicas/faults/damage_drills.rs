@@ -55,7 +55,8 @@ fn drill_unsettled(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     copy.fail_syncs();
     copy.damage(|file| file.starts_with(SEGMENTS) || file.starts_with(SNAPSHOTS));
     let Ok((before, _)) = copy.start(OnDamage::Abstain) else { return Ok(()) };
-    let drill = &Reread::new(before, copy.start_again(), &copy.steps);
+    // As after a crash, a copy may have been whole in the cache alone.
+    let drill = &Reread::new(before, copy.start_again().map(|(after, _)| (after, 0)), &copy.steps);
     host.tell(Fact::Reread { node, drill })
 }
 
@@ -88,7 +89,8 @@ fn migrate(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     let steps = vec![format!("an early layout with a log through {last}")];
     let mut copy = Spare { disk, config, d, counts: &mut host.env.counts, steps, newest_record: 0 };
     let may_abstain = copy.d.below(4) == 3;
-    let may_refuse = may_abstain && copy.damage(|_| true);
+    let may_refuse =
+        may_abstain && if copy.d.below(16) == 15 { copy.ruin_hard_state() } else { copy.damage(|_| true) };
     let (after, steps) = (copy.start_with_crashes(may_abstain), copy.steps);
     host.tell(Fact::ReadEarly { node, last, covered, found: &found })?;
     let Ok(before) = found else { return Ok(()) };

@@ -10,15 +10,16 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Fact, Host, load};
 use crate::choices::{Choices, Draw, Stream};
+use crate::cluster::ByNode;
 use crate::cluster::rehearsal::{Rehearsal, Stimulus};
 use crate::machine::Padded;
 use crate::machine::model::Failing;
 use crate::replicas::host::filler;
-use crate::schedule::{message_kind, nodes_of};
+use crate::schedule::{MESSAGE_KINDS, message_kind, nodes_of};
 
 /// A rehearsal draws so many stimuli at most.
 const STIMULI_MAX: u64 = 8;
-/// A long wait has so many ticks.
+/// A long wait has so many ticks, and at the end so many jobs may follow each other.
 const TICKS: u64 = 6;
 /// A command that is too long is tried only under a lower limit than this.
 const PADDING_MAX: u64 = 16 << 10;
@@ -29,23 +30,26 @@ const BEFORE_TERM: u64 = 9;
 #[derive(Clone, Debug)]
 pub(crate) struct Rehearsals {
     stream: Stream,
-    /// These nodes have one when their actions are performed, as bits.
-    nodes: u16,
-    /// So has the next receiver of each of these kinds of message, just before it arrives.
-    kinds: u32,
+    /// The seed of the one that a node has when its actions are performed, or 0.
+    nodes: ByNode<u64>,
+    /// The same for the next receiver of each kind of message, just before it arrives.
+    kinds: [u64; MESSAGE_KINDS as usize],
 }
 
 impl Rehearsals {
     pub(super) fn new(choices: &mut Choices) -> Rehearsals {
-        Rehearsals { stream: choices.stream("rehearsals", 0, 0), nodes: 0, kinds: 0 }
+        let (nodes, kinds) = Default::default();
+        Rehearsals { stream: choices.stream("rehearsals", 0, 0), nodes, kinds }
     }
 
     /// Picks a fact with this chance.
     pub(super) fn consider(&mut self, choices: &mut Choices, node: usize, fact: Fact<'_>, ppm: u32) {
-        match fact {
-            _ if !choices.chance(self.stream, ppm) => {}
-            Fact::Sent { envelope, .. } => self.kinds |= 1 << message_kind(&envelope.message),
-            _ => self.nodes |= 1 << node,
+        match (choices.rare_seed(self.stream, ppm), fact) {
+            (0, _) => {}
+            (seed, Fact::Sent { envelope, .. }) => {
+                self.kinds[usize::from(message_kind(&envelope.message))] = seed
+            }
+            (seed, _) => self.nodes[node] = seed,
         }
     }
 }
@@ -53,31 +57,37 @@ impl Rehearsals {
 #[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     let due = &mut host.faults.rehearsals;
-    match cue {
-        Cue::Drained { node, .. } if due.nodes >> node & 1 == 1 => {
-            due.nodes &= !(1 << node);
-            rehearse(host, node, None)
+    let (seed, node, envelope) = match cue {
+        Cue::Drained { node, .. } => (&mut due.nodes[node], node, None),
+        Cue::Takes { node, envelope } => {
+            (&mut due.kinds[usize::from(message_kind(&envelope.message))], node, Some(envelope))
         }
-        Cue::Takes { node, envelope } if due.kinds >> message_kind(&envelope.message) & 1 == 1 => {
-            due.kinds &= !(1 << message_kind(&envelope.message));
-            rehearse(host, node, Some(envelope))
-        }
-        _ => Ok(()),
+        _ => return Ok(()),
+    };
+    match std::mem::take(seed) {
+        0 => Ok(()),
+        seed => rehearse(host, node, envelope, seed),
     }
 }
 
 #[cold]
-fn rehearse(host: &mut Host<'_, '_>, node: usize, envelope: Option<&Envelope>) -> Result<(), Breach> {
+fn rehearse(
+    host: &mut Host<'_, '_>,
+    node: usize,
+    envelope: Option<&Envelope>,
+    seed: u64,
+) -> Result<(), Breach> {
     let Some(mut copy) = Rehearsal::of(&host.cluster().nodes[node], host.scene().reading(node)) else {
         return Ok(());
     };
-    // With this, nothing is overdue, and the next step shows only what its own stimulus does.
+    // With this, no timer is overdue at the next step.
     take(host, node, &mut copy, Stimulus::Tick)?;
-    let stream = host.faults.rehearsals.stream;
+    let mut choices = Choices::seeded(seed);
+    let stream = choices.stream("rehearsal", 0, 0);
+    let d = &mut Draw::new(&mut choices, stream);
     // A new member can do little else.
     let is_new = copy.replica.raft().boot() == Boot(1) && copy.replica.raft().term().0 == 0;
-    for number in 0..host.env.choices.between(stream, 2, STIMULI_MAX) {
-        let d = &mut Draw::new(&mut host.env.choices, stream);
+    for number in 0..d.between(2, STIMULI_MAX) {
         if let Some(envelope) = envelope.filter(|_| d.below(4) < if number < 2 { 3 } else { 1 }) {
             let forged = (d.below(4) > 0).then(|| forge(envelope, d)).flatten();
             let (is_forged, envelope) = (forged.is_some(), forged.unwrap_or_else(|| envelope.clone()));
@@ -88,11 +98,15 @@ fn rehearse(host: &mut Host<'_, '_>, node: usize, envelope: Option<&Envelope>) -
                 take(host, node, &mut copy, Stimulus::Wait)?;
             }
         } else {
-            let stimulus = draw(host, node, &copy);
+            let stimulus = draw(host, node, &copy, d);
             take(host, node, &mut copy, stimulus)?;
         }
     }
-    take(host, node, &mut copy, Stimulus::Finish(u8::MAX))?;
+    for _ in 0..TICKS {
+        if copy.has_jobs() {
+            take(host, node, &mut copy, Stimulus::Finish(u8::MAX))?;
+        }
+    }
     host.tell(Fact::RehearsalEnded { node, copy: &copy })
 }
 
@@ -113,12 +127,12 @@ fn take<'s>(
     host.tell(Fact::Rehearsed { node, copy })
 }
 
-fn draw<'s>(host: &mut Host<'_, 's>, node: usize, copy: &Rehearsal<'s>) -> Stimulus<'s> {
-    let (stream, raft) = (host.faults.rehearsals.stream, copy.replica.raft());
+fn draw<'s>(host: &Host<'_, 's>, node: usize, copy: &Rehearsal<'s>, d: &mut Draw<'_>) -> Stimulus<'s> {
+    let raft = copy.replica.raft();
     let (command, query) = load::known_requests(host);
     // Only a leader does anything for most orders.
-    let kind = host.env.choices.below(stream, if raft.is_leader() { 36 } else { 27 });
-    let number = host.env.choices.below(stream, 1 << 48);
+    let kind = d.below(if raft.is_leader() { 36 } else { 27 });
+    let number = d.below(1 << 48);
     let (members, limit) = (&host.cluster().members, host.env.setup.settings.command_bytes_max);
     let one = (number >> 32) as usize % members.len();
     let set =

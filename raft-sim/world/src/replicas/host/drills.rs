@@ -82,6 +82,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             }
         } else {
             let lost_time = Duration::from_secs(self.dice().below(3));
+            // The time may change a user's state.
+            due.digest.take_if(|_| due.time.is_some() && spare.timer.is_none());
             due.time = due.time.map(|time| time + lost_time);
             WayBack::Backup { bytes: &backup, now: TIME_OF_DAY + lost_time }
         };

@@ -22,7 +22,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// A replica froze its state. The content of the snapshot is fixed now, and each disk operation takes its time.
     pub(super) fn start_writing(&mut self, node: usize, job: &dyn Frozen) -> Result<(), Breach> {
         let room =
-            if self.env.setup.is_on_disk { self.env.choices.pick(self.env.drill_stream, &ROOMS) } else { 0 };
+            if self.env.setup.is_on_disk { self.env.choices.pick(self.env.room_stream, &ROOMS) } else { 0 };
         let (ops, written) = job.write(room).map_err(|error| errors::unwritten(node, &error))?;
         self.tell(Fact::SnapshotBegun {
             node,

@@ -28,6 +28,9 @@ pub(super) fn check(scene: Scene<'_>, node: usize, drill: &Reread) -> Result<(),
             None
         }
         Err(error) => Some(format!("refuses to start ({error})")),
+        Ok(_) if drill.may_refuse && !drill.may_abstain => {
+            Some("starts from a format that it does not know".to_owned())
+        }
         Ok((_, 1..)) if !drill.may_refuse => Some("has not repaired a damaged copy".to_owned()),
         Ok((after, _))
             if !drill.may_refuse

@@ -1,7 +1,7 @@
 //! What holds for one process, whatever it is given, and whatever the others do.
 
 use raft_core::message::{Envelope, Message};
-use raft_core::replica::Outcome;
+use raft_core::replica::{Outcome, StopReason};
 use raft_core::{ChangeOutcome, Raft, ReadBasis, RoleName, Status};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::oracle::is_quorum;
@@ -78,10 +78,10 @@ fn check_step(
     if step.actions.len() >= ACTIONS_MAX {
         return broken("busy-loop", node, "has actions without end");
     }
-    stores::check_calls(node, &*copy.replica, copy.has_work)?;
+    stores::check_calls(node, &*copy.replica, copy.work.is_some())?;
     check_stop(node, before, step)?;
     if step.is_stopped {
-        return Ok(());
+        return check_cause(scene, node, copy);
     }
     let has_other_vote = has.term == had.term && had.vote.is_some() && has.vote != had.vote;
     if has.term < had.term || has.commit < had.commit || has_other_vote {
@@ -89,7 +89,7 @@ fn check_step(
     }
     if let Stimulus::Message { envelope, .. } = &step.stimulus
         && is_void(original, had, envelope)
-        && has_effect(had, step)
+        && has_effect(&envelope.message, had, step)
     {
         return broken("void-message", node, "acts on a message of an old term, or for another receiver");
     }
@@ -132,6 +132,26 @@ fn check_stop(node: usize, before: &Step<'_>, step: &Step<'_>) -> Result<(), Bre
     Ok(())
 }
 
+/// No order of jobs and calls makes a sound disk look damaged.
+fn check_cause(scene: Scene<'_>, node: usize, copy: &Rehearsal<'_>) -> Result<(), Breach> {
+    let replica = &copy.replica;
+    let is_explained = scene.cluster.nodes[node].damaged
+        || copy.forgeries() > 0
+        || copy.steps[0].is_stopped
+        || replica.is_damaged()
+        || replica.observations().model.as_ref().is_some_and(|model| model.has_failed)
+        || copy
+            .steps
+            .iter()
+            .any(|step| matches!(step.stimulus, Stimulus::FailApplier | Stimulus::FailSnapshot));
+    match replica.stopped() {
+        Some(reason @ (StopReason::Damaged | StopReason::Snapshot { .. })) if !is_explained => {
+            broken("stopped", node, &format!("stopped: {reason}"))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Whether a message must have no effect: Raft §5.1, and the addresses of an envelope.
 fn is_void(
     raft: &Raft,
@@ -155,10 +175,13 @@ fn is_void(
         || (message.term() < status.term && !is_timeless)
 }
 
-fn has_effect(had: &Status, Step { status: has, actions, .. }: &Step<'_>) -> bool {
-    // Any sign of life may begin a rollback check, for which a node gives its pre-vote up.
-    let has_paused = (had.role, has.role) == (RoleName::PreCandidate, RoleName::Follower);
-    (had.term, had.vote, had.last, had.commit) != (has.term, has.vote, has.last, has.commit)
+fn has_effect(message: &Message, had: &Status, Step { status: has, actions, .. }: &Step<'_>) -> bool {
+    // Any sign of life may begin a rollback check, for which a node gives its campaign up.
+    let has_paused = had.role != RoleName::Leader && has.role == RoleName::Follower;
+    // A leader takes the next step of a change at any call of its core.
+    let may_append = had.role == RoleName::Leader && !matches!(message, Message::Forward(_));
+    (had.term, had.vote, had.commit) != (has.term, has.vote, has.commit)
+        || (had.last != has.last && !may_append)
         || (had.role != has.role && !has_paused)
         || had.progress.iter().zip(&has.progress).any(|(had, has)| has.matched > had.matched)
         || actions

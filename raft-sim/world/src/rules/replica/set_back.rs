@@ -114,9 +114,9 @@ impl RollbackChecks {
 
     fn note_boot(&mut self, scene: Scene<'_>, (from, node): (usize, usize), envelope: &Envelope) {
         let Some(running) = scene.cluster.nodes[node].running() else { return };
-        // A node drops what was meant for an earlier start of it.
-        if ![Boot(0), running.replica.raft().boot()].contains(&envelope.to_boot)
-            || scene.cluster.epochs.len() > 1
+        // A node drops what was meant for an earlier start of it, except for a digest, which stays true.
+        let is_old = ![Boot(0), running.replica.raft().boot()].contains(&envelope.to_boot);
+        if (is_old && !matches!(envelope.message, Message::StateDigest(_))) || scene.cluster.epochs.len() > 1
         {
             return;
         }

@@ -60,18 +60,18 @@ impl Spare<'_> {
         is_raised
     }
 
-    /// Both copies of the hard state lose the same: their newest record, any record, or their ends.
-    fn ruin_hard_state(&mut self) -> bool {
-        let kind = self.d.below(6);
-        let sector = if kind < 4 { self.newest_record } else { self.d.below(self.newest_record + 3) };
+    /// Both copies of the hard state lose the same: their newest record, any record, their ends, or all.
+    pub(super) fn ruin_hard_state(&mut self) -> bool {
+        let (kind, any) = (self.d.below(8), self.d.below(self.newest_record + 3));
+        let sector = [self.newest_record, self.newest_record, any, 0][kind as usize / 2];
         for file in HARD_STATE_FILES {
             match kind {
-                5 => self.disk.cut_short(file, sector),
+                5.. => self.disk.cut_short(file, sector),
                 _ => self.disk.rot(file, sector, &mut |bytes| bytes[SECTOR / 2] ^= 1),
             };
         }
         self.counts.tally(Tally::HardStatesRuined);
-        let what = if kind == 5 { "a cut" } else { "a flipped bit" };
+        let what = if kind >= 5 { "a cut" } else { "a flipped bit" };
         self.steps.push(format!("{what} at sector {sector} of both copies of the hard state"));
         true
     }
