@@ -63,6 +63,8 @@ pub(crate) struct Step<'s> {
     pub(crate) stimulus: Stimulus<'s>,
     pub(crate) now: Instant,
     pub(crate) returned: Returned,
+    /// If not, its actions come with a later step.
+    pub(crate) is_polled: bool,
     pub(crate) actions: Vec<Action<'s>>,
     pub(crate) status: Status,
     pub(crate) is_stopped: bool,
@@ -109,30 +111,14 @@ impl<'s> Rehearsal<'s> {
     }
 
     /// Takes one step. `disk` is that of the original.
-    pub(crate) fn take(&mut self, stimulus: Stimulus<'s>, disk: &VirtualDisk) {
+    pub(crate) fn take(&mut self, stimulus: Stimulus<'s>, is_polled: bool, disk: &VirtualDisk) {
         let returned = self.call(&stimulus, disk);
         if let Returned::Change(id) = returned {
             self.change = id;
         }
-        let mut actions = Vec::new();
-        while let Some(mut action) = self.replica.poll_action().filter(|_| actions.len() < ACTIONS_MAX) {
-            match &mut action {
-                Action::Disk(batch) => self.batch = Some(std::mem::take(&mut batch.ops)),
-                Action::Receive(job) => self.receiving = Some(std::mem::take(&mut job.ops)),
-                Action::RestoreSnapshot(job) => self.reads.push(Reading::Restore(job.clone())),
-                Action::Load(job) => self.reads.push(Reading::Load(job.clone())),
-                // A new snapshot of its own takes longer than the rehearsal.
-                Action::TakeSnapshot(_)
-                | Action::Send(_)
-                | Action::Reply(..)
-                | Action::ChangeEnded(..)
-                | Action::RoleChanged(_) => {}
-            }
-            actions.push(action);
-        }
-        self.work = self.work.or_else(|| self.replica.begin_work());
+        let actions = if is_polled { self.poll() } else { Vec::new() };
         let (status, is_stopped) = (self.replica.status(), self.replica.stopped().is_some());
-        self.steps.push(Step { stimulus, now: self.now, returned, actions, status, is_stopped });
+        self.steps.push(Step { stimulus, now: self.now, returned, is_polled, actions, status, is_stopped });
     }
 
     pub(crate) fn has_jobs(&self) -> bool {
@@ -153,7 +139,31 @@ impl<'s> Rehearsal<'s> {
 
     /// All stimuli so far.
     pub(crate) fn words(&self) -> String {
-        self.steps.iter().map(|step| format!("{:?}", step.stimulus)).collect::<Vec<_>>().join(", ")
+        let words = |step: &Step<'_>| {
+            format!("{:?}{}", step.stimulus, if step.is_polled { "" } else { " without a poll" })
+        };
+        self.steps.iter().map(words).collect::<Vec<_>>().join(", ")
+    }
+
+    fn poll(&mut self) -> Vec<Action<'s>> {
+        let mut actions = Vec::new();
+        while let Some(mut action) = self.replica.poll_action().filter(|_| actions.len() < ACTIONS_MAX) {
+            match &mut action {
+                Action::Disk(batch) => self.batch = Some(std::mem::take(&mut batch.ops)),
+                Action::Receive(job) => self.receiving = Some(std::mem::take(&mut job.ops)),
+                Action::RestoreSnapshot(job) => self.reads.push(Reading::Restore(job.clone())),
+                Action::Load(job) => self.reads.push(Reading::Load(job.clone())),
+                // A new snapshot of its own takes longer than the rehearsal.
+                Action::TakeSnapshot(_)
+                | Action::Send(_)
+                | Action::Reply(..)
+                | Action::ChangeEnded(..)
+                | Action::RoleChanged(_) => {}
+            }
+            actions.push(action);
+        }
+        self.work = self.work.or_else(|| self.replica.begin_work());
+        actions
     }
 
     fn call(&mut self, stimulus: &Stimulus<'s>, disk: &VirtualDisk) -> Returned {

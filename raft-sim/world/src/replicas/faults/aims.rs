@@ -117,7 +117,7 @@ pub(super) fn loses_message(Host { env, faults, .. }: &mut Host<'_, '_>, node: u
 #[inline(never)]
 fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     let Some(node) = fact.node() else { return };
-    let kind = (fact.kind().0 << 16 | detail(fact)) << 16 | state(host, node);
+    let kind = (fact.kind().0 << 16 | detail(host, fact)) << 16 | state(host, node);
     let place = (kind.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - COUNTERS.ilog2())) as usize;
     if host.faults.aims.seen[place] == 0 {
         host.note(Fact::Unusual { node });
@@ -175,11 +175,19 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
 }
 
 /// What tells the facts with one name apart.
-fn detail(fact: Fact<'_>) -> u64 {
+fn detail(host: &Host<'_, '_>, fact: Fact<'_>) -> u64 {
     let of_file =
         |file: &str| u64::from(file.starts_with(SEGMENTS)) + 2 * u64::from(file.starts_with(SNAPSHOTS));
     match fact {
-        Fact::Sent { envelope, .. } | Fact::Took { envelope, .. } => message_kind(&envelope.message).into(),
+        Fact::Sent { envelope, .. } => message_kind(&envelope.message).into(),
+        // A frequent message may have a rare effect.
+        Fact::Took { node, envelope, before, .. } => {
+            let Some(raft) = host.cluster().nodes[node].running().map(|it| it.replica.raft()) else {
+                return 0;
+            };
+            let effects = [raft.term() != before.term, raft.id_at(before.last.index) != Some(before.last)];
+            bits(effects) << 8 | u64::from(message_kind(&envelope.message))
+        }
         Fact::Performed { op, job, has_failed, .. } => {
             let op = match op {
                 DiskOp::Create { file, .. } => of_file(file),

@@ -81,30 +81,31 @@ fn rehearse(
         return Ok(());
     };
     // With this, no timer is overdue at the next step.
-    take(host, node, &mut copy, Stimulus::Tick)?;
+    take(host, node, &mut copy, Stimulus::Tick, true)?;
     let mut choices = Choices::seeded(seed);
     let stream = choices.stream("rehearsal", 0, 0);
     let d = &mut Draw::new(&mut choices, stream);
     // A new member can do little else.
     let is_new = copy.replica.raft().boot() == Boot(1) && copy.replica.raft().term().0 == 0;
     for number in 0..d.between(2, STIMULI_MAX) {
+        let is_polled = d.below(4) < 3;
         if let Some(envelope) = envelope.filter(|_| d.below(4) < if number < 2 { 3 } else { 1 }) {
             let forged = (d.below(4) > 0).then(|| forge(envelope, d)).flatten();
             let (is_forged, envelope) = (forged.is_some(), forged.unwrap_or_else(|| envelope.clone()));
-            take(host, node, &mut copy, Stimulus::Message { envelope, is_forged })?;
+            take(host, node, &mut copy, Stimulus::Message { envelope, is_forged }, is_polled)?;
         } else if d.below(if is_new { 2 } else { 24 }) == 1 {
             for _ in 0..TICKS {
-                take(host, node, &mut copy, Stimulus::Finish(u8::MAX))?;
-                take(host, node, &mut copy, Stimulus::Wait)?;
+                take(host, node, &mut copy, Stimulus::Finish(u8::MAX), true)?;
+                take(host, node, &mut copy, Stimulus::Wait, true)?;
             }
         } else {
             let stimulus = draw(host, node, &copy, d);
-            take(host, node, &mut copy, stimulus)?;
+            take(host, node, &mut copy, stimulus, is_polled)?;
         }
     }
     for _ in 0..TICKS {
-        if copy.has_jobs() {
-            take(host, node, &mut copy, Stimulus::Finish(u8::MAX))?;
+        if copy.has_jobs() || copy.steps.last().is_some_and(|step| !step.is_polled) {
+            take(host, node, &mut copy, Stimulus::Finish(u8::MAX), true)?;
         }
     }
     host.tell(Fact::RehearsalEnded { node, copy: &copy })
@@ -115,11 +116,13 @@ fn take<'s>(
     node: usize,
     copy: &mut Rehearsal<'s>,
     stimulus: Stimulus<'s>,
+    is_polled: bool,
 ) -> Result<(), Breach> {
     let disk = &host.env.machines[node].disk;
     let words = stimulus.clone();
     // The trace has only the rehearsal that fails.
-    let taken = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| copy.take(stimulus, disk)));
+    let taken =
+        std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| copy.take(stimulus, is_polled, disk)));
     if let Err(panic) = taken {
         host.env.trace(Some(node), "rehearsal", || format!("{}, {words:?}", copy.words()));
         std::panic::resume_unwind(panic);
@@ -180,10 +183,13 @@ fn forge(envelope: &Envelope, d: &mut Draw<'_>) -> Option<Envelope> {
     let bytes = to_bytes(envelope);
     // In postcard, each number ends with a byte below 128.
     let numbers = || bytes.split_inclusive(|byte| *byte < 0x80);
-    let place = match d.below(4) {
+    let fields = numbers().take(48).count() as u64 - BEFORE_TERM;
+    let place = match d.below(8) {
         0 => BEFORE_TERM,
-        1 => d.below(BEFORE_TERM),
-        _ => BEFORE_TERM + d.below(numbers().take(48).count() as u64 - BEFORE_TERM),
+        1 | 2 => d.below(BEFORE_TERM),
+        // The first fields say where the rest belongs.
+        3..6 => BEFORE_TERM + d.below(fields.min(5)),
+        _ => BEFORE_TERM + d.below(fields),
     };
     let (head, rest) = bytes.split_at(numbers().take(place as usize).map(<[u8]>::len).sum());
     let (old, tail) = postcard::take_from_bytes::<u64>(rest).ok()?;

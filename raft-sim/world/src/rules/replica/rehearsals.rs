@@ -88,6 +88,7 @@ fn check_step(
         return broken("alone", node, "takes back its term, its vote or its commit index");
     }
     if let Stimulus::Message { envelope, .. } = &step.stimulus
+        && before.is_polled
         && is_void(original, had, envelope)
         && has_effect(&envelope.message, had, step)
     {
@@ -120,6 +121,7 @@ fn check_stop(node: usize, before: &Step<'_>, step: &Step<'_>) -> Result<(), Bre
     let fails = matches!(step.stimulus, Stimulus::FailDisk | Stimulus::FailApplier | Stimulus::FailSnapshot);
     let is_last_word = |action: &Action<'_>| match action {
         Action::Reply(_, Outcome::Refused(_)) => true,
+        Action::Reply(..) | Action::ChangeEnded(..) | Action::RoleChanged(_) if !before.is_polled => true,
         Action::Reply(_, Outcome::Unknown) | Action::ChangeEnded(..) | Action::RoleChanged(_) => {
             !before.is_stopped
         }
@@ -221,18 +223,22 @@ fn check_alone(node: usize, original: &Raft, copy: &Rehearsal<'_>) -> Result<(),
 fn check_replies(scene: Scene<'_>, node: usize, copy: &Rehearsal<'_>) -> Result<(), Breach> {
     let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
     let mut open = running.tickets.clone();
+    let mut changes =
+        scene.cluster.changes.under_way.iter().filter(|change| change.leader == node).count() as i64;
     for step in &copy.steps {
+        changes += i64::from(matches!(step.returned, Returned::Change(_)));
         if let Returned::Ticket(ticket) = step.returned {
             open.insert(ticket, (0, 0));
         }
         for action in &step.actions {
+            changes -= i64::from(matches!(action, Action::ChangeEnded(..)));
             if matches!(action, Action::Reply(ticket, _) if open.remove(ticket).is_none()) {
                 return broken("outcome", node, "answers a request that is not open");
             }
         }
     }
-    if copy.replica.stopped().is_some() && !open.is_empty() {
-        return broken("fail-stop", node, "stops, and leaves a request open");
+    if copy.replica.stopped().is_some() && (!open.is_empty() || changes > 0) {
+        return broken("fail-stop", node, "stops, and leaves a request or a change open");
     }
     Ok(())
 }
@@ -241,7 +247,7 @@ fn check_replies(scene: Scene<'_>, node: usize, copy: &Rehearsal<'_>) -> Result<
 fn waits_of(copy: &Rehearsal<'_>) -> Option<[u64; 3]> {
     let (mut began, mut round) = (Vec::new(), None);
     for step in &copy.steps {
-        if !matches!(step.stimulus, Stimulus::Wait | Stimulus::Finish(_)) {
+        if !matches!(step.stimulus, Stimulus::Wait | Stimulus::Finish(_)) || !step.is_polled {
             began.clear();
         }
         for action in &step.actions {
