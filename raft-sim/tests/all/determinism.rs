@@ -16,17 +16,17 @@ use crate::length::short_or_full;
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
     (0, 0xe476_2273_3e8c_f652, 0xe98b_4308_3875_aed5),
-    (1, 0x8e01_4d2b_1f8c_b082, 0x45d5_1709_6be7_9ece),
-    (2, 0xa238_42b2_ad51_808b, 0x511e_7636_0cfc_1260),
-    (3, 0x56c3_5c4c_aa52_9c39, 0x3cda_6b6e_3093_9d1b),
+    (1, 0x8e01_4d2b_1f8c_b082, 0xddd0_27dd_e6ae_1075),
+    (2, 0xa238_42b2_ad51_808b, 0x9581_8fc2_d686_f1b1),
+    (3, 0x56c3_5c4c_aa52_9c39, 0x3a85_cc21_5c36_6973),
     (4, 0xec63_8d2f_1453_4c04, 0x053b_4037_5718_3fe4),
-    (5, 0xd5dc_b634_2682_bf76, 0x97a0_dba3_8802_46cb),
-    (6, 0x4a90_ec86_ff51_8cde, 0xd786_8dd5_1e3b_f283),
-    (7, 0x6245_a26b_acf9_b2ba, 0x5063_b320_41a9_45d6),
-    (8, 0x7903_6998_442e_c613, 0xae43_97cb_0ce3_ca51),
-    (9, 0x5d48_dcf4_cb62_910e, 0x44e5_7e5a_8087_07f5),
+    (5, 0xd5dc_b634_2682_bf76, 0xd60d_4006_f1a5_d319),
+    (6, 0x4a90_ec86_ff51_8cde, 0x1805_4b48_e7f3_72cd),
+    (7, 0x6245_a26b_acf9_b2ba, 0xd044_c6b7_d80a_04c4),
+    (8, 0x7903_6998_442e_c613, 0xef8c_e2bb_4b5e_580b),
+    (9, 0x5d48_dcf4_cb62_910e, 0x3f64_bdd4_7e31_3c05),
     (1_000_003, 0x5794_f6c1_18a1_bd12, 0xf432_631b_19ff_a3a9),
-    (u64::MAX, 0x41de_9a78_940b_1e48, 0x9343_e1b1_bc70_4c1c),
+    (u64::MAX, 0x41de_9a78_940b_1e48, 0x9c33_ee4a_1e71_0ddc),
 ];
 
 #[test]

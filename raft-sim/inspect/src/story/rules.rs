@@ -183,7 +183,7 @@ pub const RULES: &[Rule] = &[
     rule("batch-synced", "Batch without a final sync",
         "Each batch of disk operations ends with a sync.", OWN, "rules/replica/promises.rs"),
     rule("snapshot-allocated", "Snapshot file not preallocated",
-        "The file of a node's own snapshot is created with its full length.", OWN, "rules/replica/promises.rs"),
+        "The file of a node's own snapshot is created with its full length, unless it stays within the room that its host has named.", OWN, "rules/replica/promises.rs"),
     rule("recall-first", "Vote or acknowledgement before the rollback check",
         "A node neither votes nor acknowledges until its rollback check at startup has ended, and asks a member that comes up later before it votes.",
         OWN, "rules/replica/promises.rs"),

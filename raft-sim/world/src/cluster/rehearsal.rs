@@ -111,14 +111,22 @@ impl<'s> Rehearsal<'s> {
     }
 
     /// Takes one step. `disk` is that of the original.
-    pub(crate) fn take(&mut self, stimulus: Stimulus<'s>, is_polled: bool, disk: &VirtualDisk) {
-        let returned = self.call(&stimulus, disk);
+    pub(crate) fn take(&mut self, stimulus: &Stimulus<'s>, is_polled: bool, disk: &VirtualDisk) {
+        let returned = self.call(stimulus, disk);
         if let Returned::Change(id) = returned {
             self.change = id;
         }
         let actions = if is_polled { self.poll() } else { Vec::new() };
         let (status, is_stopped) = (self.replica.status(), self.replica.stopped().is_some());
-        self.steps.push(Step { stimulus, now: self.now, returned, is_polled, actions, status, is_stopped });
+        self.steps.push(Step {
+            stimulus: stimulus.clone(),
+            now: self.now,
+            returned,
+            is_polled,
+            actions,
+            status,
+            is_stopped,
+        });
     }
 
     pub(crate) fn has_jobs(&self) -> bool {
@@ -135,14 +143,6 @@ impl<'s> Rehearsal<'s> {
             .iter()
             .filter(|step| matches!(step.stimulus, Stimulus::Message { is_forged: true, .. }))
             .count() as u64
-    }
-
-    /// All stimuli so far.
-    pub(crate) fn words(&self) -> String {
-        let words = |step: &Step<'_>| {
-            format!("{:?}{}", step.stimulus, if step.is_polled { "" } else { " without a poll" })
-        };
-        self.steps.iter().map(words).collect::<Vec<_>>().join(", ")
     }
 
     fn poll(&mut self) -> Vec<Action<'s>> {

@@ -3,6 +3,8 @@
 //! A cluster needs hundreds of events to get over a stop or a foolish order, and never gets over a peer that lies. A copy bears all of
 //! that, in states that only a whole run reaches.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
 use raft_core::message::Envelope;
 use raft_core::wire::{from_bytes, to_bytes};
 use raft_core::{Boot, Configuration, FeatureLevel, MemberSet, Span, Target};
@@ -11,7 +13,7 @@ use raft_sim_oracles::failure::Breach;
 use super::{Cue, Fact, Host, load};
 use crate::choices::{Choices, Draw, Stream};
 use crate::cluster::ByNode;
-use crate::cluster::rehearsal::{Rehearsal, Stimulus};
+use crate::cluster::rehearsal::{Rehearsal, Step, Stimulus};
 use crate::machine::Padded;
 use crate::machine::model::Failing;
 use crate::replicas::host::filler;
@@ -108,7 +110,7 @@ fn rehearse(
             take(host, node, &mut copy, Stimulus::Finish(u8::MAX), true)?;
         }
     }
-    host.tell(Fact::RehearsalEnded { node, copy: &copy })
+    host.tell(Fact::RehearsalEnded { node, copy: &copy }).inspect_err(|_| trace(host, node, &copy))
 }
 
 fn take<'s>(
@@ -119,15 +121,20 @@ fn take<'s>(
     is_polled: bool,
 ) -> Result<(), Breach> {
     let disk = &host.env.machines[node].disk;
-    let words = stimulus.clone();
-    // The trace has only the rehearsal that fails.
-    let taken =
-        std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| copy.take(stimulus, is_polled, disk)));
-    if let Err(panic) = taken {
-        host.env.trace(Some(node), "rehearsal", || format!("{}, {words:?}", copy.words()));
-        std::panic::resume_unwind(panic);
+    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| copy.take(&stimulus, is_polled, disk))) {
+        trace(host, node, copy);
+        host.env.trace(Some(node), "rehearsal", || format!("{stimulus:?}"));
+        resume_unwind(panic);
     }
-    host.tell(Fact::Rehearsed { node, copy })
+    host.tell(Fact::Rehearsed { node, copy }).inspect_err(|_| trace(host, node, copy))
+}
+
+/// The trace has only a rehearsal that fails.
+fn trace(host: &mut Host<'_, '_>, node: usize, copy: &Rehearsal<'_>) {
+    for Step { stimulus, is_polled, .. } in &copy.steps {
+        let poll = if *is_polled { "" } else { ", without a poll" };
+        host.env.trace(Some(node), "rehearsal", || format!("{stimulus:?}{poll}"));
+    }
 }
 
 fn draw<'s>(host: &Host<'_, 's>, node: usize, copy: &Rehearsal<'s>, d: &mut Draw<'_>) -> Stimulus<'s> {

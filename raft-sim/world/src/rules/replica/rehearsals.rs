@@ -32,15 +32,12 @@ impl Rehearsals {
         offices: &Offices,
         levels: &Levels,
     ) -> Result<(), Breach> {
-        let (verdict, copy) = match fact {
-            Fact::Rehearsed { node, copy } => (check_step(scene, offices, levels, node, copy), copy),
-            Fact::RehearsalEnded { node, copy } => (self.check_whole(scene, node, copy), copy),
+        let verdict = match fact {
+            Fact::Rehearsed { node, copy } => check_step(scene, offices, levels, node, copy),
+            Fact::RehearsalEnded { node, copy } => self.check_whole(scene, node, copy),
             _ => return Ok(()),
         };
-        verdict.map_err(|breach| Breach {
-            what: format!("{}, in a rehearsal of: {}", breach.what, copy.words()),
-            ..breach
-        })
+        verdict.map_err(|breach| Breach { what: format!("in a rehearsal, {}", breach.what), ..breach })
     }
 
     #[cold]

@@ -10,10 +10,13 @@ use crate::cluster::{ByNode, Scene};
 use crate::rules::fact::{Fact, Tape};
 use crate::rules::notes::Notes;
 
-/// The last recording of each node, if its file was whole.
+/// What replays have led to.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Replays {
+    /// The last recording of each node, if its file was whole.
     last: ByNode<Option<Box<Replay>>>,
+    /// Each stored log with its node, its end and its digest. Mostly the cluster reaches that end only later.
+    logs: Vec<(usize, LogId, u64)>,
 }
 
 impl Replays {
@@ -26,7 +29,21 @@ impl Replays {
     ) -> Result<(), Breach> {
         match fact {
             Fact::Replayed { node, tape, replay } => self.check_recording(node, tape, replay),
-            Fact::LogReplayed { node, last, digest } => check_log(scene, node, last, digest),
+            Fact::LogReplayed { node, digest: Err(error), .. } => {
+                broken(format!("the log of n{} can't be applied: {error}", node + 1))
+            }
+            Fact::LogReplayed { node, last, digest: Ok(Some(digest)) } if !scene.cluster.has_diverged => {
+                self.logs.push((node, last, *digest));
+                Ok(())
+            }
+            // The new epoch may have other entries with these names.
+            Fact::Founded => {
+                self.logs.clear();
+                Ok(())
+            }
+            Fact::LookedInChaos if !scene.cluster.has_diverged => {
+                self.logs.iter().try_for_each(|log| check_log(scene, *log))
+            }
             _ => Ok(()),
         }
     }
@@ -70,21 +87,11 @@ impl Replays {
     }
 }
 
-#[cold]
-fn check_log(
-    scene: Scene<'_>,
-    node: usize,
-    last: LogId,
-    digest: &Result<Option<u64>, String>,
-) -> Result<(), Breach> {
-    let due = scene.cluster.oracles.state_after(last).filter(|_| !scene.cluster.has_diverged);
-    match (digest, due) {
-        (Err(error), _) => broken(format!("the log of n{} can't be applied: {error}", node + 1)),
-        (Ok(Some(digest)), Some(due)) if *digest != due => {
-            broken(format!("the log of n{} leads to another state than the cluster had at {last}", node + 1))
-        }
-        (Ok(_), _) => Ok(()),
+fn check_log(scene: Scene<'_>, (node, last, digest): (usize, LogId, u64)) -> Result<(), Breach> {
+    if scene.cluster.oracles.state_after(last).is_none_or(|due| due == digest) {
+        return Ok(());
     }
+    broken(format!("the log of n{} has led to another state than the cluster had at {last}", node + 1))
 }
 
 fn broken(what: String) -> Result<(), Breach> {
