@@ -1,5 +1,5 @@
 //! The simulator's own store. It keeps the two promises of a `DiskMachine`, and no more: a crash leaves the last batch that was
-//! synced, or some later one. Any call can fail, and the store notes a call that its contract rules out.
+//! synced, or some later one. Each [`Call`] can fail, and the store notes one that its contract rules out.
 
 use std::cell::RefCell;
 use std::rc::Rc;

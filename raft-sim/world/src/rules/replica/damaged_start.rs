@@ -31,6 +31,13 @@ pub(super) fn check(scene: Scene<'_>, node: usize, drill: &Reread) -> Result<(),
         Ok(_) if drill.may_refuse && !drill.may_abstain => {
             Some("starts from a format that it does not know".to_owned())
         }
+        Ok((after, _))
+            if !drill.may_abstain
+                && after.hard_state().abstaining
+                && !drill.before.hard_state().abstaining =>
+        {
+            Some("abstains without any damage".to_owned())
+        }
         Ok((_, 1..)) if !drill.may_refuse => Some("has not repaired a damaged copy".to_owned()),
         Ok((after, _))
             if !drill.may_refuse
