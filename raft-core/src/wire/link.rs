@@ -130,6 +130,16 @@ impl Link {
         self.is_up
     }
 
+    /// Whether the peer has long sent no packet, and its answer is overdue. It may be out of reach, or may have come back without links.
+    pub(super) fn is_in_doubt(&self, now: Instant) -> bool {
+        self.is_silent(now)
+            && self.waits_since.is_some_and(|since| now.since(since) > self.probe_after(1, Ask::Soon))
+    }
+
+    fn is_silent(&self, now: Instant) -> bool {
+        self.heard.is_none_or(|(_, at)| now.since(at) >= ASK_AFTER)
+    }
+
     /// Whether the next packet waits for nothing.
     pub(super) fn has_urgent(&self) -> bool {
         self.outgoing.has_urgent()
@@ -325,7 +335,7 @@ impl Link {
             "the lanes send only within the window"
         );
         let is_pressing = bytes > 0 && self.congestion.note_sent(bytes, self.flight.bytes());
-        let is_silent = self.heard.is_none_or(|(_, at)| now.since(at) >= ASK_AFTER);
+        let is_silent = self.is_silent(now);
         let ask = if core::mem::take(&mut self.is_probe_due) || is_pressing {
             Ask::Now
         } else if !pieces.is_empty() || (is_silent && out.len() > empty) {

@@ -146,10 +146,9 @@ impl Links {
                 peer.drop_what_is_sent_again(message);
                 let room = datagram_bytes_max - PREFIX_BYTES - CHECKSUM_BYTES;
                 peer.link.outgoing().push(bytes, delivery_of(message), name, room);
-                // A late packet may have brought the link up, for a peer that reads none any more. An election comes before it is given up.
-                if peer.unlinked_messages < DOUBT_MESSAGES
-                    || !matches!(delivery_of(message), Delivery::Urgent)
-                {
+                // The peer may read no packets any more. An election would come before the link is given up.
+                let is_in_doubt = peer.unlinked_messages >= DOUBT_MESSAGES || peer.link.is_in_doubt(now);
+                if !is_in_doubt || !matches!(delivery_of(message), Delivery::Urgent) {
                     return Ok(());
                 }
             }
@@ -195,6 +194,8 @@ impl Links {
             // It has started again, and has offered no link.
             if peer.boot.is_some_and(|boot| boot < envelope.from_boot) {
                 peer.link.handle_later_start(now);
+            } else if peer.unlinked_messages >= DOUBT_MESSAGES && peer.link.is_in_doubt(now) {
+                peer.link.give_up(); // A late packet has brought it up.
             } else if peer.link.is_known() {
                 peer.boot.get_or_insert(envelope.from_boot);
             }

@@ -562,3 +562,36 @@ fn a_peer_that_speaks_without_a_link_after_a_late_packet_soon_reads_heartbeats_a
     let read = [&offer, &plain, &plain, &plain, &offer].map(|datagram| is_read_after(datagram));
     assert_eq!(read, [false, false, true, true, false]);
 }
+
+/// Sends a heartbeat every 10 ms to a peer that reads no packets. Returns after how many milliseconds it reads one.
+fn millis_until_a_decoder_reads(pair: &mut Pair) -> u64 {
+    let mut decoder = Decoder::new(WireConfig::default());
+    let is_read = |_: &u64| {
+        pair.now = pair.now.plus(Span::from_millis(10));
+        let datagrams = transmitted(&mut pair.links[0], pair.now, &heartbeat(1));
+        datagrams.iter().any(|datagram| decoder.handle_datagram(pair.now, datagram) == Ok(Some(heartbeat(1))))
+    };
+    (10..5_000).step_by(10).find(is_read).unwrap()
+}
+
+#[test]
+fn a_peer_that_comes_back_without_links_and_says_nothing_reads_heartbeats_long_before_its_link_is_given_up() {
+    let mut pair = Pair::new(2);
+    let millis = millis_until_a_decoder_reads(&mut pair);
+    assert!((500..700).contains(&millis) && pair.figures().is_up, "{millis} ms");
+}
+
+#[test]
+fn a_link_in_doubt_ends_when_its_peer_answers_without_one() {
+    let mut pair = Pair::new(2);
+    millis_until_a_decoder_reads(&mut pair);
+    // A late packet has hidden that its boot is a later one.
+    let answer = super::datagrams(
+        &WireConfig::default(),
+        &Envelope { from: member(1), to: member(0), ..heartbeat(1) },
+    );
+    for is_up in [true, false] {
+        pair.links[0].handle_datagram(pair.now, member(1), &answer[0]).unwrap();
+        assert_eq!(pair.figures().is_up, is_up);
+    }
+}
