@@ -136,9 +136,11 @@ impl Progress {
     }
 
     /// The peer answers a heartbeat of this round. If it has just started, it missed all that came before, and gets that again without
-    /// a timeout. A new leader can tell that only by a round that has overtaken its probe.
+    /// a timeout. A new leader can tell that only by a round that has overtaken its probe, or by probes that were in vain: a link drops
+    /// even a later probe when the first packet of a new start arrives.
     pub(crate) fn handle_started(&mut self, round: Round) {
-        let is_overtaken = self.is_new && self.round_probed < round;
+        let may_be_dropped = || self.room.is_some() && self.round_trip.has_timed_out();
+        let is_overtaken = self.is_new && (self.round_probed < round || may_be_dropped());
         if core::mem::take(&mut self.is_starting) || is_overtaken {
             self.is_new = false;
             if matches!(self.mode, Mode::Probe { sent: Some(_) } | Mode::Snapshot(_)) {

@@ -339,3 +339,19 @@ fn a_follower_that_answers_heartbeats_keeps_getting_short_appends() {
     node.hear(2, acknowledgement(2, 1, 6));
     assert_eq!(sizes(&node.appends_to(2)), [1_024; 2], "and few at a time");
 }
+
+/// A link drops the last probe when the first packet of its peer's new start arrives.
+#[test]
+fn a_follower_with_a_link_that_answers_after_a_long_silence_is_probed_again_at_once() {
+    let mut node = Solo::leader_with_config(3, 2, &[1], steady());
+    node.raft.handle_link(node.now, member(2), Some(1 << 20));
+    let probes =
+        |node: &mut Solo| node.sent_to(2).iter().filter(|it| matches!(it, Message::Append(_))).count();
+    for _ in 0..100 {
+        node.wait(Span::from_millis(10));
+        node.hear(3, acknowledgement(2, 1, 2));
+    }
+    assert!(probes(&mut node) > 1, "they have timed out");
+    node.hear(2, heartbeat_answer(2, 1));
+    assert_eq!(probes(&mut node), 1);
+}
