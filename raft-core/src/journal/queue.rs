@@ -225,6 +225,11 @@ impl Journal {
         self.snapshots.complete.get(&self.base.file)
     }
 
+    /// The number of complete snapshot files. Only a batch removes those that a newer one has replaced.
+    pub(crate) fn snapshot_files(&self) -> usize {
+        self.snapshots.complete.len()
+    }
+
     /// A plan to write a snapshot of this node's state machine. There is one plan at a time: a second one replaces the first.
     #[must_use]
     pub fn plan_snapshot(&mut self) -> SnapshotPlan {

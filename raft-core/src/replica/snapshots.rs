@@ -21,6 +21,9 @@ use crate::raft::Advice;
 use crate::snapshot::SourceError;
 use crate::types::{Index, Instant, LogId};
 
+/// With so many snapshots on the disk, the next one waits for the batch that removes the old ones.
+const SNAPSHOT_FILES_MAX: usize = 5;
+
 /// A snapshot that was refused for its length. The next one would be too, until enough entries have changed the state.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct TooLong {
@@ -119,6 +122,7 @@ impl<S: StateMachine> Replica<S> {
             || self.is_damaged
             || self.restoring.is_some()
             || self.raft.must_snapshot_wait(form == Form::Copy)
+            || (self.journal.snapshot_files() >= SNAPSHOT_FILES_MAX && !self.is_disk_idle())
         {
             return None;
         }

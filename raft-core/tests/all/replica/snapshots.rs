@@ -283,3 +283,27 @@ fn a_snapshot_that_cant_be_written_stops_the_node() {
     world.at(leader).handle_snapshot_failed(now, what);
     assert_eq!(world.at(leader).stopped(), Some(&StopReason::Snapshot { what: what.to_owned() }));
 }
+
+#[test]
+fn snapshots_do_not_pile_up_behind_a_slow_batch() {
+    let mut world = compacting().detached();
+    let leader = world.elect();
+    world.pass(SHORT);
+    // The follower has the entries on its disk, and applies them one by one while the disk stands still.
+    let follower = leader % 3 + 1;
+    (world.slow_machines, world.steps) = (vec![follower], 0);
+    (0..12).for_each(|_| _ = world.propose(leader, None, 1));
+    world.pass(SHORT);
+    world.slow_disks = vec![follower];
+    let files = |world: &World| {
+        world.nodes[&follower].files.keys().filter(|name| name.starts_with("snapshot-")).count()
+    };
+    while world.nodes[&follower].work.is_some() {
+        world.at(follower).take_snapshot();
+        world.finish_work(follower);
+    }
+    assert_eq!((world.at(follower).applied(), files(&world)), (world.at(leader).applied(), 5));
+    world.slow_disks.clear();
+    world.pass(SHORT);
+    assert_eq!(files(&world), 1);
+}

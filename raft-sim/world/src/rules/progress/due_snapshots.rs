@@ -1,17 +1,20 @@
 //! A snapshot begins as soon as the manual says: when a host has asked for it, or `snapshot_after_bytes` are applied. A node that takes none
 //! goes on working, with a log that grows for ever, so hardly any other rule would notice.
 
-use raft_core::Index;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::node::Reading;
 use crate::cluster::{ByNode, Scene};
+use crate::disk_ops::SNAPSHOTS;
 use crate::machine::ESTIMATE_MAX;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
 /// No entry counts for fewer bytes.
 const ENTRY_BYTES_LEAST: u64 = 32;
+
+/// The manual lets a snapshot wait for a batch if the disk has so many, of which that batch may have removed some.
+const FILES_MAX: usize = 5;
 
 /// What each process has applied since its last snapshot.
 #[derive(Clone, Debug, Default)]
@@ -26,8 +29,6 @@ struct Due {
     is_asked: bool,
     /// Its `pinned_bytes_max`.
     pinned: u64,
-    /// The index at which its store has opened. What was applied before does not count.
-    opened: Index,
     /// The padding of its commands since it last began or restored a snapshot.
     padding: u64,
 }
@@ -44,7 +45,12 @@ impl DueSnapshots {
             Fact::Started { node, config } => {
                 self.nodes[node] = Due { pinned: config.pinned_bytes_max, ..Due::default() }
             }
-            Fact::Opened { node, index, .. } => self.nodes[node].opened = index,
+            // Nobody has counted the entries since the checkpoint, so the next one is due at once.
+            Fact::Opened { node, index, covered, .. } => {
+                let fits =
+                    scene.cluster.nodes[node].running().is_some_and(|it| it.replica.misfit().is_none());
+                self.nodes[node].is_asked = fits && index > covered
+            }
             Fact::Reconfigured { node, config } => self.nodes[node].pinned = config.pinned_bytes_max,
             Fact::SnapshotAsked { node } => self.nodes[node].is_asked = true,
             Fact::Applied { node, applied } => self.nodes[node].padding += applied.padding_bytes,
@@ -85,7 +91,7 @@ impl DueSnapshots {
         let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
         let (replica, raft) = (&running.replica, running.replica.raft());
         let due = self.nodes[node];
-        let new = replica.applied().0.saturating_sub(raft.snapshot_last().index.max(due.opened).0);
+        let new = replica.applied().0.saturating_sub(raft.snapshot_last().index.0);
         let bytes = new * ENTRY_BYTES_LEAST + due.padding;
         // After a snapshot that was too long, the next one waits for longer.
         let has_grown = bytes >= scene.env.setup.settings.snapshot_after_bytes
@@ -94,7 +100,9 @@ impl DueSnapshots {
             return Ok(());
         }
         let restores = running.reads.iter().any(|(_, (_, reading))| matches!(reading, Reading::Restore(_)));
-        let is_busy = running.writing.is_some() || running.work.is_some() || restores;
+        let files = scene.env.machines[node].disk.names().filter(|name| name.starts_with(SNAPSHOTS)).count();
+        let awaits_removal = files >= FILES_MAX && scene.cluster.nodes[node].job.is_some();
+        let is_busy = running.writing.is_some() || running.work.is_some() || restores || awaits_removal;
         // The log behind the copy of a state on disk may grow as long as that copy.
         let is_pinned =
             raft.is_leader() && bytes <= due.pinned.max(if replica.is_on_disk() { self.longest } else { 0 });
