@@ -112,10 +112,18 @@ use term::TermCheck;
 ///
 /// Architecture Invariant: nothing here reads a clock, a file, a socket or an unseeded random number. The same calls
 /// give the same actions, byte for byte, on every platform.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct Raft {
     node: Node,
     role: Role,
+}
+
+// A derived one would be compiled again in each crate that calls it.
+impl Clone for Raft {
+    #[inline(never)]
+    fn clone(&self) -> Raft {
+        Raft { node: self.node.clone(), role: self.role.clone() }
+    }
 }
 
 impl Raft {

@@ -91,13 +91,22 @@ impl Raft {
         let state = |mut raft: Raft| {
             let (cached_from, log) = (raft.node.log.cached_from(), &mut raft.node.log);
             log.evict(log.last().index, 0);
-            (cached_from, postcard::to_allocvec(&raft))
+            (cached_from, raft.encoded())
         };
         match asked_again.poll_action() {
             Some(action) => Err(format!("an idle node skips a tick that causes {action:?}")),
             None if state(skipped) == state(asked_again) => Ok(()),
             None => Err("an idle node skips a tick that changes it".into()),
         }
+    }
+
+    /// All of the node in postcard. Each other way to serialize it compiles all its parts again.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline(never)]
+    pub fn encoded(&self) -> alloc::vec::Vec<u8> {
+        crate::encode::to_vec(self)
+            .expect("a vector grows, and the types have only shapes that postcard knows")
     }
 
     /// The parts that all roles share, each by itself and against the others.

@@ -4,6 +4,7 @@
 //! need a fraction of that code. An insertion or a removal moves all later items, so use them for what is small, or grows at its end.
 
 use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::ops::{Bound, Index, Range, RangeBounds};
 
 /// The methods are those of `BTreeMap`.
@@ -34,7 +35,12 @@ impl<K: Ord, V> Map<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.0.binary_search_by(|(other, _)| other.borrow().cmp(key))
+        // Most maps grow at their end, and are read there.
+        match self.0.last().map(|(last, _)| last.borrow().cmp(key)) {
+            None | Some(Ordering::Less) => Err(self.0.len()),
+            Some(Ordering::Equal) => Ok(self.0.len() - 1),
+            Some(Ordering::Greater) => self.0.binary_search_by(|(other, _)| other.borrow().cmp(key)),
+        }
     }
 
     fn places(&self, range: impl RangeBounds<K>) -> Range<usize> {
@@ -297,6 +303,15 @@ impl<T: Ord> FromIterator<T> for Set<T> {
 impl<T: Ord, const N: usize> From<[T; N]> for Set<T> {
     fn from(items: [T; N]) -> Self {
         items.into_iter().collect()
+    }
+}
+
+impl<T> IntoIterator for Set<T> {
+    type Item = T;
+    type IntoIter = std::vec::IntoIter<T>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.into_iter()
     }
 }
 

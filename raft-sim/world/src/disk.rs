@@ -11,9 +11,10 @@
 //!
 //! Architecture Invariant: this file names no Raft type.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
+
+use raft_sim_oracles::sorted::{Map, Set};
 
 /// The unit that is written completely or not at all.
 pub const SECTOR: usize = 512;
@@ -22,12 +23,12 @@ pub const SECTOR: usize = 512;
 #[derive(Clone, Debug, Default)]
 pub struct VirtualDisk {
     /// The directory as processes see it.
-    names: BTreeMap<String, u32>,
+    names: Map<String, u32>,
     /// The directory as it is on the medium.
-    durable_names: BTreeMap<String, u32>,
+    durable_names: Map<String, u32>,
     /// The names in which the two may differ.
-    unsynced_names: BTreeSet<String>,
-    files: BTreeMap<u32, File>,
+    unsynced_names: Set<String>,
+    files: Map<u32, File>,
     next: u32,
 }
 
@@ -192,8 +193,8 @@ impl VirtualDisk {
     /// # Errors
     /// No such file.
     pub fn remove(&mut self, name: &str) -> Result<(), DiskError> {
-        let (name, file) = self.names.remove_entry(name).ok_or(DiskError::NoSuchFile)?;
-        self.unsynced_names.insert(name);
+        let file = self.names.remove(name).ok_or(DiskError::NoSuchFile)?;
+        self.unsynced_names.insert(name.to_owned());
         self.collect(file);
         Ok(())
     }
@@ -219,7 +220,7 @@ impl VirtualDisk {
             }
         }
         // A file has one name, also if only a half of its renaming has reached the medium.
-        let mut named = BTreeSet::new();
+        let mut named = Set::new();
         let twice = |file: &u32| self.durable_names.values().filter(|other| *other == file).count() > 1;
         named.extend(self.durable_names.values().copied().filter(twice));
         self.durable_names.retain(|name, file| !named.contains(file) || self.names.get(name) == Some(file));
@@ -361,7 +362,7 @@ impl File {
         let is_in_order = self.dirty.last().is_none_or(|last| *last < sectors.start);
         self.dirty.extend(sectors);
         if !is_in_order {
-            self.dirty.sort();
+            self.dirty.sort_unstable();
             self.dirty.dedup();
         }
     }

@@ -1,6 +1,7 @@
 //! A replica's whole state, so that a copy of it can go on elsewhere.
 
 use alloc::collections::VecDeque;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -93,9 +94,17 @@ impl Image {
     }
 
     /// A digest of all of it. Two replicas with equal images give the same actions from then on.
-    #[inline] // So only a crate that replays compiles it.
     pub(super) fn digest(&self) -> u64 {
-        xxh3_64(&postcard::to_allocvec(self).expect("it is written in the same way"))
+        let mut bytes = Vec::new();
+        self.append_to(&mut bytes);
+        xxh3_64(&bytes)
+    }
+
+    /// Its bytes, as a recording has them.
+    #[inline(never)] // It shares most of its code with `Raft::encoded`.
+    pub(super) fn append_to(&self, out: &mut Vec<u8>) {
+        crate::encode::append(self, out)
+            .expect("a vector grows, and the types have only shapes that postcard knows");
     }
 
     /// The limits of the sessions.

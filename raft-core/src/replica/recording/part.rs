@@ -57,9 +57,11 @@ impl<I> Part<I> {
             Content::Start(start) => {
                 let (head, image, state) = *start;
                 frame::open(out);
-                write_value(Kind::Head, &head, out);
+                write_frame(Kind::Head, out, &|body| {
+                    encode::append(&head, body).expect("a head has a shape that postcard knows")
+                });
                 state.write(out);
-                write_value(Kind::Image, &image, out);
+                write_frame(Kind::Image, out, &|body| image.append_to(body));
             }
             Content::Restored(state) => state.write(out),
             Content::Events(mut body) => frame::write(Kind::Events, &mut body, out),
@@ -75,10 +77,9 @@ impl<I> State<I> {
     }
 }
 
-fn write_value<T: serde::Serialize>(kind: Kind, value: &T, out: &mut dyn Sink) {
+fn write_frame(kind: Kind, out: &mut dyn Sink, fill: &dyn Fn(&mut Vec<u8>)) {
     let mut body = frame::body();
-    encode::append(value, &mut body)
-        .expect("a vector grows, and the types have only shapes that postcard knows");
+    fill(&mut body);
     frame::write(kind, &mut body, out);
 }
 

@@ -207,8 +207,7 @@ fn check_report(scene: Scene<'_>, node: usize, raft: &Raft, reported: &Memory) -
     let noted = waiting + raft.term().0 + peers * (appends + 2) + 2 * settings.reads_max;
     let message = settings.append_bytes_max.max(settings.chunk_bytes_max) + scene.env.setup.entry_bytes_max();
     let most = COPIES * reported.total() + members + NOTE * noted + 2 * message + (2 << 10);
-    let size = postcard::serialize_with_flavor(raft, postcard::ser_flavors::Size::default());
-    let bytes = size.map_or(0, |bytes: usize| bytes as u64);
+    let bytes = raft.encoded().len() as u64;
     if bytes <= most {
         return Ok(());
     }
