@@ -218,8 +218,11 @@ fn report(bug: &Bug, catches: &[Catch]) -> bool {
     };
     let panics =
         if panics > 0 { format!(" ({panics} panics of the core, not counted)") } else { String::new() };
+    let seeds: String =
+        catches.iter().filter_map(|catch| catch.caught).map(|seed| format!(" {seed}")).collect();
+    let seeds = if seeds.is_empty() { seeds } else { format!("; failing seeds:{seeds}") };
     out!(
-        "{:<6} {:<72} {by:<22} {:>6} {:>8.1}  {verdict}{panics}",
+        "{:<6} {:<72} {by:<22} {:>6} {:>8.1}  {verdict}{seeds}{panics}",
         bug.name,
         bug.title,
         median.seeds,
