@@ -354,10 +354,10 @@ fn every_size_of_cluster_and_of_run_is_drawn() {
         (1..=7).all(|voters| sizes.get(&voters) > Some(if voters > 5 { &30 } else { &100 })),
         "{sizes:?}"
     );
-    // A short run with a steady load has up to 108,000 events.
-    let is_long = |setup: &&Setup| setup.events >= 110_000 && setup.mode != Mode::Losses;
+    // A short run with a steady load has up to 96,000 events.
+    let is_long = |setup: &&Setup| setup.events >= 100_000 && setup.mode != Mode::Losses;
     let long = setups().iter().filter(is_long).count();
-    assert!((25..=60).contains(&per_mille(long, setups().len())), "{long} long runs");
+    assert!((12..=30).contains(&per_mille(long, setups().len())), "{long} long runs");
     // Where throughput before and after losses is compared, the load is steady.
     let others = || setups().iter().filter(|setup| setup.mode != Mode::Losses);
     let bursts = others().filter(|setup| setup.load.burst_ppm > 0 && setup.load.burst > 1).count();

@@ -172,7 +172,7 @@ impl<'s> Clients<'s> {
     ) {
         let id = self.replies.insert(Reply { client, token, node, outcome, from_leader });
         let latency = 1 + env.choices.below(self.stream, env.setup.load.latency + 1);
-        env.plan(env.now + latency, Event::Reply { id });
+        env.plan(env.now + env.quickened(latency), Event::Reply { id });
     }
 
     fn think(&mut self, env: &mut Env, client: usize) {

@@ -81,6 +81,7 @@ rules! {
     invariants: replica::invariants::Invariants,
     changes: replica::changes::Changes [office],
     outcomes: replica::outcomes::Outcomes,
+    denials: replica::denials::Denials,
     sessions: replica::sessions::EqualSessions,
     throughput: progress::throughput::Throughput [waste],
     lost_states: replica::lost_state::LostStates,

@@ -93,7 +93,9 @@ pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Sp
     let mode = wishes.mode.unwrap_or(mode);
     let voters = [3, 3, 3, 5, 5, 5, 1, 2, 4, 6, 7, 3][d.below(12) as usize];
     let voters = wishes.voters.or(many_voters).unwrap_or(aims.nodes(voters).0);
-    let events = if one_in(&mut d, 24) { d.between(80_000, 250_000) } else { d.between(18_000, 36_000) };
+    // The simulator's own runs have storms, whose events cost more and show more.
+    let (odds, least, most) = if wishes.is_users { (24, 18_000, 36_000) } else { (48, 15_000, 32_000) };
+    let events = if one_in(&mut d, odds) { d.between(80_000, 250_000) } else { d.between(least, most) };
     let events = wishes.events.unwrap_or(events);
     let drawn = settings::draw(&mut d);
     let settings = if origin == Origin::Defaults { Settings::default() } else { drawn };

@@ -98,6 +98,8 @@ const SHARES: &[(Tally, Needs, u64)] = &[
     (Tally::ReadErrorsInDrills, |_| true, 300),
     (Tally::WrongSources, |_| true, 100),
     (Tally::CopiesInOnePass, |_| true, 50),
+    (Tally::QuickStorms, |_| true, 500),
+    (Tally::OverwritesUndone, |_| true, 200),
     (Tally::Bursts, |_| true, 200),
     (Tally::SharedCommands, |_| true, 150),
     (Tally::LeasesAndTransfers, |_| true, 87),

@@ -96,7 +96,8 @@ impl Sessions {
 
     fn command(&mut self, SessionRequest { session: id, sequence, unanswered }: SessionRequest) -> bool {
         let Some(place) = self.table.iter().position(|session| session.id == id.0) else {
-            self.expired.insert((id.0 as u32, sequence));
+            // No client waits for the commands of a session that never existed.
+            self.expired.extend((id.0 != 0).then_some((id.0 as u32, sequence)));
             return false;
         };
         let mut session = self.table.remove(place);

@@ -187,7 +187,7 @@ impl<'s> Turn<'_, 's> {
             attempt,
         });
         let latency = 1 + self.env.choices.below(stream, self.env.setup.load.latency + 1);
-        self.env.plan(self.env.now + latency, Event::Request { id });
+        self.env.plan(self.env.now + self.env.quickened(latency), Event::Request { id });
         // Once the run is closing, a client that gets no answer in time waits longer for the next one. If clients sent requests
         // as fast as before, they would request more than a slow cluster can do, for ever.
         let doublings =

@@ -4,7 +4,7 @@ use raft_core::journal::{Directory, DiskOp};
 use raft_core::message::Envelope;
 use raft_core::replica::store::StoreError;
 use raft_core::replica::{SessionId, Ticket};
-use raft_core::{ChangeId, FeatureLevel, Instant, NodeId, Span, Status, Target};
+use raft_core::{ChangeId, FeatureLevel, Instant, NodeId, Span, Status, Target, Violation};
 
 use super::node::{Job, Node, Reading, Writing};
 use crate::disk::VirtualDisk;
@@ -54,6 +54,8 @@ pub(crate) enum Stimulus<'s> {
 pub(crate) enum Returned {
     Nothing,
     Error,
+    /// A leader has another entry than one that is committed here.
+    Contradiction,
     Ticket(Ticket),
     Change(ChangeId),
 }
@@ -178,7 +180,10 @@ impl<'s> Rehearsal<'s> {
             Stimulus::ClockBack(span) => self.now = Instant(now.0.saturating_sub(span.0)),
             Stimulus::Finish(jobs) => self.finish(*jobs, disk),
             Stimulus::Message { envelope, .. } => {
-                return of(replica.handle_message(now, envelope.clone()).is_ok());
+                return match replica.handle_message(now, envelope.clone()) {
+                    Err(Violation::CommittedConflict { .. }) => Returned::Contradiction,
+                    result => of(result.is_ok()),
+                };
             }
             Stimulus::Command(command) => {
                 return Returned::Ticket(replica.propose(now, None, command.clone()));

@@ -16,7 +16,7 @@ impl Env {
         };
         let for_bytes = (bytes * 1_000_000).checked_div(setup.bytes_per_second).unwrap_or(0);
         self.counts.tally_many(Tally::DiskTimeByBytes, for_bytes);
-        let latency = latency + for_bytes;
+        let latency = self.quickened(latency + for_bytes);
         self.now + latency * (1 + self.machines[node].slowness(self.now))
     }
 

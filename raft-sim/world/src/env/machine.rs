@@ -20,6 +20,8 @@ pub(crate) struct Machine {
     pub(crate) crash_stream: Stream,
     /// Counts the processes that have ended. Events for an old generation are void.
     pub(crate) generation: u32,
+    /// The starts of replicas since one last ran.
+    pub(crate) false_starts: u32,
     pub(crate) condition: Condition,
 }
 
@@ -68,6 +70,7 @@ impl Machine {
             disk_stream,
             crash_stream: choices.stream("crash", node as u64, 0),
             generation: 0,
+            false_starts: 0,
             condition: Condition::default(),
         }
     }
@@ -123,10 +126,12 @@ impl Env {
         self.plan(self.now + after, Event::Start { node: node as u8, generation });
     }
 
-    /// How long a process stays down. After the chaos, the time is short.
+    /// How long a process stays down. A supervisor backs off while its starts fail. After the chaos, the time is short.
     pub(crate) fn draw_down(&mut self, node: usize) -> u64 {
-        let most = if self.is_closing() { self.setup.settings.election_timeout } else { u64::MAX };
-        (1 + self.choices.exponential(self.machines[node].crash_stream, self.setup.crash.down)).min(most)
+        let (timeout, one) = (self.setup.settings.election_timeout, &self.machines[node]);
+        let back_off = timeout / 4 * u64::from(one.false_starts.saturating_sub(3).min(16));
+        let down = 1 + self.choices.exponential(one.crash_stream, self.setup.crash.down) + back_off;
+        if self.is_closing() { down.min(timeout) } else { down }
     }
 
     fn lose_power(&mut self, node: usize) -> Loss {

@@ -80,6 +80,8 @@ pub(crate) struct Network {
     quiet: NetworkSetup,
     /// The links have only their latency, whatever the routes are.
     pub(crate) is_near: bool,
+    /// That latency is divided by this.
+    pub(crate) pace: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -192,6 +194,7 @@ impl Network {
             healed: 0,
             quiet,
             is_near: false,
+            pace: 1,
         }
     }
 
@@ -220,7 +223,7 @@ impl Network {
         let order = link.sent;
         // Each datagram takes two decisions. Only rare cases take more.
         let fate = Fate::draw(setup, choices, stream);
-        let latency = (setup.latency + choices.below(stream, setup.jitter + 1)) * link.factor;
+        let latency = (setup.latency + choices.below(stream, setup.jitter + 1)) * link.factor / self.pace;
         let Some(left) = link.leave(setup, counts, now, out.bytes.len() as u64) else {
             return counts.lost(Tally::DroppedQueue);
         };

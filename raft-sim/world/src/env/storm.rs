@@ -19,6 +19,8 @@ pub(crate) struct Storm {
     pub(crate) stream: Stream,
     /// The node that suffers most.
     pub(crate) focus: usize,
+    /// Links, disks and state machines are so many times as quick.
+    pub(crate) pace: u64,
     /// Clients and loads send only what a strike asks of them.
     pub(crate) is_silent: bool,
     /// By activity: so many of a million of its steps lag.
@@ -50,6 +52,11 @@ impl Env {
     /// The events so far, without those of trials.
     pub(crate) fn own_events(&self) -> u64 {
         self.events - self.counts.tallied(Tally::EndingEvents) - self.counts.tallied(Tally::TrialStartEvents)
+    }
+
+    /// The time that something takes now, if it usually takes so long.
+    pub(crate) fn quickened(&self, span: u64) -> u64 {
+        self.storm.map_or(span, |storm| span.div_ceil(storm.pace))
     }
 
     pub(crate) fn is_silent(&self) -> bool {
@@ -99,7 +106,7 @@ impl Env {
             self.end_lags(node, u8::MAX);
             self.machines[node].condition.lagging = 0;
         }
-        self.network.is_near = false;
+        (self.network.is_near, self.network.pace) = (false, 1);
         self.network.mend(FLAP);
         let since = self.storm.take().map_or(self.own_events(), |storm| storm.since);
         self.counts.tally_many(Tally::StormEvents, self.own_events() - since);

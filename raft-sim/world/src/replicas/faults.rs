@@ -25,10 +25,12 @@ mod lost_store;
 pub(super) mod old_answers;
 pub(super) mod operator;
 pub(super) mod overtake;
+mod overwrites;
 pub(super) mod racing;
 pub(super) mod read_errors;
 mod recordings;
 mod rehearsals;
+mod restore_drills;
 pub(super) mod rot;
 pub(super) mod set_back;
 mod slow;
@@ -49,6 +51,7 @@ use late_news::LateNews;
 use load::Load;
 use old_answers::OldAnswers;
 use operator::Operator;
+use overwrites::Overwrites;
 use racing::Racing;
 use raft_core::journal::DiskOp;
 use raft_core::message::Message;
@@ -71,6 +74,7 @@ pub(super) struct Faults<'s> {
     aims: Aims,
     storms: Storms,
     rehearsals: Rehearsals,
+    overwrites: Overwrites,
     pub(super) capacity: Capacity,
     pub(super) divergence: Divergences,
     pub(super) foreign: Foreign,
@@ -94,6 +98,7 @@ impl<'s> Faults<'s> {
             aims: Aims::new(setup, choices),
             storms: Storms::default(),
             rehearsals: Rehearsals::new(choices),
+            overwrites: Overwrites::default(),
             capacity: Capacity::default(),
             divergence: Divergences::default(),
             forgotten: Forgotten::default(),
@@ -147,6 +152,7 @@ impl<'s> Hooks<'s> for Faults<'s> {
     fn see(host: &mut Host<'_, 's>, fact: Fact<'_>) {
         aims::see(host, fact);
         storms::see(host, fact);
+        overwrites::see(host, fact);
     }
 
     fn crashes(host: &mut Host<'_, 's>, node: usize, window: Window) -> Result<bool, Breach> {

@@ -1,6 +1,6 @@
 //! The host of our replicas: it performs their actions, keeps the [`Cluster`] up to date, and tells the observers what happens.
 //!
-//! Architecture Invariant: apart from `drills.rs` it judges, counts and records nothing. It names no stage.
+//! Architecture Invariant: it judges, counts and records nothing. It names no stage.
 
 mod actions;
 mod applying;
@@ -8,7 +8,6 @@ mod configurations;
 mod damage;
 mod datagrams;
 mod disks;
-mod drills;
 mod epochs;
 mod hooks;
 mod lifecycle;
@@ -49,7 +48,8 @@ use crate::rules::Rules;
 use crate::schedule::{Target, nodes_of};
 use crate::swarm::{Further, Spec};
 
-pub(super) use crate::rules::fact::{Fact, Inspected, OldDisk, Order, Reread, Tape, Until};
+pub(super) use crate::rules::fact::{Fact, Founded, Input, Inspected, OldDisk, Order, Reread, Tape, Until};
+pub(super) use crate::rules::replica::restore::{Finding, Likeness, Seen};
 pub(super) use hooks::{Cue, Hooks, Window};
 pub(super) use settings::filler;
 
@@ -156,7 +156,12 @@ impl<'s> State<'s> {
     }
 }
 
-impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
+impl<'a, 's, F: Hooks<'s>> Host<'a, 's, F> {
+    /// Starts replicas, also beside the cluster.
+    pub(super) fn program(&self) -> &'a (dyn Program + 's) {
+        self.program
+    }
+
     pub(super) fn cluster(&self) -> &Cluster<'s> {
         self.cluster
     }

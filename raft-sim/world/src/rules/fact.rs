@@ -16,6 +16,7 @@ use raft_sim_oracles::failure::Act;
 use raft_sim_oracles::recording::Replay;
 
 use super::reads::Reads;
+use super::replica::restore::Finding;
 use crate::acts;
 use crate::clients::{Asker, OutcomeOf};
 use crate::cluster::rehearsal::Rehearsal;
@@ -180,7 +181,7 @@ facts! {
         /// It has accepted a query of a steady load.
         OfferedQuery { node, ticket: Ticket },
         /// It has accepted commands of a steady load, or of a burst.
-        OfferedCommands { node, tickets: &'a [Ticket] },
+        OfferedCommands { node, tickets: &'a [Ticket], first: u64 },
         /// It has accepted requests that free room on its disk.
         AskedForRoom { node, tickets: &'a [Ticket] },
         /// It has answered a read under a lease that the clocks had outlived. The client gets no answer.
@@ -312,7 +313,9 @@ facts! {
         /// A drill has applied the log of a copy of the disk, which ends at `last`, without a cluster.
         LogReplayed { node, last: LogId, digest: &'a Result<Option<u64>, String> },
         /// A drill has offered something that must be refused.
-        Misled { node, by: &'a str, is_taken: bool },
+        Misled { node, by: &'a str, refusal: Option<&'a str> },
+        /// A drill has found this on its way back.
+        WentBack { node, finding: &'a Finding },
         /// A drill has ended attempts with so many crashes.
         Attempted { node, crashes: u64 },
         /// A drill has made a new cluster of a backup or of a copy of the disk. `is_salvaged`: it has more than a start would find.
@@ -354,7 +357,7 @@ pub(crate) struct Reread {
     pub(crate) hole: Option<u64>,
     pub(crate) inspected: Option<Inspected>,
     /// A forced bootstrap has kept the damaged log through this entry, and its first start has found that.
-    pub(crate) founded: Option<(LogId, Result<Restored, RestoreError>)>,
+    pub(crate) founded: Option<Founded>,
     /// What the disk had before the damage.
     pub(crate) before: Restored,
     /// What the last start has found, and how many copies it had to repair; or the first refusal.
@@ -388,6 +391,17 @@ impl Reread {
             steps: steps.join(", "),
         }
     }
+}
+
+/// A copy of a disk after a forced bootstrap.
+#[derive(Debug)]
+pub(crate) struct Founded {
+    /// The end of the log before it.
+    pub(crate) kept: LogId,
+    /// What the operator was told.
+    pub(crate) report: String,
+    /// What the first start finds.
+    pub(crate) found: Result<Restored, RestoreError>,
 }
 
 /// What the tools say of a damaged directory, and what a start does.

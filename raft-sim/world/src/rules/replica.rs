@@ -3,6 +3,7 @@
 pub(crate) mod changes;
 pub(crate) mod damage;
 mod damaged_start;
+pub(crate) mod denials;
 pub(crate) mod diagnosis;
 pub(crate) mod divergence;
 pub(crate) mod epoch;

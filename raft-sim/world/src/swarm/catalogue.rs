@@ -106,6 +106,11 @@ impl Kind {
         }
     }
 
+    /// Whether it may strike in a run under way.
+    pub(crate) fn is_admitted(self, setup: &Spec) -> bool {
+        admitted(setup).any(|kind| kind == self)
+    }
+
     /// It has no effect in fewer election timeouts. Most of these need an election and a write, and the other nodes wait for up to two
     /// timeouts before they campaign. A copy of a disk must be old enough to lack something.
     pub(crate) fn timeouts_least(self) -> u64 {

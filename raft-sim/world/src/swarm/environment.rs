@@ -222,11 +222,12 @@ fn draw_sizes(setup: &mut Spec, d: &mut Draw<'_>) {
         setup.load.padding = d.log_uniform(16 << 10, setup.settings.command_bytes_max).min(1 << 20);
         // A few of them in each run.
         setup.long_ppm = ((1 << 30) / setup.load.padding) as u32;
-        if one_in(d, 4) && setup.mode != Mode::Control {
-            // The longest command, on a link that hardly ever carries it whole.
+        if one_in(d, 3) && setup.mode != Mode::Control {
+            // The longest command, on a path that hardly ever carries it whole. A link would hide that.
+            setup.linked *= u16::from(one_in(d, 4));
             (setup.load.padding, setup.long_ppm) = (setup.settings.command_bytes_max - 1_024, 100);
             setup.network.noise.loss_ppm = d.between(20_000, 50_000) as u32;
-            if one_in(d, 2) {
+            if !one_in(d, 3) {
                 // And that is long and narrow.
                 setup.further.clear();
                 (setup.distance, setup.far, setup.far_distance) = (d.between(100_000, 130_000), 0, 0);

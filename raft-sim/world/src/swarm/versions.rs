@@ -13,6 +13,8 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, aims: Aims) {
         return;
     }
     setup.old_version = d.below(2) == 0;
+    // The two versions keep this limit in different ways.
+    setup.settings.session_bytes_max = setup.settings.session_bytes_max.min(d.log_uniform(64, 256));
     let timeout = setup.settings.election_timeout;
     let kinds = [FaultKind::Upgrade, FaultKind::Downgrade];
     let mut at = d.exponential(setup.horizon / 16);

@@ -22,7 +22,7 @@ const COUNTERS: usize = 1 << 13;
 /// Of a frequent kind, about so many facts are tried while its count doubles. A decision for each fact would cost too much.
 const TRIES: u32 = 8;
 /// The events of a usual chaos.
-const USUAL_EVENTS: u64 = 30_000;
+const USUAL_EVENTS: u64 = 26_000;
 /// A fact at the focus of a storm is picked so many times as often.
 const FOCUS: u64 = 4;
 /// Of the messages that are picked, so many times as many are copied as are held back.
@@ -72,6 +72,7 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
             | Fact::Unusual { .. }
             | Fact::Defers { .. }
             | Fact::Misled { .. }
+            | Fact::WentBack { .. }
             | Fact::Rehearsed { .. }
             | Fact::RehearsalEnded { .. }
             | Fact::Reread { .. }

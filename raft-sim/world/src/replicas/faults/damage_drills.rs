@@ -8,7 +8,7 @@ mod harm;
 
 use raft_core::journal::read::{HARD_STATE_FILES, contents, dump, durable_log};
 use raft_core::journal::{DiskOp, JournalConfig, OnDamage, Recovery, View, found_anew};
-use raft_core::{LogId, RestoreError, Restored};
+use raft_core::{RestoreError, Restored};
 use raft_sim_oracles::failure::Breach;
 
 use self::harm::{Harm, used_sectors};
@@ -19,7 +19,7 @@ use crate::counts::{Counts, Tally};
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable, perform};
 use crate::env::{Env, Event};
-use crate::replicas::host::{Inspected, Reread};
+use crate::replicas::host::{Founded, Inspected, Reread};
 
 /// One drill in so many migrates.
 const MIGRATIONS: u64 = 6;
@@ -34,7 +34,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 }
 
 #[cold]
-fn drill(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
+pub(super) fn drill(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     let env = &mut *host.env;
     if env.choices.below(env.drill_stream, MIGRATIONS) == MIGRATIONS - 1 {
         return migrate(host, node);
@@ -70,6 +70,7 @@ fn drill_settled(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     let is_founder = copy.d.below(5) == 4 && copy.found_anew().is_some();
     copy.steps.extend(is_founder.then(|| "a forced bootstrap".to_owned()));
     let Ok((before, _)) = copy.start(OnDamage::Refuse) else { return Ok(()) };
+    copy.overwritten = host.faults.overwrites.place(node, &copy.disk);
     let Harm { may_refuse, may_abstain } = copy.harm(other.as_ref());
     let (inspected, damaged) = (copy.inspect(), copy.disk.clone());
     let founded = (copy.d.below(4) == 3).then(|| copy.found_anew()).flatten();
@@ -87,7 +88,8 @@ fn migrate(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     let config = JournalConfig { segment_bytes: 4_096, batch_bytes_max, ..JournalConfig::default() };
     let found = Recovery::start(config.clone(), &disk, OnDamage::Refuse).map(|recovery| recovery.finish().1);
     let steps = vec![format!("an early layout with a log through {last}")];
-    let mut copy = Spare { disk, config, d, counts: &mut host.env.counts, steps, newest_record: 0 };
+    let mut copy =
+        Spare { disk, config, d, counts: &mut host.env.counts, steps, newest_record: 0, overwritten: None };
     let may_abstain = copy.d.below(4) == 3;
     let may_refuse =
         may_abstain && if copy.d.below(16) == 15 { copy.ruin_hard_state() } else { copy.damage(|_| true) };
@@ -107,6 +109,8 @@ struct Spare<'a> {
     counts: &'a mut Counts,
     /// The sector of the hard state that was written last.
     newest_record: u64,
+    /// Where its log was last [overwritten](super::overwrites).
+    overwritten: Option<(String, u64)>,
     /// What was done to it, in words.
     steps: Vec<String>,
 }
@@ -115,7 +119,15 @@ impl Spare<'_> {
     fn of(env: &mut Env, node: usize) -> Spare<'_> {
         let (disk, config) = (env.machines[node].disk.clone(), env.setup.settings.journal());
         let d = Draw::new(&mut env.choices, env.drill_stream);
-        Spare { disk, config, d, counts: &mut env.counts, steps: Vec::new(), newest_record: 0 }
+        Spare {
+            disk,
+            config,
+            d,
+            counts: &mut env.counts,
+            steps: Vec::new(),
+            newest_record: 0,
+            overwritten: None,
+        }
     }
 
     fn lose_power(&mut self) {
@@ -147,8 +159,8 @@ impl Spare<'_> {
         })
     }
 
-    /// The copy founds a cluster. Returns the end of the log that it keeps, and what its first start finds.
-    fn found_anew(&mut self) -> Option<(LogId, Result<Restored, RestoreError>)> {
+    /// The copy founds a cluster.
+    fn found_anew(&mut self) -> Option<Founded> {
         let recovery = Recovery::start(self.config.clone(), &self.disk, OnDamage::Abstain).ok()?;
         let (repairs, (journal, restored)) = (recovery.ops().to_vec(), recovery.finish());
         let anew = found_anew(journal, &restored, 0).ok()?;
@@ -156,7 +168,7 @@ impl Spare<'_> {
         self.perform(&anew.ops);
         self.lose_power();
         let found = self.start(OnDamage::Refuse).map(|(found, _)| found);
-        Some((restored.last(), found))
+        Some(Founded { kept: restored.last(), report: anew.to_string(), found })
     }
 
     /// A whole recovery.

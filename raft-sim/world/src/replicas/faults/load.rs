@@ -12,7 +12,7 @@ use crate::choices::{Choices, Draw, Stream};
 use crate::counts::Tally;
 use crate::env::Event;
 use crate::erased::Value;
-use crate::machine::{FREES_ROOM, Padded};
+use crate::machine::Padded;
 use crate::replicas::host::filler;
 use crate::schedule::nodes_of;
 use crate::swarm::{Spec, USUAL_PADDING};
@@ -35,13 +35,15 @@ pub(crate) struct Load<'s> {
     /// So many commands with this padding come so often.
     rate: (u64, Bytes, u64),
     offered: u64,
+    /// The number of the next command of any load.
+    next: u64,
 }
 
 impl<'s> Load<'s> {
     pub(super) fn new(setup: &Spec, choices: &mut Choices) -> Load<'s> {
         let stream = choices.stream("load", 0, 0);
         let rate = (1 + u64::from(setup.steady_more), Bytes::new(), setup.steady);
-        Load { stream, command: None, query: None, round: 0, rate, offered: 0 }
+        Load { stream, command: None, query: None, round: 0, rate, offered: 0, next: 1 }
     }
 
     /// From now on so many commands with this padding come so often. Returns the first event.
@@ -142,18 +144,29 @@ fn offer_load(host: &mut Host<'_, '_>, round: u32, event: Event) -> Result<(), B
     let any =
         (round == 0 && !members.is_empty()).then(|| host.env.choices.pick(host.faults.load.stream, &members));
     let leader = host.cluster().leader().filter(|leader| members.contains(leader));
-    let is_awake = |node: &usize| host.env.now >= host.env.machines[*node].condition.paused_until;
-    let (Some(node), Some(command)) = (any.or(leader).filter(is_awake), any_command(host)) else {
-        return Ok(());
-    };
-    host.offer_commands(node, &Padded { command, attempt: 0, padding }, count)
+    any.or(leader).map_or(Ok(()), |node| offer_commands(host, node, padding, count))
+}
+
+/// A node gets so many commands with this padding, unless it is paused.
+pub(super) fn offer_commands(
+    host: &mut Host<'_, '_>,
+    node: usize,
+    padding: Bytes,
+    count: u64,
+) -> Result<(), Breach> {
+    let is_awake = host.env.now >= host.env.machines[node].condition.paused_until;
+    let Some(command) = any_command(host).filter(|_| is_awake) else { return Ok(()) };
+    let first = host.faults.load.next;
+    host.faults.load.next += count;
+    host.offer_commands(node, &Padded { command, attempt: 0, padding }, first..first + count)
 }
 
 /// A node gets many commands at once: more than its limits admit, or than a link carries in a round trip.
 pub(super) fn offer_burst(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
-    let is_awake = host.env.now >= host.env.machines[node].condition.paused_until;
-    let Some(command) = any_command(host).filter(|_| is_awake) else { return Ok(()) };
     let env = &mut *host.env;
+    if env.now < env.machines[node].condition.paused_until {
+        return Ok(());
+    }
     let padding = env.setup.load.padding.min(BURST_PADDING_MAX);
     // A burst must not use up the events of the run.
     let at_once = (env.setup.settings.append_bytes_max / (padding + 64)).max(1);
@@ -161,14 +174,7 @@ pub(super) fn offer_burst(host: &mut Host<'_, '_>, node: usize) -> Result<(), Br
     let count = env.choices.between(host.faults.load.stream, most / 8, most);
     env.long_commands += if padding > USUAL_PADDING { count } else { 0 };
     env.counts.tally(Tally::Bursts);
-    host.offer_commands(node, &Padded { command, attempt: 0, padding: filler(padding) }, count)
-}
-
-/// A node gets a command that frees room.
-pub(super) fn offer_deletion(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
-    let is_awake = host.env.now >= host.env.machines[node].condition.paused_until;
-    let Some(command) = any_command(host).filter(|_| is_awake) else { return Ok(()) };
-    host.offer_commands(node, &Padded { command, attempt: 0, padding: FREES_ROOM.into() }, 1)
+    offer_commands(host, node, filler(padding), count)
 }
 
 /// A command and a query, as far as the load has learned them.

@@ -69,7 +69,7 @@ fn copy_disks(host: &mut Host<'_, '_>, fault: u32, target: Target, until: u64) {
     host.env.plan(until, Event::FaultEnds { fault });
 }
 
-/// The copies of this fault replace the disks of their nodes, unless the others could not do without those.
+/// The copies of this fault replace the disks of their nodes.
 fn set_disks_back(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
     let (ours, others) = std::mem::take(&mut host.faults.set_back.copies)
         .into_iter()
@@ -77,32 +77,45 @@ fn set_disks_back(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
     host.faults.set_back.copies = others;
     let ours: Vec<Copy> = ours;
     for Copy { node, member, disk, is_damaged, .. } in ours {
-        let one = &host.env.machines[node];
-        let is_same = host.cluster().members[node] == member;
-        let is_spared =
-            host.scene().may_damage(node) && host.scene().may_strike(node, VoteDecision::GrantedUnchecked);
-        if host.env.is_closing() || !is_same || !is_spared || one.condition.abandoned {
-            host.env.counts.tally(Tally::SetBacksSkipped);
-            continue;
-        }
-        host.crash(node, Crash::Kill { down: None })?;
-        // Mostly, copying a disk takes longer than any datagram.
-        if !host.scene().is_reckless() {
-            host.env.network.silence(node);
-        }
-        let is_cloned =
-            host.env.choices.below(host.env.fault_stream, CLONED) == 0 && !host.cluster().nodes[node].damaged;
-        host.env.trace(Some(node), if is_cloned { "cloned" } else { "set back" }, String::new);
-        host.env.counts.tally(Tally::SetBacks);
-        host.env.counts.tally_many(Tally::DamagedSetBack, host.cluster().nodes[node].damaged.into());
-        let old = if is_cloned {
-            OldDisk::Cloned(twin::start_twin(host, node)?)
+        if host.cluster().members[node] == member {
+            set_back(host, node, disk, is_damaged)?;
         } else {
-            host.env.machines[node].disk = disk;
-            host.env.counts.tally_many(Tally::DamagedBackups, is_damaged.into());
-            OldDisk::Restored { is_damaged }
-        };
-        host.note(Fact::RolledBack { node, old });
+            host.env.counts.tally(Tally::SetBacksSkipped);
+        }
     }
+    Ok(())
+}
+
+/// An older copy replaces the disk of a node, unless the others could not do without that.
+pub(super) fn set_back(
+    host: &mut Host<'_, '_>,
+    node: usize,
+    disk: VirtualDisk,
+    is_damaged: bool,
+) -> Result<(), Breach> {
+    let is_spared =
+        host.scene().may_damage(node) && host.scene().may_strike(node, VoteDecision::GrantedUnchecked);
+    if host.env.is_closing() || !is_spared || host.env.machines[node].condition.abandoned {
+        host.env.counts.tally(Tally::SetBacksSkipped);
+        return Ok(());
+    }
+    host.crash(node, Crash::Kill { down: None })?;
+    // Mostly, copying a disk takes longer than any datagram.
+    if !host.scene().is_reckless() {
+        host.env.network.silence(node);
+    }
+    let is_cloned =
+        host.env.choices.below(host.env.fault_stream, CLONED) == 0 && !host.cluster().nodes[node].damaged;
+    host.env.trace(Some(node), if is_cloned { "cloned" } else { "set back" }, String::new);
+    host.env.counts.tally(Tally::SetBacks);
+    host.env.counts.tally_many(Tally::DamagedSetBack, host.cluster().nodes[node].damaged.into());
+    let old = if is_cloned {
+        OldDisk::Cloned(twin::start_twin(host, node)?)
+    } else {
+        host.env.machines[node].disk = disk;
+        host.env.counts.tally_many(Tally::DamagedBackups, is_damaged.into());
+        OldDisk::Restored { is_damaged }
+    };
+    host.note(Fact::RolledBack { node, old });
     Ok(())
 }

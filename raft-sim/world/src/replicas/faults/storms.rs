@@ -4,15 +4,20 @@
 //! none. A storm spends its events on changes instead. It draws a few kinds of strike from all that the run admits, and a node to which most
 //! of them go. Strikes come with a beat, and at the rare facts that `aims.rs` picks. Between them, logs grow a little and are cut, and
 //! single jobs of a process [lag](crate::env::Storm).
+//!
+//! Timers end most rare states: a request times out, a message is repeated, a leader is replaced. So most storms are *quick*: links, disks
+//! and beats take a small part of their time, and a held message or a job that lags is overtaken by much before any timer ends.
 
+use bytes::Bytes;
 use raft_core::Index;
 use raft_sim_oracles::failure::Breach;
 
-use super::{Cue, Fact, Host, load, state_damage, versions};
+use super::{Cue, Fact, Host, load, overwrites, state_damage, versions};
 use crate::choices::Draw;
 use crate::counts::Tally;
 use crate::env::network::Catch;
 use crate::env::{ELSEWHERE, Env, Event, FLAP, Storm};
+use crate::machine::FREES_ROOM;
 use crate::schedule::{Fault, FaultKind, Shape, Target, message_kind, nodes_of};
 use crate::swarm::catalogue::{self, Kind};
 
@@ -43,6 +48,8 @@ enum Tide {
     Flap,
     /// Its host polls only after all that this beat brings.
     LatePoll,
+    /// It gets some commands, which it forwards unless it leads.
+    Commands,
     /// It gets a query.
     Query,
     /// Some clients turn to it.
@@ -57,16 +64,19 @@ enum Tide {
     StateDamage,
     /// Its disk or the leader's has only its reserve left, and clients ask for what frees room.
     DiskLow,
+    /// Entries that a leader has overwritten come back.
+    Relapse,
     /// One of the storm's [`Strike`]s.
     Strike,
 }
 
 /// One storm in so many has each, at a rate in this range: in beats of a million.
-const TIDES: [(Tide, u64, u64, u64); 12] = [
+const TIDES: [(Tide, u64, u64, u64); 14] = [
     (Tide::Entries, 1, 200_000, 900_000),
     (Tide::Snapshots, 1, 60_000, 900_000),
     (Tide::Flap, 1, 30_000, 500_000),
     (Tide::LatePoll, 2, 250_000, 900_000),
+    (Tide::Commands, 1, 30_000, 700_000),
     (Tide::Query, 1, 30_000, 900_000),
     (Tide::Requests, 1, 15_000, 500_000),
     (Tide::Busy, 1, 15_000, 400_000),
@@ -74,6 +84,7 @@ const TIDES: [(Tide, u64, u64, u64); 12] = [
     (Tide::LetGo, 1, 60_000, 500_000),
     (Tide::StateDamage, 3, 120_000, 900_000),
     (Tide::DiskLow, 8, 120_000, 500_000),
+    (Tide::Relapse, 2, 60_000, 500_000),
     (Tide::Strike, 1, 120_000, 900_000),
 ];
 
@@ -108,6 +119,9 @@ const WEIGHTS: [(Kind, u32); 16] = [
 /// By activity: if a storm has lags of it, about so many of a million steps lag. The rarer an activity, the more of them.
 const LAG_PPM: [u32; 5] = [20_000, 150_000, 150_000, 300_000, 150_000];
 
+/// One beat in so many of a quick storm takes its whole time, so that heartbeats and repeats have their turn.
+const SLOW_BEATS: u64 = 6;
+
 /// No fault of a storm lasts longer than so many election timeouts.
 const TIMEOUTS_MAX: u64 = 6;
 
@@ -128,8 +142,9 @@ pub(crate) struct Storms {
     gap: u64,
     /// In so many of a million beats, each of the [`Tide`]s moves.
     rates: [u32; TIDES.len()],
-    /// Half of the messages of these kinds are held back, on their way to or from the focus.
+    /// Messages of these kinds are held back on their way to or from the focus, but for one in `on_time`.
     late_kinds: u32,
+    on_time: u64,
     /// Its cuts, by their places in the schedule.
     cuts: Vec<u32>,
     /// The node in the focus is cut off.
@@ -156,7 +171,7 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
         && let Some(Storm { focus, stream, .. }) = host.env.storm
         && (node == focus || envelope.to == host.cluster().members[focus])
         && host.faults.storms.late_kinds >> message_kind(&envelope.message) & 1 == 1
-        && host.env.choices.below(stream, 2) == 1
+        && host.env.choices.below(stream, host.faults.storms.on_time) > 0
     {
         host.env.network.catch(Some(Catch::Hold));
     }
@@ -177,27 +192,32 @@ pub(super) fn begin(host: &mut Host<'_, '_>, focus: usize) {
     let mut strikes = USUAL.to_vec();
     strikes.extend(admitted.chain(further).filter(|_| d.below(ODDS) == ODDS - 1));
     let gap = d.log_uniform(1 + timeout / 16, timeout / 3);
+    let pace = if d.below(4) == 0 { 1 } else { d.log_uniform(8, 128) };
     let storm = Storm {
         stream,
+        pace,
         focus,
         is_silent: d.below(8) < 7,
         lag_ppm: LAG_PPM.map(|ppm| ppm * d.below(3) as u32),
         is_cramped: d.below(4) == 3,
-        spans: (gap, (32 * gap).min(TIMEOUTS_MAX * timeout)),
+        spans: (gap.div_ceil(pace), (32 * gap / pace.isqrt()).min(TIMEOUTS_MAX * timeout)),
         since,
     };
     let rates = TIDES.map(|(_, odds, least, most)| {
         d.log_uniform(least, most) as u32 * u32::from(d.below(odds) == odds - 1)
     });
+    let on_time = d.log_uniform(2, 32);
     let late_kinds = (d.below(1 << 32) & d.below(1 << 32)) as u32 * u32::from(d.below(3) > 0);
     // A node that is too far away for an election stays so: its advice is judged.
-    env.network.is_near = d.below(8) < 7 && 2 * env.setup.far_distance <= timeout;
+    env.network.is_near = (d.below(8) < 7 || pace > 1) && 2 * env.setup.far_distance <= timeout;
+    env.network.pace = pace;
     let (beats_left, depth, tightness) = (d.between(16, 80), d.log_uniform(1, 4), d.below(1 << 16));
     host.faults.storms = Storms {
         strikes,
         gap,
         rates,
         late_kinds,
+        on_time,
         cuts: Vec::new(),
         is_apart: false,
         beats_left,
@@ -206,7 +226,8 @@ pub(super) fn begin(host: &mut Host<'_, '_>, focus: usize) {
     };
     env.storm = Some(storm);
     env.counts.tally(Tally::Storms);
-    env.trace(Some(focus), "storm", || format!("of {beats_left} beats"));
+    env.counts.tally_many(Tally::QuickStorms, (pace > 1).into());
+    env.trace(Some(focus), "storm", || format!("of {beats_left} beats, {pace} times as quick"));
     env.plan(env.now, Event::Aimed { node: focus as u8, what: STRIKE });
     env.plan(env.now, Event::Aimed { node: focus as u8, what: BEAT });
     host.tighten(Some(tightness));
@@ -238,8 +259,9 @@ fn beat(host: &mut Host<'_, '_>) -> Result<(), Breach> {
     }
     // Without a leader little can happen, and an election takes its time.
     let timeout = host.env.setup.settings.election_timeout;
-    let gap = if host.cluster().leader().is_some() { gap } else { timeout };
-    let env = &mut *host.env;
+    let (has_leader, env) = (host.cluster().leader().is_some(), &mut *host.env);
+    let is_quick = has_leader && env.choices.below(storm.stream, SLOW_BEATS) > 0;
+    let gap = if has_leader { gap.div_ceil(if is_quick { storm.pace } else { 1 }) } else { timeout };
     let at = env.now + 1 + env.choices.exponential(storm.stream, gap);
     env.struck = env.struck.max(at);
     env.plan(at, Event::Aimed { node: storm.focus as u8, what: BEAT });
@@ -270,7 +292,12 @@ fn turn(host: &mut Host<'_, '_>, storm: Storm, tide: Tide) -> Result<(), Breach>
         (Tide::Entries, Some(leader)) => {
             // Entries that reach nobody cost little.
             let octaves = if leader == focus && host.faults.storms.is_apart { 7 } else { 4 };
-            host.grow_tail(leader, 1 + number % (1 << ((number >> 8) % octaves)))?
+            let entries = 1 + number % (1 << ((number >> 8) % octaves));
+            if number >> 16 & 1 == 1 {
+                load::offer_commands(host, leader, Bytes::new(), entries)?
+            } else {
+                host.grow_tail(leader, entries)?
+            }
         }
         (Tide::Snapshots, _) => {
             let nodes = (number & number >> 16) as u16 | leader.map_or(0, |leader| 1 << leader);
@@ -292,6 +319,8 @@ fn turn(host: &mut Host<'_, '_>, storm: Storm, tide: Tide) -> Result<(), Breach>
             let until = &mut env.machines[focus].condition.paused_until;
             *until = env.now.max(*until);
         }
+        (Tide::Commands, _) => load::offer_commands(host, focus, Bytes::new(), 1 + number % 3)?,
+        (Tide::Relapse, _) => overwrites::undo(host, focus, number)?,
         (Tide::Query, _) => load::offer_query(host, focus)?,
         (Tide::Requests, _) => host.clients.hurry(env, Some(focus), number | number >> 16),
         (Tide::Busy, _) => {
@@ -319,7 +348,7 @@ fn turn(host: &mut Host<'_, '_>, storm: Storm, tide: Tide) -> Result<(), Breach>
             let node = leader.filter(|_| !number.is_multiple_of(4)).unwrap_or(focus);
             let what = FaultKind::DiskLow(Target::Nodes(1 << node));
             schedule(env, Fault { at: env.now, duration: 4 * storm.spans.0, what });
-            load::offer_deletion(host, focus)?;
+            load::offer_commands(host, focus, FREES_ROOM.into(), 1)?;
             host.close_sessions(node, 1 + (number >> 2) % 4)?
         }
         (Tide::Handover, Some(_)) => {

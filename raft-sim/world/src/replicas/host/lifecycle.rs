@@ -52,7 +52,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// The timer of an empty state, if the state keeps the time.
-    pub(super) fn timer(&self) -> Option<Timer> {
+    pub(in crate::replicas) fn timer(&self) -> Option<Timer> {
         self.env.setup.wakes_after.map(Timer::new)
     }
 
@@ -70,6 +70,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return Ok(());
         }
         self.tell(Fact::Starts { node })?;
+        self.env.machines[node].false_starts += 1;
         if std::mem::replace(&mut self.cluster.nodes[node].started, true) {
             self.env.network.note_restart(node);
         }
@@ -133,6 +134,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Ok(replica) => replica,
             Err(error) => return self.start_again(node, &error),
         };
+        self.env.machines[node].false_starts = 0;
         let wire = self.env.setup.settings.wire();
         let mut encoder = Encoder::new(wire.clone());
         encoder.expect_loss(self.env.setup.loss_percent).expect("the setup is valid");

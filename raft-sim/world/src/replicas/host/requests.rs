@@ -1,5 +1,7 @@
 //! Replicas take the requests of clients, and answer them.
 
+use std::ops::Range;
+
 use raft_core::replica::{Outcome, SessionId, SessionRequest, Ticket};
 use raft_core::{ReadBasis, Span};
 use raft_sim_oracles::failure::Breach;
@@ -80,23 +82,23 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.drain_or_defer(node).map(drop)
     }
 
-    /// A node gets a command of the steady load so many times, if it runs. Its session does not exist.
+    /// A node gets a command of the steady load once for each of these numbers, if it runs. Its session does not exist.
     pub(in crate::replicas) fn offer_commands(
         &mut self,
         node: usize,
         command: &Padded<Value<'s>>,
-        count: u64,
+        numbers: Range<u64>,
     ) -> Result<(), Breach> {
-        let now = self.scene().reading(node);
+        let (now, first) = (self.scene().reading(node), numbers.start);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         let mut tickets = Vec::new();
-        for _ in 0..count {
-            let request = SessionRequest { session: SessionId(0), sequence: 1, unanswered: 1 };
+        for sequence in numbers {
+            let request = SessionRequest { session: SessionId(0), sequence, unanswered: 1 };
             let ticket = running.replica.propose(now, Some(request), command.clone());
             running.tickets.insert(ticket, (STEADY, 0));
             tickets.push(ticket);
         }
-        self.tell(Fact::OfferedCommands { node, tickets: &tickets })?;
+        self.tell(Fact::OfferedCommands { node, tickets: &tickets, first })?;
         if command.padding == FREES_ROOM {
             self.tell(Fact::AskedForRoom { node, tickets: &tickets })?;
         }

@@ -66,7 +66,11 @@ impl Damage {
             Fact::ReadEarly { node, last, covered, found } => {
                 return super::damaged_start::check_early(node, (last, covered), found);
             }
-            Fact::Misled { node, by, is_taken: true } => ("restore", node, format!("begins from {by}")),
+            Fact::WentBack { node, finding } => return super::restore::check(node, finding),
+            Fact::Misled { node, by, refusal: None } => ("restore", node, format!("begins from {by}")),
+            Fact::Misled { node, by, refusal: Some("") } => {
+                ("restore", node, format!("refuses {by} without a reason"))
+            }
             Fact::ScrubberIdles { node } => ("scrub", node, "will never scrub again".to_owned()),
             Fact::MetDamage { node } if self.is_repaired[node] => (
                 "repair-lasts",

@@ -4,7 +4,7 @@ use raft_core::{Config, Epoch, Index, Instant, LogId, Payload, Raft, RestoreErro
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::Scene;
-use crate::rules::fact::{Inspected, Reread};
+use crate::rules::fact::{Founded, Inspected, Reread};
 
 #[cold]
 pub(super) fn check(scene: Scene<'_>, node: usize, drill: &Reread) -> Result<(), Breach> {
@@ -47,7 +47,7 @@ pub(super) fn check(scene: Scene<'_>, node: usize, drill: &Reread) -> Result<(),
         }
         Ok((after, _)) => difference(&drill.before, after).map(str::to_owned),
     };
-    let of_founding = || drill.founded.as_ref().and_then(|(kept, found)| founding_mistake(*kept, found));
+    let of_founding = || drill.founded.as_ref().and_then(founding_mistake);
     let of_tools = drill.inspected.as_ref().filter(|it| !agrees(it));
     let of_tools =
         of_tools.map(|Inspected { log, start, .. }| format!("finds {start:?}, and the tools show {log:?}"));
@@ -112,13 +112,16 @@ fn agrees(Inspected { dump, log, start }: &Inspected) -> bool {
     }
 }
 
-fn founding_mistake(kept: LogId, found: &Result<Restored, RestoreError>) -> Option<String> {
+fn founding_mistake(Founded { kept, report, found }: &Founded) -> Option<String> {
     let wrong = match found {
         Err(error) => &format!("refuses to start ({error})"),
         Ok(found) if found.hard_state().abstaining => "abstains",
         Ok(found) if found.last().index <= kept.index || found.last().term <= kept.term => "has no new entry",
         Ok(found) if found.knowledge().commit > kept.index => {
             "takes entries for committed that it has not kept"
+        }
+        Ok(_) if kept.index > Index(0) && !report.contains(&kept.to_string()) => {
+            "has not told its operator what it keeps"
         }
         Ok(_) => return None,
     };

@@ -57,7 +57,7 @@ impl Refusals {
                 self.deadlines[node].insert(ticket, (end, is_query));
                 self.earliest[node] = self.earliest[node].min(end);
             }
-            Fact::OfferedCommands { node, tickets } if open_bytes(scene, node) > HELD_FROM => {
+            Fact::OfferedCommands { node, tickets, .. } if open_bytes(scene, node) > HELD_FROM => {
                 let until =
                     scene.reading(node).plus(Span(scene.env.setup.settings.proposal_timeout / 16 * 4));
                 tickets.iter().for_each(|ticket| _ = self.held[node].insert(*ticket, until));

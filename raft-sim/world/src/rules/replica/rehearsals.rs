@@ -113,9 +113,10 @@ fn check_step(
     }
 }
 
-/// A failure stops a replica for good. From then on it only answers its callers.
+/// A failure stops a replica for good, and so does a second history. From then on it only answers its callers.
 fn check_stop(node: usize, before: &Step<'_>, step: &Step<'_>) -> Result<(), Breach> {
-    let fails = matches!(step.stimulus, Stimulus::FailDisk | Stimulus::FailApplier | Stimulus::FailSnapshot);
+    let fails = matches!(step.stimulus, Stimulus::FailDisk | Stimulus::FailApplier | Stimulus::FailSnapshot)
+        || step.returned == Returned::Contradiction;
     let is_last_word = |action: &Action<'_>| match action {
         Action::Reply(_, Outcome::Refused(_)) => true,
         Action::Reply(..) | Action::ChangeEnded(..) | Action::RoleChanged(_) if !before.is_polled => true,

@@ -65,6 +65,9 @@ impl Replays {
         let before = self.last[node].take();
         let mut replay = match replay {
             Ok(replay) => replay.clone(),
+            Err(error) if error.to_string().is_empty() => {
+                return broken("is refused without a reason".to_owned());
+            }
             Err(FormatError::Empty | FormatError::NoImage(_)) if tape == Tape::Cut => return Ok(()),
             Err(_) if tape == Tape::Flipped => return Ok(()),
             Err(error) => return broken(format!("can't be read: {error}")),

@@ -23,29 +23,34 @@ pub(crate) struct Seen {
     pub(crate) has_grown: bool,
 }
 
-/// The attempt that no fault has struck ends in an error.
-pub(crate) fn refused(node: usize, error: &dyn std::fmt::Display) -> Breach {
-    broken(node, format!("there is none: {error}"))
+/// What a drill finds.
+#[derive(Debug)]
+pub(crate) enum Finding {
+    /// The attempt that no fault has struck ends in this error.
+    Error(String),
+    /// A process would start from the disk of an attempt that has changed it, and has not ended.
+    StartsHalfDone,
+    /// The disk and the store had everything through `whole`.
+    Kept { kept: Index, whole: Index },
+    /// The new cluster was to begin with the state `due`, and to go on after `ahead`.
+    Ran { seen: Seen, due: Likeness, ahead: Index },
 }
 
-/// A process would start from the disk of an attempt that has changed it, and has not ended.
-pub(crate) fn starts_half_done(node: usize) -> Breach {
-    broken(node, "a process can start from it while it is half done".to_owned())
+#[cold]
+pub(super) fn check(node: usize, finding: &Finding) -> Result<(), Breach> {
+    let what = match *finding {
+        Finding::Error(ref error) => format!("there is none: {error}"),
+        Finding::StartsHalfDone => "a process can start from it while it is half done".to_owned(),
+        Finding::Kept { kept, whole } if kept < whole => {
+            format!("it keeps the entries through index {}, and those through {} are whole", kept.0, whole.0)
+        }
+        Finding::Kept { .. } => return Ok(()),
+        Finding::Ran { seen, due, ahead } => return check_restored(node, seen, due, ahead),
+    };
+    Err(broken(node, what))
 }
 
-/// The disk and the store had everything through `whole`.
-pub(crate) fn check_kept(node: usize, kept: Index, whole: Index) -> Result<(), Breach> {
-    if kept < whole {
-        return Err(broken(
-            node,
-            format!("it keeps the entries through index {}, and those through {} are whole", kept.0, whole.0),
-        ));
-    }
-    Ok(())
-}
-
-/// The new cluster was to begin with the state `due`, and to go on after `ahead`.
-pub(crate) fn check_restored(node: usize, seen: Seen, due: Likeness, ahead: Index) -> Result<(), Breach> {
+fn check_restored(node: usize, seen: Seen, due: Likeness, ahead: Index) -> Result<(), Breach> {
     let what = match (seen.state, seen.first) {
         (None, _) | (_, None) => "the new cluster does not serve".to_owned(),
         (Some(state), _) if due.digest.is_some_and(|_| state.digest != due.digest) => {

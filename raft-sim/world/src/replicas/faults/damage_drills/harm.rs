@@ -105,10 +105,14 @@ impl Spare<'_> {
             else {
                 break;
             };
+            let aim =
+                self.overwritten.take_if(|_| d.below(3) == 2).filter(|(file, _)| names.contains(&&**file));
+            let (file, aim) = aim.map_or((file, None), |(file, sector)| (file, Some(sector)));
             let bytes = disk.read(&file).unwrap_or_default();
             let used = used_sectors(bytes);
             // Headers and ends have code of their own.
             let sector = [d.below(used), d.below(used.min(3)), used - 1][d.below(3) as usize];
+            let sector = aim.map_or(sector, |aim| aim.min(used - 1));
             let other = bytes[d.below(used) as usize * SECTOR..][..SECTOR].to_vec();
             let (kind, bit) = (d.below(6), d.log_uniform(1, 8 * SECTOR as u64) as usize - 1);
             let (what, _) = match kind {

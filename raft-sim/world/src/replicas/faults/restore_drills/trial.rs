@@ -15,7 +15,7 @@ use crate::disk_ops::perform;
 use crate::erased::{Action, AnyReplica, Home, Program, WayBack};
 use crate::machine::model::{Failing, Kept, Model};
 use crate::machine::timer::Timer;
-use crate::rules::replica::restore::{Likeness, Seen};
+use crate::replicas::host::{Likeness, Seen};
 use crate::swarm::Spec;
 
 /// A trial has so many rounds of so many microseconds. In each one, a message takes one hop.
