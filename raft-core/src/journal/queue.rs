@@ -140,6 +140,8 @@ struct UnderWay {
     durable: Option<Durable>,
     /// The value of [`Journal::attested`] after this batch.
     attests: u64,
+    /// How many snapshots it names.
+    snapshots: usize,
 }
 
 impl Journal {
@@ -225,9 +227,16 @@ impl Journal {
         self.snapshots.complete.get(&self.base.file)
     }
 
-    /// The number of complete snapshot files. Only a batch removes those that a newer one has replaced.
-    pub(crate) fn snapshot_files(&self) -> usize {
-        self.snapshots.complete.len()
+    /// How many snapshots wait for the end of a batch, which names them and removes those before them.
+    pub(crate) fn unrecorded_snapshots(&self) -> usize {
+        self.queued_snapshots() + self.under_way.as_ref().map_or(0, |batch| batch.snapshots)
+    }
+
+    fn queued_snapshots(&self) -> usize {
+        self.queue
+            .iter()
+            .filter(|it| it.write.install.is_some() || it.write.discard_through.is_some())
+            .count()
     }
 
     /// A plan to write a snapshot of this node's state machine. There is one plan at a time: a second one replaces the first.
@@ -344,7 +353,9 @@ impl Journal {
         let mut payload = mem::take(&mut self.payload);
         payload.clear();
         let mut ops = Vec::new();
+        let queued = self.queued_snapshots();
         let drained = self.drain(&mut payload);
+        let snapshots = queued - self.queued_snapshots();
         let mut attests = self.attested;
         let is_rolled = !payload.is_empty() && self.roll(segment::batch_bytes(payload.len()), &mut ops);
         if drained.has_hard_state || is_rolled {
@@ -370,7 +381,7 @@ impl Journal {
         );
         self.payload = payload;
         self.written_through = drained.last;
-        self.under_way = Some(UnderWay { durable: drained.durable, attests });
+        self.under_way = Some(UnderWay { durable: drained.durable, attests, snapshots });
         Some(Batch { ops })
     }
 
@@ -385,7 +396,7 @@ impl Journal {
         );
         let mut ops = Vec::new();
         self.write_hard_state(&mut ops);
-        self.under_way = Some(UnderWay { durable: None, attests: self.synced_to });
+        self.under_way = Some(UnderWay { durable: None, attests: self.synced_to, snapshots: 0 });
         Some(Batch { ops })
     }
 

@@ -21,8 +21,8 @@ use crate::raft::Advice;
 use crate::snapshot::SourceError;
 use crate::types::{Index, Instant, LogId};
 
-/// With so many snapshots on the disk, the next one waits for the batch that removes the old ones.
-const SNAPSHOT_FILES_MAX: usize = 5;
+/// While so many snapshots wait for a batch, the next one does too. Only that batch removes the files before them.
+const UNRECORDED_MAX: usize = 2;
 
 /// A snapshot that was refused for its length. The next one would be too, until enough entries have changed the state.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -52,7 +52,8 @@ pub(super) struct DueSnapshot {
 
 impl<S: StateMachine> Replica<S> {
     /// Requests a snapshot, even if the policy does not require one yet. The replica takes it as soon as there is something
-    /// new to cover, no snapshot is being written or restored, and no follower is receiving the current one.
+    /// new to cover, no snapshot is being written or restored, no follower is receiving the current one, and a slow disk
+    /// has not kept two earlier ones from being recorded.
     pub fn take_snapshot(&mut self) {
         self.snapshot_wanted = true;
         self.put_off = None;
@@ -122,7 +123,7 @@ impl<S: StateMachine> Replica<S> {
             || self.is_damaged
             || self.restoring.is_some()
             || self.raft.must_snapshot_wait(form == Form::Copy)
-            || (self.journal.snapshot_files() >= SNAPSHOT_FILES_MAX && !self.is_disk_idle())
+            || self.journal.unrecorded_snapshots() >= UNRECORDED_MAX
         {
             return None;
         }

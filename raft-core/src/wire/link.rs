@@ -96,6 +96,8 @@ pub(super) struct Link {
     /// When the peer is asked for one, and how often it was in vain.
     probe: (Option<Instant>, u32),
     is_probe_due: bool,
+    /// Since then the peer speaks without a link, and sends no packet.
+    bypassed_since: Option<Instant>,
     is_up: bool,
     /// It was given up for lack of an answer, and has had none since. It may be up all the same, if the path is cut in one direction.
     is_unanswered: bool,
@@ -119,6 +121,7 @@ impl Link {
             waits_since: None,
             probe: (None, 0),
             is_probe_due: false,
+            bypassed_since: None,
             is_up: false,
             is_unanswered: false,
             packets_sent: 0,
@@ -134,6 +137,16 @@ impl Link {
     pub(super) fn is_in_doubt(&self, now: Instant) -> bool {
         self.is_silent(now)
             && self.waits_since.is_some_and(|since| now.since(since) > self.probe_after(1, Ask::Soon))
+    }
+
+    /// The peer has sent a message without a link. That may be a copy whose packet is late or lost, so only a series of them shows that
+    /// the link is dead: a late packet of an earlier start has brought it up.
+    pub(super) fn handle_bypass(&mut self, now: Instant) {
+        if self.is_in_doubt(now)
+            && now.since(*self.bypassed_since.get_or_insert(now)) > self.probe_after(2, Ask::Soon)
+        {
+            self.give_up();
+        }
     }
 
     fn is_silent(&self, now: Instant) -> bool {
@@ -225,7 +238,7 @@ impl Link {
             self.incoming.clear();
             (self.receipts, self.is_unanswered) = (Receipts::default(), false);
         }
-        self.is_up = true;
+        (self.is_up, self.bypassed_since) = (true, None);
         if let Some(acknowledgement) = acknowledgement {
             self.handle_acknowledgement(now, &acknowledgement);
         }

@@ -194,10 +194,11 @@ impl Links {
             // It has started again, and has offered no link.
             if peer.boot.is_some_and(|boot| boot < envelope.from_boot) {
                 peer.link.handle_later_start(now);
-            } else if peer.unlinked_messages >= DOUBT_MESSAGES && peer.link.is_in_doubt(now) {
-                peer.link.give_up(); // A late packet has brought it up.
             } else if peer.link.is_known() {
                 peer.boot.get_or_insert(envelope.from_boot);
+                if peer.unlinked_messages > DOUBT_MESSAGES {
+                    peer.link.handle_bypass(now);
+                }
             }
         }
         self.arrived.push_back(envelope);

@@ -298,12 +298,25 @@ fn snapshots_do_not_pile_up_behind_a_slow_batch() {
     let files = |world: &World| {
         world.nodes[&follower].files.keys().filter(|name| name.starts_with("snapshot-")).count()
     };
-    while world.nodes[&follower].work.is_some() {
+    let mut most = 0;
+    for step in 0..40 {
         world.at(follower).take_snapshot();
-        world.finish_work(follower);
+        world.settle();
+        if world.nodes[&follower].work.is_some() {
+            world.finish_work(follower);
+        }
+        // The next batch, which removes the old files, is slow too.
+        let (now, node) = (world.now, world.nodes.get_mut(&follower).unwrap());
+        if step == 6
+            && let Some(ops) = node.batches.pop_front()
+        {
+            perform(&mut node.files, &ops);
+            node.replica.handle_batch_done(now);
+        }
+        most = most.max(files(&world));
     }
-    assert_eq!((world.at(follower).applied(), files(&world)), (world.at(leader).applied(), 5));
-    world.slow_disks.clear();
+    assert_eq!((world.at(follower).applied(), most), (world.at(leader).applied(), 3));
+    (world.slow_disks, world.slow_machines) = Default::default();
     world.pass(SHORT);
-    assert_eq!(files(&world), 1);
+    assert_eq!((world.at(follower).status().snapshot.index, files(&world)), (world.at(leader).applied(), 1));
 }

@@ -590,8 +590,31 @@ fn a_link_in_doubt_ends_when_its_peer_answers_without_one() {
         &WireConfig::default(),
         &Envelope { from: member(1), to: member(0), ..heartbeat(1) },
     );
-    for is_up in [true, false] {
+    let is_down = |_: &u64| {
+        pair.now = pair.now.plus(Span::from_millis(10));
         pair.links[0].handle_datagram(pair.now, member(1), &answer[0]).unwrap();
-        assert_eq!(pair.figures().is_up, is_up);
+        !pair.figures().is_up
+    };
+    let millis = (10..1_000).step_by(10).find(is_down);
+    assert!(matches!(millis, Some(40..300)), "{millis:?}");
+}
+
+/// Both ends are in doubt after it, and their copies without a link may overtake their packets.
+#[test]
+fn a_short_outage_resets_no_link() {
+    for seed in 1..=40 {
+        let mut pair = Pair::new(20);
+        (pair.dice, pair.jitter) = (Dice(seed), 20_000);
+        pair.send_appends(20);
+        for round in 1..=120 {
+            pair.loss_percent = if (5..85).contains(&round) { 100 } else { 10 };
+            pair.links[1]
+                .send(pair.now, &Envelope { from: member(1), to: member(0), ..heartbeat(round) })
+                .unwrap();
+            pair.run(10);
+        }
+        pair.run_until(|pair| pair.figures().queue_bytes == 0);
+        pair.run(100);
+        assert_eq!(pair.arrived.len(), 20, "seed {seed}");
     }
 }

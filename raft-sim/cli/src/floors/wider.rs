@@ -99,7 +99,7 @@ const SHARES: &[(Tally, Needs, u64)] = &[
     (Tally::WrongSources, |_| true, 100),
     (Tally::CopiesInOnePass, |_| true, 50),
     (Tally::QuickStorms, |_| true, 500),
-    (Tally::OverwritesUndone, |_| true, 200),
+    (Tally::OverwritesUndone, |_| true, 150),
     (Tally::Bursts, |_| true, 200),
     (Tally::SharedCommands, |_| true, 150),
     (Tally::LeasesAndTransfers, |_| true, 87),

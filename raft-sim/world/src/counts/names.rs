@@ -282,7 +282,7 @@ counts! {
         AskedForRoom "requests that free room",
         LostAfterFact "messages that were lost since they followed a rare fact",
         DamageDrills "starts from a damaged copy of a disk",
-        OverwritesUndone "faults aimed at the place where a log was overwritten",
+        OverwritesUndone "overwrites of a log that damage or a rollback has undone",
         Rehearsals "rehearsals on a copy of a process",
         ForgedMessages "forged messages in rehearsals",
         RehearsedStops "rehearsals that ended in a stop",

@@ -126,10 +126,13 @@ impl Env {
         self.plan(self.now + after, Event::Start { node: node as u8, generation });
     }
 
-    /// How long a process stays down. A supervisor backs off while its starts fail. After the chaos, the time is short.
+    /// How long a process stays down. In a run with aims, a supervisor backs off while its starts fail. After the chaos, the time is short.
     pub(crate) fn draw_down(&mut self, node: usize) -> u64 {
         let (timeout, one) = (self.setup.settings.election_timeout, &self.machines[node]);
-        let back_off = timeout / 4 * u64::from(one.false_starts.saturating_sub(3).min(16));
+        // A setup without additions keeps its meaning.
+        let back_off = timeout / 4
+            * u64::from(one.false_starts.saturating_sub(3).min(16))
+            * u64::from(self.setup.aimed_ppm > 0);
         let down = 1 + self.choices.exponential(one.crash_stream, self.setup.crash.down) + back_off;
         if self.is_closing() { down.min(timeout) } else { down }
     }

@@ -27,6 +27,8 @@ pub(crate) struct Overwrites(ByNode<Overwrite>);
 struct Overwrite {
     /// The log in memory is cut, and no segment has that yet.
     is_due: bool,
+    /// A batch has begun since then.
+    is_in_batch: bool,
     /// The disk at the cut, and after each later operation but the write itself. None if it was damaged.
     before: Option<VirtualDisk>,
     /// The segment and the first sector of that write.
@@ -49,7 +51,6 @@ pub(super) fn undo(host: &mut Host<'_, '_>, first: usize, number: u64) -> Result
     let is_fresh = |node: &usize| all.0[*node].place.is_some() && all.0[*node].uses < USES;
     let Some(node) = (first..first + nodes).map(|node| node % nodes).find(is_fresh) else { return Ok(()) };
     all.0[node].uses += 1;
-    host.env.counts.tally(Tally::OverwritesUndone);
     let is_whole = !host.cluster().nodes[node].damaged;
     match number % 4 {
         1 | 2 if is_whole && Kind::SetBack.is_admitted(&host.env.setup) => {
@@ -61,7 +62,11 @@ pub(super) fn undo(host: &mut Host<'_, '_>, first: usize, number: u64) -> Result
             place.map_or(Ok(()), |(file, sector)| rot::rot_at(host, node, &file, sector))
         }
         _ => damage_drills::drill(host, node),
-    }
+    }?;
+    host.env
+        .counts
+        .tally_many(Tally::OverwritesUndone, (is_whole && host.cluster().nodes[node].damaged).into());
+    Ok(())
 }
 
 #[inline(always)]
@@ -78,6 +83,7 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
             }
         }
         Fact::Performed { node, op, .. } if host.faults.overwrites.0[node].is_due => note_op(host, node, op),
+        Fact::BatchBegun { node, .. } => host.faults.overwrites.0[node].is_in_batch = true,
         Fact::Crashed { node } => host.faults.overwrites.0[node].is_due = false,
         // No old disk returns to a new member, or to a damaged one as if it were whole.
         Fact::Replaced { node } | Fact::Damaged { node, .. } | Fact::RolledBack { node, .. } => {
@@ -99,7 +105,7 @@ fn note_op(host: &mut Host<'_, '_>, node: usize, op: &DiskOp) {
     let one = &mut host.faults.overwrites.0[node];
     match op {
         DiskOp::Write { file, offset, .. }
-            if file.starts_with(SEGMENTS) && *offset >= HEADER_SECTORS * SECTOR as u64 =>
+            if one.is_in_batch && file.starts_with(SEGMENTS) && *offset >= HEADER_SECTORS * SECTOR as u64 =>
         {
             (one.is_due, one.place) = (false, Some((file.clone(), offset / SECTOR as u64)))
         }

@@ -1,6 +1,7 @@
 //! A snapshot begins as soon as the manual says: when a host has asked for it, or `snapshot_after_bytes` are applied. A node that takes none
 //! goes on working, with a log that grows for ever, so hardly any other rule would notice.
 
+use raft_core::journal::DiskOp;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::node::Reading;
@@ -12,9 +13,6 @@ use crate::rules::notes::Notes;
 
 /// No entry counts for fewer bytes.
 const ENTRY_BYTES_LEAST: u64 = 32;
-
-/// The manual lets a snapshot wait for a batch if the disk has so many, of which that batch may have removed some.
-const FILES_MAX: usize = 5;
 
 /// What each process has applied since its last snapshot.
 #[derive(Clone, Debug, Default)]
@@ -100,9 +98,8 @@ impl DueSnapshots {
             return Ok(());
         }
         let restores = running.reads.iter().any(|(_, (_, reading))| matches!(reading, Reading::Restore(_)));
-        let files = scene.env.machines[node].disk.names().filter(|name| name.starts_with(SNAPSHOTS)).count();
-        let awaits_removal = files >= FILES_MAX && scene.cluster.nodes[node].job.is_some();
-        let is_busy = running.writing.is_some() || running.work.is_some() || restores || awaits_removal;
+        let is_busy =
+            running.writing.is_some() || running.work.is_some() || restores || awaits_batch(scene, node);
         // The log behind the copy of a state on disk may grow as long as that copy.
         let is_pinned =
             raft.is_leader() && bytes <= due.pinned.max(if replica.is_on_disk() { self.longest } else { 0 });
@@ -120,4 +117,12 @@ impl DueSnapshots {
         );
         Err(Breach::new(FailureKind::Liveness, "snapshot-due", what))
     }
+}
+
+/// Whether two snapshots may wait for a batch.
+fn awaits_batch(scene: Scene<'_>, node: usize) -> bool {
+    let Some(job) = &scene.cluster.nodes[node].job else { return false };
+    let is_removal = |op: &&DiskOp| matches!(op, DiskOp::Remove { file } if file.starts_with(SNAPSHOTS));
+    let files = scene.env.machines[node].disk.names().filter(|name| name.starts_with(SNAPSHOTS)).count();
+    files + job.ops[..job.next].iter().filter(is_removal).count() >= 2
 }
