@@ -203,10 +203,7 @@ fn begin_anew(
     found.snapshot = match start {
         Start::Empty => None,
         Start::Snapshot(serial, snapshot) => {
-            let mut headers = found.segments.values().filter_map(Segment::header);
-            if !remains.files.contains(&serial) && !headers.any(|header| header.base.file == serial) {
-                write_again(found, directory, serial, &snapshot)?;
-            }
+            write_again(found, directory, serial, &snapshot)?;
             Some((serial, snapshot))
         }
         Start::Checkpoint(last) => {
@@ -220,7 +217,8 @@ fn begin_anew(
     Ok(commit)
 }
 
-/// Makes a snapshot durable that nothing names. Its sync may have failed, and then it is only in a cache that no later sync writes.
+/// Makes a snapshot durable. Its sync may have failed, and then it is only in a cache that no later sync writes. A record that names its
+/// file proves nothing: it may be of an earlier file with that number.
 fn write_again(
     found: &mut Found,
     directory: &dyn Directory,
@@ -340,8 +338,6 @@ struct Remains {
     runs: Vec<Run>,
     /// The snapshots that records name, whether or not their files are whole.
     snapshots: Vec<SnapshotMeta>,
-    /// The numbers of their files.
-    files: Vec<u64>,
     last_batch: u64,
 }
 
@@ -364,16 +360,12 @@ impl Remains {
             match record {
                 Record::Truncate { from } => self.truncate(from),
                 Record::Append { entries } => entries.into_iter().for_each(|entry| self.append(entry)),
-                Record::Install { file, snapshot } => {
-                    self.files.push(file);
+                Record::Install { snapshot, .. } => {
                     self.truncate(Index(snapshot.last.index.0.saturating_add(1)));
                     self.doubt();
                     self.snapshots.push(*snapshot);
                 }
-                Record::Discard { file, discard } => {
-                    self.files.push(file);
-                    self.snapshots.push(discard.snapshot);
-                }
+                Record::Discard { discard, .. } => self.snapshots.push(discard.snapshot),
                 Record::Knowledge { knowledge } => {
                     if let Some(run) = self.runs.last_mut().filter(|run| !run.is_doubtful) {
                         run.commit = knowledge.commit;

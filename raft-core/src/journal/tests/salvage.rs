@@ -206,3 +206,18 @@ fn a_restart_does_not_take_the_number_of_a_removed_snapshot_again() {
     let next = write(&mut Node::start(node.disk), log[2].id());
     assert!(next.serial() > newer.serial());
 }
+
+/// A failed sync has left it in the cache alone, and a record behind the damage has its number.
+#[test]
+fn a_snapshot_that_is_salvaged_is_durable_whatever_names_it() {
+    let (node, places) = survivor();
+    let mut cache = node.disk.cache;
+    let (file, at) = &places[COVERED + 2][0];
+    cache.get_mut(file).expect("the log has it")[at + SECTOR / 2] ^= 1;
+    let mut medium = cache.clone();
+    medium.iter_mut().filter(|(name, _)| name.starts_with("snapshot-")).for_each(|(_, bytes)| bytes.fill(0));
+    let mut disk = Disk::of(&medium);
+    disk.perform_all(&ops(&Disk::of(&cache)));
+    let restored = disk.restart().1;
+    assert_eq!(restored.snapshot().map(|snapshot| snapshot.last.index), Some(Index(COVERED as u64)));
+}
