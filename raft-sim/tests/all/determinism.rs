@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xe476_2273_3e8c_f652, 0xe98b_4308_3875_aed5),
-    (1, 0x8e01_4d2b_1f8c_b082, 0xddd0_27dd_e6ae_1075),
-    (2, 0xa238_42b2_ad51_808b, 0x9581_8fc2_d686_f1b1),
-    (3, 0x56c3_5c4c_aa52_9c39, 0x3a85_cc21_5c36_6973),
-    (4, 0xec63_8d2f_1453_4c04, 0x053b_4037_5718_3fe4),
-    (5, 0xd5dc_b634_2682_bf76, 0xd60d_4006_f1a5_d319),
-    (6, 0x4a90_ec86_ff51_8cde, 0x1805_4b48_e7f3_72cd),
-    (7, 0x6245_a26b_acf9_b2ba, 0xd044_c6b7_d80a_04c4),
-    (8, 0x7903_6998_442e_c613, 0xef8c_e2bb_4b5e_580b),
-    (9, 0x5d48_dcf4_cb62_910e, 0x3f64_bdd4_7e31_3c05),
-    (1_000_003, 0x5794_f6c1_18a1_bd12, 0xf432_631b_19ff_a3a9),
-    (u64::MAX, 0x41de_9a78_940b_1e48, 0x9c33_ee4a_1e71_0ddc),
+    (0, 0xb0ef_c588_a764_a439, 0xd8d7_4ab6_0d6a_c945),
+    (1, 0x43e1_e83c_aeba_c361, 0x5a3f_a0a2_c17e_9094),
+    (2, 0xc991_93c2_c943_a672, 0xe19d_2614_f8a0_d6fd),
+    (3, 0x3129_1c9b_fef9_b051, 0xdce7_8914_9540_853f),
+    (4, 0x18c2_5307_3196_80af, 0xa7ee_eac0_f458_b784),
+    (5, 0x3af5_f701_6c9f_a753, 0x992a_7e95_8a2c_fa12),
+    (6, 0x7935_b49a_b774_633f, 0xa979_755c_8558_293d),
+    (7, 0x6245_a26b_acf9_b2ba, 0x1208_6929_3722_4028),
+    (8, 0x8530_5d81_8d02_65f7, 0x891d_7d95_b541_0e14),
+    (9, 0xde67_71c2_0bb7_c8f1, 0x2bda_01f3_407e_b35a),
+    (1_000_003, 0x1c46_1517_de18_5c94, 0xba33_18ad_e7de_7e57),
+    (u64::MAX, 0x2f60_ef63_315b_8756, 0x63ae_477b_2137_b017),
 ];
 
 #[test]

@@ -79,11 +79,12 @@ impl Scene<'_> {
     }
 
     /// Whether one election can succeed: the successor writes its vote, and then the voters write theirs, two syncs each. With slower
-    /// disks or longer links the first attempt may fail.
+    /// disks or longer links, or by a fast clock, the first attempt may fail.
     pub(crate) fn can_vote_in_time(&self) -> bool {
         let (disk, timeout) = (&self.env.setup.disk, self.env.setup.settings.election_timeout);
         let synced = SYNCS * (disk.sync_latency + disk.write_latency) + 4 * disk.sync_steady;
-        synced + self.env.round_trip() < timeout
+        let took = synced + self.env.round_trip();
+        self.env.machines.iter().all(|one| took.max(one.clock.span(took)) < timeout)
     }
 
     /// The deadline of a stage that begins now.

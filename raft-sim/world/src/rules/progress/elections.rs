@@ -72,6 +72,8 @@ struct Candidate {
     asked_at: Instant,
     /// A member answered that pre-vote: the node is no member.
     is_told: bool,
+    /// When it last asked what is known of it.
+    checked_at: Option<Instant>,
 }
 
 /// The term of a leader's message, which keeps its receiver from campaigns; none for all other messages.
@@ -146,6 +148,9 @@ impl Elections {
                 (self.nodes[node].asked, self.nodes[node].asked_at) =
                     (Some(question.round), scene.reading(node))
             }
+            Fact::Sent { node, envelope: Envelope { message: Message::Recall(_), .. } } => {
+                self.nodes[node].checked_at = Some(scene.reading(node))
+            }
             // It has given the pre-vote up, perhaps for a rollback check, which drops the answers.
             Fact::RoleChanged { node, change } if change.role == RoleName::Follower => {
                 self.nodes[node].asked = None
@@ -218,7 +223,10 @@ impl Elections {
             let is_news = raft.configurations().last().is_some_and(|(at, _)| *at < told.committed.index);
             // Each start numbers its rounds anew.
             let is_asked = own.asked == Some(told.round) && envelope.to_boot == raft.boot();
-            own.is_told |= is_ok && is_news && is_asked;
+            // A rollback check that is under way drops the answer.
+            let timeout = scene.cluster.nodes[to].election_timeout;
+            let is_checking = own.checked_at.is_some_and(|at| scene.reading(to).since(at).0 < timeout / 2);
+            own.is_told |= is_ok && is_news && is_asked && !is_checking;
         }
         let Message::PreVoteAnswer(answer) = &envelope.message else { return Ok(()) };
         let is_own = (envelope.to, envelope.to_boot) == (scene.cluster.members[to], raft.boot())

@@ -92,8 +92,14 @@ impl RollbackChecks {
             Fact::Took { node, from, envelope, result: Ok(()), .. } if self.is_on[node] => {
                 self.note_boot(scene, (from, node), envelope)
             }
-            Fact::Sent { node, envelope: Envelope { to, message: Message::RecallAnswer(_), .. } } => {
+            Fact::Sent {
+                node,
+                envelope: Envelope { to, to_boot, message: Message::RecallAnswer(_), .. },
+            } => {
                 self.untold[node].take_if(|untold| untold == to);
+                // The sign of that start may have been a message that ended in an error.
+                let place = scene.cluster.members.iter().position(|member| member == to);
+                place.and_then(|place| self.promised[node][place].take_if(|boot| *boot < *to_boot));
             }
             Fact::Rests { node, .. } => {
                 let runs = |_: &Member| {
