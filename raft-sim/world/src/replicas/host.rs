@@ -49,7 +49,6 @@ use crate::schedule::{Target, nodes_of};
 use crate::swarm::{Further, Spec};
 
 pub(super) use crate::rules::fact::{Fact, Founded, Input, Inspected, OldDisk, Order, Reread, Tape, Until};
-pub(super) use crate::rules::replica::restore::{Finding, Likeness, Seen};
 pub(super) use hooks::{Cue, Hooks, Window};
 pub(super) use settings::filler;
 

@@ -16,9 +16,9 @@ use raft_sim_oracles::failure::Act;
 use raft_sim_oracles::recording::Replay;
 
 use super::reads::Reads;
-use super::replica::restore::Finding;
 use crate::acts;
 use crate::clients::{Asker, OutcomeOf};
+use crate::cluster::drill::Finding;
 use crate::cluster::rehearsal::Rehearsal;
 use crate::counts::Tally;
 use crate::erased::Action;

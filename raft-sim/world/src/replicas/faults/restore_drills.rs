@@ -17,11 +17,11 @@ use self::mishaps::{decay, lose_power, spoiled};
 use self::trial::Spare;
 use super::{Fact, Host};
 use crate::choices::Draw;
+use crate::cluster::drill::{Finding, Likeness};
 use crate::cluster::node::initialised;
 use crate::disk::VirtualDisk;
 use crate::disk_ops::{SNAPSHOTS, perform};
 use crate::erased::WayBack;
-use crate::replicas::host::{Finding, Likeness};
 
 /// So many attempts may end in a crash.
 const CRASHES_MAX: u64 = 3;

@@ -9,13 +9,13 @@ use raft_core::replica::{BootstrapError, ReplicaConfig};
 use raft_core::{Configuration, Incarnation, Index, Instant, LogId, Member, NodeId, Target};
 
 use super::journal_config;
+use crate::cluster::drill::{Likeness, Seen};
 use crate::cluster::node::initialised;
 use crate::disk::VirtualDisk;
 use crate::disk_ops::perform;
 use crate::erased::{Action, AnyReplica, Home, Program, WayBack};
 use crate::machine::model::{Failing, Kept, Model};
 use crate::machine::timer::Timer;
-use crate::replicas::host::{Likeness, Seen};
 use crate::swarm::Spec;
 
 /// A trial has so many rounds of so many microseconds. In each one, a message takes one hop.
