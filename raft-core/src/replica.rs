@@ -403,7 +403,7 @@ impl<S: StateMachine> Replica<S> {
                 return Some(ReplicaAction::Disk(batch));
             }
             if !self.raft.is_receiving() {
-                self.journal.drop_incoming();
+                self.journal.drop_incoming(self.raft.is_loading());
             }
             if let Some(job) = self.journal.poll_receive() {
                 if !job.ops.is_empty() {

@@ -284,9 +284,12 @@ impl Journal {
         }
     }
 
-    /// The core receives no snapshot.
-    pub(crate) fn drop_incoming(&mut self) {
+    /// The core receives no snapshot, and has submitted all its writes. A load may read any file with the content that it wants.
+    pub(crate) fn drop_incoming(&mut self, is_loading: bool) {
         self.snapshots.drop_incoming();
+        if self.is_idle() && !is_loading {
+            self.snapshots.keep_only(self.base.file);
+        }
     }
 
     /// The next job on incoming snapshots, unless one is under way, there is none, or the journal is poisoned.

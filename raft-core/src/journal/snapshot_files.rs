@@ -76,6 +76,14 @@ impl SnapshotFiles {
         }
     }
 
+    /// Removes the other complete snapshots. One that has arrived is not installed if its entries have come meanwhile.
+    pub(super) fn keep_only(&mut self, current: u64) {
+        while let Some(unused) = self.complete.keys().copied().find(|serial| *serial != current) {
+            self.complete.remove(&unused);
+            self.remove(unused);
+        }
+    }
+
     /// Removes a file that nothing will ever name, and the operations on it that are still pending.
     pub(super) fn remove(&mut self, serial: u64) {
         let file = snapshot::file_name(serial);

@@ -142,16 +142,18 @@ impl Raft {
 
     /// Stores the result for a follower that still waits for this request.
     fn fetched(&mut self, purpose: Purpose, number: u64, found: Fetched) {
-        if let Some(fetched) = self.awaited(purpose, number) {
-            *fetched = found;
+        if let Some(peer) = self.awaited(purpose, number) {
+            peer.fetched = found;
+            peer.drop_matched_entries();
         }
     }
 
-    /// Where the result of a request belongs, if a follower still waits for it.
-    fn awaited(&mut self, purpose: Purpose, number: u64) -> Option<&mut Fetched> {
+    /// The follower that still waits for the result of a request.
+    fn awaited(&mut self, purpose: Purpose, number: u64) -> Option<&mut Progress> {
         let Role::Leader(leader) = &mut self.role else { return None };
-        let fetched = &mut leader.receiver_mut(purpose)?.fetched;
-        matches!(fetched, Fetched::Asked(asked) if *asked == number).then_some(fetched)
+        leader
+            .receiver_mut(purpose)
+            .filter(|peer| matches!(peer.fetched, Fetched::Asked(asked) if asked == number))
     }
 
     fn forget_fetch(&mut self, purpose: Purpose, number: u64) {
@@ -171,6 +173,10 @@ impl Raft {
             transfer.restart(current.clone());
             self.node.transfers_restarted += 1;
         }
+    }
+
+    pub(crate) fn is_loading(&self) -> bool {
+        self.node.loads.under_way.iter().next().is_some()
     }
 
     /// Whether the state machine or a follower lacks something that is not in memory. Otherwise there is nothing to load.

@@ -266,10 +266,7 @@ impl Progress {
         if news {
             self.advanced = Some(now);
         }
-        if matches!(&self.fetched, Fetched::Entries(read) if read.last().is_none_or(|last| last.index <= matched))
-        {
-            self.fetched = Fetched::Nothing;
-        }
+        self.drop_matched_entries();
         let next = self.next.max(self.matched.next());
         match &mut self.mode {
             Mode::Probe { sent } => {
@@ -313,6 +310,15 @@ impl Progress {
             Mode::Snapshot(_) => self.next = next,
         }
         news
+    }
+
+    /// Frees the entries that were read back, if the peer has them all.
+    #[inline]
+    pub(crate) fn drop_matched_entries(&mut self) {
+        if matches!(&self.fetched, Fetched::Entries(read) if read.last().is_none_or(|last| last.index <= self.matched))
+        {
+            self.fetched = Fetched::Nothing;
+        }
     }
 
     /// The peer has the snapshot, or more: appends continue after its match index.

@@ -201,7 +201,8 @@ impl Node {
             return;
         }
         let end = m.offset + m.bytes.len() as u64;
-        if has_link {
+        // An empty piece is a question. Its leader may have a link that this node does not know of, and then repeats nothing unasked.
+        if has_link || m.bytes.is_empty() {
             receiving.lacks_beginning = m.offset > receiving.received;
         }
         if m.offset > receiving.received {
