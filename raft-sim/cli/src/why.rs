@@ -82,8 +82,14 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
         }
     };
     out!("[{}] {}: {}\n", found.failure.kind.name(), found.failure.oracle, plain(&found.failure.what));
-    print_shares(&found);
     let report = replay::run(&arguments.what, false)?;
+    if report.trace.walk.is_some() {
+        let shrink = format!("{} shrink {}", hint::program(), quoted(&arguments.what));
+        return Err(format!(
+            "a walk has no continuations to try; `{shrink}` leaves only the steps that its failure needs"
+        ));
+    }
+    print_shares(&found);
     if let Some(jump) = found.jump() {
         if let Some(rise) = found.earlier_rise() {
             print_jump(&report, "The failure became likely at event ", rise);

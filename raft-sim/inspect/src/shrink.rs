@@ -5,6 +5,7 @@
 //! sketches.rs    one way to a simpler setup: many short runs that are drawn from the parts of a long one
 //! decisions.rs   the decisions become a list, and all that the failure does not need get their default answer
 //! search.rs      runs candidates on all cores, and says which run is smaller
+//! walks.rs       a failure in a walk needs none of that: the walk loses steps
 //! size.rs        what is left, in numbers and words
 //! ```
 //!
@@ -16,6 +17,7 @@ mod search;
 mod setups;
 mod size;
 mod sketches;
+mod walks;
 
 use raft_sim_oracles::failure::{Wanted, wanted};
 use raft_sim_world::Plan;
@@ -83,6 +85,10 @@ pub fn shrink_with(
 ) -> Option<Shrunk> {
     let traced = |plan: &Plan| run(plan, RunOptions::traced());
     let first = traced(plan);
+    if first.trace.walk.is_some() && first.failure.is_some() {
+        let report = traced(&walks::shrink(run, &first, is_over, on_progress));
+        return Some(Shrunk { before: Size::of(&first), report });
+    }
     let mut smallest = first.clone();
     let mut keep = |report: &RunReport| {
         let is_readable = decisions::count(&report.setup).is_none_or(|count| count <= DECISIONS_MAX);
@@ -133,6 +139,14 @@ impl Shrunk {
     /// What was shrunk and what is left of it, in five lines, and one more if additions are left.
     #[must_use]
     pub fn paragraph(&self) -> String {
+        if let Some(walk) = &self.report.trace.walk {
+            let (now, failure) = (Size::of(&self.report), failure_line(&self.report));
+            return format!(
+                "before: {}\nnow:    {now}\nthe walk has {} steps left\n{failure}",
+                self.before,
+                walk.length()
+            );
+        }
         let setup = &self.report.setup;
         let settings = match &*setup.settings.changed() {
             [] => "none".to_owned(),

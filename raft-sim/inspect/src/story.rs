@@ -58,6 +58,7 @@ impl<'a> Story<'a> {
         let file = match rule.file.split('/').next().filter(|_| self.trace.is_of_subject) {
             Some("oracle") => "rules/raft.rs",
             Some("rules") => "subject.rs",
+            None if self.trace.walk.is_some() => "walk.rs",
             Some(_) | None => rule.file,
         };
         Rule { file, ..*rule }

@@ -163,6 +163,11 @@ pub fn why_plan(
 ) -> Result<Why, NoAnswer> {
     let report = run_plan(plan, &RunOptions::default());
     let (failure, node) = (report.failure.ok_or(NoAnswer::Passes)?, report.trace.culprit.map(|it| it.node));
+    if report.trace.walk.is_some() {
+        // A walk has no continuations.
+        let shares = vec![Share { event: failure.event, tried: 1, failed: 1 }];
+        return Ok(Why { failure, futures: 1, shares, is_complete: false, is_surveyed: false });
+    }
     let (futures, jobs, failure) = (futures.max(1), jobs.max(1), &failure);
     std::thread::scope(|scope| {
         // A world stays on its thread, so each thread runs to the moments by itself.

@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use crate::run::RunReport;
 use crate::trace::to_json;
+use crate::walk::Walk;
 
 const FORMAT: &str = "raft-sim-trace";
 /// Grows when a reader of the earlier format would misunderstand the new one. New fields and new kinds of record do not count.
@@ -35,17 +36,20 @@ struct Header {
 /// The first line of a file with the records of a run.
 #[must_use]
 pub fn header(report: &RunReport) -> String {
+    let (setup, walk) = (&report.setup, report.trace.walk.as_ref());
+    let (nodes, voters) = walk.map_or((setup.nodes(), setup.voters), Walk::nodes);
     to_json(&Header {
         format: FORMAT,
         version: VERSION,
         seed: (!report.is_explored).then_some(report.seed),
-        nodes: report.setup.nodes(),
-        voters: report.setup.voters,
-        clients: report.setup.load.clients,
+        nodes,
+        voters,
+        clients: walk.map_or(setup.load.clients, |_| 0),
         events: report.events,
         time: report.virtual_time,
-        lives: report.setup.lives.max(1),
-        deployment: report.trace.deployment.parts(),
+        lives: walk.map_or(setup.lives.max(1), |_| 1),
+        deployment: walk
+            .map_or_else(|| report.trace.deployment.parts(), |_| vec!["one walk alone".to_owned()]),
         fingerprint: format!("{:016x}", report.fingerprint),
     })
 }

@@ -35,6 +35,7 @@ pub mod swarm;
 #[doc(hidden)]
 pub mod text_file;
 pub mod trace;
+mod walk;
 pub mod workload;
 mod world;
 

@@ -1,5 +1,7 @@
 //! One run from one seed.
 
+mod walks;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
@@ -137,7 +139,18 @@ pub fn run_plan(plan: &Plan, options: &RunOptions) -> RunReport {
 
 fn run_own(seed: u64, other: Option<&Plan>, options: &RunOptions) -> RunReport {
     let desk = Desk::own();
-    run_replicas(seed, other, options, &desk.program(), &|load| desk.workload(KvWorkload::new(load)))
+    let mut report =
+        run_replicas(seed, other, options, &desk.program(), &|load| desk.workload(KvWorkload::new(load)));
+    let deployment = std::mem::take(&mut report.trace.deployment);
+    // A search among decisions or short runs would only repeat the same walks.
+    let is_search = options.decisions.is_some() || options.events_max.is_some();
+    match &deployment.walk {
+        Some(walk) => walks::run_one(walk, &mut report),
+        None if deployment.has_walks && report.failure.is_none() && !is_search => walks::run_all(&mut report),
+        None => {}
+    }
+    report.trace.deployment = deployment;
+    report
 }
 
 /// Runs a plan with any state machine. Without a plan, it runs that of the seed.
@@ -226,7 +239,8 @@ fn run_worlds<'s, H: Hosts<'s>>(
         is_explored: false,
         setup: plan.setup.clone(),
     };
-    for life in 0..report.setup.lives.max(1) {
+    let lives = if plan.deployment.walk.is_some() { 0 } else { report.setup.lives.max(1) };
+    for life in 0..lives {
         let Some(events_left) = options.events_max.unwrap_or(u64::MAX).checked_sub(report.events) else {
             break;
         };
@@ -327,7 +341,14 @@ impl RunReport {
 
     /// Compares the run with a second one of the same seed. If they differ, this is the failure, whatever else was found.
     pub fn compare(&mut self, again: &RunReport) {
-        let end = |report: &RunReport| (report.fingerprint, report.events, report.failure.clone());
+        let end = |report: &RunReport| {
+            (
+                report.fingerprint,
+                report.events,
+                report.counts.tallied(Tally::WalkInputs),
+                report.failure.clone(),
+            )
+        };
         if end(self) == end(again) {
             return;
         }
@@ -425,6 +446,21 @@ impl fmt::Display for Headline<'_> {
         let report = self.0;
         let (ok, failed, unknown) = report.operations();
         let setup = &report.setup;
+        if let Some(walk) = &report.trace.walk {
+            writeln!(
+                f,
+                "seed {}: a walk of {} steps among {} nodes, {} events",
+                report.seed,
+                walk.length(),
+                walk.nodes().0,
+                report.events
+            )?;
+            return writeln!(
+                f,
+                "fingerprint {:016x}, configuration {:016x}",
+                report.fingerprint, report.configuration_hash
+            );
+        }
         if report.is_explored {
             return writeln!(f, "{} servers, {} steps of a search", setup.nodes(), report.events);
         }

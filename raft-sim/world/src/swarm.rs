@@ -160,6 +160,7 @@ pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Sp
     setup.load.clients = wishes.clients.unwrap_or(setup.load.clients);
     environment::draw(&mut setup, choices, origin, wishes, aims);
     aims.deploy(&mut setup);
+    setup.has_walks = !wishes.is_users;
     setup
 }
 

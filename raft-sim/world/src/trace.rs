@@ -63,6 +63,9 @@ pub struct Trace {
     /// The node that broke a rule, if the run failed at one node. It is kept here for the same reason.
     #[doc(hidden)]
     pub culprit: Option<Culprit>,
+    /// The records are those of this walk, and not of the run's own cluster.
+    #[doc(hidden)]
+    pub walk: Option<crate::walk::Walk>,
 }
 
 impl Trace {

@@ -88,7 +88,11 @@ impl Planted<'_> {
     /// The first event in which the wrong code has a wrong result: without the bug, a node keeps something else in memory, or does something else.
     pub(super) fn first_mistake(&self, file: &Path, control: &Planted<'_>) -> Result<Option<u64>, String> {
         // A trace is that of the last life, which is another one without the bug.
-        if setup::read(file)?.setup().lives > 1 {
+        let plan = setup::read(file)?;
+        if plan.deployment.walk.is_some() {
+            return self.first_effect(file, control);
+        }
+        if plan.setup().lives > 1 {
             return Ok(None);
         }
         let effect = self.first_effect(file, control)?;

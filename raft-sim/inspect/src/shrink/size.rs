@@ -44,7 +44,7 @@ impl Size {
         }
         let events = records.chunk_by(|one, next| one.event == next.event);
         Size {
-            nodes: report.setup.nodes().into(),
+            nodes: report.trace.walk.as_ref().map_or(report.setup.nodes(), |walk| walk.nodes().0).into(),
             events: report.failure.as_ref().map_or(report.events, |failure| failure.event),
             steps: events.filter(|event| is_step(event)).count() as u64,
             operations: count(|what| matches!(what, What::Called { .. })),

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Plan;
 use crate::swarm::{FurtherFault, Setup, Spec};
+use crate::walk::Walk;
 
 /// Declares the later half, and converts. A field of [`Spec`] that is in neither list does not compile.
 macro_rules! halves {
@@ -86,6 +87,10 @@ halves! {
         recorded: u16,
         #[serde(skip_serializing_if = "is_zero")]
         shares_sessions: bool,
+        #[serde(skip_serializing_if = "is_zero")]
+        pub(crate) has_walks: bool,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub walk: Option<Walk>,
         #[serde(rename = "faults")]
         further: Vec<FurtherFault>,
     }
@@ -146,6 +151,8 @@ impl Deployment {
         add("further changes of the members", &|it| it.is_managed = false);
         add("aimed faults", &|it| (it.aimed_ppm, it.aims_from, it.makes_trials) = (0, 0, false));
         add("trials", &|it| it.makes_trials = false);
+        add("walks", &|it| it.has_walks = false);
+        add("one walk alone", &|it| it.walk = None);
         add("late polls", &|it| it.polls_late = false);
         add("a flight recording", &|it| it.recorded = 0);
         add("shared sessions", &|it| it.shares_sessions = false);

@@ -27,6 +27,10 @@ pub(crate) struct Spec {
     pub(crate) horizon: u64,
     /// At some rare facts, the run tries how it would end, or what a power loss would do.
     pub(crate) makes_trials: bool,
+    /// The random walks of its seed follow the run.
+    pub(crate) has_walks: bool,
+    /// The run is this walk alone, and all other fields have no effect.
+    pub(crate) walk: Option<crate::walk::Walk>,
 
     // Members.
     pub(crate) voters: u8,
@@ -286,6 +290,11 @@ impl Spec {
             (self.scrub_pause != Some(0), "deployment.scrub_pause", "must be above zero"),
             (self.disk_bytes != Some(0), "deployment.disk_bytes", "must be above zero"),
             (last <= SPAN_MAX, "deployment.faults", span),
+            (
+                self.walk.as_ref().is_none_or(|walk| walk.length() <= 1_000),
+                "deployment.walk",
+                "must have at most 1,000 steps",
+            ),
             (self.further.len() <= 1_000, "deployment.faults", "must be at most 1,000"),
             (self.loss_percent <= LOSS_PERCENT_MAX, "deployment.loss_percent", "must be at most 25"),
             (self.long_ppm <= 1_000_000, "deployment.long_ppm", "must be at most 1,000,000"),

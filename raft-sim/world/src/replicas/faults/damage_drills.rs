@@ -23,6 +23,8 @@ use crate::replicas::host::{Founded, Inspected, Reread};
 
 /// One drill in so many migrates.
 const MIGRATIONS: u64 = 6;
+/// One in so many of the others begins with a [restore drill](super::restore_drills), which so meets rare states too.
+const RESTORES: u64 = 4;
 /// A larger disk takes longer to read, and has nothing else.
 const BYTES_MAX: u64 = 256 << 10;
 /// A read that fails is among the first so many of a recovery.
@@ -41,6 +43,9 @@ pub(super) fn drill(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> 
     }
     if env.machines[node].disk.used() > BYTES_MAX {
         return Ok(());
+    }
+    if env.choices.below(env.drill_stream, RESTORES) == RESTORES - 1 {
+        super::restore_drills::drill(host, node)?;
     }
     let one = host.cluster().nodes[node].running();
     let has_snapshot_job =

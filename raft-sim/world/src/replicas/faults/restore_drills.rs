@@ -27,6 +27,8 @@ use crate::erased::WayBack;
 const CRASHES_MAX: u64 = 3;
 /// A crash comes within so many operations on the disk.
 const OPERATIONS_MAX: u64 = 80;
+/// Some backups get ballast, so that they have up to three blocks.
+const BACKUP_BYTES_MAX: u64 = 160 << 10;
 /// What the operator's clock shows, since 1970.
 const TIME_OF_DAY: Duration = Duration::from_secs(1_800_000_000);
 
@@ -50,6 +52,9 @@ fn drill_backup(host: &mut Host<'_, '_>, node: usize, config: &ReplicaConfig) ->
     let Some(mut replica) = host.cluster().nodes[node].running().map(|running| running.replica.fork()) else {
         return Ok(());
     };
+    if dice(host).below(8) == 7 {
+        replica.observations_mut().fill(crate::replicas::host::filler(dice(host).below(BACKUP_BYTES_MAX)));
+    }
     let Some(backup) = replica.backup(TIME_OF_DAY) else { return Ok(()) };
     let (mut due, member) = (
         Likeness { digest: replica.true_digest(), time: replica.state_time() },
@@ -108,13 +113,17 @@ fn drill_copy(host: &mut Host<'_, '_>, node: usize, config: &ReplicaConfig) -> R
         let digest = &host.program().replay_directory(&spare.disk, spare.timer, config);
         host.tell(Fact::LogReplayed { node, last: before.last(), digest })?;
     }
-    let damaged = decay(&mut spare.disk, &mut dice(host));
+    let has_all_batches = dice(host).below(6) == 5;
+    let damaged =
+        if has_all_batches { mishaps::lose_header } else { decay }(&mut spare.disk, &mut dice(host));
     let after = read(&spare.disk).ok();
     let stored = spare.store.as_ref().map_or(Index(0), |kept| kept.stored.index());
     let snapshot = before.as_ref().and_then(Restored::snapshot).filter(|snapshot| snapshot.length > 0);
     let covered = snapshot.filter(|_| !damaged.iter().any(|file| file.starts_with(SNAPSHOTS)));
     // A log that a store contradicts is of no use.
-    let logged = after.as_ref().filter(|_| spare.store.is_none() || !may_misfit);
+    let logged = if has_all_batches { &before } else { &after }
+        .as_ref()
+        .filter(|_| spare.store.is_none() || !may_misfit);
     let logged = logged.map_or(Index(0), |after| not_replaced(after, before.as_ref()));
     let whole = covered.map_or(Index(0), |snapshot| snapshot.last.index).max(logged).max(stored);
     let is_member = after.as_ref().is_some_and(|after| after.configuration().names(after.identity().member));

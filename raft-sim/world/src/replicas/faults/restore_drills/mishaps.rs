@@ -24,6 +24,16 @@ pub(super) fn lose_power(disk: &mut VirtualDisk, d: &mut Draw<'_>) {
     });
 }
 
+/// Both copies of the header of a segment read as zeros, and all its batches are whole. Returns its file.
+pub(super) fn lose_header(disk: &mut VirtualDisk, d: &mut Draw<'_>) -> Vec<String> {
+    let files: Vec<&str> = disk.names().filter(|name| name.starts_with(SEGMENTS)).collect();
+    let Some(file) = files.get(d.below(files.len().max(1) as u64) as usize).map(|it| it.to_string()) else {
+        return Vec::new();
+    };
+    (0..2).for_each(|sector| _ = disk.rot(&file, sector, &mut |bytes| bytes.fill(0)));
+    vec![file]
+}
+
 /// Damages up to two places of the log, its snapshots and the hard state. Returns their files.
 pub(super) fn decay(disk: &mut VirtualDisk, d: &mut Draw<'_>) -> Vec<String> {
     let mut damaged = Vec::new();

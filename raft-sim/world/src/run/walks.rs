@@ -1,0 +1,50 @@
+//! The [walks](crate::walk) of a run. They come after its cluster has passed, and the one that fails takes that cluster's place in the report.
+
+use super::{FailureReport, RunReport};
+use crate::counts::Tally;
+use crate::trace::What;
+use crate::walk::Walk;
+
+/// A run has a walk for so many events of its chaos, and so many at most.
+const EVENTS_EACH: u64 = 800;
+const WALKS_MAX: u64 = 40;
+
+/// The walks of its seed, up to the first one that fails.
+pub(super) fn run_all(report: &mut RunReport) {
+    for number in 0..(report.setup.events / EVENTS_EACH).min(WALKS_MAX) {
+        let walk = Walk::of(report.setup.seed, number);
+        let (log, None) = walk.run(false) else { return run_one(&walk, report) };
+        let figures = log.figures;
+        let counts = [
+            (Tally::Walks, 1),
+            (Tally::WalkInputs, figures.inputs),
+            (Tally::WalkElections, figures.elections),
+            (Tally::WalkRestores, figures.restores),
+            (Tally::WalkLosses, figures.losses),
+            (Tally::WalkCalms, figures.calms),
+            (Tally::WalkLinkCalms, figures.link_calms),
+            (Tally::WalkRequests, figures.served),
+            (Tally::WalksWithoutQuorum, figures.has_lost_quorum.into()),
+        ];
+        counts.into_iter().for_each(|(tally, count)| report.counts.tally_many(tally, count));
+    }
+}
+
+/// The report gets the trace of this walk, and its failure if it has one.
+pub(super) fn run_one(walk: &Walk, report: &mut RunReport) {
+    let (mut log, breach) = walk.run(report.trace.is_on());
+    if let Some(breach) = breach {
+        log.trace.culprit = breach.culprit();
+        let mut failure = breach.into_failure();
+        failure.what.insert_str(0, "in a walk: ");
+        log.record(None, &|| What::Failed {
+            failure: failure.kind,
+            oracle: failure.oracle.clone(),
+            found: failure.what.clone(),
+        });
+        report.failure = Some(FailureReport::of(failure, log.figures.inputs, log.now));
+    }
+    (report.events, report.virtual_time) = (log.figures.inputs, log.now);
+    (report.trace, report.history) = (log.trace, None);
+    report.trace.walk = Some(walk.clone());
+}

@@ -1,0 +1,98 @@
+//! Random walks: short lives of a small cluster, in which the order of events is free of the time.
+//!
+//! A run spends most of its events on steady replication, and its timers end a rare state before a second rare thing meets it. A walk
+//! has no datagrams, no latencies and no load. Nearly each of its steps changes something, and the clocks move only in some of them.
+//!
+//! ```text
+//!   steps.rs, reflexes.rs -> moves.rs, damage.rs, calm.rs -> host.rs <-> inputs.rs
+//!       `-> pair.rs: links alone                                `-> rules.rs
+//! ```
+
+mod calm;
+mod damage;
+mod dice;
+mod host;
+mod inputs;
+mod ledger;
+mod log;
+mod moves;
+mod pair;
+mod reflexes;
+mod rules;
+mod settings;
+mod steps;
+
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
+use serde::{Deserialize, Serialize};
+
+use self::dice::Dice;
+use self::host::Cluster;
+use self::log::Log;
+use self::pair::Pair;
+use self::rules::End;
+use self::settings::Settings;
+use self::steps::Step;
+
+/// One walk in so many is that of a [`Pair`].
+const PAIRS: u64 = 10;
+
+/// All that decides a walk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Walk {
+    is_of_pair: bool,
+    settings: Dice,
+    steps: Vec<Step>,
+}
+
+impl Walk {
+    /// The walk with this number, of a seed.
+    pub(crate) fn of(seed: u64, number: u64) -> Walk {
+        let d = &mut Dice(Dice(Dice(seed).roll() ^ number).roll());
+        let is_of_pair = d.one_in(PAIRS);
+        Walk { is_of_pair, settings: d.split(), steps: steps::draw(is_of_pair, d) }
+    }
+
+    pub(crate) fn run(&self, is_traced: bool) -> (Log, Option<Breach>) {
+        let mut log = Log::new(is_traced);
+        let end = catch_unwind(AssertUnwindSafe(|| {
+            if self.is_of_pair {
+                let mut pair = Pair::new(self.settings, &mut log);
+                return self.steps.iter().try_for_each(|step| pair.take(step));
+            }
+            let mut cluster = Cluster::new(self.settings, &mut log);
+            let end = self.steps.iter().try_for_each(|step| cluster.take(step));
+            (log.figures.elections, log.figures.served) =
+                (cluster.rules.elections(), cluster.rules.requests.served());
+            end
+        }));
+        log.figures.has_lost_quorum = matches!(end, Ok(Err(End::QuorumLost)));
+        let breach = match end {
+            Ok(Ok(()) | Err(End::QuorumLost)) => None,
+            Ok(Err(End::Broken(breach))) => Some(*breach),
+            Err(panic) => Some(Breach::new(FailureKind::Panic, "panic", panic_message(&*panic))),
+        };
+        (log, breach)
+    }
+
+    /// The number of its machines, and of the voters among them at the beginning.
+    #[must_use]
+    pub fn nodes(&self) -> (u8, u8) {
+        let settings = Settings::draw(&mut self.settings.clone());
+        if self.is_of_pair { (2, 2) } else { (settings.machines as u8, settings.voters as u8) }
+    }
+
+    /// The number of its steps.
+    #[must_use]
+    pub fn length(&self) -> usize {
+        self.steps.len()
+    }
+
+    /// Removes the steps at these places, as far as there are any.
+    pub fn leave_out(&mut self, places: Range<usize>) {
+        self.steps.drain(places.start.min(self.length())..places.end.min(self.length()));
+    }
+}

@@ -1,0 +1,131 @@
+//! The end of each round: all faults end, and the cluster must come to rest by itself. Only then is it asked for something, since a
+//! request or a restart cures much.
+
+use raft_core::Raft;
+
+use super::host::{Cluster, Node};
+use super::ledger::{Ledger, Store};
+use super::rules::{Verdict, broken};
+use super::steps::Move;
+use crate::disk_ops::SNAPSHOTS;
+
+/// The heartbeat intervals that a cluster gets to settle, and as many to serve. The longest timeout of a request is 102.
+const BEATS_MAX: u64 = 300;
+
+impl Cluster<'_> {
+    pub(super) fn end_faults(&mut self) -> Verdict {
+        self.inputs.calm();
+        for process in self.nodes.iter_mut().filter_map(|node| node.process.as_mut()) {
+            let store = Store::of(&mut process.applier).filter(|store| !store.is_failing());
+            store.into_iter().for_each(|store| store.calls_left.set(u64::MAX));
+        }
+        self.flow(u64::MAX)
+    }
+
+    /// Clients turn to `entry`, if that is a member.
+    pub(super) fn calm(&mut self, entry: usize) -> Verdict {
+        self.end_faults()?;
+        for node in 0..self.nodes.len() {
+            if self.rules.requests.is_low(node) {
+                self.make(Move::DiskLow, node)?;
+            }
+            if self.nodes[node].process.as_ref().is_some_and(|process| process.has_put_off) {
+                self.make(Move::Snapshot, node)?;
+            }
+        }
+        self.flow(u64::MAX)?;
+        self.settle(entry)?;
+        self.rules.settled();
+        self.log.figures.calms += 1;
+        [Move::Query, Move::Commands].into_iter().try_for_each(|what| self.serve(what, entry))
+    }
+
+    fn settle(&mut self, entry: usize) -> Verdict {
+        for beats in 0.. {
+            let Some((node, lack)) = self.unsettled() else { break };
+            if beats == BEATS_MAX {
+                self.rules.check_survivable()?;
+                return broken("liveness", node, format_args!("{lack}, long after the faults have ended"));
+            }
+            // Only a request shows a quiet cluster that it has no leader.
+            if self.settings.replica.raft.quiescence && self.leader().is_none() && beats % 8 == 7 {
+                self.ask(Move::Query, self.member_from(entry))?;
+            }
+            self.wait(1)?;
+        }
+        Ok(())
+    }
+
+    /// One member must carry a request out. Its client tries again, since the leader may change.
+    fn serve(&mut self, what: Move, entry: usize) -> Verdict {
+        let (served, mut node) = (self.rules.requests.served(), entry);
+        for _ in 0..BEATS_MAX {
+            node = self
+                .leader()
+                .filter(|_| !self.settings.replica.forwarding)
+                .unwrap_or(self.member_from(entry));
+            if !self.rules.requests.has_open(node) {
+                self.ask(what, node)?;
+                self.flow(u64::MAX)?;
+            }
+            if self.rules.requests.served() > served {
+                return Ok(());
+            }
+            self.wait(1)?;
+        }
+        self.rules.check_survivable()?;
+        broken("liveness", node, format_args!("serves no request in a cluster without faults"))
+    }
+
+    /// The first node from this one on that is a member, and knows the others.
+    fn member_from(&self, first: usize) -> usize {
+        let members = self.rules.members();
+        let knows = |raft: &Raft| {
+            members.names(raft.identity().member) && raft.configuration().voters == members.voters
+        };
+        let mut nodes = (first..first + self.nodes.len()).map(|node| node % self.nodes.len());
+        nodes.find(|node| self.replica(*node).is_some_and(|it| knows(it.raft()))).unwrap_or(first)
+    }
+
+    /// A node that is not at rest, and what it lacks.
+    fn unsettled(&mut self) -> Option<(usize, &'static str)> {
+        let Some(leader) = self.leader() else { return Some((self.member_from(0), "has no leader")) };
+        let (led, members) = (self.replica(leader)?.raft().standing(), self.rules.members());
+        for (node, Node { process, member, disk, .. }) in self.nodes.iter_mut().enumerate() {
+            let Some(process) = process else { return Some((node, "does not run")) };
+            let (replica, ledger) = (&process.replica, Ledger::of(&mut process.applier));
+            let (raft, standing, memory) =
+                (replica.raft(), replica.raft().standing(), replica.raft().memory());
+            let of_all = [
+                (self.rules.requests.has_open(node), "has not ended a request"),
+                (self.rules.change_of(node).is_some(), "has not ended a change"),
+                (raft.is_leader() && (node != leader || !members.is_voter(*member)), "still leads"),
+                (!replica.is_disk_idle() || memory.unsynced > 0, "has not written all"),
+            ];
+            let of_members = [
+                (
+                    (standing.term, raft.leader()) != (led.term, Some(led.member)),
+                    "does not follow the leader",
+                ),
+                (standing.last != led.last, "has another log than the leader"),
+                (standing.abstaining, "abstains"),
+                (replica.is_damaged() || ledger.is_damaged, "has a damaged state"),
+                (replica.applied() != led.last.index, "has not applied all"),
+                (raft.configuration() != members || members.is_joint(), "has not the final members"),
+                (ledger.alarm.is_some(), "has not woken its state machine"),
+                (memory.early + memory.incoming + memory.read_back > 0, "keeps entries or pieces for nobody"),
+                (raft.is_snapshot_pinned(), "keeps its snapshot for nobody"),
+                (disk.names().filter(|it| it.starts_with(SNAPSHOTS)).count() > 1, "keeps two snapshots"),
+                (
+                    raft.applied_since_snapshot() >= self.settings.replica.snapshot_after_bytes,
+                    "takes no snapshot",
+                ),
+            ];
+            let mut lacks = of_all.iter().chain(if members.names(*member) { &of_members[..] } else { &[] });
+            if let Some((_, lack)) = lacks.find(|(is_lacking, _)| *is_lacking) {
+                return Some((node, lack));
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,122 @@
+//! The steps that harm a process or take data from a node.
+//!
+//! One node at a time has lost data, and only in ways that it can notice. The core promises to survive all of that, unless the node is
+//! the only voter.
+
+use raft_core::replica::store::StoreError;
+use raft_core::{Configuration, Incarnation, Member};
+
+use super::host::{Cluster, Node, place_of};
+use super::inputs::Input;
+use super::ledger::{Ledger, Store};
+use super::rules::{Loss, Verdict};
+use super::steps::Move;
+use crate::disk::SECTOR;
+use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
+
+impl Cluster<'_> {
+    pub(super) fn harm_process(&mut self, what: Move, node: usize) -> Verdict {
+        let now = self.reading(node);
+        let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
+        if what == Move::DamageState {
+            // The host has found the state damaged that the replica knows of.
+            let is_requested = process.replica.request_snapshot(now).is_ok();
+            Ledger::of(&mut process.applier).is_damaged |= is_requested && !process.has_restored;
+        } else if let (Move::FailStore, Some(store)) = (what, Store::of(&mut process.applier)) {
+            store.calls_left.set(store.calls_left.get().min(self.dice.below(8)));
+        } else {
+            self.rules.failed(node);
+            if what == Move::FailDisk {
+                process.replica.handle_disk_failed(now);
+            } else {
+                process.replica.handle_applier_failed(now, StoreError::new("it has panicked"));
+            }
+        }
+        self.poll_soon(node)
+    }
+
+    /// A bit of the log or of a snapshot flips, or a file is lost that a later one follows.
+    pub(super) fn rot(&mut self, node: usize) {
+        let Node { disk, member, .. } = &mut self.nodes[node];
+        let names: Vec<&str> =
+            disk.durable_names().filter(|it| it.starts_with(SEGMENTS) || it.starts_with(SNAPSHOTS)).collect();
+        if names.is_empty() || !self.rules.can_spare(*member) {
+            return;
+        }
+        let (place, d) = (self.dice.place(names.len()), &mut self.dice);
+        let is_lost = names.get(place + 1).is_some_and(|later| later.starts_with(SEGMENTS)) && d.one_in(2);
+        let (name, bytes) = (names[place].to_owned(), disk.durable(names[place]).unwrap_or_default());
+        let at = d.place(bytes.iter().rposition(|byte| *byte != 0).unwrap_or_default());
+        if if is_lost {
+            disk.lose(&name)
+        } else {
+            disk.rot(&name, (at / SECTOR) as u64, &mut |it| it[at % SECTOR] ^= 1)
+        } {
+            self.lose(node, Loss::Rot);
+            self.log.note(node, &|| {
+                if is_lost { format!("loses {name}") } else { format!("has a wrong byte {at} in {name}") }
+            });
+        }
+    }
+
+    pub(super) fn lose_store(&mut self, node: usize) -> Verdict {
+        if self.settings.store.is_some() && self.rules.can_spare(self.nodes[node].member) {
+            self.crash(node)?;
+            self.nodes[node].store = self.settings.store.clone();
+            self.lose(node, Loss::Store);
+        }
+        Ok(())
+    }
+
+    /// A server that is no member gets a new disk.
+    pub(super) fn wipe(&mut self, node: usize) -> Verdict {
+        let Member { id, incarnation } = self.nodes[node].member;
+        if self.rules.is_outside(self.nodes[node].member) {
+            self.crash(node)?;
+            let member = Member { id, incarnation: Incarnation(incarnation.0 + 1) };
+            self.nodes[node] = Node::new(member, &Configuration::default(), &self.settings);
+            self.rules.wiped(node);
+        }
+        Ok(())
+    }
+
+    pub(super) fn copy_disk(&mut self, node: usize) {
+        let Node { process: Some(process), disk, copy, .. } = &mut self.nodes[node] else { return };
+        if self.rules.is_whole() && (copy.is_none() || self.dice.one_in(2)) {
+            *copy = Some(Box::new((
+                disk.clone(),
+                Store::of(&mut process.applier).map(|it| it.after_crash(false)),
+            )));
+            self.rules.copied(node, process.replica.raft());
+        }
+    }
+
+    /// The disk is replaced by its copy, with or without the store. The assumptions of the rollback check hold: all who have heard a
+    /// promise remember it, and answer in time.
+    pub(super) fn roll_back(&mut self, node: usize) -> Verdict {
+        let is_noticed = self.rules.would_notice_rollback(self.nodes[node].member);
+        let are_up =
+            (0..self.nodes.len()).all(|it| self.replica(it).is_some_and(|it| it.stopped().is_none()));
+        let Some(copy) = self.nodes[node].copy.take().filter(|_| is_noticed && are_up) else { return Ok(()) };
+        self.crash(node)?;
+        // The next process may take the same boot number. A transport has sessions, which end with a process.
+        self.inputs.take(
+            &mut |to, input| matches!(input, Input::Message(it) if to == node || place_of(it.from) == node),
+        );
+        self.nodes[node].disk = copy.0;
+        if self.dice.one_in(2) {
+            self.nodes[node].store = copy.1;
+        }
+        self.lose(node, Loss::Rollback);
+        self.end_faults()?;
+        self.replica(node).map_or(Ok(()), |replica| self.rules.check_promises(node, replica.raft()))?;
+        self.rules.recalled(node);
+        self.inputs.end_calm();
+        Ok(())
+    }
+
+    fn lose(&mut self, node: usize, loss: Loss) {
+        self.rules.lost(node, loss);
+        self.log.figures.losses += 1;
+    }
+}

@@ -1,0 +1,402 @@
+//! The hosts of a walk. Each runs the erased replica that raft-net has, and tells the rules what happens.
+
+use std::convert::Infallible;
+
+use raft_core::journal::{self, Directory, DiskOp, OnDamage, Recovery};
+use raft_core::replica::erased::{AnyApplier, AnyImage, AnyMachine, Erased};
+use raft_core::replica::recording::Recorder;
+use raft_core::replica::store::OnDisk;
+use raft_core::replica::{ActionOf, DetachError, Plain, ReplicaAction, Scrubber, SnapshotJob, Work};
+use raft_core::{ClusterId, Configuration, Epoch, Identity, Incarnation, Instant, Member, NodeId, Standing};
+
+use super::dice::Dice;
+use super::inputs::{Input, Inputs};
+use super::ledger::{Ledger, Store};
+use super::log::Log;
+use super::reflexes::Reflexes;
+use super::rules::{Rules, Verdict, broken};
+use super::settings::{SET_BACK, Settings};
+use crate::disk::{Loss, VirtualDisk};
+use crate::disk_ops::{Unreadable, perform};
+use crate::trace::What;
+
+/// More inputs at one moment, or more actions after one input, are a loop.
+const AT_ONCE_MAX: u64 = 20_000;
+
+pub(super) struct Cluster<'l> {
+    pub(super) settings: Settings,
+    pub(super) nodes: Vec<Node>,
+    pub(super) inputs: Inputs,
+    pub(super) rules: Rules,
+    pub(super) dice: Dice,
+    pub(super) reflexes: Reflexes,
+    pub(super) log: &'l mut Log,
+}
+
+pub(super) struct Node {
+    pub(super) member: Member,
+    pub(super) disk: VirtualDisk,
+    /// As the last process has left it.
+    pub(super) store: Option<Store>,
+    /// An earlier disk and store, while a rollback to them would be noticed.
+    pub(super) copy: Option<Box<(VirtualDisk, Option<Store>)>>,
+    /// How far its clock is ahead.
+    pub(super) clock: u64,
+    pub(super) process: Option<Box<Process>>,
+}
+
+pub(super) struct Process {
+    pub(super) replica: Recorder<Erased>,
+    pub(super) applier: AnyApplier,
+    pub(super) scrubber: Scrubber,
+    /// Such an input is on its way.
+    awaits_tick: bool,
+    awaits_poll: bool,
+    /// Its applier has read a snapshot, and its replica does not know yet.
+    pub(super) has_restored: bool,
+    pub(super) has_put_off: bool,
+}
+
+impl Node {
+    /// A member that joins has an empty founding configuration.
+    pub(super) fn new(member: Member, founding: &Configuration, settings: &Settings) -> Node {
+        let mut disk = VirtualDisk::default();
+        for op in journal::initialise(Identity { cluster: ClusterId(1), epoch: Epoch(0), member }, founding) {
+            perform(&mut disk, &op).expect("a fresh disk takes what initialising asks for");
+        }
+        Node { member, disk, store: settings.store.clone(), copy: None, clock: 1 << 48, process: None }
+    }
+}
+
+pub(super) fn place_of(member: Member) -> usize {
+    member.id.0 as usize - 1
+}
+
+impl Cluster<'_> {
+    pub(super) fn new(mut dice: Dice, log: &mut Log) -> Cluster<'_> {
+        let (settings, mut inputs) = (Settings::draw(&mut dice), Inputs::new());
+        let member = |node| Member { id: NodeId(node as u64 + 1), incarnation: Incarnation(1) };
+        let founders = settings.voters + settings.learners;
+        let mut founding = Configuration::of_voters((0..settings.voters).map(member));
+        founding.learners = (settings.voters..founders).map(member).collect();
+        founding.feature_level = settings.level;
+        let (mut nodes, none) = (Vec::new(), Configuration::default());
+        for node in 0..settings.machines {
+            nodes.push(Node::new(member(node), if node < founders { &founding } else { &none }, &settings));
+            inputs.add(node, Input::Start, &mut dice);
+        }
+        Cluster {
+            rules: Rules::new(founding, &settings),
+            settings,
+            nodes,
+            inputs,
+            dice,
+            reflexes: Reflexes::new(),
+            log,
+        }
+    }
+
+    pub(super) fn reading(&self, node: usize) -> Instant {
+        Instant(self.log.now + self.nodes[node].clock)
+    }
+
+    pub(super) fn replica(&self, node: usize) -> Option<&Recorder<Erased>> {
+        self.nodes[node].process.as_ref().map(|process| &process.replica)
+    }
+
+    /// The leader of the highest term that has one now.
+    pub(super) fn leader(&self) -> Option<usize> {
+        let led =
+            |node| self.replica(node).filter(|it| it.raft().is_leader()).map(|it| (it.raft().term(), node));
+        (0..self.nodes.len()).filter_map(led).max().map(|(_, node)| node)
+    }
+
+    /// Handles so many of the inputs that are due.
+    pub(super) fn flow(&mut self, inputs: u64) -> Verdict {
+        for handled in 0..inputs {
+            let Some((node, input)) = self.inputs.next(&mut self.dice) else { break };
+            if handled == AT_ONCE_MAX {
+                return broken(
+                    "busy-loop",
+                    node,
+                    format_args!("gets inputs without end, while no time passes"),
+                );
+            }
+            self.log.figures.inputs += 1;
+            self.watch(node, input)?;
+        }
+        Ok(())
+    }
+
+    /// The clocks move. A node gets a tick only if it has asked for one, or if its clock has gone back since.
+    pub(super) fn pass(&mut self, span: u64) {
+        self.log.now += span;
+        for node in 0..self.nodes.len() {
+            let now = self.reading(node);
+            if let Some(process) = &mut self.nodes[node].process
+                && process.replica.next_tick().is_some_and(|due| due <= now || due.0 > now.0 + SET_BACK / 2)
+                && !std::mem::replace(&mut process.awaits_tick, true)
+            {
+                self.inputs.add(node, Input::Tick, &mut self.dice);
+            }
+        }
+    }
+
+    pub(super) fn handle(&mut self, node: usize, input: Input) -> Verdict {
+        if self.nodes[node].process.is_some() == matches!(input, Input::Start) {
+            return Ok(());
+        }
+        if let Input::Message(envelope) = &input {
+            self.log.received(node, envelope)
+        } else {
+            self.log.note(node, &|| input.words())
+        }
+        if input.is_rare() {
+            self.rules.look_closely();
+        }
+        let now = self.reading(node);
+        let Node { process: Some(process), disk, .. } = &mut self.nodes[node] else {
+            return self.start(node);
+        };
+        let replica = &mut process.replica;
+        match input {
+            Input::Message(envelope) => {
+                let vote = replica.raft().standing().vote.map(|vote| (replica.raft().term(), vote));
+                match replica.handle_message(now, envelope.clone()) {
+                    Ok(()) => self.rules.handled(node, &envelope, vote, replica.raft(), self.log.now)?,
+                    Err(violation) => self.rules.violated(node, &violation)?,
+                }
+            }
+            Input::Tick => {
+                process.awaits_tick = false;
+                replica.tick(now);
+            }
+            Input::Start | Input::Poll => return self.poll(node),
+            Input::Batch(ops) => {
+                return self.perform(node, &ops).and_then(|()| self.report(node, Input::BatchDone));
+            }
+            Input::BatchDone => replica.handle_batch_done(now),
+            Input::Receive(ops) => {
+                let room = self.room_for(node, &ops);
+                self.perform(node, &ops[..room.unwrap_or(ops.len())])?;
+                return self.report(node, Input::Received(room));
+            }
+            Input::Received(None) => replica.handle_receive_done(now),
+            Input::Received(Some(performed)) => replica.handle_no_room(now, performed),
+            Input::Write(ops, written) => {
+                let has_room = self.room_for(node, &ops[..1]).is_none();
+                self.perform(node, if has_room { &ops } else { &[] })?;
+                return self.report(node, Input::Written(has_room.then_some(written)));
+            }
+            Input::Written(Some(written)) => replica.handle_snapshot_written(now, &written),
+            Input::Written(None) => {
+                process.has_put_off = true;
+                replica.handle_snapshot_put_off();
+            }
+            Input::Load(job) => {
+                let outcome = job.run(&mut |file, offset, bytes| Directory::read(disk, file, offset, bytes));
+                return self.report(node, Input::Loaded(Box::new(outcome)));
+            }
+            Input::Loaded(outcome) => replica.handle_loaded(now, *outcome),
+            Input::Work(work) => return self.work(node, work),
+            Input::Worked(worked) => {
+                process.has_restored = false;
+                replica.handle_worked(now, *worked);
+            }
+            Input::Scrubbed(scrubbed) => {
+                if let Some(damaged) = process.scrubber.finish(Instant(self.log.now), *scrubbed, replica) {
+                    self.rules.found_damage(node, &damaged)?;
+                    replica.repair(&damaged);
+                }
+            }
+        }
+        self.poll_soon(node)
+    }
+
+    /// The replica was told something. Its host polls it, now or after further inputs.
+    pub(super) fn poll_soon(&mut self, node: usize) -> Verdict {
+        let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
+        self.log.look(node, process.replica.raft());
+        self.rules.moved(node, process.replica.raft())?;
+        let is_late = std::mem::replace(&mut process.awaits_poll, true)
+            || self.inputs.pass(node, Input::Poll, &mut self.dice).is_none();
+        if is_late { Ok(()) } else { self.poll(node) }
+    }
+
+    pub(super) fn report(&mut self, node: usize, input: Input) -> Verdict {
+        self.inputs.pass(node, input, &mut self.dice).map_or(Ok(()), |input| self.handle(node, input))
+    }
+
+    fn poll(&mut self, node: usize) -> Verdict {
+        for _ in 0..AT_ONCE_MAX {
+            let now = self.reading(node);
+            let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
+            if let Some(action) = process.replica.poll_action() {
+                self.act(node, action)?;
+                continue;
+            }
+            process.awaits_poll = false;
+            if let Some(reason) = process.replica.stopped().cloned() {
+                let is_failing = Store::of(&mut process.applier).is_some_and(|store| store.is_failing());
+                let verdict = self.rules.stopped(node, &reason, &process.replica, is_failing);
+                self.log.note(node, &|| format!("stops: {reason}"));
+                return verdict.and_then(|()| self.crash(node));
+            }
+            if let Some(work) = process.replica.poll_work() {
+                self.inputs.add(node, Input::Work(work), &mut self.dice);
+            }
+            self.log.look(node, process.replica.raft());
+            return self.rules.rests(node, &process.replica, now);
+        }
+        broken("busy-loop", node, format_args!("has actions without end"))
+    }
+
+    fn act(&mut self, node: usize, action: ActionOf<Erased>) -> Verdict {
+        let Some(process) = &self.nodes[node].process else { return Ok(()) };
+        let input = match action {
+            ReplicaAction::Send(envelope) => {
+                self.log.sent(node, &envelope);
+                self.rules.sent(node, &envelope, process.replica.raft())?;
+                self.inputs.send(node, place_of(envelope.to), envelope, &mut self.dice);
+                return Ok(());
+            }
+            ReplicaAction::Disk(batch) => Input::Batch(batch.ops),
+            ReplicaAction::Receive(job) => Input::Receive(job.ops),
+            ReplicaAction::Load(job) => Input::Load(Box::new(job)),
+            ReplicaAction::TakeSnapshot(job) => {
+                self.write(node, &job);
+                return Ok(());
+            }
+            ReplicaAction::RestoreSnapshot(_) => unreachable!("the applier of a detached replica restores"),
+            ReplicaAction::Reply(ticket, outcome) => {
+                let (outcome, applied) = (super::rules::opened(outcome), process.replica.applied());
+                self.log.note(node, &|| format!("ends request {}: {outcome:?}", ticket.0));
+                return self.rules.requests.ended(node, ticket, &outcome, applied);
+            }
+            ReplicaAction::ChangeEnded(id, outcome) => {
+                self.log.note(node, &|| format!("ends its change: {outcome}"));
+                return self.rules.change_ended(node, id, outcome);
+            }
+            ReplicaAction::RoleChanged(change) => {
+                self.rules.announced(node, &change);
+
+                return Ok(());
+            }
+        };
+        self.inputs.add(node, input, &mut self.dice);
+        Ok(())
+    }
+
+    fn write(&mut self, node: usize, job: &SnapshotJob<AnyImage>) {
+        let (mut ops, now) = (Vec::new(), self.reading(node));
+        let written = job.write_within(self.dice.pick(&[0, 4 << 10, u64::MAX]), &mut |op| {
+            ops.push(op);
+            Ok::<(), Infallible>(())
+        });
+        match (written, &mut self.nodes[node].process) {
+            (Ok(written), _) => self.inputs.add(node, Input::Write(ops, Box::new(written)), &mut self.dice),
+            (Err(error), Some(process)) => process.replica.handle_snapshot_failed(now, &error.to_string()),
+            (Err(_), None) => {}
+        }
+    }
+
+    fn work(&mut self, node: usize, work: Work<Erased>) -> Verdict {
+        let Node { process: Some(process), disk, .. } = &mut self.nodes[node] else { return Ok(()) };
+        process.has_restored = work.is_restore();
+        self.log.figures.restores += u64::from(work.is_restore());
+        let mut read = |file: &str, offset, bytes| Directory::read(disk, file, offset, bytes);
+        let worked = process.applier.run(work, &mut read, &mut || self.dice.one_in(6));
+        let is_whole = Store::of(&mut process.applier).is_none_or(|store| !store.is_failing());
+        let index = is_whole.then(|| process.applier.applied());
+        self.rules.requests.worked(node, index, Ledger::of(&mut process.applier), self.log.now)?;
+        self.report(node, Input::Worked(Box::new(worked)))
+    }
+
+    /// How many of these operations find room, unless all do.
+    fn room_for(&mut self, node: usize, ops: &[DiskOp]) -> Option<usize> {
+        let is_cramped = self.inputs.is_cramped && !self.inputs.is_calm() && node == self.inputs.focus;
+        let needs_room = |op: &DiskOp| matches!(op, DiskOp::Create { .. } | DiskOp::Write { .. });
+        ops.iter().position(|op| is_cramped && needs_room(op) && self.dice.one_in(4))
+    }
+
+    pub(super) fn perform(&mut self, node: usize, ops: &[DiskOp]) -> Verdict {
+        for op in ops {
+            if let Err(error) = perform(&mut self.nodes[node].disk, op) {
+                self.rules.cannot_perform(node, op, error)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, node: usize) -> Verdict {
+        let directory = Unreadable::after(&self.nodes[node].disk, u64::MAX).with_room(u64::MAX);
+        let recovery = match Recovery::start(self.settings.journal.clone(), &directory, OnDamage::Abstain) {
+            Ok(recovery) => recovery,
+            Err(error) => return self.rules.refused(node, &DetachError::Restore(error)),
+        };
+        if !self.inputs.is_calm() && self.dice.one_in(8) {
+            let performed = self.dice.place(recovery.ops().len());
+            return self.perform(node, &recovery.ops()[..performed]).and_then(|()| self.crash(node));
+        }
+        self.perform(node, recovery.ops())?;
+        let (journal, restored) = recovery.finish();
+        let (mut config, now) = (self.settings.replica.clone(), self.reading(node));
+        config.raft.priority = self.settings.priorities[node];
+        let machine = match self.nodes[node].store.clone() {
+            Some(store) => AnyMachine::new(OnDisk(store)),
+            None => AnyMachine::new(Plain(self.settings.ledger.clone())),
+        };
+        let (mut replica, applier) = match machine.detach(config, journal, restored, now, self.dice.roll()) {
+            Ok((replica, applier)) => (Recorder::new(replica), applier),
+            Err(error) => return self.rules.refused(node, &error),
+        };
+        let Standing { term, last, .. } = replica.raft().standing();
+        self.log.record(Some(node), &|| What::Recovered {
+            boot: replica.raft().boot().0,
+            term: term.0,
+            last: last.index.0,
+        });
+        self.rules.started(node, &replica)?;
+        for peer in self.nodes.iter().filter(|peer| self.settings.has_links && place_of(peer.member) != node)
+        {
+            replica.handle_link(now, peer.member, Some(1 << 20));
+        }
+        let (scrubber, (awaits_tick, awaits_poll, has_restored, has_put_off)) =
+            (Scrubber::new(Instant(0)), Default::default());
+        let process =
+            Process { replica, applier, scrubber, awaits_tick, awaits_poll, has_restored, has_put_off };
+        self.nodes[node].process = Some(Box::new(process));
+        self.poll_soon(node)
+    }
+
+    /// The process ends somewhere in its jobs, and perhaps the power fails. The next one starts by itself.
+    pub(super) fn crash(&mut self, node: usize) -> Verdict {
+        let (mut performed, d) = (Vec::new(), &mut self.dice);
+        self.inputs.take(&mut |of, input| {
+            if let (true, Input::Batch(ops) | Input::Receive(ops) | Input::Write(ops, _)) =
+                (of == node, input)
+            {
+                performed.extend_from_slice(&ops[..d.place(ops.len())]);
+            }
+            of == node && !matches!(input, Input::Message(_))
+        });
+        self.perform(node, &performed)?;
+        let (one, d) = (&mut self.nodes[node], &mut self.dice);
+        if let Some(mut process) = one.process.take() {
+            one.store = Store::of(&mut process.applier).map(|store| store.after_crash(d.one_in(2)));
+        }
+        let loss = d.one_in(2).then(|| one.disk.power_loss(&mut || d.one_in(2)));
+        self.inputs.add(node, Input::Start, d);
+        self.rules.crashed(node);
+        // It may have been the only one that has heard a promise.
+        self.nodes
+            .iter_mut()
+            .filter(|other| place_of(other.member) != node)
+            .for_each(|other| other.copy = None);
+        self.log.record(Some(node), &|| {
+            loss.map_or(What::Killed, |Loss { sectors, names }| What::PowerLost { sectors, names })
+        });
+        self.log.trace.forget(node);
+        Ok(())
+    }
+}

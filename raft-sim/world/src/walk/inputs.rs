@@ -1,0 +1,282 @@
+//! All that is on its way to a node, in an order that has nothing to do with the time.
+//!
+//! An input is delayed by a number of *turns*. Each input that is handled is a turn, and no clock moves for it. So a message can be
+//! overtaken by a whole snapshot or election, while the request that waits for it does not time out.
+
+use std::collections::VecDeque;
+
+use raft_core::journal::{DiskOp, Scrubbed, WrittenSnapshot};
+use raft_core::message::{Envelope, Message};
+use raft_core::replica::erased::Erased;
+use raft_core::replica::{LoadJob, LoadOutcome, Work, Worked};
+
+use super::dice::Dice;
+use super::settings::MACHINES_MAX;
+use crate::schedule::{MESSAGE_KINDS, message_kind};
+
+/// A step counts as so many turns.
+const STEP_TURNS: u64 = 4;
+/// Inputs that have nothing to do with the focus suffer so many times less often.
+const ELSEWHERE: u64 = 8;
+pub(super) const KINDS: usize = MESSAGE_KINDS as usize + 15;
+
+/// A job is two inputs, since much can happen between its effect and its report.
+pub(super) enum Input {
+    Message(Envelope),
+    Start,
+    Tick,
+    Poll,
+    Batch(Vec<DiskOp>),
+    BatchDone,
+    Receive(Vec<DiskOp>),
+    /// With the number of the operations that had room, unless all had.
+    Received(Option<usize>),
+    Write(Vec<DiskOp>, Box<WrittenSnapshot>),
+    /// None if there was no room.
+    Written(Option<Box<WrittenSnapshot>>),
+    Load(Box<LoadJob>),
+    Loaded(Box<LoadOutcome>),
+    Work(Work<Erased>),
+    Worked(Box<Worked<Erased>>),
+    Scrubbed(Box<Scrubbed>),
+}
+
+impl Input {
+    /// Whether it is no part of steady replication, or of each start.
+    pub(super) fn is_rare(&self) -> bool {
+        use Message::{
+            Append, AppendAcknowledgement, Heartbeat, HeartbeatAnswer, PreVote, Recall, StateDigest,
+        };
+        if let Input::Message(Envelope { message, .. }) = self {
+            return !matches!(
+                message,
+                Append(_)
+                    | AppendAcknowledgement(_)
+                    | Heartbeat(_)
+                    | HeartbeatAnswer(_)
+                    | PreVote(_)
+                    | Recall(_)
+                    | StateDigest(_)
+            );
+        }
+        matches!(self, Input::Work(work) if work.is_restore())
+            || !matches!(
+                self,
+                Input::Tick
+                    | Input::Poll
+                    | Input::Batch(_)
+                    | Input::BatchDone
+                    | Input::Work(_)
+                    | Input::Worked(_)
+            )
+    }
+
+    pub(super) fn kind(&self) -> usize {
+        match self {
+            Input::Message(envelope) => 15 + usize::from(message_kind(&envelope.message)),
+            Input::Start => 0,
+            Input::Tick => 1,
+            Input::Poll => 2,
+            Input::Batch(_) => 3,
+            Input::BatchDone => 4,
+            Input::Receive(_) => 5,
+            Input::Received(_) => 6,
+            Input::Write(..) => 7,
+            Input::Written(_) => 8,
+            Input::Load(_) => 9,
+            Input::Loaded(_) => 10,
+            Input::Work(work) if work.is_restore() => 14,
+            Input::Work(_) => 11,
+            Input::Worked(_) => 12,
+            Input::Scrubbed(_) => 13,
+        }
+    }
+
+    pub(super) fn words(&self) -> String {
+        let list = |ops: &[DiskOp]| ops.iter().map(crate::disk_ops::describe).collect::<Vec<_>>().join(", ");
+        match self {
+            Input::Message(envelope) => format!("gets {}", envelope.message.name()),
+            Input::Start => "starts".to_owned(),
+            Input::Tick => "ticks".to_owned(),
+            Input::Poll => "is polled late".to_owned(),
+            Input::Batch(ops) => format!("performs a batch: {}", list(ops)),
+            Input::BatchDone => "learns that its batch is done".to_owned(),
+            Input::Receive(ops) => format!("stores an incoming snapshot: {}", list(ops)),
+            Input::Received(None) => "learns that the incoming pieces are stored".to_owned(),
+            Input::Received(Some(_)) => "learns that the incoming snapshot has no room".to_owned(),
+            Input::Write(ops, written) => {
+                format!("writes its snapshot of {}: {}", written.meta().last, list(ops))
+            }
+            Input::Written(Some(_)) => "learns that its snapshot is written".to_owned(),
+            Input::Written(None) => "learns that its snapshot has no room".to_owned(),
+            Input::Load(job) => format!("reads {:?}", job.request()),
+            Input::Loaded(_) => "learns what was read".to_owned(),
+            Input::Work(work) => format!("works: {work:?}"),
+            Input::Worked(_) => "learns that its work is done".to_owned(),
+            Input::Scrubbed(_) => "learns what its scrubber has read".to_owned(),
+        }
+    }
+}
+
+/// Of 16 inputs of a rare kind, or 64 of a frequent one, so many suffer each fate. Only messages are lost or doubled.
+#[derive(Clone, Copy, Default)]
+struct Fates {
+    delayed: u8,
+    lost: u8,
+    doubled: u8,
+}
+
+pub(super) struct Inputs {
+    due: VecDeque<(usize, Input)>,
+    /// With their turns, the earliest last.
+    delayed: Vec<(u64, usize, Input)>,
+    turn: u64,
+    weather: [Fates; KINDS],
+    /// The weather has no effect.
+    is_calm: bool,
+    is_shuffled: bool,
+    /// Other files often take the room that a snapshot needs.
+    pub(super) is_cramped: bool,
+    pub(super) focus: usize,
+    /// By sender: the receivers that it does not reach, as bits.
+    pub(super) cuts: [u8; MACHINES_MAX],
+    /// By node: it handles nothing before this turn.
+    pauses: [u64; MACHINES_MAX],
+}
+
+impl Inputs {
+    pub(super) fn new() -> Inputs {
+        let (due, delayed, turn, is_shuffled, is_cramped, focus, cuts, pauses) = Default::default();
+        Inputs {
+            due,
+            delayed,
+            turn,
+            weather: [Fates::default(); KINDS],
+            is_calm: true,
+            is_shuffled,
+            is_cramped,
+            focus,
+            cuts,
+            pauses,
+        }
+    }
+
+    pub(super) fn change_weather(&mut self, focus: usize, d: &mut Dice) {
+        let (delays, losses, doubles) = (d.pick(&[2, 3, 6]), d.pick(&[4, 12, 64]), d.pick(&[2, 6, 64]));
+        let mut share = |odds| if d.one_in(odds) { 2 << d.below(4) } else { 0 };
+        let fates = |()| Fates { delayed: share(delays), lost: share(losses), doubled: share(doubles) / 2 };
+        (self.weather, self.is_calm) = ([(); KINDS].map(fates), false);
+        (self.focus, self.is_shuffled, self.is_cramped) = (focus, d.one_in(2), d.one_in(4));
+    }
+
+    /// No new input suffers anything, and all old ones are due.
+    pub(super) fn calm(&mut self) {
+        self.is_calm = true;
+        (self.cuts, self.pauses) = Default::default();
+        self.turn = self.delayed.first().map_or(0, |(turn, ..)| *turn).max(self.turn);
+    }
+
+    pub(super) fn is_calm(&self) -> bool {
+        self.is_calm
+    }
+
+    pub(super) fn end_calm(&mut self) {
+        self.is_calm = false;
+    }
+
+    pub(super) fn count_step(&mut self) {
+        self.turn += STEP_TURNS;
+    }
+
+    pub(super) fn pause(&mut self, node: usize, d: &mut Dice) {
+        self.pauses[node] = self.turn + 8 * d.octaves(5);
+    }
+
+    /// Some inputs that are delayed are due now.
+    pub(super) fn release(&mut self, d: &mut Dice) {
+        for _ in 0..(d.octaves(3) as usize).min(self.delayed.len()) {
+            let (_, node, input) = self.delayed.remove(d.place(self.delayed.len()));
+            self.due.push_back((node, input));
+        }
+    }
+
+    pub(super) fn send(&mut self, from: usize, to: usize, envelope: Envelope, d: &mut Dice) {
+        let input = Input::Message(envelope);
+        let (fates, luck) = self.fates(&input, from == self.focus || to == self.focus, d);
+        if self.cuts[from] >> to & 1 == 1 || luck[0] < fates.lost {
+            return;
+        }
+        if let (true, Input::Message(envelope)) = (luck[1] < fates.doubled, &input) {
+            self.delay(self.turn + 2 * turns(d), to, Input::Message(envelope.clone()));
+        }
+        if luck[2] < fates.delayed {
+            return self.delay(self.turn + turns(d), to, input);
+        }
+        self.due.push_back((to, input));
+    }
+
+    /// Returns the input, unless it is delayed.
+    pub(super) fn pass(&mut self, node: usize, input: Input, d: &mut Dice) -> Option<Input> {
+        let (fates, luck) = self.fates(&input, node == self.focus, d);
+        if luck[0] >= fates.delayed {
+            return Some(input);
+        }
+        self.delay(self.turn + turns(d), node, input);
+        None
+    }
+
+    pub(super) fn add(&mut self, node: usize, input: Input, d: &mut Dice) {
+        if let Some(input) = self.pass(node, input, d) {
+            self.due.push_back((node, input));
+        }
+    }
+
+    pub(super) fn next(&mut self, d: &mut Dice) -> Option<(usize, Input)> {
+        loop {
+            while let Some((_, node, input)) = self.delayed.pop_if(|(turn, ..)| *turn <= self.turn) {
+                self.due.push_back((node, input));
+            }
+            let place = if self.is_shuffled { d.place(self.due.len()) } else { 0 };
+            // Only a delay reorders entries. A leader with a link goes back at each gap, and would hardly get on in a random order.
+            let is_append = matches!(
+                self.due.get(place)?.1,
+                Input::Message(Envelope { message: Message::Append(_), .. })
+            );
+            let (node, input) = self.due.remove(if is_append { 0 } else { place })?;
+            if self.pauses[node] <= self.turn {
+                self.turn += 1;
+                return Some((node, input));
+            }
+            self.delay(self.pauses[node], node, input);
+        }
+    }
+
+    /// Takes the inputs out that `is_taken` picks.
+    pub(super) fn take(&mut self, is_taken: &mut dyn FnMut(usize, &Input) -> bool) {
+        self.due.retain(|(node, input)| !is_taken(*node, input));
+        self.delayed.retain(|(_, node, input)| !is_taken(*node, input));
+    }
+
+    /// The fates of such an input, and numbers to compare them with.
+    fn fates(&self, input: &Input, is_of_focus: bool, d: &mut Dice) -> (Fates, [u8; 8]) {
+        if self.is_calm {
+            return Default::default();
+        }
+        let luck = d.roll();
+        let fates = if is_of_focus || (luck >> 32).is_multiple_of(ELSEWHERE) {
+            self.weather[input.kind()]
+        } else {
+            Fates::default()
+        };
+        (fates, (luck & if input.is_rare() { 0x0f0f_0f0f } else { 0x3f3f_3f3f }).to_le_bytes())
+    }
+
+    fn delay(&mut self, turn: u64, node: usize, input: Input) {
+        self.delayed.insert(self.delayed.partition_point(|(other, ..)| *other > turn), (turn, node, input));
+    }
+}
+
+/// From a few inputs to half a round.
+fn turns(d: &mut Dice) -> u64 {
+    6 * d.octaves(6) - d.below(5)
+}

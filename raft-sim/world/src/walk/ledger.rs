@@ -1,0 +1,238 @@
+//! The state machine of a walk: a hash over all its commands. It runs as a user's would, in [`Plain`] or in [`OnDisk`].
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_core::Index;
+use raft_core::replica::erased::AnyApplier;
+use raft_core::replica::store::{DiskMachine, Mark, OnDisk, StoreError, Stored};
+use raft_core::replica::{Now, Plain, PlainMachine, StateMachine, Time};
+use raft_core::snapshot::{Sink, Source};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::dice::Dice;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Command {
+    /// Each try of a request has its own number.
+    pub(super) attempt: usize,
+    pub(super) frees_room: bool,
+    /// The state wants to be woken after so many microseconds.
+    pub(super) alarm: Option<u64>,
+    pub(super) padding: Bytes,
+}
+
+/// The hash after a command. Some commands get none, which encodes to no bytes, as `()` does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Receipt(Option<u64>);
+
+impl Serialize for Receipt {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Some(hash) => serializer.serialize_u64(hash),
+            None => serializer.serialize_unit(),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Receipt {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Receipt, D::Error> {
+        Ok(Receipt(u64::deserialize(deserializer).ok()))
+    }
+}
+
+/// What a query sees.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Balance {
+    pub(super) commands: usize,
+    hash: u64,
+}
+
+impl Balance {
+    pub(super) fn receipt(self) -> Receipt {
+        Receipt(Some(self.hash).filter(|_| !self.commands.is_multiple_of(4)))
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Ledger {
+    balance: Balance,
+    pub(super) time: Option<Time>,
+    pub(super) alarm: Option<Time>,
+    /// All that it says is wrong, and so are its snapshots.
+    pub(super) is_damaged: bool,
+    ballast: Bytes,
+    /// The attempts that it has applied since its host last looked.
+    #[serde(skip)]
+    pub(super) applied: Vec<(usize, Balance)>,
+}
+
+impl Ledger {
+    pub(super) fn new(is_timed: bool, ballast: Bytes) -> Ledger {
+        Ledger { time: is_timed.then(Time::default), ballast, ..Ledger::default() }
+    }
+
+    pub(super) fn of(applier: &mut AnyApplier) -> &mut Ledger {
+        if applier.state_mut().is::<Plain<Ledger>>() {
+            return &mut applier.state_mut().downcast_mut::<Plain<Ledger>>().expect("it has this type").0;
+        }
+        &mut Store::of(applier).expect("a state is in memory or on disk").ledger
+    }
+
+    pub(super) fn balance(&self) -> Balance {
+        Balance { hash: self.balance.hash ^ u64::from(self.is_damaged), ..self.balance }
+    }
+}
+
+impl PlainMachine for Ledger {
+    type Command = Command;
+    type Response = Receipt;
+    type Query = ();
+    type Answer = Balance;
+
+    fn apply(&mut self, command: Command) -> Receipt {
+        let time = self.time.unwrap_or_default();
+        let hash = Dice(self.balance.hash ^ command.attempt as u64 ^ time.as_micros() << 20).roll();
+        self.balance = Balance { commands: self.balance.commands + 1, hash };
+        self.alarm = self.alarm.or(self.time.and(command.alarm).map(|it| time + Duration::from_micros(it)));
+        self.applied.push((command.attempt, self.balance));
+        self.balance().receipt()
+    }
+
+    fn query(&self, (): ()) -> Balance {
+        self.balance()
+    }
+
+    fn time(&self) -> Option<Time> {
+        self.time
+    }
+
+    fn advance(&mut self, now: Now) {
+        self.time = self.time.and(Some(now.time));
+        self.alarm.take_if(|alarm| *alarm <= now.time);
+    }
+
+    fn wake_at(&self) -> Option<Time> {
+        self.alarm
+    }
+}
+
+/// A ledger on disk.
+#[derive(Clone, Debug)]
+pub(super) struct Store {
+    ledger: Ledger,
+    stored: Stored,
+    synced: (Ledger, Stored),
+    estimate: Option<u64>,
+    /// The padding of the commands since the last sync.
+    pub(super) unsynced_bytes: u64,
+    /// So many more calls succeed.
+    pub(super) calls_left: Cell<u64>,
+}
+
+impl Store {
+    pub(super) fn new(ledger: Ledger, estimate: Option<u64>) -> Store {
+        let (stored, synced) = (Stored::default(), (ledger.clone(), Stored::default()));
+        Store { ledger, stored, synced, estimate, unsynced_bytes: 0, calls_left: u64::MAX.into() }
+    }
+
+    pub(super) fn of(applier: &mut AnyApplier) -> Option<&mut Store> {
+        applier.state_mut().downcast_mut::<OnDisk<Store>>().map(|store| &mut store.0)
+    }
+
+    pub(super) fn is_failing(&self) -> bool {
+        self.calls_left.get() == 0
+    }
+
+    /// What the next process finds. Damage was in memory only.
+    pub(super) fn after_crash(&self, keeps_unsynced: bool) -> Store {
+        let mut next = Store { calls_left: u64::MAX.into(), unsynced_bytes: 0, ..self.clone() };
+        if !keeps_unsynced || self.is_failing() {
+            (next.ledger, next.stored) = self.synced.clone();
+        }
+        next.ledger.is_damaged = false;
+        next
+    }
+
+    fn call(&self) -> Result<(), StoreError> {
+        self.calls_left.set(self.calls_left.get().checked_sub(1).ok_or_else(failure)?);
+        Ok(())
+    }
+}
+
+fn failure() -> StoreError {
+    StoreError::new("the store has failed")
+}
+
+impl DiskMachine for Store {
+    type Command = Command;
+    type Response = Receipt;
+    type Query = ();
+    type Answer = Balance;
+    /// None if it can't be read.
+    type View = Option<Ledger>;
+
+    fn open(&mut self) -> Result<Stored, StoreError> {
+        self.call().map(|()| self.stored.clone())
+    }
+
+    fn apply(&mut self, _: Index, command: Command) -> Result<Receipt, StoreError> {
+        self.unsynced_bytes += command.padding.len() as u64;
+        self.call()?;
+        self.ledger.apply(command);
+        // Sessions keep it in the store, which a restart trusts. So it is right even if the memory is damaged.
+        Ok(self.ledger.balance.receipt())
+    }
+
+    fn commit(&mut self, mark: &Mark) -> Result<(), StoreError> {
+        self.call().map(|()| self.stored.add(mark))
+    }
+
+    fn sync(&mut self) -> Result<(), StoreError> {
+        self.unsynced_bytes = 0;
+        self.call().map(|()| self.synced = (self.ledger.clone(), self.stored.clone()))
+    }
+
+    fn query(&self, (): ()) -> Result<Balance, StoreError> {
+        self.call().map(|()| self.ledger.balance())
+    }
+
+    fn freeze(&self) -> Result<Option<Ledger>, StoreError> {
+        self.call().map(|()| self.call().ok().map(|()| self.ledger.clone()))
+    }
+
+    fn write(view: &Option<Ledger>, out: &mut dyn Sink) -> Result<(), StoreError> {
+        view.as_ref().map(|ledger| Plain::<Ledger>::write(ledger, out)).ok_or_else(failure)
+    }
+
+    fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError> {
+        (self.ledger, self.stored) = (Plain::<Ledger>::restore(input)?.0, Stored::default());
+        self.stored.add(mark);
+        self.sync()
+    }
+
+    fn digest(&self) -> Option<u64> {
+        Some(self.ledger.balance().hash)
+    }
+
+    fn frees_room(command: &Command) -> bool {
+        command.frees_room
+    }
+
+    fn state_bytes(&self) -> Option<u64> {
+        self.estimate
+    }
+
+    fn time(&self) -> Option<Time> {
+        self.ledger.time
+    }
+
+    fn advance(&mut self, now: Now) -> Result<(), StoreError> {
+        self.call().map(|()| self.ledger.advance(now))
+    }
+
+    fn wake_at(&self) -> Option<Time> {
+        self.ledger.alarm
+    }
+}

@@ -1,0 +1,357 @@
+//! A walk of two hosts without replicas. In a cluster, Raft repeats whatever a link loses or holds back, and so hides its mistakes.
+//!
+//! Here any messages go both ways, while datagrams are lost, doubled and kept for long, and hosts start again with or without links.
+//! Only what was sent may arrive. After a calm, each lane must deliver all, once and in order.
+
+use raft_core::journal::{self, Files, JournalConfig, OnDamage, Recovery};
+use raft_core::message::{Append, Envelope, Forward, Heartbeat, Message, ReadIndex, SnapshotChunk};
+use raft_core::snapshot::SnapshotMeta;
+use raft_core::wire::{DATAGRAM_BYTES_MIN, Decoder, Encoder, Links, WireConfig, WireError};
+use raft_core::{
+    Boot, ClusterId, Config, Configuration, Entry, Epoch, FeatureLevel, Identity, Incarnation, Index,
+    Instant, LogId, Member, NodeId, Payload, Raft, Round, Term,
+};
+
+use super::dice::Dice;
+use super::log::Log;
+use super::rules::{Verdict, broken};
+use super::settings::{HEARTBEAT, filler};
+use super::steps::{Move, Step};
+
+/// The kinds of message: those of the three lanes, one that is repaired, and one that is not.
+const LANES: usize = 3;
+const URGENT: usize = 4;
+/// Links get so many heartbeat intervals to find each other after the faults, and at most so many to carry a few messages.
+const CALM_BEATS: u64 = 40;
+const BEATS_MAX: u64 = 1_000;
+/// More datagrams and timers in one step are a loop.
+const EVENTS_MAX: u64 = 200_000;
+
+pub(super) struct Pair<'l> {
+    hosts: [Host; 2],
+    /// Datagrams with their times and receivers, the earliest last.
+    under_way: Vec<(u64, usize, Vec<u8>)>,
+    /// Copies that may arrive at any time.
+    kept: Vec<(usize, Vec<u8>)>,
+    path: Path,
+    /// By the number in its `to_boot`.
+    sent: Vec<Envelope>,
+    arrived: Vec<usize>,
+    dice: Dice,
+    log: &'l mut Log,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Path {
+    latency: u64,
+    jitter: u64,
+    /// Of 64 datagrams.
+    lost: u64,
+    kept: u64,
+    /// By sender.
+    is_cut: [bool; 2],
+}
+
+struct Host {
+    files: Files,
+    boot: Boot,
+    config: WireConfig,
+    /// Without them, it has only the next two.
+    links: Option<Links>,
+    encoder: Encoder,
+    decoder: Decoder,
+    is_offering: bool,
+    /// What its core would know.
+    has_link: bool,
+}
+
+fn member(node: usize) -> Member {
+    Member { id: NodeId(node as u64 + 1), incarnation: Incarnation(1) }
+}
+
+impl Host {
+    fn start(node: usize, mut files: Files, d: &mut Dice) -> Host {
+        if files.is_empty() {
+            let identity = Identity { cluster: ClusterId(1), epoch: Epoch(0), member: member(node) };
+            journal::perform(&mut files, &journal::initialise(identity, &Configuration::default()));
+        }
+        let journal = JournalConfig { segment_bytes: 2_048, ..JournalConfig::default() };
+        let recovery = Recovery::start(journal, &files, OnDamage::Refuse).expect("the files are whole");
+        journal::perform(&mut files, recovery.ops());
+        let raft = Raft::new(Config::default(), recovery.finish().1, Instant(0), d.roll())
+            .expect("the defaults are valid");
+        let datagram_bytes_max = DATAGRAM_BYTES_MIN + d.octaves(10) as usize - 1;
+        let config = WireConfig {
+            datagram_bytes_max,
+            message_bytes_max: 40 << 10,
+            joining_bytes_max: 40 << (10 + d.below(4)),
+        };
+        let (mut encoder, decoder) = (Encoder::new(config.clone()), Decoder::new(config.clone()));
+        encoder.expect_loss(d.pick(&[0, 0, 0, 10])).expect("that loss is allowed");
+        let links = (!d.one_in(8)).then(|| Links::new(config.clone(), &raft));
+        Host { files, boot: raft.boot(), config, links, encoder, decoder, is_offering: true, has_link: false }
+    }
+}
+
+impl Pair<'_> {
+    pub(super) fn new(mut dice: Dice, log: &mut Log) -> Pair<'_> {
+        let hosts = [0, 1].map(|node| Host::start(node, Files::new(), &mut dice));
+        let (under_way, kept, path, sent, arrived) = Default::default();
+        Pair { hosts, under_way, kept, path, sent, arrived, dice, log }
+    }
+
+    #[allow(clippy::wildcard_enum_match_arm, reason = "no other move is drawn for a pair")]
+    pub(super) fn take(&mut self, step: &Step) -> Verdict {
+        self.dice = step.dice;
+        let (node, d) = (self.dice.place(2), &mut self.dice.split());
+        self.log.step(node, step.what);
+        let host = &mut self.hosts[node];
+        match step.what {
+            Move::Weather => {
+                let (latency, lost, kept) = (16 * d.octaves(13), d.octaves(5) - 1, d.octaves(4));
+                self.path = Path {
+                    latency,
+                    jitter: latency * d.pick(&[0, 1, 8, 32]) / 8,
+                    lost,
+                    kept,
+                    is_cut: [false; 2],
+                };
+            }
+            Move::Calm => return self.calm(node),
+            Move::Beat => self.beat(HEARTBEAT >> d.below(4))?,
+            Move::Wait => (0..3).try_for_each(|_| self.beat(HEARTBEAT * d.octaves(6)))?,
+            Move::Release => {
+                for _ in 0..(d.octaves(3) as usize).min(self.kept.len()) {
+                    let (to, datagram) = self.kept.swap_remove(d.place(self.kept.len()));
+                    self.receive(to, &datagram)?;
+                }
+            }
+            Move::Isolate => self.path.is_cut = [true; 2],
+            Move::CutLink => self.path.is_cut[node] = true,
+            Move::Mend => self.path.is_cut = [false; 2],
+            Move::Link => host.links.iter_mut().for_each(|links| links.retain_peers(&|_| false)),
+            Move::Level => {
+                host.is_offering = d.one_in(3);
+                let level = if host.is_offering { FeatureLevel::LINKS } else { FeatureLevel(0) };
+                host.links.iter_mut().for_each(|links| links.handle_feature_level(level));
+            }
+            Move::Crash => *host = Host::start(node, std::mem::take(&mut host.files), d),
+            _ => {
+                let octaves = if d.one_in(16) { 15 } else { 10 };
+                (0..d.octaves(3))
+                    .try_for_each(|_| self.send(node, d.place(URGENT + 1), d.octaves(octaves)))?;
+            }
+        }
+        self.poll(node)?;
+        self.pass(self.path.latency * step.inputs.unwrap_or(u64::MAX).min(16) / 4)
+    }
+
+    fn calm(&mut self, node: usize) -> Verdict {
+        (self.path.lost, self.path.jitter, self.path.is_cut) = Default::default();
+        (0..CALM_BEATS / 4).try_for_each(|_| self.beat(4 * HEARTBEAT))?;
+        let may_link = self.hosts.iter().all(|host| host.links.is_some() && host.is_offering);
+        self.wait_for(node, "has no link to a peer that offers one", &|pair| {
+            !may_link || pair.hosts[node].has_link
+        })?;
+        self.wait_for(node, "keeps messages for ever", &|pair| pair.queue_bytes() == 0)?;
+        let first = self.sent.len();
+        self.arrived.clear();
+        // A link repairs a loss, if the path carries what follows.
+        self.path.lost = if may_link { 16 } else { 0 };
+        for kind in (0..2 * LANES).map(|number| number % LANES) {
+            let bytes = self.dice.octaves(11);
+            self.send(node, kind, bytes)?;
+        }
+        self.poll(node)?;
+        self.path.lost = 0;
+        let asked = first..self.sent.len();
+        self.wait_for(node, "does not get its messages through", &|pair| {
+            asked.clone().all(|it| pair.arrived.contains(&it))
+        })?;
+        self.arrived.retain(|number| asked.contains(number));
+        let place = |number| self.arrived.iter().position(|it| *it == number);
+        if may_link
+            && (self.arrived.len() > asked.len()
+                || (first..first + LANES).any(|it| place(it) > place(it + LANES)))
+        {
+            return broken(
+                "link",
+                1 - node,
+                format_args!("gets the messages {asked:?} of three lanes as {:?}", self.arrived),
+            );
+        }
+        self.log.figures.link_calms += 1;
+        Ok(())
+    }
+
+    fn wait_for(&mut self, node: usize, lack: &str, is_done: &dyn Fn(&Pair<'_>) -> bool) -> Verdict {
+        for _ in 0..BEATS_MAX {
+            if is_done(self) {
+                return Ok(());
+            }
+            self.beat(HEARTBEAT)?;
+        }
+        broken("link", node, format_args!("{lack}, on a path without faults"))
+    }
+
+    fn queue_bytes(&self) -> u64 {
+        self.hosts
+            .iter()
+            .flat_map(|host| &host.links)
+            .flat_map(Links::figures)
+            .map(|(_, it)| it.queue_bytes)
+            .sum()
+    }
+
+    fn beat(&mut self, span: u64) -> Verdict {
+        (0..2).try_for_each(|node| self.send(node, URGENT, 0).and_then(|()| self.poll(node)))?;
+        self.pass(span)
+    }
+
+    fn pass(&mut self, span: u64) -> Verdict {
+        let end = self.log.now + span;
+        for _ in 0..EVENTS_MAX {
+            let tick = |node: usize| Some((self.hosts[node].links.as_ref()?.next_tick()?.0, node));
+            let (due, node) = (0..2).filter_map(tick).min().unwrap_or((u64::MAX, 0));
+            if let Some((at, to, datagram)) = self.under_way.pop_if(|(at, ..)| *at <= due.min(end)) {
+                self.log.now = at;
+                self.receive(to, &datagram)?;
+            } else if due <= end {
+                self.log.now = due.max(self.log.now);
+                self.poll(node)?;
+            } else {
+                self.log.now = end;
+                let check = |node: usize| self.hosts[node].links.iter().try_for_each(Links::check_invariants);
+                return (0..2).try_for_each(|node| {
+                    check(node).or_else(|what| broken("core", node, format_args!("has {what}")))
+                });
+            }
+        }
+        broken("busy-loop", 0, format_args!("and its peer have datagrams or timers without end"))
+    }
+
+    fn send(&mut self, node: usize, kind: usize, bytes: u64) -> Verdict {
+        let (number, host) = (self.sent.len() as u64, &mut self.hosts[node]);
+        let (from, to, message) = (member(node), member(1 - node), message(kind, number, bytes));
+        let envelope = Envelope {
+            cluster: ClusterId(1),
+            epoch: Epoch(0),
+            from,
+            from_boot: host.boot,
+            to,
+            to_boot: Boot(number),
+            message,
+        };
+        let mut datagrams = Vec::new();
+        let result = match &mut host.links {
+            Some(links) => links.send(Instant(self.log.now), &envelope),
+            None => host.encoder.encode(&envelope, &mut |datagram| datagrams.push(datagram.to_vec())),
+        };
+        self.log
+            .note(node, &|| format!("sends message {number}: {} of {bytes} bytes", envelope.message.name()));
+        self.sent.push(envelope);
+        result.or_else(|error| {
+            broken("message-size", node, format_args!("can't send {bytes} bytes: {error}"))
+        })?;
+        datagrams.into_iter().try_for_each(|datagram| self.transmit(node, datagram))
+    }
+
+    fn transmit(&mut self, node: usize, datagram: Vec<u8>) -> Verdict {
+        if datagram.len() > self.hosts[node].config.datagram_bytes_max {
+            return broken(
+                "message-size",
+                node,
+                format_args!("sends a datagram of {} bytes", datagram.len()),
+            );
+        }
+        let (path, d) = (self.path, &mut self.dice);
+        if d.below(64) < path.kept {
+            self.kept.push((1 - node, datagram.clone()));
+        }
+        if !path.is_cut[node] && d.below(64) >= path.lost {
+            let at = self.log.now + 1 + path.latency + d.below(path.jitter);
+            self.under_way
+                .insert(self.under_way.partition_point(|(other, ..)| *other > at), (at, 1 - node, datagram));
+        }
+        Ok(())
+    }
+
+    fn receive(&mut self, node: usize, datagram: &[u8]) -> Verdict {
+        self.log.figures.inputs += 1;
+        let (now, host) = (Instant(self.log.now), &mut self.hosts[node]);
+        let result = match &mut host.links {
+            Some(links) => links.handle_datagram(now, member(1 - node), datagram).map(|()| None),
+            None => host.decoder.handle_datagram(now, datagram),
+        };
+        match result {
+            Ok(envelope) => envelope.map_or(Ok(()), |envelope| self.deliver(node, &envelope))?,
+            // An offer of a link.
+            Err(WireError::Malformed) if host.links.is_none() => {}
+            Err(error) => {
+                return broken("intact-datagram", node, format_args!("refuses a datagram: {error}"));
+            }
+        }
+        self.poll(node)
+    }
+
+    fn deliver(&mut self, node: usize, envelope: &Envelope) -> Verdict {
+        let number = envelope.to_boot.0 as usize;
+        self.log.note(node, &|| format!("gets message {number}"));
+        self.arrived.push(number);
+        if self.sent.get(number) == Some(envelope) {
+            Ok(())
+        } else {
+            broken("link", node, format_args!("gets a message that nobody has sent"))
+        }
+    }
+
+    fn poll(&mut self, node: usize) -> Verdict {
+        for _ in 0..EVENTS_MAX {
+            let Host { links: Some(links), has_link, .. } = &mut self.hosts[node] else { return Ok(()) };
+            if let Some((_, room)) = links.poll_room() {
+                *has_link = room.is_some();
+                self.log.note(node, &|| format!("has {} link", if room.is_some() { "a" } else { "no" }));
+            } else if let Some(envelope) = links.poll_message() {
+                self.deliver(node, &envelope)?;
+            } else if let Some(datagram) =
+                links.poll_transmit(Instant(self.log.now)).map(|(_, it)| it.to_vec())
+            {
+                self.transmit(node, datagram)?;
+            } else {
+                return Ok(());
+            }
+        }
+        broken("busy-loop", node, format_args!("has datagrams without end"))
+    }
+}
+
+/// Each one goes on after those before it: a link drops what a leader sends again.
+fn message(kind: usize, number: u64, bytes: u64) -> Message {
+    let (term, round, commit, bytes) = (Term(1), Round(number), Index(0), filler(bytes));
+    let previous = LogId { term, index: Index(number + 1) };
+    match kind {
+        0 => {
+            let entries =
+                vec![Entry { term, index: previous.index.next(), payload: Payload::Command(bytes) }].into();
+            Message::Append(Append { term, round, previous, entries, commit })
+        }
+        1 => {
+            let snapshot = SnapshotMeta {
+                last: previous,
+                configuration: Configuration::default(),
+                length: 1 << 40,
+                digest: 0,
+            };
+            Message::SnapshotChunk(SnapshotChunk {
+                term,
+                round,
+                snapshot: Box::new(snapshot),
+                offset: number << 16,
+                bytes,
+            })
+        }
+        2 => Message::Forward(Forward { term, request: number, command: bytes }),
+        URGENT => Message::Heartbeat(Heartbeat { term, round, commit }),
+        _ => Message::ReadIndex(ReadIndex { term, round }),
+    }
+}

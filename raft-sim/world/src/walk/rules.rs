@@ -1,0 +1,409 @@
+//! The rules of a walk: what nodes commit and promise, and why they may stop. They have the names of the rules of a run, and keep
+//! much less, since an input must cost little.
+
+mod losses;
+mod requests;
+
+use std::fmt::Arguments;
+
+use raft_core::message::{Envelope, Message, RequestVote};
+use raft_core::replica::Replica;
+use raft_core::replica::erased::Erased;
+use raft_core::{
+    ChangeId, ChangeOutcome, Configuration, FeatureLevel, Index, Instant, LogId, Member, MemberSet, Raft,
+    RoleChange, Target, Term, Violation,
+};
+use raft_sim_oracles::failure::{Breach, FailureKind};
+
+use self::requests::Requests;
+pub(super) use self::requests::{Asked, opened};
+use super::host::place_of;
+use super::ledger::Balance;
+use super::settings::{ELECTION_TIMEOUT, MACHINES_MAX, Settings};
+
+/// The invariants of a replica are checked after one poll in so many. A check costs as much as an input.
+const INVARIANTS_EVERY: u64 = 13;
+
+/// Why a walk ends before its last step.
+pub(super) enum End {
+    Broken(Box<Breach>),
+    /// An only voter has lost data, which no Raft survives.
+    QuorumLost,
+}
+
+pub(super) type Verdict = Result<(), End>;
+
+/// `what` goes on after the name of the node.
+#[cold]
+pub(super) fn broken(rule: &str, node: usize, what: Arguments<'_>) -> Verdict {
+    let kind = if ["liveness", "busy-loop"].contains(&rule) {
+        FailureKind::Liveness
+    } else {
+        FailureKind::Invariant
+    };
+    Err(End::Broken(Box::new(Breach::new(kind, rule, format!("n{} {what}", node + 1)).at(node))))
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Loss {
+    Rot,
+    Store,
+    Rollback,
+}
+
+pub(super) enum Goal {
+    Members(Target),
+    Level(FeatureLevel),
+}
+
+/// The latest that a node has promised.
+#[derive(Clone, Copy, Default)]
+struct Promises {
+    term: Term,
+    vote: Option<(Term, Member)>,
+    /// An entry of its leader's own term.
+    entry: LogId,
+}
+
+impl Promises {
+    /// `raft` has the log in which an acknowledgement counts.
+    fn note(&mut self, envelope: &Envelope, raft: &Raft) {
+        self.term = self.term.max(envelope.message.promised_term().unwrap_or_default());
+        self.vote = self.vote.max(vote_in(envelope));
+        if let Message::AppendAcknowledgement(it) = &envelope.message {
+            self.entry =
+                self.entry.max(raft.id_at(it.matched).filter(|id| id.term == it.term).unwrap_or_default());
+        }
+    }
+}
+
+fn vote_in(Envelope { message, from, to, .. }: &Envelope) -> Option<(Term, Member)> {
+    let is_granted = matches!(message, Message::VoteAnswer(it) if it.decision.is_granted());
+    let candidate =
+        if matches!(message, Message::RequestVote(_)) { Some(*from) } else { is_granted.then_some(*to) };
+    candidate.map(|candidate| (message.term(), candidate))
+}
+
+/// What is known of a member.
+#[derive(Default)]
+struct Record {
+    sent: Promises,
+    /// Those that have counted at their receivers.
+    heard: Promises,
+    /// What it has lost since the cluster last settled.
+    losses: Vec<Loss>,
+    /// No start has read its disk since the last rot.
+    has_unread_rot: bool,
+    was_rolled_back: bool,
+    is_recalling: bool,
+    /// The number of configurations when its disk was copied, unless it has led since.
+    copied_at: Option<usize>,
+    process: OfProcess,
+}
+
+#[derive(Default)]
+struct OfProcess {
+    commit: Index,
+    announced: Option<RoleChange>,
+    /// Each with the number of the configurations that were committed before it.
+    changes: Vec<(ChangeId, Goal, usize)>,
+    has_failed: bool,
+    /// A lease may rest on its not voting before this time.
+    patient_until: u64,
+    /// Its clock has gone back since its last heartbeat.
+    has_lost_time: bool,
+    /// It abstains, and no leader has told it how far its log must reach.
+    lacks_target: bool,
+}
+
+pub(super) struct Rules {
+    pub(super) requests: Requests,
+    records: [Record; MACHINES_MAX],
+    /// By index: the term of each committed entry.
+    committed: Vec<Term>,
+    /// The highest term in which an entry was first seen committed.
+    committed_in: Term,
+    leaders: Vec<(Term, usize)>,
+    /// The committed ones, each with its entry.
+    configurations: Vec<(LogId, Configuration)>,
+    /// Those that leaders have appended, and that may still be committed.
+    proposed: Vec<(LogId, Configuration)>,
+    polls: u64,
+    has_leases: bool,
+}
+
+impl Rules {
+    pub(super) fn new(founding: Configuration, settings: &Settings) -> Rules {
+        let (records, committed_in, leaders, proposed, polls) = Default::default();
+        let (requests, configurations) =
+            (Requests::new(&settings.replica), vec![(LogId::default(), founding)]);
+        Rules {
+            requests,
+            records,
+            committed: vec![Term(0)],
+            committed_in,
+            leaders,
+            configurations,
+            proposed,
+            polls,
+            has_leases: settings.replica.raft.lease_drift_ppm.is_some(),
+        }
+    }
+
+    pub(super) fn committed(&self) -> Index {
+        Index(self.committed.len() as u64 - 1)
+    }
+
+    /// The last committed configuration.
+    pub(super) fn members(&self) -> &Configuration {
+        &self.configurations[self.configurations.len() - 1].1
+    }
+
+    pub(super) fn elections(&self) -> u64 {
+        self.leaders.len() as u64
+    }
+
+    /// A core was told something.
+    pub(super) fn moved(&mut self, node: usize, raft: &Raft) -> Verdict {
+        if raft.is_leader() {
+            self.leads(node, raft)?;
+        }
+        let commit = raft.standing().commit;
+        let known = std::mem::replace(&mut self.records[node].process.commit, commit);
+        if commit < known {
+            return broken(
+                "monotonic",
+                node,
+                format_args!("lowers its commit index from {known} to {commit}"),
+            );
+        }
+        for id in (known.0 + 1..=commit.0).filter_map(|index| raft.id_at(Index(index))) {
+            if id.index == self.committed().next() && self.leaders.contains(&(raft.term(), node)) {
+                self.committed.push(id.term);
+                self.committed_in = self.committed_in.max(raft.term());
+                self.configurations.extend(self.proposed.iter().find(|(of, _)| *of == id).cloned());
+                self.proposed.retain(|(of, _)| *of > id);
+            } else if !self.is_committed(id) {
+                return broken(
+                    "committed-never-lost",
+                    node,
+                    format_args!("takes {id} for committed, which it is not"),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn leads(&mut self, node: usize, raft: &Raft) -> Verdict {
+        let (term, last) =
+            (raft.term(), LogId { term: self.committed[self.committed.len() - 1], index: self.committed() });
+        self.records[node].copied_at = None;
+        for (index, configuration) in raft.configurations().iter().filter(|(index, _)| *index > last.index) {
+            let id = raft.id_at(*index).unwrap_or_default();
+            if id > last && self.proposed.iter().all(|(known, _)| *known != id) {
+                self.proposed.push((id, configuration.clone()));
+            }
+        }
+        match self.leaders.iter().rfind(|(led, _)| *led == term) {
+            Some((_, leader)) if *leader == node => Ok(()),
+            Some(_) => {
+                broken("election-safety", node, format_args!("is the second leader of term {}", term.0))
+            }
+            None if term > self.committed_in && !holds(raft, last) => {
+                broken("leader-completeness", node, format_args!("leads without the committed entry {last}"))
+            }
+            None => {
+                self.leaders.push((term, node));
+                Ok(())
+            }
+        }
+    }
+
+    fn is_committed(&self, id: LogId) -> bool {
+        self.committed.get(id.index.0 as usize) == Some(&id.term)
+    }
+
+    /// A replica has no action left.
+    pub(super) fn rests(&mut self, node: usize, replica: &Replica<Erased>, now: Instant) -> Verdict {
+        let raft = replica.raft();
+        self.moved(node, raft)?;
+        let has_lost_time = self.records[node].process.has_lost_time && !needs(raft.configuration(), node);
+        if (raft.term() < self.committed_in || has_lost_time) && raft.has_lease(now) {
+            return broken(
+                "lease",
+                node,
+                format_args!("has a lease, although its clock has gone back or a later leader has committed"),
+            );
+        }
+        self.polls += 1;
+        if !self.polls.is_multiple_of(INVARIANTS_EVERY) {
+            return Ok(());
+        }
+        let standing = raft.standing();
+        let is_told =
+            |it: &RoleChange| (it.role, it.term, it.leader) == (standing.role, standing.term, raft.leader());
+        if self.records[node].process.announced.as_ref().is_some_and(|it| !is_told(it)) {
+            return broken("core", node, format_args!("has not announced its role, term or leader"));
+        }
+        let due = self
+            .configurations
+            .iter()
+            .rfind(|(id, _)| id.index <= standing.commit)
+            .filter(|(id, _)| id.index > Index(0));
+        if due.is_some_and(|(_, due)| raft.configuration_at(standing.commit) != Some(due)) {
+            return broken(
+                "configuration",
+                node,
+                format_args!("has other members at index {} than the log", standing.commit),
+            );
+        }
+        replica
+            .check_invariants()
+            .or_else(|what| broken("core", node, format_args!("breaks an invariant: {what}")))
+    }
+
+    /// A backup and a stale read may be old, and are of a state that the cluster had.
+    pub(super) fn backed_up(&self, node: usize, last: LogId, balance: Balance) -> Verdict {
+        if self.is_committed(last) && self.requests.balance_at(last.index).is_none_or(|due| due == balance) {
+            return Ok(());
+        }
+        broken("restore", node, format_args!("takes a backup of {last}, and has another state"))
+    }
+
+    pub(super) fn announced(&mut self, node: usize, change: &RoleChange) {
+        self.records[node].process.announced = Some(*change);
+    }
+
+    pub(super) fn sent(&mut self, node: usize, envelope: &Envelope, raft: &Raft) -> Verdict {
+        let Record { sent, process, .. } = &mut self.records[node];
+        if process.has_failed {
+            return broken(
+                "fail-stop",
+                node,
+                format_args!("sends {} after a failure", envelope.message.name()),
+            );
+        }
+        if vote_in(envelope).zip(sent.vote).is_some_and(|(new, old)| new.0 == old.0 && new.1 != old.1) {
+            return broken(
+                "vote-once",
+                node,
+                format_args!("votes twice in term {}", envelope.message.term().0),
+            );
+        }
+        if process.lacks_target && matches!(envelope.message, Message::AppendAcknowledgement(_)) {
+            return broken(
+                "abstaining",
+                node,
+                format_args!("acknowledges entries before it knows what repairs it"),
+            );
+        }
+        process.has_lost_time &= !matches!(envelope.message, Message::Heartbeat(_) | Message::Quiesce(_));
+        sent.note(envelope, raft);
+        Ok(())
+    }
+
+    /// A core has taken a message, before which it had this vote.
+    #[allow(clippy::wildcard_enum_match_arm, reason = "the others promise nothing that is judged here")]
+    pub(super) fn handled(
+        &mut self,
+        node: usize,
+        envelope: &Envelope,
+        vote: Option<(Term, Member)>,
+        raft: &Raft,
+        now: u64,
+    ) -> Verdict {
+        let (process, from) = (&mut self.records[node].process, envelope.from);
+        match &envelope.message {
+            message if message.term() != raft.term() || raft.stopped().is_some() => {}
+            Message::AppendAcknowledgement(_)
+                if envelope.to_boot == raft.boot()
+                    && raft.is_leader()
+                    && raft.configuration().names(from) =>
+            {
+                self.records[place_of(from)].heard.note(envelope, raft);
+            }
+            Message::AbstentionAnswer(_) => process.lacks_target = false,
+            Message::Heartbeat(_) if self.has_leases && raft.leader() == Some(from) && !raft.is_quiet() => {
+                process.patient_until = now + ELECTION_TIMEOUT
+            }
+            Message::TimeoutNow(_) | Message::RequestVote(RequestVote { transfer: true, .. }) => {
+                process.patient_until = 0
+            }
+            Message::RequestVote(it)
+                if now < process.patient_until
+                    && vote != Some((it.term, from))
+                    && raft.standing().vote == Some(from) =>
+            {
+                return broken(
+                    "lease",
+                    node,
+                    format_args!("votes within an election timeout of a heartbeat"),
+                );
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Something rare is about to happen, so the next poll is followed by all checks.
+    pub(super) fn look_closely(&mut self) {
+        self.polls = INVARIANTS_EVERY - 1;
+    }
+
+    pub(super) fn clock_went_back(&mut self, node: usize) {
+        self.records[node].process.has_lost_time = true;
+    }
+
+    /// Nobody lies here, so a message can only be old or for an earlier member.
+    pub(super) fn violated(&self, node: usize, violation: &Violation) -> Verdict {
+        let is_old = matches!(
+            violation,
+            Violation::Misaddressed | Violation::Stranger(_) | Violation::BootWentBack { .. }
+        );
+        if is_old && !violation.to_string().is_empty() {
+            Ok(())
+        } else {
+            broken("violation", node, format_args!("reports: {violation}"))
+        }
+    }
+
+    pub(super) fn change_began(&mut self, node: usize, id: ChangeId, goal: Goal) {
+        self.records[node].process.changes.push((id, goal, self.configurations.len()));
+    }
+
+    pub(super) fn change_of(&self, node: usize) -> Option<ChangeId> {
+        self.records[node].process.changes.last().map(|(id, ..)| *id)
+    }
+
+    pub(super) fn change_ended(&mut self, node: usize, id: ChangeId, outcome: ChangeOutcome) -> Verdict {
+        let changes = &mut self.records[node].process.changes;
+        let Some(place) = changes.iter().position(|(open, ..)| *open == id) else {
+            return broken("change-ended", node, format_args!("ends a change that is not under way"));
+        };
+        let (_, goal, before) = changes.remove(place);
+        let is_reached = self.configurations[before - 1..].iter().any(|(_, it)| match &goal {
+            Goal::Members(target) => {
+                !it.is_joint() && (&it.voters, &it.learners) == (&target.voters, &target.learners)
+            }
+            Goal::Level(level) => it.feature_level == *level,
+        });
+        if outcome == ChangeOutcome::Done && !is_reached {
+            return broken(
+                "change-ended",
+                node,
+                format_args!("says that a change is done, and no such configuration is committed"),
+            );
+        }
+        Ok(())
+    }
+}
+
+fn holds(raft: &Raft, id: LogId) -> bool {
+    id.index <= raft.snapshot_last().index || raft.id_at(id.index) == Some(id)
+}
+
+/// Whether a node is the only voter of a half.
+fn needs(configuration: &Configuration, node: usize) -> bool {
+    let is_alone = |half: &MemberSet| half.len() == 1 && half.iter().all(|it| place_of(it) == node);
+    is_alone(&configuration.voters) || is_alone(&configuration.outgoing)
+}

@@ -1,0 +1,180 @@
+//! What each node has lost, and what that explains: a start must have all that was promised, and a stop needs a cause.
+
+use raft_core::journal::{DamagedFile, DiskOp};
+use raft_core::replica::erased::Erased;
+use raft_core::replica::store::Misfit;
+use raft_core::replica::{DetachError, Replica, StopReason};
+use raft_core::{Configuration, Member, Raft, RestoreError};
+
+use super::{End, Loss, OfProcess, Promises, Record, Rules, Verdict, broken, holds, needs, place_of};
+use crate::disk::DiskError;
+use crate::disk_ops::describe;
+
+impl Rules {
+    pub(in crate::walk) fn started(&mut self, node: usize, replica: &Replica<Erased>) -> Verdict {
+        let record = &mut self.records[node];
+        record.has_unread_rot = false;
+        let abstains = replica.raft().standing().abstaining;
+        if record.losses.is_empty() && (abstains || replica.misfit().is_some()) {
+            return broken("damaged-start", node, format_args!("takes a whole disk or store for damaged"));
+        }
+        record.process.lacks_target = abstains;
+        if abstains {
+            (record.sent.entry, record.heard.entry) = Default::default();
+        }
+        if record.is_recalling { Ok(()) } else { self.check_promises(node, replica.raft()) }
+    }
+
+    /// A process that has started has all that the ones before it have promised, unless it knows of its loss.
+    pub(in crate::walk) fn check_promises(&self, node: usize, raft: &Raft) -> Verdict {
+        let Promises { term, entry, .. } = self.records[node].sent;
+        if raft.term() < term {
+            return broken("monotonic", node, format_args!("has forgotten term {}", term.0));
+        }
+        if (raft.term() == entry.term || self.is_committed(entry))
+            && !holds(raft, entry)
+            && !raft.standing().abstaining
+        {
+            return broken("ack-durable", node, format_args!("has lost {entry}, which it has acknowledged"));
+        }
+        Ok(())
+    }
+
+    pub(in crate::walk) fn refused(&self, node: usize, error: &DetachError) -> Verdict {
+        let is_alone = matches!(
+            error,
+            DetachError::Restore(RestoreError::SoleVoterDamaged { .. })
+                | DetachError::Misfit(Misfit::Ahead { .. } | Misfit::Behind { .. })
+        );
+        // It goes by the last configuration that is left on its disk.
+        let was_alone = self.configurations.iter().chain(&self.proposed).any(|(_, it)| needs(it, node));
+        if is_alone && was_alone && !self.records[node].losses.is_empty() && !error.to_string().is_empty() {
+            return Err(End::QuorumLost);
+        }
+        broken("recovery-refused", node, format_args!("does not start: {error}"))
+    }
+
+    pub(in crate::walk) fn stopped(
+        &self,
+        node: usize,
+        reason: &StopReason,
+        replica: &Replica<Erased>,
+        is_store_failing: bool,
+    ) -> Verdict {
+        let record = &self.records[node];
+        let is_stateless = replica.is_damaged() && replica.raft().is_leader();
+        #[allow(clippy::wildcard_enum_match_arm, reason = "a walk gives no cause for the others")]
+        let has_cause = match reason {
+            StopReason::DiskFailed => record.process.has_failed,
+            StopReason::Damaged => record.has_unread_rot,
+            StopReason::Snapshot { .. } => {
+                record.process.has_failed || record.has_unread_rot || is_store_failing || is_stateless
+            }
+            StopReason::SetBack { .. } => record.was_rolled_back,
+            _ => false,
+        };
+        if !has_cause || reason.to_string().is_empty() {
+            return broken("stopped", node, format_args!("stops without a cause: {reason}"));
+        }
+        if self.requests.has_open(node) || !record.process.changes.is_empty() {
+            return broken("fail-stop", node, format_args!("stops, and leaves a request or a change open"));
+        }
+        Ok(())
+    }
+
+    pub(in crate::walk) fn found_damage(&self, node: usize, damaged: &DamagedFile) -> Verdict {
+        if self.records[node].losses.contains(&Loss::Rot) {
+            Ok(())
+        } else {
+            broken("scrub", node, format_args!("reports of a whole disk: {damaged}"))
+        }
+    }
+
+    pub(in crate::walk) fn cannot_perform(&self, node: usize, op: &DiskOp, error: DiskError) -> Verdict {
+        if self.records[node].has_unread_rot && matches!(op, DiskOp::Remove { .. }) {
+            return Ok(());
+        }
+        broken("disk-operation", node, format_args!("can't {}: {error:?}", describe(op)))
+    }
+
+    pub(in crate::walk) fn failed(&mut self, node: usize) {
+        self.records[node].process.has_failed = true;
+    }
+
+    pub(in crate::walk) fn crashed(&mut self, node: usize) {
+        self.records[node].process = OfProcess::default();
+        self.requests.crashed(node);
+    }
+
+    pub(in crate::walk) fn wiped(&mut self, node: usize) {
+        self.records[node] = Record::default();
+    }
+
+    pub(in crate::walk) fn copied(&mut self, node: usize, raft: &Raft) {
+        let knows_all = !raft.is_leader()
+            && raft
+                .configurations()
+                .iter()
+                .all(|(at, it)| *at <= raft.standing().durable && it.voters == self.members().voters);
+        self.records[node].copied_at = knows_all.then_some(self.configurations.len());
+        self.records[node].heard = Promises::default();
+    }
+
+    pub(in crate::walk) fn lost(&mut self, node: usize, loss: Loss) {
+        let record = &mut self.records[node];
+        record.losses.push(loss);
+        record.has_unread_rot |= loss == Loss::Rot;
+        if loss == Loss::Rollback {
+            (record.sent, record.was_rolled_back, record.is_recalling) = (record.heard, true, true);
+        }
+    }
+
+    pub(in crate::walk) fn recalled(&mut self, node: usize) {
+        self.records[node].is_recalling = false;
+    }
+
+    /// The cluster is at rest, so each member that knows of its loss is repaired.
+    pub(in crate::walk) fn settled(&mut self) {
+        for node in self.members().members().map(place_of).collect::<Vec<_>>() {
+            let record = &mut self.records[node];
+            record.losses.retain(|_| record.has_unread_rot);
+        }
+    }
+
+    /// Whether no node has lost anything.
+    pub(in crate::walk) fn is_whole(&self) -> bool {
+        self.records.iter().all(|record| record.losses.is_empty())
+    }
+
+    /// Whether the cluster must survive a loss of data at this member.
+    pub(in crate::walk) fn can_spare(&self, member: Member) -> bool {
+        let node = place_of(member);
+        self.records.iter().enumerate().all(|(other, record)| other == node || record.losses.is_empty())
+            && !self.live().any(|it| needs(it, node))
+    }
+
+    pub(in crate::walk) fn would_notice_rollback(&self, member: Member) -> bool {
+        self.can_spare(member)
+            && self.members().names(member)
+            && self.proposed.is_empty()
+            && self.records[place_of(member)].copied_at == Some(self.configurations.len())
+    }
+
+    /// Whether no configuration that counts names a member, or is about to.
+    pub(in crate::walk) fn is_outside(&self, member: Member) -> bool {
+        self.is_whole()
+            && !self.live().any(|it| it.names(member))
+            && self.records.iter().all(|it| it.process.changes.is_empty())
+    }
+
+    /// Ends the walk if a node that has lost data has become the only voter.
+    pub(in crate::walk) fn check_survivable(&self) -> Verdict {
+        let is_lost =
+            |(node, it): (usize, &Record)| !it.losses.is_empty() && self.live().any(|it| needs(it, node));
+        if self.records.iter().enumerate().any(is_lost) { Err(End::QuorumLost) } else { Ok(()) }
+    }
+
+    fn live(&self) -> impl Iterator<Item = &Configuration> {
+        self.proposed.iter().map(|(_, it)| it).chain([self.members()])
+    }
+}

@@ -1,0 +1,250 @@
+//! Follows each request to its end. All states apply the same commands in one order, and each outcome must fit that order.
+
+use raft_core::Index;
+use raft_core::replica::erased::{AnyAnswer, AnyResponse};
+use raft_core::replica::{Outcome, ReplicaConfig, SessionId, SessionRequest, Ticket, Time};
+
+use super::{Verdict, broken};
+use crate::walk::dice::Dice;
+use crate::walk::ledger::{Balance, Ledger, Receipt};
+use crate::walk::settings::MACHINES_MAX;
+
+/// A client repeats only the last so many commands of its session.
+const UNANSWERED: u64 = 3;
+
+#[derive(Clone, Copy, Debug)]
+pub(in crate::walk) enum Asked {
+    Command {
+        attempt: usize,
+        frees_room: bool,
+    },
+    /// With the entries that were committed before, and the commands that were applied.
+    Query(Index, usize),
+    Open,
+    Close(SessionId),
+}
+
+struct Attempt {
+    request: Option<SessionRequest>,
+    /// The first attempt of the same command.
+    first: usize,
+    /// In that one: the attempt that was applied, and its response.
+    applied: Option<(usize, Receipt)>,
+    /// Its client was told that it has no effect.
+    is_denied: bool,
+}
+
+struct Session {
+    id: SessionId,
+    /// The first attempt of each command.
+    commands: Vec<usize>,
+    may_be_closed: bool,
+}
+
+#[derive(Default)]
+pub(in crate::walk) struct Requests {
+    attempts: Vec<Attempt>,
+    sessions: Vec<Session>,
+    has_room_for_sessions: bool,
+    /// The state after each command.
+    history: Vec<Balance>,
+    /// By index, where some work has ended.
+    states: Vec<Option<(Balance, Option<Time>)>>,
+    open: [Vec<(Ticket, Asked)>; MACHINES_MAX],
+    /// By node whose disk is low: the attempts before that.
+    low_since: [Option<usize>; MACHINES_MAX],
+    served: u64,
+}
+
+impl Requests {
+    pub(super) fn new(config: &ReplicaConfig) -> Requests {
+        let has_room_for_sessions = config.sessions_max.min(config.session_bytes_max as usize) >= 1 << 16;
+        Requests { has_room_for_sessions, history: vec![Balance::default()], ..Requests::default() }
+    }
+
+    /// One of the latest.
+    pub(in crate::walk) fn any_session(&self, d: &mut Dice) -> Option<SessionId> {
+        self.sessions.iter().rev().nth(d.place(self.sessions.len().min(3))).map(|session| session.id)
+    }
+
+    /// Numbers the next try of a command.
+    pub(in crate::walk) fn attempt(
+        &mut self,
+        session: Option<SessionId>,
+        is_retry: bool,
+        d: &mut Dice,
+    ) -> (usize, Option<SessionRequest>) {
+        let (attempt, mut first) = (self.attempts.len(), self.attempts.len());
+        let request = self.sessions.iter_mut().find(|it| Some(it.id) == session).map(|session| {
+            if !is_retry || session.commands.is_empty() {
+                session.commands.push(attempt);
+            }
+            let last = session.commands.len() as u64;
+            let sequence = last - if is_retry { d.below(last.min(UNANSWERED)) } else { 0 };
+            first = session.commands[sequence as usize - 1];
+            SessionRequest { session: session.id, sequence, unanswered: last.saturating_sub(UNANSWERED) + 1 }
+        });
+        self.attempts.push(Attempt { request, first, applied: None, is_denied: false });
+        (attempt, request)
+    }
+
+    pub(in crate::walk) fn asked(&mut self, node: usize, ticket: Ticket, asked: Asked) {
+        if let Asked::Close(id) = asked {
+            self.sessions.iter_mut().for_each(|session| session.may_be_closed |= session.id == id);
+        }
+        self.open[node].push((ticket, asked));
+    }
+
+    /// `applied` is how far the state of the node is.
+    pub(in crate::walk) fn ended(
+        &mut self,
+        node: usize,
+        ticket: Ticket,
+        outcome: &Outcome<Receipt, Balance>,
+        applied: Index,
+    ) -> Verdict {
+        let Some(place) = self.open[node].iter().position(|(open, _)| *open == ticket) else {
+            return broken("outcome", node, format_args!("ends request {}, which is not open", ticket.0));
+        };
+        let (_, asked) = self.open[node].swap_remove(place);
+        self.served += u64::from(matches!(outcome, Outcome::Done(_) | Outcome::Answer(..)));
+        let (rule, is_right) = match (asked, outcome) {
+            (Asked::Command { attempt, frees_room: false }, Outcome::Done(_))
+                if self.low_since[node].is_some_and(|since| since <= attempt) =>
+            {
+                ("disk-reserve", false)
+            }
+            (Asked::Command { attempt, .. }, Outcome::Done(receipt)) => {
+                ("outcome", self.effect_of(attempt).is_some_and(|(_, due)| due == *receipt))
+            }
+            (Asked::Command { attempt, .. }, Outcome::Expired) if !self.may_expire(attempt) => {
+                ("session-table", false)
+            }
+            (Asked::Command { attempt, .. }, Outcome::Lost | Outcome::Refused(_) | Outcome::Expired) => {
+                self.attempts[attempt].is_denied = true;
+                ("outcome", self.effect_of(attempt).is_none_or(|(by, _)| by != attempt))
+            }
+            (Asked::Query(committed, commands), Outcome::Answer(seen, _)) => {
+                let is_fresh = applied >= committed && seen.commands >= commands;
+                ("stale-read", is_fresh && self.history.get(seen.commands) == Some(seen))
+            }
+            (Asked::Open, Outcome::Opened(id)) => {
+                let is_new = self.sessions.iter().all(|session| session.id != *id);
+                self.sessions.push(Session { id: *id, commands: Vec::new(), may_be_closed: false });
+                ("session-table", is_new)
+            }
+            (Asked::Close(_), Outcome::Closed) | (_, Outcome::Refused(_)) => ("outcome", true),
+            (asked, Outcome::Lost | Outcome::Unknown) => ("outcome", !matches!(asked, Asked::Query(..))),
+            (_, _) => ("outcome", false),
+        };
+        if is_right {
+            Ok(())
+        } else {
+            broken(rule, node, format_args!("wrongly ends {asked:?} with {outcome:?}"))
+        }
+    }
+
+    /// A work has ended, at this index unless the store has failed in it.
+    pub(in crate::walk) fn worked(
+        &mut self,
+        node: usize,
+        index: Option<Index>,
+        ledger: &mut Ledger,
+        now: u64,
+    ) -> Verdict {
+        for (attempt, balance) in ledger.applied.drain(..) {
+            if balance.commands == self.history.len() {
+                self.history.push(balance);
+                let Attempt { first, is_denied, .. } = self.attempts[attempt];
+                if self.attempts[first].applied.replace((attempt, balance.receipt())).is_some() || is_denied {
+                    let why = if is_denied {
+                        "its client was told that it has no effect"
+                    } else {
+                        "it was applied before"
+                    };
+                    return broken(
+                        "outcome",
+                        node,
+                        format_args!("applies attempt {attempt}, although {why}"),
+                    );
+                }
+            } else if self.history.get(balance.commands) != Some(&balance) {
+                return broken(
+                    "state-machine-safety",
+                    node,
+                    format_args!("has another command {} than the others", balance.commands),
+                );
+            }
+        }
+        if ledger.time > Some(Time::from_micros(now)) {
+            return broken("replicated-time", node, format_args!("has a state that is ahead of all clocks"));
+        }
+        let Some(index) = index.filter(|_| !ledger.is_damaged) else { return Ok(()) };
+        self.states.resize(self.states.len().max(index.0 as usize + 1), None);
+        let state = (ledger.balance(), ledger.time);
+        if *self.states[index.0 as usize].get_or_insert(state) != state {
+            return broken(
+                "state-digest",
+                node,
+                format_args!("has another state at index {index} than the others"),
+            );
+        }
+        Ok(())
+    }
+
+    pub(super) fn crashed(&mut self, node: usize) {
+        self.open[node].clear();
+        self.low_since[node] = None;
+    }
+
+    pub(in crate::walk) fn told_low(&mut self, node: usize, is_low: bool) {
+        self.low_since[node] = is_low.then_some(self.attempts.len());
+    }
+
+    pub(in crate::walk) fn is_low(&self, node: usize) -> bool {
+        self.low_since[node].is_some()
+    }
+
+    pub(in crate::walk) fn has_open(&self, node: usize) -> bool {
+        !self.open[node].is_empty()
+    }
+
+    /// How many commands some node has applied.
+    pub(in crate::walk) fn commands(&self) -> usize {
+        self.history.len() - 1
+    }
+
+    /// How many commands and queries were carried out and answered.
+    pub(in crate::walk) fn served(&self) -> u64 {
+        self.served
+    }
+
+    pub(super) fn balance_at(&self, index: Index) -> Option<Balance> {
+        self.states.get(index.0 as usize)?.map(|(balance, _)| balance)
+    }
+
+    fn effect_of(&self, attempt: usize) -> Option<(usize, Receipt)> {
+        self.attempts[self.attempts[attempt].first].applied
+    }
+
+    fn may_expire(&self, attempt: usize) -> bool {
+        let Some(request) = self.attempts[attempt].request else { return false };
+        let is_over =
+            |it: &Session| it.may_be_closed || it.commands.len() as u64 >= request.sequence + UNANSWERED;
+        !self.has_room_for_sessions || self.sessions.iter().any(|it| it.id == request.session && is_over(it))
+    }
+}
+
+/// An outcome with the types of the ledger.
+pub(in crate::walk) fn opened(outcome: Outcome<AnyResponse, AnyAnswer>) -> Outcome<Receipt, Balance> {
+    match outcome {
+        Outcome::Done(response) => Outcome::Done(response.open()),
+        Outcome::Answer(answer, basis) => Outcome::Answer(answer.open(), basis),
+        Outcome::Opened(session) => Outcome::Opened(session),
+        Outcome::Closed => Outcome::Closed,
+        Outcome::Lost => Outcome::Lost,
+        Outcome::Unknown => Outcome::Unknown,
+        Outcome::Refused(why) => Outcome::Refused(why),
+        Outcome::Expired => Outcome::Expired,
+    }
+}

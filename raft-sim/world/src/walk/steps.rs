@@ -1,0 +1,175 @@
+//! The steps of a walk. They are drawn without a look at the cluster, and each is possible at any time. So any part of a walk is a walk.
+
+use serde::{Deserialize, Serialize};
+
+use super::dice::Dice;
+
+/// A walk has so many rounds, of about so many steps and a calm.
+const ROUNDS: u64 = 3;
+const STEPS: u64 = 64;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Step {
+    pub(super) what: Move,
+    pub(super) at: Place,
+    /// Only so many inputs are handled afterwards, and not all that are due.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) inputs: Option<u64>,
+    /// For all that is left to chance until the next step.
+    pub(super) dice: Dice,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Place {
+    Focus,
+    Leader,
+    Any,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Move {
+    /// The node becomes the focus, and other kinds of input are delayed, lost and doubled.
+    Weather,
+    /// All faults end, and the cluster must settle and serve.
+    Calm,
+    /// A heartbeat interval passes, or a part of it.
+    Beat,
+    /// Several of them pass, one by one or at once.
+    Wait,
+    ClockBack,
+    /// Some delayed inputs are due.
+    Release,
+    Pause,
+    Isolate,
+    CutLink,
+    Mend,
+    Link,
+    Commands,
+    Retry,
+    Query,
+    Open,
+    Close,
+    Snapshot,
+    Backup,
+    Transfer,
+    /// The others are told that the node is gone, and get the time for an election.
+    Depose,
+    Members,
+    /// All servers become voters.
+    Join,
+    Cancel,
+    Level,
+    Limits,
+    Seal,
+    Scrub,
+    DiskLow,
+    Crash,
+    FailDisk,
+    FailStore,
+    DamageState,
+    Rot,
+    LoseStore,
+    Wipe,
+    CopyDisk,
+    RollBack,
+    /// Those two, with a heartbeat interval between them.
+    Rewind,
+}
+
+use Move::*;
+use Place::{Any, Focus, Leader};
+
+/// Steps that follow each other, with any others between them.
+type Phrase = &'static [(Move, Place)];
+
+/// One round in so many has a phrase, with a multiple of this weight.
+const PHRASES: [(u64, u64, Phrase); 42] = [
+    (1, 8, &[(Beat, Any)]),
+    (2, 2, &[(Wait, Any)]),
+    (6, 2, &[(ClockBack, Focus)]),
+    (1, 3, &[(Release, Focus)]),
+    (4, 2, &[(Pause, Focus)]),
+    (3, 2, &[(Isolate, Focus)]),
+    (4, 2, &[(CutLink, Any)]),
+    (1, 3, &[(Mend, Any)]),
+    (4, 3, &[(Link, Focus)]),
+    (1, 3, &[(Commands, Leader)]),
+    (1, 3, &[(Commands, Focus)]),
+    (2, 3, &[(Retry, Any)]),
+    (2, 6, &[(Query, Focus)]),
+    (3, 3, &[(Query, Any)]),
+    (2, 1, &[(Open, Any)]),
+    (4, 1, &[(Close, Any)]),
+    (2, 3, &[(Snapshot, Leader)]),
+    (2, 4, &[(Snapshot, Focus)]),
+    (8, 1, &[(Backup, Any)]),
+    (3, 3, &[(Transfer, Leader)]),
+    (3, 4, &[(Members, Leader)]),
+    (4, 2, &[(Cancel, Leader)]),
+    (4, 3, &[(Level, Leader)]),
+    (6, 2, &[(Limits, Any)]),
+    (3, 2, &[(Seal, Focus)]),
+    (4, 3, &[(Scrub, Focus)]),
+    (6, 2, &[(DiskLow, Focus)]),
+    (3, 2, &[(Crash, Focus)]),
+    (6, 2, &[(Crash, Any)]),
+    (6, 2, &[(FailDisk, Focus)]),
+    (6, 2, &[(FailStore, Focus)]),
+    (3, 4, &[(DamageState, Focus)]),
+    (6, 1, &[(Rot, Focus)]),
+    (6, 1, &[(Rot, Focus), (Crash, Focus)]),
+    (8, 1, &[(LoseStore, Focus)]),
+    (3, 2, &[(Wipe, Any)]),
+    (3, 2, &[(CopyDisk, Focus)]),
+    (5, 2, &[(RollBack, Focus)]),
+    (8, 2, &[(Pause, Leader), (Depose, Leader), (Commands, Leader)]),
+    // A follower needs a snapshot.
+    (2, 4, &[(Isolate, Focus), (Commands, Leader), (Snapshot, Leader), (Mend, Any), (Beat, Any)]),
+    // Logs differ.
+    (
+        3,
+        3,
+        &[
+            (Isolate, Leader),
+            (Commands, Leader),
+            (Depose, Leader),
+            (Commands, Leader),
+            (Mend, Any),
+            (Beat, Any),
+        ],
+    ),
+    (4, 2, &[(Depose, Leader)]),
+];
+
+/// The moves that mean something to a pair of links.
+const OF_PAIRS: [Move; 10] = [Beat, Wait, Release, Isolate, CutLink, Mend, Link, Commands, Level, Crash];
+
+pub(super) fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for _ in 0..ROUNDS {
+        let mut sum = 0;
+        let sums = PHRASES.map(|(odds, weight, phrase)| {
+            let is_on =
+                d.one_in(odds) && (!is_of_pair || phrase.iter().all(|(what, _)| OF_PAIRS.contains(what)));
+            sum += if is_on { weight * d.octaves(if odds == 1 { 3 } else { 4 }) } else { 0 };
+            sum
+        });
+        let (haste, end) = (d.pick(&[2, 4, 16]), steps.len() as u64 + STEPS / 4 + d.below(3 * STEPS / 2));
+        let mut to_come = vec![(Weather, Any)];
+        if steps.is_empty() && !is_of_pair && d.one_in(2) {
+            // A member that has joined knows less than a founder.
+            to_come.extend([(Beat, Any), (Join, Leader), (Calm, Any)]);
+        }
+        while let Some((what, at)) = to_come.pop().filter(|_| (steps.len() as u64) < end) {
+            let inputs = d.one_in(haste).then(|| d.octaves(4) - 1);
+            steps.push(Step { what, at: if d.one_in(12) { Any } else { at }, inputs, dice: d.split() });
+            if to_come.is_empty() || d.one_in(4) {
+                let drawn = d.below(sum);
+                to_come.extend(PHRASES[sums.partition_point(|sum| *sum <= drawn)].2.iter().rev());
+            }
+        }
+        steps.push(Step { what: Calm, at: Focus, inputs: None, dice: d.split() });
+    }
+    steps
+}
