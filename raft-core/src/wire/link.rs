@@ -41,6 +41,8 @@ use crate::types::{Instant, Span};
 /// A link that has got nothing through for so long, beside two round trips, is given up. Its peer may be down, or may have come back
 /// without links; or the path drops all long datagrams.
 const GIVE_UP_AFTER: Span = Span::from_millis(2_000);
+/// Those round trips count for so much at most. The only one that was measured may be that of a very late packet.
+const ROUND_TRIPS_MAX: Span = Span::from_millis(20_000);
 /// A peer that was not heard for so long is asked for an acknowledgement of any message.
 const ASK_AFTER: Span = Span::from_millis(500);
 /// The wait for an acknowledgement doubles with each probe, this often at most.
@@ -221,6 +223,10 @@ impl Link {
         let is_fresh = acknowledgement.is_some_and(|it| it.newest >= self.first_since_change);
         if !is_fresh && self.is_late(now, packet.header) {
             packet.frames().filter_map(Frame::whole).for_each(arrived);
+            // Late messages can make both ends take the living link for one that has ended. Only an acknowledgement shows that it is not.
+            if self.heard.is_none() && packet.frames().next().is_none() {
+                self.receipts.note(now, number, oldest, ask);
+            }
             return Origin::Former;
         }
         let before = self.heard.replace((link, now));
@@ -305,7 +311,7 @@ impl Link {
     }
 
     fn gives_up_at(&self) -> Option<Instant> {
-        Some(self.waits_since?.plus(GIVE_UP_AFTER).plus(Span(2 * self.delay.worst().0)))
+        Some(self.waits_since?.plus(GIVE_UP_AFTER).plus(Span(2 * self.delay.worst().0).min(ROUND_TRIPS_MAX)))
     }
 
     fn run_timers(&mut self, now: Instant) {
@@ -331,7 +337,7 @@ impl Link {
         }
         let (number, oldest) = self.flight.next_number(now);
         let flags = packet::write_header(out, self.id, number, oldest);
-        if let Some((link, _)) = self.heard {
+        if let Some((link, _)) = self.heard.or(self.former) {
             self.receipts.write(now, link, out, flags, bytes_max);
         }
         let (mut pieces, empty) = (Vec::new(), out.len());
