@@ -1,16 +1,19 @@
 //! The end of each round: all faults end, and the cluster must come to rest by itself. Only then is it asked for something, since a
 //! request or a restart cures much.
 
-use raft_core::Raft;
+use raft_core::{FeatureLevel, Raft};
 
 use super::host::{Cluster, Node};
 use super::ledger::{Ledger, Store};
 use super::rules::{Verdict, broken};
+use super::settings::MACHINES_MAX;
 use super::steps::Move;
-use crate::disk_ops::SNAPSHOTS;
+use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 
 /// The heartbeat intervals that a cluster gets to settle, and as many to serve. The longest timeout of a request is 102.
 const BEATS_MAX: u64 = 300;
+/// Of those, so many in a row must pass in silence. Members with priorities ask for the leadership more rarely.
+const IDLE_BEATS: u64 = 4;
 
 impl Cluster<'_> {
     pub(super) fn end_faults(&mut self) -> Verdict {
@@ -37,7 +40,98 @@ impl Cluster<'_> {
         self.settle(entry)?;
         self.rules.settled();
         self.log.figures.calms += 1;
-        [Move::Query, Move::Commands].into_iter().try_for_each(|what| self.serve(what, entry))
+        [Move::Query, Move::Commands].into_iter().try_for_each(|what| self.serve(what, entry))?;
+        match self.dice.below(24) {
+            0 => self.idle(entry),
+            1 | 2 => self.compact(entry),
+            3 => self.insist(Move::Join, "does not make all servers voters", &|it| {
+                it.rules.members().voters.len() == it.nodes.len()
+            }),
+            4 if self.rules.members().voters.len() > 1 => {
+                let elections = self.rules.elections();
+                self.insist(Move::Transfer, "does not hand over", &|it| it.rules.elections() > elections)
+            }
+            5 | 6 if self.rules.members().voters.len() > 2 && self.rules.is_whole() => {
+                self.lose_leader(entry)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Members that have nothing to do say nothing but heartbeats, and fall quiet if they may.
+    fn idle(&mut self, entry: usize) -> Verdict {
+        let may_sleep = self.settings.replica.raft.quiescence
+            && self.rules.members().feature_level >= FeatureLevel::QUIESCENCE
+            && self.settings.priorities == [0; MACHINES_MAX]
+            && self.rules.members().members().count() == self.nodes.len();
+        for _ in 0..BEATS_MAX / IDLE_BEATS {
+            let before = self.rules.chatter;
+            self.wait(IDLE_BEATS)?;
+            if self.rules.chatter == before
+                && (!may_sleep || self.replica(entry).is_some_and(|it| it.raft().is_quiet()))
+            {
+                return Ok(());
+            }
+        }
+        self.rules.check_survivable()?;
+        broken("liveness", entry, format_args!("and its cluster have nothing to do, and do not come to rest"))
+    }
+
+    /// After a snapshot, a disk has no more log than `trailing_entries` need.
+    fn compact(&mut self, entry: usize) -> Verdict {
+        let (node, limits) = (self.member_from(entry), self.settings.replica.raft.clone());
+        for _ in 0..BEATS_MAX {
+            self.make(Move::Limits, node)?;
+            self.serve(Move::Commands, entry)?;
+            self.settle(entry)?;
+            self.make(Move::Snapshot, node)?;
+            self.flow(u64::MAX)?;
+            let segments = self.nodes[node].disk.names().filter(|it| it.starts_with(SEGMENTS)).count();
+            let is_small = |raft: &Raft| {
+                let entries = raft.standing().last.index.next().0 - raft.standing().log_start.0;
+                entries <= limits.trailing_entries
+                    && (entries > 0 || segments <= 1)
+                    && raft.memory().log <= limits.cache_bytes_max
+            };
+            if self.replica(node).is_some_and(|it| is_small(it.raft())) {
+                return Ok(());
+            }
+            self.wait(1)?;
+        }
+        broken(
+            "disk-use",
+            node,
+            format_args!("keeps more log on its disk or in memory than its settings say"),
+        )
+    }
+
+    /// The operator repeats an order until it has had its effect.
+    fn insist(&mut self, what: Move, lack: &str, is_done: &dyn Fn(&Self) -> bool) -> Verdict {
+        for _ in 0..BEATS_MAX {
+            self.make(what, self.leader().unwrap_or_default())?;
+            self.flow(u64::MAX)?;
+            if is_done(self) {
+                return Ok(());
+            }
+            self.wait(1)?;
+        }
+        self.rules.check_survivable()?;
+        broken(
+            "liveness",
+            self.leader().unwrap_or_default(),
+            format_args!("{lack}, in a cluster without faults"),
+        )
+    }
+
+    /// The others must serve without it.
+    fn lose_leader(&mut self, entry: usize) -> Verdict {
+        let Some(leader) = self.leader().filter(|leader| *leader != self.member_from(entry)) else {
+            return Ok(());
+        };
+        self.inputs.cuts.fill(1 << leader);
+        self.inputs.cuts[leader] = u8::MAX;
+        self.serve(Move::Query, entry)?;
+        self.end_faults()
     }
 
     fn settle(&mut self, entry: usize) -> Verdict {
@@ -62,7 +156,7 @@ impl Cluster<'_> {
         for _ in 0..BEATS_MAX {
             node = self
                 .leader()
-                .filter(|_| !self.settings.replica.forwarding)
+                .filter(|_| what == Move::Commands && !self.settings.replica.forwarding)
                 .unwrap_or(self.member_from(entry));
             if !self.rules.requests.has_open(node) {
                 self.ask(what, node)?;

@@ -6,8 +6,7 @@
 use raft_core::replica::store::StoreError;
 use raft_core::{Configuration, Incarnation, Member};
 
-use super::host::{Cluster, Node, place_of};
-use super::inputs::Input;
+use super::host::{Cluster, Node};
 use super::ledger::{Ledger, Store};
 use super::rules::{Loss, Verdict};
 use super::steps::Move;
@@ -100,9 +99,7 @@ impl Cluster<'_> {
         let Some(copy) = self.nodes[node].copy.take().filter(|_| is_noticed && are_up) else { return Ok(()) };
         self.crash(node)?;
         // The next process may take the same boot number. A transport has sessions, which end with a process.
-        self.inputs.take(
-            &mut |to, input| matches!(input, Input::Message(it) if to == node || place_of(it.from) == node),
-        );
+        self.inputs.end_sessions(self.nodes[node].member);
         self.nodes[node].disk = copy.0;
         if self.dice.one_in(2) {
             self.nodes[node].store = copy.1;

@@ -257,6 +257,12 @@ impl Cluster<'_> {
             ReplicaAction::Send(envelope) => {
                 self.log.sent(node, &envelope);
                 self.rules.sent(node, &envelope, process.replica.raft())?;
+                if self.rules.ends_repair(node, &envelope) {
+                    let mut disk = self.nodes[node].disk.clone();
+                    disk.power_loss(&mut || false);
+                    let recovery = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Refuse);
+                    self.rules.check_repair(node, recovery.ok().map(|it| it.finish().1))?;
+                }
                 self.inputs.send(node, place_of(envelope.to), envelope, &mut self.dice);
                 return Ok(());
             }
@@ -305,7 +311,16 @@ impl Cluster<'_> {
         process.has_restored = work.is_restore();
         self.log.figures.restores += u64::from(work.is_restore());
         let mut read = |file: &str, offset, bytes| Directory::read(disk, file, offset, bytes);
+        let unsynced = |applier: &mut AnyApplier| Store::of(applier).map_or(0, |store| store.unsynced_bytes);
+        let before = unsynced(&mut process.applier);
         let worked = process.applier.run(work, &mut read, &mut || self.dice.one_in(6));
+        if before >= self.settings.replica.snapshot_after_bytes && unsynced(&mut process.applier) > before {
+            return broken(
+                "snapshot-due",
+                node,
+                format_args!("applies more, while its store has not synced {before} bytes"),
+            );
+        }
         let is_whole = Store::of(&mut process.applier).is_none_or(|store| !store.is_failing());
         let index = is_whole.then(|| process.applier.applied());
         self.rules.requests.worked(node, index, Ledger::of(&mut process.applier), self.log.now)?;
@@ -342,6 +357,9 @@ impl Cluster<'_> {
         let (journal, restored) = recovery.finish();
         let (mut config, now) = (self.settings.replica.clone(), self.reading(node));
         config.raft.priority = self.settings.priorities[node];
+        if self.settings.varies_sessions {
+            config.session_bytes_max = self.dice.octaves(10);
+        }
         let machine = match self.nodes[node].store.clone() {
             Some(store) => AnyMachine::new(OnDisk(store)),
             None => AnyMachine::new(Plain(self.settings.ledger.clone())),

@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use raft_core::Member;
 use raft_core::journal::{DiskOp, Scrubbed, WrittenSnapshot};
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::Erased;
@@ -18,6 +19,8 @@ use crate::schedule::{MESSAGE_KINDS, message_kind};
 const STEP_TURNS: u64 = 4;
 /// Inputs that have nothing to do with the focus suffer so many times less often.
 const ELSEWHERE: u64 = 8;
+/// One message in so many may come again at any later time.
+const KEPT: u64 = 4;
 pub(super) const KINDS: usize = MESSAGE_KINDS as usize + 15;
 
 /// A job is two inputs, since much can happen between its effect and its report.
@@ -131,6 +134,8 @@ pub(super) struct Inputs {
     /// With their turns, the earliest last.
     delayed: Vec<(u64, usize, Input)>,
     turn: u64,
+    /// Copies of some messages of any age, with their receivers.
+    kept: Vec<(usize, Envelope)>,
     weather: [Fates; KINDS],
     /// The weather has no effect.
     is_calm: bool,
@@ -153,6 +158,7 @@ impl Inputs {
             turn,
             weather: [Fates::default(); KINDS],
             is_calm: true,
+            kept: Vec::new(),
             is_shuffled,
             is_cramped,
             focus,
@@ -200,7 +206,25 @@ impl Inputs {
         }
     }
 
+    /// Some old messages reach a node again.
+    pub(super) fn echo(&mut self, node: usize, d: &mut Dice) {
+        for _ in 0..(4 * d.octaves(3) as usize).min(self.kept.len()) {
+            let (to, envelope) = &self.kept[d.place(self.kept.len())];
+            self.due.extend((*to == node).then(|| (node, Input::Message(envelope.clone()))));
+        }
+    }
+
+    /// No message that a node has sent so far arrives, and none that was sent to it.
+    pub(super) fn end_sessions(&mut self, member: Member) {
+        let is_its = |envelope: &Envelope| envelope.from == member || envelope.to == member;
+        self.kept.retain(|(_, envelope)| !is_its(envelope));
+        self.take(&mut |_, input| matches!(input, Input::Message(envelope) if is_its(envelope)));
+    }
+
     pub(super) fn send(&mut self, from: usize, to: usize, envelope: Envelope, d: &mut Dice) {
+        if d.one_in(KEPT) {
+            self.kept.push((to, envelope.clone()));
+        }
         let input = Input::Message(envelope);
         let (fates, luck) = self.fates(&input, from == self.focus || to == self.focus, d);
         if self.cuts[from] >> to & 1 == 1 || luck[0] < fates.lost {

@@ -69,6 +69,11 @@ impl Cluster<'_> {
                 self.rules.clock_went_back(node);
             }
             Move::Release => self.inputs.release(d),
+            Move::Echo => self.inputs.echo(node, d),
+            Move::Decay => {
+                self.rot(node);
+                return self.crash(node);
+            }
             Move::Pause => self.inputs.pause(node, d),
             Move::Isolate => {
                 self.inputs.focus = d.pick(&[node, self.inputs.focus]);
@@ -131,7 +136,7 @@ impl Cluster<'_> {
                 let frees_room = self.settings.store.is_some() && d.one_in(4);
                 let (attempt, request) = requests.attempt(session, what == Move::Retry, d);
                 let alarm = d.one_in(8).then(|| d.below(2 * ELECTION_TIMEOUT));
-                let padding = filler(if d.one_in(4) { d.octaves(10) } else { 0 });
+                let padding = filler(if d.one_in(4) { self.settings.padding + d.octaves(10) } else { 0 });
                 let command =
                     AnyCommand::new::<Plain<Ledger>>(Command { attempt, frees_room, alarm, padding });
                 let ticket = if d.one_in(8) {
@@ -176,12 +181,15 @@ impl Cluster<'_> {
                     target = Target::of_voters(members);
                 }
                 let id = replica.change_membership(now, target.clone());
-                result = id.map(|id| self.rules.change_began(node, id, Goal::Members(target)));
+                result = id.map(|id| {
+                    self.rules.change_began(node, id, Goal::Members(target), replica.raft().term())
+                });
             }
-            Move::Level => {
+            Move::Level if !self.settings.varies_sessions => {
                 let level = draw_level(d);
                 let id = replica.change_feature_level(now, level);
-                result = id.map(|id| self.rules.change_began(node, id, Goal::Level(level)));
+                result =
+                    id.map(|id| self.rules.change_began(node, id, Goal::Level(level), replica.raft().term()));
             }
             Move::Cancel => {
                 result = self.rules.change_of(node).map_or(Ok(()), |id| replica.cancel_change(now, id))
@@ -189,7 +197,8 @@ impl Cluster<'_> {
             Move::Limits => {
                 let config =
                     Config { priority: self.settings.priorities[node], ..self.settings.replica.raft.clone() };
-                replica.reconfigure(now, with_limits(config, d)).expect("these settings are valid");
+                let config = if self.inputs.is_calm() { config } else { with_limits(config, d) };
+                replica.reconfigure(now, config).expect("these settings are valid");
             }
             Move::Seal => replica.seal(),
             Move::DiskLow => {

@@ -10,7 +10,7 @@ use super::rules::Verdict;
 use super::steps::Move::{self, *};
 
 /// Each weather has three of these.
-const MOVES: [Move; 26] = [
+const MOVES: [Move; 29] = [
     Calm,
     Calm,
     Wait,
@@ -34,6 +34,9 @@ const MOVES: [Move; 26] = [
     FailDisk,
     DamageState,
     Rot,
+    Decay,
+    Decay,
+    Echo,
     CopyDisk,
     Rewind,
     Rewind,

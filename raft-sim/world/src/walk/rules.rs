@@ -105,8 +105,8 @@ struct Record {
 struct OfProcess {
     commit: Index,
     announced: Option<RoleChange>,
-    /// Each with the number of the configurations that were committed before it.
-    changes: Vec<(ChangeId, Goal, usize)>,
+    /// Each with its term, and the number of the configurations that were committed before it.
+    changes: Vec<(ChangeId, Goal, Term, usize)>,
     has_failed: bool,
     /// A lease may rest on its not voting before this time.
     patient_until: u64,
@@ -114,6 +114,8 @@ struct OfProcess {
     has_lost_time: bool,
     /// It abstains, and no leader has told it how far its log must reach.
     lacks_target: bool,
+    /// With this acknowledgement it says that it is repaired.
+    target: Option<(Term, Index)>,
 }
 
 pub(super) struct Rules {
@@ -129,6 +131,8 @@ pub(super) struct Rules {
     /// Those that leaders have appended, and that may still be committed.
     proposed: Vec<(LogId, Configuration)>,
     polls: u64,
+    /// The messages among members that a cluster at rest does not need.
+    pub(super) chatter: u64,
     has_leases: bool,
 }
 
@@ -146,6 +150,7 @@ impl Rules {
             configurations,
             proposed,
             polls,
+            chatter: 0,
             has_leases: settings.replica.raft.lease_drift_ppm.is_some(),
         }
     }
@@ -183,6 +188,15 @@ impl Rules {
                 self.committed_in = self.committed_in.max(raft.term());
                 self.configurations.extend(self.proposed.iter().find(|(of, _)| *of == id).cloned());
                 self.proposed.retain(|(of, _)| *of > id);
+                if self.members().feature_level >= FeatureLevel::DURABLE_COMMITS
+                    && raft.standing().durable < id.index
+                {
+                    return broken(
+                        "commit-quorum",
+                        node,
+                        format_args!("commits {id} before its own disk has it"),
+                    );
+                }
             } else if !self.is_committed(id) {
                 return broken(
                     "committed-never-lost",
@@ -275,6 +289,7 @@ impl Rules {
     }
 
     pub(super) fn sent(&mut self, node: usize, envelope: &Envelope, raft: &Raft) -> Verdict {
+        let is_among_members = self.members().names(envelope.from) && self.members().names(envelope.to);
         let Record { sent, process, .. } = &mut self.records[node];
         if process.has_failed {
             return broken(
@@ -298,6 +313,12 @@ impl Rules {
             );
         }
         process.has_lost_time &= !matches!(envelope.message, Message::Heartbeat(_) | Message::Quiesce(_));
+        self.chatter += u64::from(
+            !matches!(
+                envelope.message,
+                Message::Heartbeat(_) | Message::HeartbeatAnswer(_) | Message::Quiesce(_)
+            ) && is_among_members,
+        );
         sent.note(envelope, raft);
         Ok(())
     }
@@ -322,7 +343,11 @@ impl Rules {
             {
                 self.records[place_of(from)].heard.note(envelope, raft);
             }
-            Message::AbstentionAnswer(_) => process.lacks_target = false,
+            Message::AbstentionAnswer(it) if envelope.to_boot == raft.boot() => {
+                // It goes by the first answer that it takes, and a leader's log only grows.
+                (process.lacks_target, process.target) =
+                    (false, process.target.max(Some((it.term, it.last))));
+            }
             Message::Heartbeat(_) if self.has_leases && raft.leader() == Some(from) && !raft.is_quiet() => {
                 process.patient_until = now + ELECTION_TIMEOUT
             }
@@ -367,8 +392,8 @@ impl Rules {
         }
     }
 
-    pub(super) fn change_began(&mut self, node: usize, id: ChangeId, goal: Goal) {
-        self.records[node].process.changes.push((id, goal, self.configurations.len()));
+    pub(super) fn change_began(&mut self, node: usize, id: ChangeId, goal: Goal, term: Term) {
+        self.records[node].process.changes.push((id, goal, term, self.configurations.len()));
     }
 
     pub(super) fn change_of(&self, node: usize) -> Option<ChangeId> {
@@ -380,21 +405,28 @@ impl Rules {
         let Some(place) = changes.iter().position(|(open, ..)| *open == id) else {
             return broken("change-ended", node, format_args!("ends a change that is not under way"));
         };
-        let (_, goal, before) = changes.remove(place);
+        let (_, goal, term, before) = changes.remove(place);
         let is_reached = self.configurations[before - 1..].iter().any(|(_, it)| match &goal {
             Goal::Members(target) => {
                 !it.is_joint() && (&it.voters, &it.learners) == (&target.voters, &target.learners)
             }
             Goal::Level(level) => it.feature_level == *level,
         });
-        if outcome == ChangeOutcome::Done && !is_reached {
-            return broken(
-                "change-ended",
-                node,
-                format_args!("says that a change is done, and no such configuration is committed"),
-            );
+        // A leader that was replaced may not know the configurations of its successor.
+        let is_undone = self
+            .configurations
+            .last()
+            .is_some_and(|(last, it)| last.term > term || *it == self.configurations[before - 1].1);
+        let is_true = match outcome {
+            ChangeOutcome::Done => is_reached,
+            ChangeOutcome::Cancelled | ChangeOutcome::TimedOut => is_undone || !changes.is_empty(),
+            ChangeOutcome::LeaderChanged => true,
+        };
+        if is_true {
+            Ok(())
+        } else {
+            broken("change-ended", node, format_args!("wrongly says of a change: {outcome}"))
         }
-        Ok(())
     }
 }
 

@@ -23,11 +23,15 @@ pub(super) struct Settings {
     pub(super) learners: usize,
     pub(super) machines: usize,
     pub(super) level: FeatureLevel,
+    /// Each start draws its own `session_bytes_max`. That needs the latest level all the time.
+    pub(super) varies_sessions: bool,
     pub(super) replica: ReplicaConfig,
     pub(super) journal: JournalConfig,
     pub(super) priorities: [u8; MACHINES_MAX],
     /// Hosts say that they have links. Messages are lost and reordered all the same, as the contract allows.
     pub(super) has_links: bool,
+    /// Some commands have at least so many bytes. In few walks that is enough to be held by a replica with links.
+    pub(super) padding: u64,
     /// The empty state, and a new store if it is on disk.
     pub(super) ledger: Ledger,
     pub(super) store: Option<Store>,
@@ -38,6 +42,8 @@ impl Settings {
         let voters = d.pick(&[1, 1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5]);
         let machines = (voters + d.place(if voters < 3 { 4 - voters } else { 2 })).clamp(2, MACHINES_MAX);
         let ballast = if d.one_in(16) { d.below(100 << 10) } else { d.octaves(8) };
+        let varies_sessions = d.one_in(12);
+        let padding = if d.one_in(64) { 130 << (10 + d.below(2)) } else { 0 };
         let ledger = Ledger::new(d.one_in(3), filler(ballast));
         let estimate = d.pick(&[None, Some(1), Some(ballast), Some(1 << 30)]);
         let (usual, journal, priorities) =
@@ -46,11 +52,12 @@ impl Settings {
             voters,
             learners: d.place(machines - voters + 1),
             machines,
-            level: if d.one_in(4) { draw_level(d) } else { FeatureLevel::LATEST },
+            varies_sessions,
+            level: if d.one_in(4) && !varies_sessions { draw_level(d) } else { FeatureLevel::LATEST },
             replica: ReplicaConfig {
                 raft: with_limits(draw_options(d, ballast), d),
                 sessions_max: limit(d, 6, 2, usual.sessions_max as u64) as usize,
-                session_bytes_max: limit(d, 6, 9, usual.session_bytes_max),
+                session_bytes_max: limit(d, if varies_sessions { 1 } else { 6 }, 9, usual.session_bytes_max),
                 tickets_max: limit(d, 16, 4, usual.tickets_max as u64) as usize,
                 forwarding: !d.one_in(16),
                 snapshot_after_bytes: 16 * limit(d, 3, 8, usual.snapshot_after_bytes / 16),
@@ -64,7 +71,8 @@ impl Settings {
                 recovered_bytes_max: limit(d, 2, 9, journal.recovered_bytes_max),
             },
             priorities: [(); MACHINES_MAX].map(|()| d.below(priorities) as u8),
-            has_links: d.one_in(2),
+            has_links: padding > 0 || d.one_in(2),
+            padding,
             store: d.one_in(2).then(|| Store::new(ledger.clone(), estimate)),
             ledger,
         }

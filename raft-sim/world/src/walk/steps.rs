@@ -40,6 +40,8 @@ pub(super) enum Move {
     ClockBack,
     /// Some delayed inputs are due.
     Release,
+    /// Old messages come again.
+    Echo,
     Pause,
     Isolate,
     CutLink,
@@ -69,6 +71,8 @@ pub(super) enum Move {
     FailStore,
     DamageState,
     Rot,
+    /// Rot, and a crash.
+    Decay,
     LoseStore,
     Wipe,
     CopyDisk,
@@ -84,11 +88,13 @@ use Place::{Any, Focus, Leader};
 type Phrase = &'static [(Move, Place)];
 
 /// One round in so many has a phrase, with a multiple of this weight.
-const PHRASES: [(u64, u64, Phrase); 42] = [
+const PHRASES: [(u64, u64, Phrase); 44] = [
     (1, 8, &[(Beat, Any)]),
     (2, 2, &[(Wait, Any)]),
     (6, 2, &[(ClockBack, Focus)]),
     (1, 3, &[(Release, Focus)]),
+    (6, 2, &[(Echo, Focus)]),
+    (6, 2, &[(Echo, Leader)]),
     (4, 2, &[(Pause, Focus)]),
     (3, 2, &[(Isolate, Focus)]),
     (4, 2, &[(CutLink, Any)]),
@@ -118,7 +124,7 @@ const PHRASES: [(u64, u64, Phrase); 42] = [
     (6, 2, &[(FailStore, Focus)]),
     (3, 4, &[(DamageState, Focus)]),
     (6, 1, &[(Rot, Focus)]),
-    (6, 1, &[(Rot, Focus), (Crash, Focus)]),
+    (5, 2, &[(Decay, Focus)]),
     (8, 1, &[(LoseStore, Focus)]),
     (3, 2, &[(Wipe, Any)]),
     (3, 2, &[(CopyDisk, Focus)]),

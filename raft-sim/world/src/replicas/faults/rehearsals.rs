@@ -5,7 +5,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use raft_core::message::Envelope;
+use raft_core::message::{Envelope, Message};
 use raft_core::wire::{from_bytes, to_bytes};
 use raft_core::{Boot, Configuration, FeatureLevel, MemberSet, Span, Target};
 use raft_sim_oracles::failure::Breach;
@@ -21,6 +21,8 @@ use crate::schedule::{MESSAGE_KINDS, message_kind, nodes_of};
 
 /// A rehearsal draws so many stimuli at most.
 const STIMULI_MAX: u64 = 8;
+/// A short snapshot in one piece gets so many rehearsals. No other message has so many numbers, or leads to so much.
+const OF_SNAPSHOT: u64 = 32;
 /// A long wait has so many ticks, and at the end so many jobs may follow each other.
 const TICKS: u64 = 6;
 /// A command that is too long is tried only under a lower limit than this.
@@ -68,7 +70,11 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
     };
     match std::mem::take(seed) {
         0 => Ok(()),
-        seed => rehearse(host, node, envelope, seed),
+        seed => {
+            let is_snapshot = |it: &Envelope| matches!(&it.message, Message::SnapshotChunk(it) if it.bytes.len() as u64 == it.snapshot.length && it.snapshot.length < PADDING_MAX);
+            let times = if envelope.is_some_and(is_snapshot) { OF_SNAPSHOT } else { 1 };
+            (0..times).try_for_each(|number| rehearse(host, node, envelope, seed.wrapping_add(number)))
+        }
     }
 }
 

@@ -1,10 +1,11 @@
 //! What each node has lost, and what that explains: a start must have all that was promised, and a stop needs a cause.
 
 use raft_core::journal::{DamagedFile, DiskOp};
+use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::Erased;
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{DetachError, Replica, StopReason};
-use raft_core::{Configuration, Member, Raft, RestoreError};
+use raft_core::{Configuration, Member, Raft, RestoreError, Restored};
 
 use super::{End, Loss, OfProcess, Promises, Record, Rules, Verdict, broken, holds, needs, place_of};
 use crate::disk::DiskError;
@@ -38,6 +39,22 @@ impl Rules {
             return broken("ack-durable", node, format_args!("has lost {entry}, which it has acknowledged"));
         }
         Ok(())
+    }
+
+    /// Whether a message is the first to say that its sender is repaired.
+    pub(in crate::walk) fn ends_repair(&mut self, node: usize, envelope: &Envelope) -> bool {
+        let Record { process, has_unread_rot, .. } = &mut self.records[node];
+        let Message::AppendAcknowledgement(it) = &envelope.message else { return false };
+        !*has_unread_rot
+            && process.target.take_if(|(term, last)| *term == it.term && *last <= it.matched).is_some()
+    }
+
+    /// A node has acknowledged the end of its repair, and a start after a power loss would find this.
+    pub(in crate::walk) fn check_repair(&self, node: usize, found: Option<Restored>) -> Verdict {
+        if found.is_some_and(|found| !found.hard_state().abstaining) {
+            return Ok(());
+        }
+        broken("abstaining", node, format_args!("says that it is repaired, and its disk does not"))
     }
 
     pub(in crate::walk) fn refused(&self, node: usize, error: &DetachError) -> Verdict {
