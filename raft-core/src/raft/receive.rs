@@ -379,6 +379,8 @@ impl Follower {
         self.chunk_answer_owed = None;
         // The appends in the reorder buffer now follow the snapshot, or are covered by it.
         self.accept_buffered(node);
+        // The committed entries that were durable before are acknowledged at once, and may reach the target of a repair.
+        node.end_abstention(self.confirmed);
     }
 }
 
