@@ -2,7 +2,7 @@
 
 use super::{FailureReport, RunReport};
 use crate::counts::Tally;
-use crate::trace::What;
+use crate::trace::{Fingerprint, What};
 use crate::walk::Walk;
 
 /// A run has a walk for so many events of its chaos, and so many at most.
@@ -44,6 +44,9 @@ pub(super) fn run_one(walk: &Walk, report: &mut RunReport) {
         });
         report.failure = Some(FailureReport::of(failure, log.figures.inputs, log.now));
     }
+    let mut fingerprint = Fingerprint(report.fingerprint);
+    [log.figures.inputs, log.figures.served, log.now].into_iter().for_each(|word| fingerprint.add(word));
+    report.fingerprint = fingerprint.0;
     (report.events, report.virtual_time) = (log.figures.inputs, log.now);
     (report.trace, report.history) = (log.trace, None);
     report.trace.walk = Some(walk.clone());

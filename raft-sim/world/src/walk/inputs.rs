@@ -5,11 +5,11 @@
 
 use std::collections::VecDeque;
 
-use raft_core::Member;
 use raft_core::journal::{DiskOp, Scrubbed, WrittenSnapshot};
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::Erased;
 use raft_core::replica::{LoadJob, LoadOutcome, Work, Worked};
+use raft_core::{Member, Wanted};
 
 use super::dice::Dice;
 use super::settings::MACHINES_MAX;
@@ -96,7 +96,13 @@ impl Input {
     }
 
     pub(super) fn words(&self) -> String {
-        let list = |ops: &[DiskOp]| ops.iter().map(crate::disk_ops::describe).collect::<Vec<_>>().join(", ");
+        let list = |ops: &[DiskOp]| {
+            ops.iter()
+                .map(crate::disk_ops::describe)
+                .collect::<Vec<_>>()
+                .join(", ")
+                .replace("-0000000000000000", "-")
+        };
         match self {
             Input::Message(envelope) => format!("gets {}", envelope.message.name()),
             Input::Start => "starts".to_owned(),
@@ -112,7 +118,12 @@ impl Input {
             }
             Input::Written(Some(_)) => "learns that its snapshot is written".to_owned(),
             Input::Written(None) => "learns that its snapshot has no room".to_owned(),
-            Input::Load(job) => format!("reads {:?}", job.request()),
+            Input::Load(job) => match &job.request().wanted {
+                Wanted::Entries { from, .. } => format!("reads its log from index {} on", from.0),
+                Wanted::Chunk { snapshot, offset, .. } => {
+                    format!("reads its snapshot of {} from byte {offset} on", snapshot.last)
+                }
+            },
             Input::Loaded(_) => "learns what was read".to_owned(),
             Input::Work(work) => format!("works: {work:?}"),
             Input::Worked(_) => "learns that its work is done".to_owned(),

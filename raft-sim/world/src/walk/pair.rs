@@ -24,6 +24,8 @@ const URGENT: usize = 4;
 /// Links get so many heartbeat intervals to find each other after the faults, and at most so many to carry a few messages.
 const CALM_BEATS: u64 = 40;
 const BEATS_MAX: u64 = 1_000;
+/// In some calms, so many bursts follow each other, and the path is never empty.
+const STREAM_BURSTS: u64 = 20;
 /// More datagrams and timers in one step are a loop.
 const EVENTS_MAX: u64 = 200_000;
 
@@ -108,7 +110,7 @@ impl Pair<'_> {
         let host = &mut self.hosts[node];
         match step.what {
             Move::Weather => {
-                let (latency, lost, kept) = (16 * d.octaves(13), d.octaves(5) - 1, d.octaves(4));
+                let (latency, lost, kept) = (64 * d.octaves(15), d.octaves(5) - 1, d.octaves(4));
                 self.path = Path {
                     latency,
                     jitter: latency * d.pick(&[0, 1, 8, 32]) / 8,
@@ -148,37 +150,37 @@ impl Pair<'_> {
 
     fn calm(&mut self, node: usize) -> Verdict {
         (self.path.lost, self.path.jitter, self.path.is_cut) = Default::default();
-        (0..CALM_BEATS / 4).try_for_each(|_| self.beat(4 * HEARTBEAT))?;
+        self.pass(self.under_way.first().map_or(0, |(at, ..)| at - self.log.now))?;
+        (0..CALM_BEATS / 4).try_for_each(|_| self.beat(4 * (HEARTBEAT + self.path.latency)))?;
         let may_link = self.hosts.iter().all(|host| host.links.is_some() && host.is_offering);
         self.wait_for(node, "has no link to a peer that offers one", &|pair| {
             !may_link || pair.hosts[node].has_link
         })?;
+        let is_dead = |pair: &Pair<'_>| pair.hosts[node].has_link && pair.hosts[1 - node].links.is_none();
+        self.wait_for(node, "keeps a link to a peer that has none", &|pair| !is_dead(pair))?;
         self.wait_for(node, "keeps messages for ever", &|pair| pair.queue_bytes() == 0)?;
-        let first = self.sent.len();
         self.arrived.clear();
-        // A link repairs a loss, if the path carries what follows.
-        self.path.lost = if may_link { 16 } else { 0 };
-        for kind in (0..2 * LANES).map(|number| number % LANES) {
-            let bytes = self.dice.octaves(11);
-            self.send(node, kind, bytes)?;
+        // A link repairs the loss of a burst. On a long path, that may take longer than it waits.
+        self.path.lost = if may_link && self.path.latency < HEARTBEAT { 16 } else { 0 };
+        let first = self.sent.len();
+        for bursts in (0..self.dice.pick(&[1, 1, 1, STREAM_BURSTS])).rev() {
+            for kind in (0..2 * LANES).map(|number| number % LANES) {
+                let bytes = self.dice.octaves(if bursts == 0 { 11 } else { 6 });
+                self.send(node, kind, bytes)?;
+            }
+            self.poll(node)?;
+            self.path.lost = 0;
+            self.pass(self.path.latency)?;
         }
-        self.poll(node)?;
-        self.path.lost = 0;
         let asked = first..self.sent.len();
         self.wait_for(node, "does not get its messages through", &|pair| {
             asked.clone().all(|it| pair.arrived.contains(&it))
         })?;
         self.arrived.retain(|number| asked.contains(number));
-        let place = |number| self.arrived.iter().position(|it| *it == number);
-        if may_link
-            && (self.arrived.len() > asked.len()
-                || (first..first + LANES).any(|it| place(it) > place(it + LANES)))
-        {
-            return broken(
-                "link",
-                1 - node,
-                format_args!("gets the messages {asked:?} of three lanes as {:?}", self.arrived),
-            );
+        let is_in_order =
+            |lane| self.arrived.iter().filter(|it| *it % LANES == lane).is_sorted_by(|one, next| one < next);
+        if may_link && !(0..LANES).all(is_in_order) {
+            return broken("link", 1 - node, format_args!("gets a message of a lane twice, or too early"));
         }
         self.log.figures.link_calms += 1;
         Ok(())
@@ -189,7 +191,7 @@ impl Pair<'_> {
             if is_done(self) {
                 return Ok(());
             }
-            self.beat(HEARTBEAT)?;
+            self.beat(HEARTBEAT + self.path.latency)?;
         }
         broken("link", node, format_args!("{lack}, on a path without faults"))
     }
