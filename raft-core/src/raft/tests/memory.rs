@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::cluster::steady;
-use super::solo::{Solo, append, id};
+use super::solo::{Solo, acknowledgement, append, id};
 use crate::action::Action;
 use crate::config::Config;
 use crate::load::{Loaded, Wanted};
@@ -68,4 +68,16 @@ fn what_comes_early_and_what_is_not_durable_is_counted() {
     assert_eq!(memory.total(), 175);
     node.sync();
     assert_eq!(node.raft.memory().unsynced, 0);
+}
+
+#[test]
+fn entries_that_a_follower_acknowledges_while_they_are_read_back_are_freed() {
+    let mut node = Solo::leader_with_config(3, 2, &[1; 10], Config { cache_bytes_max: 1, ..steady() });
+    node.hear(3, acknowledgement(2, 1, 11));
+    load_all(&mut node);
+    node.hear(2, acknowledgement(2, 1, 2));
+    assert!(node.notices.iter().any(|notice| matches!(notice, Action::Load(_))));
+    node.hear(2, acknowledgement(2, 1, 11));
+    load_all(&mut node);
+    assert_eq!(node.raft.memory().read_back, 0);
 }

@@ -342,3 +342,16 @@ fn a_server_that_joins_learns_the_members_from_the_snapshot_that_replaces_its_st
     node.hear(2, chunk(1, &snapshot, 0, b"state"));
     assert_eq!((node.raft.configuration(), node.raft.status().last), (&snapshot.configuration, id(1, 6)));
 }
+
+/// A leader with a link repeats a piece only if the follower says that it lacks one.
+#[test]
+fn a_follower_without_a_link_answers_an_empty_piece_with_what_it_lacks() {
+    let mut node = Solo::with_config(3, 1, &[1], config());
+    let snapshot = snapshot_of(id(2, 50), &[7; 30]);
+    node.hear(2, chunk(2, &snapshot, 0, &[7; 10]));
+    node.sent();
+    node.hear(2, chunk(2, &snapshot, 20, b""));
+    node.hear(2, chunk(2, &snapshot, 10, b""));
+    let told: Vec<_> = answers(&node.sent()).map(|answer| (answer.received, answer.reception)).collect();
+    assert_eq!(told, [(10, Reception::LacksBeginning), (10, Reception::GoesOn)]);
+}

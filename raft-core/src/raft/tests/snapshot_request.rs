@@ -6,7 +6,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::cluster::{Cluster, member, steady};
-use super::solo::{Solo, append, id};
+use super::solo::{Solo, acknowledgement, append, id};
 use crate::config::Config;
 use crate::entry::last_id;
 use crate::error::Refused;
@@ -173,6 +173,39 @@ fn a_restart_ends_the_request() {
         HeartbeatAnswer { term, round: Round(1), is_quiet: false, feature_level: FeatureLevel::LATEST };
     say(&mut cluster, boot, Message::HeartbeatAnswer(answer));
     assert_eq!(cluster.raft(1).requested_snapshot(), None);
+}
+
+/// A follower that has a part of the newer snapshot ignores the pieces of the older one.
+#[test]
+fn a_request_goes_on_with_the_newer_snapshot_after_a_transfer_for_the_log_ends_early() {
+    let config = Config { trailing_entries: 0, pinned_bytes_max: 0, ..steady() };
+    let mut solo = Solo::leader_with_config(3, 2, &[1; 10], config);
+    let take_snapshot = |solo: &mut Solo, last| {
+        let configuration = solo.raft.configuration().clone();
+        let snapshot = SnapshotMeta { last, configuration, length: 5, digest: xxh3_64(b"state") };
+        solo.disk.own_snapshots.push((snapshot.clone(), Bytes::from_static(b"state")));
+        solo.raft.offer_snapshot(solo.now, snapshot).expect("its entries are applied");
+        solo.drain();
+    };
+    let offered = |solo: &mut Solo| {
+        solo.sent_to(3).into_iter().rev().find_map(|message| match message {
+            Message::SnapshotChunk(chunk) => Some(chunk.snapshot.last),
+            _ => None,
+        })
+    };
+    let (older, newer) = (id(1, 5), id(2, 11));
+    solo.raft.handle_link(solo.now, member(3), Some(1 << 20));
+    solo.hear(2, acknowledgement(2, 1, 11));
+    take_snapshot(&mut solo, older);
+    solo.hear(3, Message::SnapshotRequest(SnapshotRequest { term: Term(2), least: older.index }));
+    assert_eq!(offered(&mut solo), Some(older));
+
+    take_snapshot(&mut solo, newer);
+    solo.hear(3, acknowledgement(2, 1, 5));
+    assert_eq!(offered(&mut solo), Some(newer), "the log of the follower needs it");
+    solo.hear(3, acknowledgement(2, 1, 11));
+    solo.wait(Span(steady().election_timeout.0 - 1));
+    assert_eq!(offered(&mut solo), Some(newer), "its state still needs one");
 }
 
 /// Server 3 asks server 1 for a snapshot that reaches this index.

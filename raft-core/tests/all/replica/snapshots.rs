@@ -1,9 +1,11 @@
 //! Whole members whose log is compacted: restarts from a snapshot, followers that are sent one, sessions inside.
 
 use raft_core::journal::{JournalConfig, perform};
-use raft_core::message::Message;
+use raft_core::message::{Envelope, Message, SnapshotChunk};
 use raft_core::replica::{Outcome, ReplicaAction, ReplicaConfig, SnapshotJob, StopReason};
-use raft_core::{Config, Configuration, Index, Limit, Refused, Span};
+use raft_core::snapshot::SnapshotMeta;
+use raft_core::{Config, Configuration, Index, Limit, Refused, Round, Span};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::world::{Counter, Dice, World, member, request};
 
@@ -319,4 +321,28 @@ fn snapshots_do_not_pile_up_behind_a_slow_batch() {
     (world.slow_disks, world.slow_machines) = Default::default();
     world.pass(SHORT);
     assert_eq!((world.at(follower).status().snapshot.index, files(&world)), (world.at(leader).applied(), 1));
+}
+
+#[test]
+fn a_received_snapshot_is_removed_if_its_entries_come_before_it_is_written() {
+    let mut world = World::new(3);
+    let leader = world.elect();
+    let follower = world.follower(leader);
+    world.pass(SHORT);
+    world.cut_off = vec![follower];
+    world.propose(leader, None, 1);
+    world.settle();
+    let is_append = |it: &&Envelope| it.to == member(follower) && matches!(it.message, Message::Append(_));
+    let append = world.sent.iter().rfind(is_append).unwrap().clone();
+    let last = world.at(leader).status().last;
+    let configuration = world.at(leader).raft().configuration().clone();
+    let snapshot = SnapshotMeta { last, configuration, length: 5, digest: xxh3_64(b"state") }.into();
+    let chunk =
+        SnapshotChunk { term: last.term, round: Round(1), snapshot, offset: 0, bytes: "state".into() };
+
+    world.cut_off.clear();
+    world.network.extend([Envelope { message: Message::SnapshotChunk(chunk), ..append.clone() }, append]);
+    world.pass(SHORT);
+    world.assert_equal();
+    assert_eq!(world.nodes[&follower].files.keys().find(|name| name.starts_with("snapshot-")), None);
 }

@@ -3,6 +3,8 @@
 // What is not as the test expects fails the test, wherever it happens.
 #![allow(clippy::unwrap_used)]
 
+mod late;
+
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
