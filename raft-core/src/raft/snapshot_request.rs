@@ -152,9 +152,13 @@ impl Leader {
             let member = requester.member;
             // A follower that lacks entries gets a snapshot for its log, which replaces its state too.
             let of_log = peers.iter().find(|(peer, _)| *peer == member).map(|(_, of)| &of.mode);
-if let Some(Mode::Snapshot(served)) = of_log {
-// That transfer may end early. The follower would then take the pieces of an older snapshot for late ones.
-if matches!(&requester.progress.mode, Mode::Snapshot(own) if own.snapshot.last != served.snapshot.last) { requester.progress.probe(); }
+            if let Some(Mode::Snapshot(served)) = of_log {
+                // That transfer may end early. The follower would then take the pieces of an older snapshot for late ones.
+                if let Mode::Snapshot(own) = &requester.progress.mode
+                    && own.snapshot.last != served.snapshot.last
+                {
+                    requester.progress.probe();
+                }
                 return None;
             }
             requester.begin(node.snapshot.as_deref().filter(|current| !node.is_checkpoint(current)));

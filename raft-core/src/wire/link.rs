@@ -138,7 +138,9 @@ impl Link {
     /// Whether the peer has long sent no packet, and its answer is overdue. It may be out of reach, or may have come back without links.
     pub(super) fn is_in_doubt(&self, now: Instant) -> bool {
         self.is_silent(now)
-            && self.waits_since.is_some_and(|since| now.since(since) > self.probe_after(1, Ask::Soon))
+            && self
+                .waits_since
+                .is_some_and(|since| now.since(since) > self.probe_after(1, Ask::Soon).min(GIVE_UP_AFTER))
     }
 
     /// The peer has sent a message without a link. That may be a copy whose packet is late or lost, so only a series of them shows that
@@ -307,7 +309,7 @@ impl Link {
 
     fn probe_after(&self, probes: u32, ask: Ask) -> Span {
         let held = if ask == Ask::Now { 0 } else { ACKNOWLEDGE_WITHIN.0 };
-        Span((self.delay.worst().0 + held) << probes.min(DOUBLINGS_MAX))
+        Span((self.delay.worst().0.min(ROUND_TRIPS_MAX.0 / 2) + held) << probes.min(DOUBLINGS_MAX))
     }
 
     fn gives_up_at(&self) -> Option<Instant> {
