@@ -84,12 +84,13 @@ pub fn shrink_with(
     on_progress: &mut dyn FnMut(&RunReport),
 ) -> Option<Shrunk> {
     let traced = |plan: &Plan| run(plan, RunOptions::traced());
-    let first = traced(plan);
+    let mut first = traced(plan);
     if first.trace.walk.is_some() && first.failure.is_some() {
         let report = traced(&walks::shrink(run, &first, is_over, on_progress));
         return Some(Shrunk { before: Size::of(&first), report });
     }
     let mut smallest = first.clone();
+    first.trace.deployment.has_walks = false; // They would follow each candidate that passes.
     let mut keep = |report: &RunReport| {
         let is_readable = decisions::count(&report.setup).is_none_or(|count| count <= DECISIONS_MAX);
         if is_readable && search::cost(report) < search::cost(&smallest) {

@@ -39,6 +39,7 @@ mod sum;
 mod swarm;
 mod time;
 mod tutorial;
+mod walks;
 mod why;
 mod wrong_machines;
 mod your_state_machine;

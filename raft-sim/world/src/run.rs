@@ -37,11 +37,11 @@ pub struct RunOptions {
     /// The setup to run, instead of the seed's. If it is the setup of its own seed, apart from `events` and `decisions`, it runs with the
     /// additions of that seed's [`Plan`]. Any other setup runs with the additions off.
     pub setup: Option<Setup>,
-    /// The source of decisions, instead of the seed: a recording, or a fuzzer's bytes.
+    /// The source of decisions, instead of the seed: a recording, or a fuzzer's bytes. Such a run has no random walks.
     pub decisions: Option<Choices>,
     /// Whether to list the decisions of the run in its report.
     pub lists_decisions: bool,
-    /// A run is cut off once it has more events than this. It has no failure then, and has proved nothing.
+    /// A run is cut off once it has more events than this. It has no failure then, and has proved nothing. The events of random walks do not count.
     pub events_max: Option<u64>,
 }
 
@@ -54,6 +54,9 @@ impl RunOptions {
 }
 
 /// The setup of a run, its results and its end.
+///
+/// If one of the random walks after the run fails, `events`, `virtual_time`, `trace` and `failure` are of that walk. It has up to five
+/// nodes of its own, and no `history`.
 #[derive(Clone, Debug)]
 pub struct RunReport {
     /// The seed.
@@ -138,15 +141,20 @@ pub fn run_plan(plan: &Plan, options: &RunOptions) -> RunReport {
 }
 
 fn run_own(seed: u64, other: Option<&Plan>, options: &RunOptions) -> RunReport {
+    // A plan that is one walk takes only the frame of its report from a cluster.
+    let of_walk = RunOptions { trace: options.trace, events_max: Some(0), ..RunOptions::default() };
+    let options = if other.is_some_and(|plan| plan.deployment.walk.is_some()) { &of_walk } else { options };
     let desk = Desk::own();
     let mut report =
         run_replicas(seed, other, options, &desk.program(), &|load| desk.workload(KvWorkload::new(load)));
     let deployment = std::mem::take(&mut report.trace.deployment);
-    // A search among decisions or short runs would only repeat the same walks.
-    let is_search = options.decisions.is_some() || options.events_max.is_some();
+    // A search among decisions would only repeat the same walks.
+    let is_over = report.failure.is_some()
+        || options.decisions.is_some()
+        || options.events_max.is_some_and(|most| report.events > most);
     match &deployment.walk {
         Some(walk) => walks::run_one(walk, &mut report),
-        None if deployment.has_walks && report.failure.is_none() && !is_search => walks::run_all(&mut report),
+        None if deployment.has_walks && !is_over => walks::run_all(&mut report),
         None => {}
     }
     report.trace.deployment = deployment;
@@ -239,8 +247,7 @@ fn run_worlds<'s, H: Hosts<'s>>(
         is_explored: false,
         setup: plan.setup.clone(),
     };
-    let lives = if plan.deployment.walk.is_some() { 0 } else { report.setup.lives.max(1) };
-    for life in 0..lives {
+    for life in 0..report.setup.lives.max(1) {
         let Some(events_left) = options.events_max.unwrap_or(u64::MAX).checked_sub(report.events) else {
             break;
         };

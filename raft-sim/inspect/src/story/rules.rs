@@ -146,7 +146,7 @@ pub const RULES: &[Rule] = &[
     rule("intact-datagram", "Intact datagram refused",
         "A datagram that arrives as it was sent is decoded.", OWN, "rules/replica/damage.rs"),
     rule("link", "Link fails its messages",
-        "Only what was sent arrives. After the faults, hosts that offer a link get one, and each lane delivers all, once and in order.", OWN, "walk/pair.rs"),
+        "Only what was sent arrives. After the faults, each lane of a link delivers its messages once and in order.", OWN, "walk/pair.rs"),
     rule("damage-read", "Damage read without a consequence",
         "A server that reads damaged entries or pieces of a snapshot stops, so that its next start repairs them.", OWN, "rules/replica/damage.rs"),
     rule("damaged-start", "Wrong start from a damaged disk",

@@ -88,7 +88,7 @@ halves! {
         #[serde(skip_serializing_if = "is_zero")]
         shares_sessions: bool,
         #[serde(skip_serializing_if = "is_zero")]
-        pub(crate) has_walks: bool,
+        pub has_walks: bool,
         #[serde(skip_serializing_if = "Option::is_none")]
         pub walk: Option<Walk>,
         #[serde(rename = "faults")]

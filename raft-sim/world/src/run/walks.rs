@@ -33,6 +33,7 @@ pub(super) fn run_all(report: &mut RunReport) {
 /// The report gets the trace of this walk, and its failure if it has one.
 pub(super) fn run_one(walk: &Walk, report: &mut RunReport) {
     let (mut log, breach) = walk.run(report.trace.is_on());
+    report.failure = None;
     if let Some(breach) = breach {
         log.trace.culprit = breach.culprit();
         let mut failure = breach.into_failure();

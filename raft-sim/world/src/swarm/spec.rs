@@ -29,7 +29,7 @@ pub(crate) struct Spec {
     pub(crate) makes_trials: bool,
     /// The random walks of its seed follow the run.
     pub(crate) has_walks: bool,
-    /// The run is this walk alone, and all other fields have no effect.
+    /// With the simulator's own state machine, the run is this walk alone, and all other fields have no effect.
     pub(crate) walk: Option<crate::walk::Walk>,
 
     // Members.

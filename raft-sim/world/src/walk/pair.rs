@@ -138,11 +138,12 @@ impl Pair<'_> {
                 host.links.iter_mut().for_each(|links| links.handle_feature_level(level));
             }
             Move::Crash => *host = Host::start(node, std::mem::take(&mut host.files), d),
-            _ => {
+            Move::Commands => {
                 let octaves = if d.one_in(16) { 15 } else { 10 };
                 (0..d.octaves(3))
                     .try_for_each(|_| self.send(node, d.place(URGENT + 1), d.octaves(octaves)))?;
             }
+            _ => {}
         }
         self.poll(node)?;
         self.pass(self.path.latency * step.inputs.unwrap_or(u64::MAX).min(16) / 4)
@@ -172,6 +173,10 @@ impl Pair<'_> {
             self.path.lost = 0;
             self.pass(self.path.latency)?;
         }
+        // Heartbeats would show a loss. Without them, only the timers of the link can.
+        if self.dice.one_in(2) {
+            self.pass(BEATS_MAX * HEARTBEAT)?;
+        }
         let asked = first..self.sent.len();
         self.wait_for(node, "does not get its messages through", &|pair| {
             asked.clone().all(|it| pair.arrived.contains(&it))
@@ -193,7 +198,7 @@ impl Pair<'_> {
             }
             self.beat(HEARTBEAT + self.path.latency)?;
         }
-        broken("link", node, format_args!("{lack}, on a path without faults"))
+        broken("liveness", node, format_args!("{lack}, on a path without faults"))
     }
 
     fn queue_bytes(&self) -> u64 {

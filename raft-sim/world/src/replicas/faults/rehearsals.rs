@@ -71,11 +71,15 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
     match std::mem::take(seed) {
         0 => Ok(()),
         seed => {
-            let is_snapshot = |it: &Envelope| matches!(&it.message, Message::SnapshotChunk(it) if it.bytes.len() as u64 == it.snapshot.length && it.snapshot.length < PADDING_MAX);
-            let times = if envelope.is_some_and(is_snapshot) { OF_SNAPSHOT } else { 1 };
+            let times = if envelope.is_some_and(is_short_snapshot) { OF_SNAPSHOT } else { 1 };
             (0..times).try_for_each(|number| rehearse(host, node, envelope, seed.wrapping_add(number)))
         }
     }
+}
+
+fn is_short_snapshot(envelope: &Envelope) -> bool {
+    let Message::SnapshotChunk(piece) = &envelope.message else { return false };
+    piece.bytes.len() as u64 == piece.snapshot.length && piece.snapshot.length < PADDING_MAX
 }
 
 #[cold]

@@ -1,0 +1,103 @@
+//! The random walks that follow a run.
+
+use std::collections::BTreeMap;
+
+use raft_sim::Plan;
+use raft_sim::run::{FailureReport, RunOptions, RunReport, run_plan, run_seed};
+use raft_sim::trace::What;
+use serde_json::{Value, json};
+
+fn one_walk(is_of_pair: bool, moves: &[&str]) -> Result<Plan, serde_json::Error> {
+    let steps: Vec<Value> = moves
+        .iter()
+        .zip(0..)
+        .map(|(what, dice)| json!({ "what": what, "at": "Leader", "dice": dice }))
+        .collect();
+    let mut plan = json!(Plan::of_seed(1));
+    plan["deployment"] = json!({ "walk": { "is_of_pair": is_of_pair, "settings": 7, "steps": steps } });
+    serde_json::from_value(plan)
+}
+
+fn traced(plan: &Plan) -> RunReport {
+    run_plan(plan, &RunOptions { trace: true, ..RunOptions::default() })
+}
+
+#[test]
+fn walks_change_much_and_hardly_ever_end_early() {
+    let mut counts = BTreeMap::new();
+    for seed in 0..4 {
+        let report = run_seed(seed, &RunOptions::default());
+        assert_eq!(report.failure_line(), None);
+        report
+            .counts
+            .to_map()
+            .into_iter()
+            .for_each(|(name, count)| *counts.entry(name).or_insert(0) += count);
+    }
+    let walks = counts["random walks"];
+    assert!(walks >= 4 * 15, "{walks}");
+    for name in
+        ["elections in walks", "snapshots restored in walks", "calms in which the cluster of a walk settled"]
+    {
+        assert!(counts[name] >= 2 * walks, "{} {name}", counts[name]);
+    }
+    assert!(counts.get("walks that ended since an only voter lost data").unwrap_or(&0) * 20 <= walks);
+}
+
+#[test]
+fn a_plan_can_be_one_walk_which_is_the_same_with_a_trace_and_from_its_file() {
+    for is_of_pair in [false, true] {
+        let plan = one_walk(is_of_pair, &["Calm", "Weather", "Commands", "Crash", "Calm"]).unwrap();
+        let (report, plain) = (
+            traced(&plan),
+            run_plan(&serde_json::from_str(&plan.to_text()).unwrap(), &RunOptions::default()),
+        );
+        assert_eq!(report.failure_line(), None);
+        assert!(report.events > 20);
+        assert_eq!((report.fingerprint, report.events), (plain.fingerprint, plain.events));
+        assert_eq!(report.plan(), plan);
+        assert!(has_step(&report, "Crash"));
+    }
+}
+
+fn has_step(report: &RunReport, name: &str) -> bool {
+    report
+        .trace
+        .records
+        .iter()
+        .any(|it| matches!(&it.what, What::Note { about: "step", detail } if detail == name))
+}
+
+#[test]
+fn a_failing_walk_keeps_only_the_steps_that_it_needs() {
+    // The core has no such defect, so this run has a rule of its own.
+    let run = |plan: &Plan, _| {
+        let mut report = traced(plan);
+        let failure = raft_sim::failure::Failure::new(
+            raft_sim::failure::FailureKind::Invariant,
+            "core",
+            "both".to_owned(),
+        );
+        let fails = has_step(&report, "Seal") && has_step(&report, "Crash");
+        report.failure = fails.then(|| FailureReport::of(failure, report.events, 0));
+        report
+    };
+    let plan = one_walk(false, &["Calm", "Seal", "Commands", "Beat", "Crash", "Query", "Calm"]).unwrap();
+    let shrunk = raft_sim::shrink::shrink_with(&run, &plan, &|| false, &mut |_| {}).unwrap();
+    let left = json!(shrunk.report.plan());
+    let moves: Vec<&Value> =
+        left["deployment"]["walk"]["steps"].as_array().unwrap().iter().map(|step| &step["what"]).collect();
+    assert_eq!(moves, ["Seal", "Crash"]);
+}
+
+#[test]
+fn an_unknown_move_and_too_many_steps_are_refused() {
+    assert!(
+        one_walk(false, &["Dance"])
+            .unwrap_err()
+            .to_string()
+            .contains("unknown variant `Dance`, expected one of")
+    );
+    let error = one_walk(false, &["ClockBack"; 1_001]).unwrap().validate().unwrap_err();
+    assert_eq!((error.setting, error.rule), ("deployment.walk", "must have at most 1,000 steps"));
+}
