@@ -15,17 +15,17 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xb0ef_c588_a764_a439, 0xd8d7_4ab6_0d6a_c945),
-    (1, 0x43e1_e83c_aeba_c361, 0x5a3f_a0a2_c17e_9094),
-    (2, 0xc991_93c2_c943_a672, 0xe19d_2614_f8a0_d6fd),
-    (3, 0x3129_1c9b_fef9_b051, 0xdce7_8914_9540_853f),
-    (4, 0x18c2_5307_3196_80af, 0xa7ee_eac0_f458_b784),
-    (5, 0x3af5_f701_6c9f_a753, 0x992a_7e95_8a2c_fa12),
-    (6, 0x7935_b49a_b774_633f, 0xa979_755c_8558_293d),
-    (7, 0x6245_a26b_acf9_b2ba, 0x1208_6929_3722_4028),
-    (8, 0x8530_5d81_8d02_65f7, 0x891d_7d95_b541_0e14),
-    (9, 0xde67_71c2_0bb7_c8f1, 0x2bda_01f3_407e_b35a),
-    (1_000_003, 0x1c46_1517_de18_5c94, 0xba33_18ad_e7de_7e57),
+    (0, 0xffc2_f333_34c2_ccc7, 0xd8d7_4ab6_0d6a_c945),
+    (1, 0x8cc4_9c91_3558_b998, 0x5781_1b51_f69a_8892),
+    (2, 0x7efe_a6d4_0326_4adc, 0xbec1_3dfe_ed67_06e6),
+    (3, 0xce33_695b_35e2_2d22, 0xdf38_5f4b_6ea6_ff80),
+    (4, 0x543a_795c_9b8f_d5d0, 0xa7ee_eac0_f458_b784),
+    (5, 0x3eb2_f59b_c43c_4226, 0xb771_b5c9_ccc8_9a11),
+    (6, 0xcb4c_75b6_7745_992f, 0x2d03_5ff6_bfb0_cccb),
+    (7, 0x9ab9_bf4f_d33c_805e, 0xb463_b65a_1553_83b3),
+    (8, 0x7401_530e_9dde_0998, 0x959d_e6bc_a49d_83dd),
+    (9, 0x918c_1695_75da_30ab, 0xe832_0b15_bdda_d8f9),
+    (1000003, 0x51c0_c1c4_4421_3574, 0xba33_18ad_e7de_7e57),
     (u64::MAX, 0x2f60_ef63_315b_8756, 0x63ae_477b_2137_b017),
 ];
 

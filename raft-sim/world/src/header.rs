@@ -3,8 +3,8 @@
 use serde::Serialize;
 
 use crate::run::RunReport;
+use crate::steps::Walk;
 use crate::trace::to_json;
-use crate::walk::Walk;
 
 const FORMAT: &str = "raft-sim-trace";
 /// Grows when a reader of the earlier format would misunderstand the new one. New fields and new kinds of record do not count.

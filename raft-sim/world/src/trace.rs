@@ -65,7 +65,7 @@ pub struct Trace {
     pub culprit: Option<Culprit>,
     /// The records are those of this walk, and not of the run's own cluster.
     #[doc(hidden)]
-    pub walk: Option<crate::walk::Walk>,
+    pub walk: Option<crate::steps::Walk>,
 }
 
 impl Trace {

@@ -4,13 +4,12 @@
 //! has no datagrams, no latencies and no load. Nearly each of its steps changes something, and the clocks move only in some of them.
 //!
 //! ```text
-//!   steps.rs, reflexes.rs -> moves.rs, damage.rs, calm.rs -> host.rs <-> inputs.rs
+//!   the steps, reflexes.rs -> moves.rs, damage.rs, calm.rs -> host.rs <-> inputs.rs
 //!       `-> pair.rs: links alone                                `-> rules.rs
 //! ```
 
 mod calm;
 mod damage;
-mod dice;
 mod host;
 mod inputs;
 mod ledger;
@@ -20,42 +19,19 @@ mod pair;
 mod reflexes;
 mod rules;
 mod settings;
-mod steps;
 
-use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
-use serde::{Deserialize, Serialize};
 
-use self::dice::Dice;
 use self::host::Cluster;
 use self::log::Log;
 use self::pair::Pair;
 use self::rules::End;
 use self::settings::Settings;
-use self::steps::Step;
-
-/// One walk in so many is that of a [`Pair`].
-const PAIRS: u64 = 10;
-
-/// All that decides a walk.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Walk {
-    is_of_pair: bool,
-    settings: Dice,
-    steps: Vec<Step>,
-}
+use crate::steps::Walk;
 
 impl Walk {
-    /// The walk with this number, of a seed.
-    pub(crate) fn of(seed: u64, number: u64) -> Walk {
-        let d = &mut Dice(Dice(Dice(seed).roll() ^ number).roll());
-        let is_of_pair = d.one_in(PAIRS);
-        Walk { is_of_pair, settings: d.split(), steps: steps::draw(is_of_pair, d) }
-    }
-
     pub(crate) fn run(&self, is_traced: bool) -> (Log, Option<Breach>) {
         let mut log = Log::new(is_traced);
         let end = catch_unwind(AssertUnwindSafe(|| {
@@ -83,16 +59,5 @@ impl Walk {
     pub fn nodes(&self) -> (u8, u8) {
         let settings = Settings::draw(&mut self.settings.clone());
         if self.is_of_pair { (2, 2) } else { (settings.machines as u8, settings.voters as u8) }
-    }
-
-    /// The number of its steps.
-    #[must_use]
-    pub fn length(&self) -> usize {
-        self.steps.len()
-    }
-
-    /// Removes the steps at these places, as far as there are any.
-    pub fn leave_out(&mut self, places: Range<usize>) {
-        self.steps.drain(places.start.min(self.length())..places.end.min(self.length()));
     }
 }

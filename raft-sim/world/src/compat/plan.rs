@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::Plan;
+use crate::steps::Walk;
 use crate::swarm::{FurtherFault, Setup, Spec};
-use crate::walk::Walk;
 
 /// Declares the later half, and converts. A field of [`Spec`] that is in neither list does not compile.
 macro_rules! halves {

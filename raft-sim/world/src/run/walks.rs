@@ -2,8 +2,8 @@
 
 use super::{FailureReport, RunReport};
 use crate::counts::Tally;
+use crate::steps::Walk;
 use crate::trace::{Fingerprint, What};
-use crate::walk::Walk;
 
 /// A run has a walk for so many events of its chaos, and so many at most.
 const EVENTS_EACH: u64 = 800;

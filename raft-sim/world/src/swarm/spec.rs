@@ -30,7 +30,7 @@ pub(crate) struct Spec {
     /// The random walks of its seed follow the run.
     pub(crate) has_walks: bool,
     /// With the simulator's own state machine, the run is this walk alone, and all other fields have no effect.
-    pub(crate) walk: Option<crate::walk::Walk>,
+    pub(crate) walk: Option<crate::steps::Walk>,
 
     // Members.
     pub(crate) voters: u8,

@@ -7,8 +7,8 @@ use super::host::{Cluster, Node};
 use super::ledger::{Ledger, Store};
 use super::rules::{Verdict, broken};
 use super::settings::MACHINES_MAX;
-use super::steps::Move;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
+use crate::steps::Move;
 
 /// The heartbeat intervals that a cluster gets to settle, and as many to serve. The longest timeout of a request is 102.
 const BEATS_MAX: u64 = 300;

@@ -9,9 +9,9 @@ use raft_core::{Configuration, Incarnation, Member};
 use super::host::{Cluster, Node};
 use super::ledger::{Ledger, Store};
 use super::rules::{Loss, Verdict};
-use super::steps::Move;
 use crate::disk::SECTOR;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
+use crate::steps::Move;
 
 impl Cluster<'_> {
     pub(super) fn harm_process(&mut self, what: Move, node: usize) -> Verdict {

@@ -9,13 +9,13 @@ use raft_core::replica::store::OnDisk;
 use raft_core::replica::{ActionOf, DetachError, Plain, ReplicaAction, Scrubber, SnapshotJob, Work};
 use raft_core::{ClusterId, Configuration, Epoch, Identity, Incarnation, Instant, Member, NodeId, Standing};
 
-use super::dice::Dice;
 use super::inputs::{Input, Inputs};
 use super::ledger::{Ledger, Store};
 use super::log::Log;
 use super::reflexes::Reflexes;
 use super::rules::{Rules, Verdict, broken};
 use super::settings::{SET_BACK, Settings};
+use crate::dice::Dice;
 use crate::disk::{Loss, VirtualDisk};
 use crate::disk_ops::{Unreadable, perform};
 use crate::trace::What;

@@ -11,8 +11,8 @@ use raft_core::replica::erased::Erased;
 use raft_core::replica::{LoadJob, LoadOutcome, Work, Worked};
 use raft_core::{Member, Wanted};
 
-use super::dice::Dice;
 use super::settings::MACHINES_MAX;
+use crate::dice::Dice;
 use crate::schedule::{MESSAGE_KINDS, message_kind};
 
 /// A step counts as so many turns.

@@ -11,7 +11,7 @@ use raft_core::replica::{Now, Plain, PlainMachine, StateMachine, Time};
 use raft_core::snapshot::{Sink, Source};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::dice::Dice;
+use crate::dice::Dice;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Command {

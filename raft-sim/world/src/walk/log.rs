@@ -3,7 +3,7 @@
 use raft_core::Raft;
 use raft_core::message::Envelope;
 
-use super::steps::Move;
+use crate::steps::Move;
 use crate::trace::{Arrival, Facts, Record, Trace, What};
 
 /// What a walk has done.

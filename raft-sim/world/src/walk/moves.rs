@@ -12,14 +12,14 @@ use raft_core::replica::Plain;
 use raft_core::replica::erased::{AnyCommand, AnyQuery};
 use raft_core::{Config, Instant, Member, Span, Target};
 
-use super::dice::Dice;
 use super::host::{Cluster, Node};
 use super::inputs::Input;
 use super::ledger::{Command, Ledger};
 use super::rules::{Asked, Goal, Verdict};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, SET_BACK, draw_level, filler, with_limits};
-use super::steps::{Move, Place, Step};
+use crate::dice::Dice;
 use crate::machine::Written;
+use crate::steps::{Move, Place, Step};
 
 impl Cluster<'_> {
     pub(super) fn take(&mut self, step: &Step) -> Verdict {

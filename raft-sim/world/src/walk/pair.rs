@@ -12,11 +12,11 @@ use raft_core::{
     Instant, LogId, Member, NodeId, Payload, Raft, Round, Term,
 };
 
-use super::dice::Dice;
 use super::log::Log;
 use super::rules::{Verdict, broken};
 use super::settings::{HEARTBEAT, filler};
-use super::steps::{Move, Step};
+use crate::dice::Dice;
+use crate::steps::{Move, Step};
 
 /// The kinds of message: those of the three lanes, one that is repaired, and one that is not.
 const LANES: usize = 3;

@@ -3,11 +3,11 @@
 
 use raft_core::{Index, Standing};
 
-use super::dice::Dice;
 use super::host::Cluster;
 use super::inputs::{Input, KINDS};
 use super::rules::Verdict;
-use super::steps::Move::{self, *};
+use crate::dice::Dice;
+use crate::steps::Move::{self, *};
 
 /// Each weather has three of these.
 const MOVES: [Move; 29] = [

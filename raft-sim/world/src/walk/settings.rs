@@ -5,8 +5,8 @@ use raft_core::journal::JournalConfig;
 use raft_core::replica::ReplicaConfig;
 use raft_core::{Config, FeatureLevel, Span};
 
-use super::dice::Dice;
 use super::ledger::{Ledger, Store};
+use crate::dice::Dice;
 
 /// In microseconds. Time costs heartbeats, so there are as few as the core allows.
 pub(super) const HEARTBEAT: u64 = 100_000;

@@ -5,7 +5,7 @@ use raft_core::replica::erased::{AnyAnswer, AnyResponse};
 use raft_core::replica::{Outcome, ReplicaConfig, SessionId, SessionRequest, Ticket, Time};
 
 use super::{Verdict, broken};
-use crate::walk::dice::Dice;
+use crate::dice::Dice;
 use crate::walk::ledger::{Balance, Ledger, Receipt};
 use crate::walk::settings::MACHINES_MAX;
 

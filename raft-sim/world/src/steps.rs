@@ -1,34 +1,67 @@
 //! The steps of a walk. They are drawn without a look at the cluster, and each is possible at any time. So any part of a walk is a walk.
 
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 
-use super::dice::Dice;
+use crate::dice::Dice;
 
 /// A walk has so many rounds, of about so many steps and a calm.
 const ROUNDS: u64 = 3;
 const STEPS: u64 = 64;
+/// One walk in so many is that of two links.
+const PAIRS: u64 = 10;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// All that decides a walk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Step {
-    pub(super) what: Move,
-    pub(super) at: Place,
-    /// Only so many inputs are handled afterwards, and not all that are due.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) inputs: Option<u64>,
-    /// For all that is left to chance until the next step.
-    pub(super) dice: Dice,
+pub struct Walk {
+    pub(crate) is_of_pair: bool,
+    pub(crate) settings: Dice,
+    pub(crate) steps: Vec<Step>,
+}
+
+impl Walk {
+    /// The walk with this number, of a seed.
+    pub(crate) fn of(seed: u64, number: u64) -> Walk {
+        let d = &mut Dice(Dice(Dice(seed).roll() ^ number).roll());
+        let is_of_pair = d.one_in(PAIRS);
+        Walk { is_of_pair, settings: d.split(), steps: draw(is_of_pair, d) }
+    }
+
+    /// The number of its steps.
+    #[must_use]
+    pub fn length(&self) -> usize {
+        self.steps.len()
+    }
+
+    /// Removes the steps at these places, as far as there are any.
+    pub fn leave_out(&mut self, places: Range<usize>) {
+        self.steps.drain(places.start.min(self.length())..places.end.min(self.length()));
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Place {
+#[serde(deny_unknown_fields)]
+pub(crate) struct Step {
+    pub(crate) what: Move,
+    pub(crate) at: Place,
+    /// Only so many inputs are handled afterwards, and not all that are due.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) inputs: Option<u64>,
+    /// For all that is left to chance until the next step.
+    pub(crate) dice: Dice,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Place {
     Focus,
     Leader,
     Any,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Move {
+pub(crate) enum Move {
     /// The node becomes the focus, and other kinds of input are delayed, lost and doubled.
     Weather,
     /// All faults end, and the cluster must settle and serve.
@@ -151,7 +184,7 @@ const PHRASES: [(u64, u64, Phrase); 44] = [
 /// The moves that mean something to a pair of links.
 const OF_PAIRS: [Move; 10] = [Beat, Wait, Release, Isolate, CutLink, Mend, Link, Commands, Level, Crash];
 
-pub(super) fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
+fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
     let mut steps = Vec::new();
     for _ in 0..ROUNDS {
         let mut sum = 0;
