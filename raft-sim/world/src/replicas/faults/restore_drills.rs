@@ -101,7 +101,6 @@ fn drill_copy(host: &mut Host<'_, '_>, node: usize, config: &ReplicaConfig) -> R
     let store = host.env.setup.is_on_disk.then(|| kept.clone());
     let (lacks_state, may_misfit) =
         (one.has_lost_store || one.lacks_state.is_some(), one.has_lost_log || one.repeats_boots);
-    let is_running = one.running().is_some();
     let mut spare = Spare { disk: host.env.machines[node].disk.clone(), store, timer: host.timer() };
     lose_power(&mut spare.disk, &mut dice(host));
     let before = match read(&spare.disk) {
@@ -121,10 +120,8 @@ fn drill_copy(host: &mut Host<'_, '_>, node: usize, config: &ReplicaConfig) -> R
     let stored = spare.store.as_ref().map_or(Index(0), |kept| kept.stored.index());
     let snapshot = before.as_ref().and_then(Restored::snapshot).filter(|snapshot| snapshot.length > 0);
     let covered = snapshot.filter(|_| !damaged.iter().any(|file| file.starts_with(SNAPSHOTS)));
-    // A recovery writes the header of its copy last. Until it has ended, the loss of that header looks like a crash just before.
-    let may_be_unfinished = !is_running && damaged.iter().any(|file| mishaps::is_newest(&spare.disk, file));
     // A log that a store contradicts is of no use.
-    let logged = if has_all_batches && !may_be_unfinished { &before } else { &after }
+    let logged = if has_all_batches { &before } else { &after }
         .as_ref()
         .filter(|_| spare.store.is_none() || !may_misfit);
     let logged = logged.map_or(Index(0), |after| not_replaced(after, before.as_ref()));

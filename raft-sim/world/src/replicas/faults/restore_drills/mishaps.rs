@@ -34,11 +34,6 @@ pub(super) fn lose_header(disk: &mut VirtualDisk, d: &mut Draw<'_>) -> Vec<Strin
     vec![file]
 }
 
-/// Whether it is the segment with the highest number.
-pub(super) fn is_newest(disk: &VirtualDisk, file: &str) -> bool {
-    disk.names().filter(|name| name.starts_with(SEGMENTS)).max() == Some(file)
-}
-
 /// Damages up to two places of the log, its snapshots and the hard state. Returns their files.
 pub(super) fn decay(disk: &mut VirtualDisk, d: &mut Draw<'_>) -> Vec<String> {
     let mut damaged = Vec::new();
