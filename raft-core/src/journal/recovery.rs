@@ -129,6 +129,8 @@ impl Recovery {
         let may_lack = found.damage.is_some() || found.hard_state.hard_state.abstaining;
         if found.reading.layout == Layout::Current && (may_lack || store.is_some()) {
             salvage::keep_what_is_whole(&mut found, directory, &config, store)?;
+        } else if found.reading.layout == Layout::Current {
+            salvage::keep_void_end(&mut found, directory, &config)?;
         }
         let found = migration::begin(found, directory, &config, translate)?;
         Recovery::of(config, found, Some(Unfinished::Bootstrap), None)

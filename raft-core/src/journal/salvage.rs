@@ -147,6 +147,21 @@ pub(super) fn keep_more(
     Ok(false)
 }
 
+/// A log without damage may still go on in a segment that has no header: the copy of a batch that has never reached the disk in its own place.
+pub(super) fn keep_void_end(
+    found: &mut Found,
+    directory: &dyn Directory,
+    config: &JournalConfig,
+) -> Result<(), RestoreError> {
+    let last = found.segments.last_key_value().filter(|(_, segment)| segment.state == HeaderState::Void);
+    if let Some(number) = last.map(|(number, _)| *number)
+        && keep_more(found, directory, config)?
+    {
+        found.damage = Some(Damage::at(number, 0, "the segment has no header"));
+    }
+    Ok(())
+}
+
 fn set_knowledge(found: &mut Found, knowledge: Knowledge) {
     let nowhere = Sample { first: Index(0), segment: 0, offset: 0, batch: 0 };
     found.reading.log.apply(vec![Record::Knowledge { knowledge }], nowhere);
@@ -274,21 +289,21 @@ fn write_checkpoint(
     }
 }
 
-/// Reads all intact batches that count. Segments that an earlier attempt has left unfinished are removed: they may be what fills the disk.
+/// Reads all intact batches that count. A void segment that adds nothing is removed: an earlier attempt has left it, and it may be what
+/// fills the disk.
 fn read_remains(found: &mut Found, directory: &dyn Directory) -> Result<Remains, RestoreError> {
-    let (mut batches, mut unfinished, mut unproven) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut batches, mut unproven) = (Vec::new(), Vec::new());
     // From the end: later segments supersede the segments above `through`, and the batches from `below` on.
     let (mut through, mut below) = (u64::MAX, u64::MAX);
     for (number, segment) in found.segments.iter().rev() {
         let is_unnamed = through == u64::MAX && *number > found.hard_state.mark.segment;
-        if segment.state == HeaderState::Void && is_unnamed {
-            unfinished.push(*number);
-        } else if *number <= through {
+        if *number <= through {
             let place = Place { identity_digest: identity_digest(found.identity), segment: *number };
             let mut intact = intact_batches(directory, place)?;
             // It may be a copy of the segment before it that was never finished, so it supersedes nothing.
-            if is_unnamed && segment.header().is_none() && found.hard_state.mark.segment > 0 {
-                unproven.splice(..0, intact);
+            let is_void = segment.state == HeaderState::Void;
+            if is_unnamed && (is_void || segment.header().is_none() && found.hard_state.mark.segment > 0) {
+                unproven.push((*number, is_void, intact));
                 continue;
             }
             intact.retain(|(batch, _)| *batch < below);
@@ -299,15 +314,18 @@ fn read_remains(found: &mut Found, directory: &dyn Directory) -> Result<Remains,
             }
         }
     }
-    for number in &unfinished {
-        found.segments.remove(number);
-        found.repairs.extend([DiskOp::Remove { file: segment::file_name(*number) }, DiskOp::SyncDirectory]);
-    }
     let mut remains = Remains::default();
     batches.into_iter().rev().for_each(|(number, records)| remains.take_batch(number, records));
-    for (number, records) in unproven {
-        if number > remains.last_batch {
-            remains.take_batch(number, records);
+    for (number, is_void, mut intact) in unproven.into_iter().rev() {
+        intact.retain(|(batch, _)| *batch > remains.last_batch);
+        // A part of a copy of the whole log would cut off the rest.
+        if !intact.iter().flat_map(|(_, records)| records).all(|record| remains.has(record)) {
+            intact.into_iter().for_each(|(batch, records)| remains.take_batch(batch, records));
+        } else if is_void {
+            found.segments.remove(&number);
+            found
+                .repairs
+                .extend([DiskOp::Remove { file: segment::file_name(number) }, DiskOp::SyncDirectory]);
         }
     }
     Ok(remains)
@@ -374,6 +392,14 @@ impl Remains {
                 Record::Seal => {}
             }
         }
+    }
+
+    /// Whether a record only appends entries that are here.
+    fn has(&self, record: &Record) -> bool {
+        let has_entry = |entry: &Entry| {
+            self.runs.iter().any(|run| run.entries.binary_search_by_key(&entry.id(), Entry::id).is_ok())
+        };
+        matches!(record, Record::Append { entries } if entries.iter().all(has_entry))
     }
 
     fn doubt(&mut self) {

@@ -130,6 +130,45 @@ fn a_salvage_that_loses_its_power_anywhere_keeps_the_same_when_it_is_repeated() 
     }
 }
 
+/// For a while, the hard state of such a start names no segment.
+#[test]
+fn a_segment_without_headers_is_kept_after_an_interrupted_start_of_a_damaged_log() {
+    let (node, places) = survivor();
+    let mut files = node.disk.cache.clone();
+    let (file, at) = &places[7][0];
+    files.get_mut(file).expect("it is in use")[at + 60] ^= 1;
+    let mut disk = Disk::of(&files);
+    for op in disk.recover(OnDamage::Abstain).expect("it has other voters").ops() {
+        disk.perform(op);
+        for name in disk.cache.keys().filter(|name| name.starts_with("segment-")) {
+            let mut files = disk.cache.clone();
+            files.get_mut(name).expect("it is listed")[..2 * SECTOR].fill(0);
+            assert_eq!(
+                commands(&bootstrapped(Disk::of(&files))),
+                node.log[COVERED..7],
+                "{name} after {op:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_batch_is_kept_that_only_the_unfinished_copy_of_its_segment_has() {
+    let mut node = Node::start(Disk::initialised());
+    node.append(1, 10);
+    node.settle();
+    let mut disk = Disk::of(&node.disk.cache);
+    node.append(1, 10);
+    node.settle();
+    let start = node.disk.recover(OnDamage::Refuse).expect("it is whole");
+    start
+        .ops()
+        .iter()
+        .take_while(|op| !matches!(op, DiskOp::Write { offset: 0, .. }))
+        .for_each(|op| disk.perform(op));
+    assert_eq!(commands(&bootstrapped(disk)), node.log);
+}
+
 /// The lost batch has replaced entry 2. The old entry 2 and the new entry 3 were never in one log.
 #[test]
 fn entries_of_two_leaders_are_not_joined_across_a_lost_batch() {
