@@ -54,7 +54,9 @@ impl<S: StateMachine> Replica<S> {
 
     /// The next forward to send. It is built when it is polled, so a forward that has ended is never sent.
     pub(super) fn poll_forward(&mut self) -> Option<Envelope> {
-        let Forwarded { request, to, term, command, .. } = self.tickets.poll_send()?;
+        let Forwarded { request, to, term, command, is_deposed, .. } = self.tickets.poll_send()?;
+        // A deposed leader is asked about all forwards at once. It knows them by their numbers, and their commands would flood the path.
+        let command = if is_deposed { Bytes::new() } else { command };
         self.raft.wake(self.reading); // The leader may be gone.
         let message = Message::Forward(Forward { term, request, command });
         Some(self.envelope(to, Boot(0), message))
@@ -146,6 +148,7 @@ impl<S: StateMachine> Replica<S> {
                     ForwardRefusal::TooLarge => {
                         Refused::TooLarge { bytes, bytes_max: self.config.raft.command_bytes_max }
                     }
+                    ForwardRefusal::Malformed if forwarded.is_deposed => Refused::LeaderChanged,
                     ForwardRefusal::Malformed => Refused::Unencodable,
                 };
                 self.end(ticket, Outcome::Refused(refused));

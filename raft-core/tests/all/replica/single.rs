@@ -234,6 +234,21 @@ fn a_forward_that_never_left_is_refused() {
 }
 
 #[test]
+fn a_deposed_leader_is_asked_without_the_command() {
+    let mut world = alone();
+    hear_from(&mut world, 2, heartbeat(1));
+    let ticket = world.propose(1, None, 5);
+    hear_from(&mut world, 2, heartbeat(1));
+    let first = sent_forward(&world);
+    world.sent.clear();
+    hear_from(&mut world, 3, heartbeat(2));
+    assert_eq!(sent_forward(&world), Forward { command: Bytes::new(), ..first });
+    // It has missed the first copy, and the new term too.
+    hear_from(&mut world, 2, answer(1, first.request, ForwardOutcome::Refused(ForwardRefusal::Malformed)));
+    assert_eq!(world.reply(1, ticket), Some(Outcome::Refused(Refused::LeaderChanged)));
+}
+
+#[test]
 fn a_leader_takes_a_request_once_and_answers_every_copy() {
     let mut world = sole_voter(ReplicaConfig::default());
     forward(&mut world, 2, 1, 5);
