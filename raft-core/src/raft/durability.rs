@@ -293,6 +293,10 @@ impl Durability {
             self.discard(*later);
         }
         let number = self.next;
+        assert!(
+            hard_state.is_some() || self.hard_state_write < number,
+            "a hard state is in the write that its promises wait for"
+        );
         self.unsynced.push_back(Unsynced {
             number,
             submitted: now,

@@ -128,6 +128,13 @@ impl Raft {
         if waits_for == WaitsFor::Nothing && self.node.applying.is_damaged() {
             return WaitsFor::Snapshot;
         }
+        // A snapshot in place of a damaged state may end at the applied index.
+        if waits_for == WaitsFor::Nothing
+            && self.node.applying.is_replaced()
+            && self.node.applying.applied == self.node.commit
+        {
+            return WaitsFor::StateMachine;
+        }
         if waits_for != WaitsFor::Nothing || self.node.applying.applied == self.node.commit {
             return waits_for;
         }
