@@ -11,7 +11,7 @@
 //! [`Noise`]: crate::swarm::Noise
 
 use raft_core::message::{Envelope, Message, Reception, VoteDecision};
-use raft_core::{Advice, Index, LogId};
+use raft_core::{Advice, Index, LogId, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::view::View;
@@ -32,6 +32,8 @@ struct Headway {
     durable: Index,
     /// The incoming snapshot, and how much of it has arrived.
     receives: (LogId, u64),
+    /// The term of its sender.
+    receives_in: Term,
     /// When a part last grew, or a fault last struck the node.
     since: u64,
 }
@@ -49,6 +51,11 @@ impl Headway {
                 let receives = (answer.snapshot, answer.received);
                 if answer.reception == Reception::NoRoom {
                     headway.receives = receives; // The disk was full, and the transfer begins anew.
+                }
+                if std::mem::replace(&mut headway.receives_in, answer.term) < answer.term
+                    && answer.snapshot < headway.receives.0
+                {
+                    headway.receives = receives; // A new leader may have an older snapshot.
                 }
                 let before = headway.receives;
                 headway.receives = receives.max(before);
