@@ -5,7 +5,7 @@
 
 mod remembered;
 mod replica;
-mod tools;
+pub(crate) mod tools;
 mod way_back;
 
 use std::cell::{Cell, RefCell};

@@ -2,6 +2,7 @@
 
 mod head;
 pub(crate) mod model;
+pub(crate) mod notes;
 mod on_disk;
 pub(crate) mod timer;
 

@@ -9,16 +9,20 @@
 //! ```
 
 mod calm;
+mod commands;
 mod damage;
+mod false_starts;
 mod host;
 mod inputs;
 mod ledger;
 mod log;
 mod moves;
 mod pair;
+mod recordings;
 mod reflexes;
 mod rules;
 mod settings;
+mod ticks;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -41,6 +45,7 @@ impl Walk {
             }
             let mut cluster = Cluster::new(self.settings, &mut log);
             let end = self.steps.iter().try_for_each(|step| cluster.take(step));
+            let end = end.and_then(|()| cluster.replay_recordings(cluster.settings.recorded));
             (log.figures.elections, log.figures.served) =
                 (cluster.rules.elections(), cluster.rules.requests.served());
             end

@@ -96,6 +96,8 @@ const SHARES: &[(Tally, Needs, u64)] = &[
     (Tally::WalkCalms, |_| true, 900),
     (Tally::WalkLinkCalms, |_| true, 900),
     (Tally::WalkRequests, |_| true, 900),
+    (Tally::WalkReplays, |_| true, 500),
+    (Tally::WalkFalseStarts, |_| true, 500),
     (Tally::WalksWithoutQuorum, |_| true, 50),
     (Tally::Rehearsals, |_| true, 400),
     (Tally::ForgedMessages, |_| true, 400),

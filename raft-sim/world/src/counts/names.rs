@@ -291,6 +291,8 @@ counts! {
         WalkCalms "calms in which the cluster of a walk settled",
         WalkLinkCalms "calms in which a pair of links delivered all",
         WalkRequests "requests carried out in walks",
+        WalkReplays "recordings replayed in walks",
+        WalkFalseStarts "false starts in walks",
         WalksWithoutQuorum "walks that ended since an only voter lost data",
         Rehearsals "rehearsals on a copy of a process",
         ForgedMessages "forged messages in rehearsals",

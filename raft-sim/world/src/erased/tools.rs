@@ -24,10 +24,10 @@ pub(super) const OF_KV: Tools<Kv> =
 
 /// The files that a tape has written, the oldest first. No other thread has them, but a tape must be `Send`.
 #[derive(Clone, Default)]
-pub(super) struct Recordings(Arc<Mutex<Vec<Vec<u8>>>>);
+pub(crate) struct Recordings(Arc<Mutex<Vec<Vec<u8>>>>);
 
 impl Recordings {
-    pub(super) fn files(&self) -> MutexGuard<'_, Vec<Vec<u8>>> {
+    pub(crate) fn files(&self) -> MutexGuard<'_, Vec<Vec<u8>>> {
         self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
@@ -37,7 +37,7 @@ impl Recordings {
     }
 }
 
-fn tape(recordings: Recordings) -> Tape<ImageOf<Kv>> {
+pub(crate) fn tape<I>(recordings: Recordings) -> Tape<I> {
     Box::new(move |part| {
         let mut files = recordings.files();
         let mut file = Written(files.pop_if(|_| !part.is_start()).unwrap_or_default());

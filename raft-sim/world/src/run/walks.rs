@@ -24,6 +24,8 @@ pub(super) fn run_all(report: &mut RunReport) {
             (Tally::WalkCalms, figures.calms),
             (Tally::WalkLinkCalms, figures.link_calms),
             (Tally::WalkRequests, figures.served),
+            (Tally::WalkReplays, figures.replays),
+            (Tally::WalkFalseStarts, figures.false_starts),
             (Tally::WalksWithoutQuorum, figures.has_lost_quorum.into()),
         ];
         counts.into_iter().for_each(|(tally, count)| report.counts.tally_many(tally, count));

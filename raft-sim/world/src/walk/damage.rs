@@ -3,13 +3,15 @@
 //! One node at a time has lost data, and only in ways that it can notice. The core promises to survive all of that, unless the node is
 //! the only voter.
 
+use raft_core::journal::{OnDamage, Recovery};
 use raft_core::replica::store::StoreError;
 use raft_core::{Configuration, Incarnation, Member};
 
 use super::host::{Cluster, Node};
 use super::ledger::{Ledger, Store};
 use super::rules::{Loss, Verdict};
-use crate::disk::SECTOR;
+use crate::dice::Dice;
+use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::steps::Move;
 
@@ -21,6 +23,7 @@ impl Cluster<'_> {
             // The host has found the state damaged that the replica knows of.
             let is_requested = process.replica.request_snapshot(now).is_ok();
             Ledger::of(&mut process.applier).is_damaged |= is_requested && !process.has_restored;
+            process.was_damaged |= is_requested;
         } else if let (Move::FailStore, Some(store)) = (what, Store::of(&mut process.applier)) {
             store.calls_left.set(store.calls_left.get().min(self.dice.below(8)));
         } else {
@@ -34,28 +37,27 @@ impl Cluster<'_> {
         self.poll_soon(node)
     }
 
-    /// A bit of the log or of a snapshot flips, or a file is lost that a later one follows.
     pub(super) fn rot(&mut self, node: usize) {
         let Node { disk, member, .. } = &mut self.nodes[node];
-        let names: Vec<&str> =
-            disk.durable_names().filter(|it| it.starts_with(SEGMENTS) || it.starts_with(SNAPSHOTS)).collect();
-        if names.is_empty() || !self.rules.can_spare(*member) {
-            return;
-        }
-        let (place, d) = (self.dice.place(names.len()), &mut self.dice);
-        let is_lost = names.get(place + 1).is_some_and(|later| later.starts_with(SEGMENTS)) && d.one_in(2);
-        let (name, bytes) = (names[place].to_owned(), disk.durable(names[place]).unwrap_or_default());
-        let at = d.place(bytes.iter().rposition(|byte| *byte != 0).unwrap_or_default());
-        if if is_lost {
-            disk.lose(&name)
-        } else {
-            disk.rot(&name, (at / SECTOR) as u64, &mut |it| it[at % SECTOR] ^= 1)
-        } {
+        if self.rules.can_spare(*member)
+            && let Some(harm) = rot(disk, &mut self.dice)
+        {
             self.lose(node, Loss::Rot);
-            self.log.note(node, &|| {
-                if is_lost { format!("loses {name}") } else { format!("has a wrong byte {at} in {name}") }
-            });
+            self.log.note(node, &|| harm.clone());
         }
+    }
+
+    /// A copy of a disk rots twice, and is read after each time.
+    pub(super) fn drill(&mut self, node: usize) -> Verdict {
+        let mut disk = self.nodes[node].disk.clone();
+        for _ in 0..2 {
+            if let Some(harm) = rot(&mut disk, &mut self.dice)
+                && let Ok(recovery) = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Abstain)
+            {
+                self.rules.check_damaged(node, &recovery.finish().1, &harm)?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn lose_store(&mut self, node: usize) -> Verdict {
@@ -116,4 +118,18 @@ impl Cluster<'_> {
         self.rules.lost(node, loss);
         self.log.figures.losses += 1;
     }
+}
+
+/// A bit of the log or of a snapshot flips, or a file is lost that a later one follows. Returns that in words.
+fn rot(disk: &mut VirtualDisk, d: &mut Dice) -> Option<String> {
+    let names: Vec<&str> =
+        disk.durable_names().filter(|it| it.starts_with(SEGMENTS) || it.starts_with(SNAPSHOTS)).collect();
+    let place = d.place(names.len());
+    let name = names.get(place)?.to_string();
+    if names.get(place + 1).is_some_and(|later| later.starts_with(SEGMENTS)) && d.one_in(2) {
+        return disk.lose(&name).then(|| format!("loses {name}"));
+    }
+    let at = d.place(disk.durable(&name)?.iter().rposition(|byte| *byte != 0).unwrap_or_default());
+    disk.rot(&name, (at / SECTOR) as u64, &mut |it| it[at % SECTOR] ^= 1)
+        .then(|| format!("has a wrong byte {at} in {name}"))
 }

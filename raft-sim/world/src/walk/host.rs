@@ -14,14 +14,18 @@ use super::ledger::{Ledger, Store};
 use super::log::Log;
 use super::reflexes::Reflexes;
 use super::rules::{Rules, Verdict, broken};
-use super::settings::{SET_BACK, Settings};
+use super::settings::Settings;
 use crate::dice::Dice;
 use crate::disk::{Loss, VirtualDisk};
 use crate::disk_ops::{Unreadable, perform};
+use crate::erased::tools::Recordings;
 use crate::trace::What;
 
 /// More inputs at one moment, or more actions after one input, are a loop.
 const AT_ONCE_MAX: u64 = 20_000;
+
+/// Of so many promises beside a busy disk, one is looked up in what a power loss would leave.
+const POWER_LOSS_ODDS: u64 = 3;
 
 pub(super) struct Cluster<'l> {
     pub(super) settings: Settings,
@@ -50,11 +54,15 @@ pub(super) struct Process {
     pub(super) applier: AnyApplier,
     pub(super) scrubber: Scrubber,
     /// Such an input is on its way.
-    awaits_tick: bool,
-    awaits_poll: bool,
+    pub(super) awaits_tick: bool,
+    pub(super) awaits_poll: bool,
     /// Its applier has read a snapshot, and its replica does not know yet.
     pub(super) has_restored: bool,
     pub(super) has_put_off: bool,
+    pub(super) recordings: Option<Recordings>,
+    pub(super) wants_new_recording: bool,
+    /// Its state has changed in a way that no recording has.
+    pub(super) was_damaged: bool,
 }
 
 impl Node {
@@ -128,20 +136,6 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// The clocks move. A node gets a tick only if it has asked for one, or if its clock has gone back since.
-    pub(super) fn pass(&mut self, span: u64) {
-        self.log.now += span;
-        for node in 0..self.nodes.len() {
-            let now = self.reading(node);
-            if let Some(process) = &mut self.nodes[node].process
-                && process.replica.next_tick().is_some_and(|due| due <= now || due.0 > now.0 + SET_BACK / 2)
-                && !std::mem::replace(&mut process.awaits_tick, true)
-            {
-                self.inputs.add(node, Input::Tick, &mut self.dice);
-            }
-        }
-    }
-
     pub(super) fn handle(&mut self, node: usize, input: Input) -> Verdict {
         if self.nodes[node].process.is_some() == matches!(input, Input::Start) {
             return Ok(());
@@ -170,12 +164,18 @@ impl Cluster<'_> {
             Input::Tick => {
                 process.awaits_tick = false;
                 replica.tick(now);
+                self.rules.ticked(node, self.log.now);
             }
             Input::Start | Input::Poll => return self.poll(node),
             Input::Batch(ops) => {
                 return self.perform(node, &ops).and_then(|()| self.report(node, Input::BatchDone));
             }
-            Input::BatchDone => replica.handle_batch_done(now),
+            Input::BatchDone => {
+                replica.handle_batch_done(now);
+                if self.rules.synced(node) {
+                    self.drill(node)?;
+                }
+            }
             Input::Receive(ops) => {
                 let room = self.room_for(node, &ops);
                 self.perform(node, &ops[..room.unwrap_or(ops.len())])?;
@@ -242,11 +242,12 @@ impl Cluster<'_> {
                 self.log.note(node, &|| format!("stops: {reason}"));
                 return verdict.and_then(|()| self.crash(node));
             }
+            process.wants_new_recording = process.wants_new_recording && !process.replica.begin_anew();
             if let Some(work) = process.replica.poll_work() {
                 self.inputs.add(node, Input::Work(work), &mut self.dice);
             }
             self.log.look(node, process.replica.raft());
-            return self.rules.rests(node, &process.replica, now);
+            return self.rules.rests(node, &process.replica, now, self.log.now);
         }
         broken("busy-loop", node, format_args!("has actions without end"))
     }
@@ -256,12 +257,16 @@ impl Cluster<'_> {
         let input = match action {
             ReplicaAction::Send(envelope) => {
                 self.log.sent(node, &envelope);
-                self.rules.sent(node, &envelope, process.replica.raft())?;
-                if self.rules.ends_repair(node, &envelope) {
+                let is_promise = self.rules.sent(node, &envelope, process.replica.raft())?;
+                let ends_repair = self.rules.ends_repair(node, &envelope);
+                // A crash hardly ever comes right after a promise.
+                if ends_repair
+                    || (is_promise && !process.replica.is_disk_idle() && self.dice.one_in(POWER_LOSS_ODDS))
+                {
                     let mut disk = self.nodes[node].disk.clone();
                     disk.power_loss(&mut || false);
                     let recovery = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Refuse);
-                    self.rules.check_repair(node, recovery.ok().map(|it| it.finish().1))?;
+                    self.rules.check_disk(node, recovery.ok().map(|it| it.finish().1), ends_repair)?;
                 }
                 self.inputs.send(node, place_of(envelope.to), envelope, &mut self.dice);
                 return Ok(());
@@ -277,6 +282,7 @@ impl Cluster<'_> {
             ReplicaAction::Reply(ticket, outcome) => {
                 let (outcome, applied) = (super::rules::opened(outcome), process.replica.applied());
                 self.log.note(node, &|| format!("ends request {}: {outcome:?}", ticket.0));
+                self.rules.check_timeout(node, ticket, &outcome, self.log.now)?;
                 return self.rules.requests.ended(node, ticket, &outcome, applied);
             }
             ReplicaAction::ChangeEnded(id, outcome) => {
@@ -354,6 +360,7 @@ impl Cluster<'_> {
             return self.perform(node, &recovery.ops()[..performed]).and_then(|()| self.crash(node));
         }
         self.perform(node, recovery.ops())?;
+        self.try_false_start(node, &recovery)?;
         let (journal, restored) = recovery.finish();
         let (mut config, now) = (self.settings.replica.clone(), self.reading(node));
         config.raft.priority = self.settings.priorities[node];
@@ -374,15 +381,32 @@ impl Cluster<'_> {
             term: term.0,
             last: last.index.0,
         });
-        self.rules.started(node, &replica)?;
+        self.rules.started(
+            node,
+            &replica,
+            self.nodes[node].store.as_ref().map(|it| it.stored.index()).unwrap_or_default(),
+        )?;
+        let recordings = (self.settings.recorded == node)
+            .then(|| super::recordings::begin(&mut replica, &applier))
+            .flatten();
         for peer in self.nodes.iter().filter(|peer| self.settings.has_links && place_of(peer.member) != node)
         {
             replica.handle_link(now, peer.member, Some(1 << 20));
         }
         let (scrubber, (awaits_tick, awaits_poll, has_restored, has_put_off)) =
             (Scrubber::new(Instant(0)), Default::default());
-        let process =
-            Process { replica, applier, scrubber, awaits_tick, awaits_poll, has_restored, has_put_off };
+        let process = Process {
+            replica,
+            applier,
+            scrubber,
+            awaits_tick,
+            awaits_poll,
+            has_restored,
+            has_put_off,
+            recordings,
+            wants_new_recording: false,
+            was_damaged: false,
+        };
         self.nodes[node].process = Some(Box::new(process));
         self.poll_soon(node)
     }
@@ -399,6 +423,7 @@ impl Cluster<'_> {
             of == node && !matches!(input, Input::Message(_))
         });
         self.perform(node, &performed)?;
+        self.replay_recordings(node)?;
         let (one, d) = (&mut self.nodes[node], &mut self.dice);
         if let Some(mut process) = one.process.take() {
             one.store = Store::of(&mut process.applier).map(|store| store.after_crash(d.one_in(2)));

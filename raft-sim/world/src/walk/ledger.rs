@@ -7,21 +7,12 @@ use bytes::Bytes;
 use raft_core::Index;
 use raft_core::replica::erased::AnyApplier;
 use raft_core::replica::store::{DiskMachine, Mark, OnDisk, StoreError, Stored};
-use raft_core::replica::{Now, Plain, PlainMachine, StateMachine, Time};
+use raft_core::replica::{Format, Now, Plain, PlainMachine, StateMachine, Time};
 use raft_core::snapshot::{Sink, Source};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::commands::Command;
 use crate::dice::Dice;
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Command {
-    /// Each try of a request has its own number.
-    pub(super) attempt: usize,
-    pub(super) frees_room: bool,
-    /// The state wants to be woken after so many microseconds.
-    pub(super) alarm: Option<u64>,
-    pub(super) padding: Bytes,
-}
 
 /// The hash after a command. Some commands get none, which encodes to no bytes, as `()` does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,6 +82,8 @@ impl PlainMachine for Ledger {
     type Query = ();
     type Answer = Balance;
 
+    const COMMANDS: Format<Command> = Format::VERSIONED;
+
     fn apply(&mut self, command: Command) -> Receipt {
         let time = self.time.unwrap_or_default();
         let hash = Dice(self.balance.hash ^ command.attempt as u64 ^ time.as_micros() << 20).roll();
@@ -122,7 +115,7 @@ impl PlainMachine for Ledger {
 #[derive(Clone, Debug)]
 pub(super) struct Store {
     ledger: Ledger,
-    stored: Stored,
+    pub(super) stored: Stored,
     synced: (Ledger, Stored),
     estimate: Option<u64>,
     /// The padding of the commands since the last sync.
@@ -172,6 +165,8 @@ impl DiskMachine for Store {
     type Answer = Balance;
     /// None if it can't be read.
     type View = Option<Ledger>;
+
+    const COMMANDS: Format<Command> = Format::VERSIONED;
 
     fn open(&mut self) -> Result<Stored, StoreError> {
         self.call().map(|()| self.stored.clone())

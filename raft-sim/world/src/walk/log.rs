@@ -16,6 +16,8 @@ pub(crate) struct Figures {
     pub(crate) calms: u64,
     pub(crate) link_calms: u64,
     pub(crate) served: u64,
+    pub(crate) replays: u64,
+    pub(crate) false_starts: u64,
     pub(crate) has_lost_quorum: bool,
 }
 

@@ -12,9 +12,10 @@ use raft_core::replica::Plain;
 use raft_core::replica::erased::{AnyCommand, AnyQuery};
 use raft_core::{Config, Instant, Member, Span, Target};
 
+use super::commands::{Command, Flaw};
 use super::host::{Cluster, Node};
 use super::inputs::Input;
-use super::ledger::{Command, Ledger};
+use super::ledger::Ledger;
 use super::rules::{Asked, Goal, Verdict};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, SET_BACK, draw_level, filler, with_limits};
 use crate::dice::Dice;
@@ -40,19 +41,6 @@ impl Cluster<'_> {
         self.flow(step.inputs.unwrap_or(u64::MAX))
     }
 
-    /// So many heartbeat intervals pass.
-    pub(super) fn wait(&mut self, beats: u64) -> Verdict {
-        for _ in 0..beats {
-            // Candidates must get their ticks one by one.
-            let parts = if self.leader().is_some() { 1 } else { 4 };
-            for _ in 0..parts {
-                self.pass(HEARTBEAT / parts);
-                self.flow(u64::MAX)?;
-            }
-        }
-        Ok(())
-    }
-
     pub(super) fn make(&mut self, what: Move, node: usize) -> Verdict {
         let (d, machines) = (&mut self.dice.split(), self.nodes.len());
         match what {
@@ -61,8 +49,8 @@ impl Cluster<'_> {
                 self.reflexes.change(d);
             }
             Move::Calm => return self.calm(node),
-            Move::Beat => self.pass(HEARTBEAT >> d.pick(&[0, 0, 0, 1, 4])),
-            Move::Wait if d.one_in(4) => self.pass(HEARTBEAT * d.octaves(5)),
+            Move::Beat => return self.pass(HEARTBEAT >> d.pick(&[0, 0, 0, 1, 4])),
+            Move::Wait if d.one_in(4) => return self.pass(HEARTBEAT * d.octaves(5)),
             Move::Wait => return self.wait(1 + d.octaves(4)),
             Move::ClockBack => {
                 self.nodes[node].clock -= SET_BACK;
@@ -113,7 +101,7 @@ impl Cluster<'_> {
         }
         let end = self.log.now + 2 * ELECTION_TIMEOUT;
         while self.log.now < end && self.leader().is_none_or(|present| present == leader) {
-            self.pass(HEARTBEAT / 4);
+            self.pass(HEARTBEAT / 4)?;
             self.flow(u64::MAX)?;
         }
         Ok(())
@@ -137,8 +125,9 @@ impl Cluster<'_> {
                 let (attempt, request) = requests.attempt(session, what == Move::Retry, d);
                 let alarm = d.one_in(8).then(|| d.below(2 * ELECTION_TIMEOUT));
                 let padding = filler(if d.one_in(4) { self.settings.padding + d.octaves(10) } else { 0 });
+                let flaw = d.one_in(64).then(|| d.pick(&[Flaw::Unwritable, Flaw::Unreadable]));
                 let command =
-                    AnyCommand::new::<Plain<Ledger>>(Command { attempt, frees_room, alarm, padding });
+                    AnyCommand::new::<Plain<Ledger>>(Command { attempt, frees_room, alarm, padding, flaw });
                 let ticket = if d.one_in(8) {
                     replica.propose_at_once(now, request, &command)
                 } else {
@@ -148,6 +137,7 @@ impl Cluster<'_> {
             }
         };
         self.rules.requests.asked(node, ticket, asked);
+        self.rules.asked(node, ticket, asked, self.log.now);
         self.log.note(node, &|| format!("takes request {}: {asked:?}", ticket.0));
         self.poll_soon(node)
     }
@@ -200,7 +190,10 @@ impl Cluster<'_> {
                 let config = if self.inputs.is_calm() { config } else { with_limits(config, d) };
                 replica.reconfigure(now, config).expect("these settings are valid");
             }
-            Move::Seal => replica.seal(),
+            Move::Seal => {
+                process.wants_new_recording = true;
+                replica.seal();
+            }
             Move::DiskLow => {
                 let is_low = !self.inputs.is_calm() && !self.rules.requests.is_low(node);
                 replica.handle_disk_low(is_low);

@@ -3,6 +3,8 @@
 
 mod losses;
 mod requests;
+mod status;
+mod times;
 
 use std::fmt::Arguments;
 
@@ -11,18 +13,22 @@ use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
 use raft_core::{
     ChangeId, ChangeOutcome, Configuration, FeatureLevel, Index, Instant, LogId, Member, MemberSet, Raft,
-    RoleChange, Target, Term, Violation,
+    RoleChange, Standing, Target, Term, Violation,
 };
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use self::requests::Requests;
 pub(super) use self::requests::{Asked, opened};
+use self::times::Timeout;
 use super::host::place_of;
 use super::ledger::Balance;
 use super::settings::{ELECTION_TIMEOUT, MACHINES_MAX, Settings};
 
 /// The invariants of a replica are checked after one poll in so many. A check costs as much as an input.
 const INVARIANTS_EVERY: u64 = 13;
+
+/// Replaced entries mostly stay on a disk for so many batches.
+const DRILLS: u8 = 3;
 
 /// Why a walk ends before its last step.
 pub(super) enum End {
@@ -57,7 +63,7 @@ pub(super) enum Goal {
 }
 
 /// The latest that a node has promised.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 struct Promises {
     term: Term,
     vote: Option<(Term, Member)>,
@@ -98,6 +104,8 @@ struct Record {
     is_recalling: bool,
     /// The number of configurations when its disk was copied, unless it has led since.
     copied_at: Option<usize>,
+    /// When it last took a message of a leader, with its term.
+    followed: (Term, u64),
     process: OfProcess,
 }
 
@@ -108,6 +116,18 @@ struct OfProcess {
     /// Each with its term, and the number of the configurations that were committed before it.
     changes: Vec<(ChangeId, Goal, Term, usize)>,
     has_failed: bool,
+    /// Those of its open requests, and when it last had a tick.
+    timeouts: Vec<Timeout>,
+    ticked: u64,
+    /// When it last heard each node in its present term, or began to wait for it.
+    heard: [u64; MACHINES_MAX],
+    /// Its clock has gone back at some time.
+    has_bad_clock: bool,
+    /// Since then it leads, and its disk has entries to write and has finished nothing.
+    stalls_since: Option<u64>,
+    last: LogId,
+    /// Its log has lost entries to a leader, and so many of its next batches are followed by a drill.
+    drills: u8,
     /// A lease may rest on its not voting before this time.
     patient_until: u64,
     /// Its clock has gone back since its last heartbeat.
@@ -134,6 +154,8 @@ pub(super) struct Rules {
     /// The messages among members that a cluster at rest does not need.
     pub(super) chatter: u64,
     has_leases: bool,
+    read_timeout: u64,
+    proposal_timeout: u64,
 }
 
 impl Rules {
@@ -151,6 +173,8 @@ impl Rules {
             proposed,
             polls,
             chatter: 0,
+            read_timeout: settings.replica.raft.read_timeout.0,
+            proposal_timeout: settings.replica.raft.proposal_timeout.0,
             has_leases: settings.replica.raft.lease_drift_ppm.is_some(),
         }
     }
@@ -173,7 +197,11 @@ impl Rules {
         if raft.is_leader() {
             self.leads(node, raft)?;
         }
-        let commit = raft.standing().commit;
+        let Standing { commit, last, .. } = raft.standing();
+        let before = std::mem::replace(&mut self.records[node].process.last, last);
+        if before != last && raft.id_at(before.index) != Some(before) && !self.is_committed(before) {
+            self.records[node].process.drills = DRILLS;
+        }
         let known = std::mem::replace(&mut self.records[node].process.commit, commit);
         if commit < known {
             return broken(
@@ -238,21 +266,22 @@ impl Rules {
     }
 
     /// A replica has no action left.
-    pub(super) fn rests(&mut self, node: usize, replica: &Replica<Erased>, now: Instant) -> Verdict {
+    pub(super) fn rests(
+        &mut self,
+        node: usize,
+        replica: &Replica<Erased>,
+        reading: Instant,
+        now: u64,
+    ) -> Verdict {
         let raft = replica.raft();
         self.moved(node, raft)?;
-        let has_lost_time = self.records[node].process.has_lost_time && !needs(raft.configuration(), node);
-        if (raft.term() < self.committed_in || has_lost_time) && raft.has_lease(now) {
-            return broken(
-                "lease",
-                node,
-                format_args!("has a lease, although its clock has gone back or a later leader has committed"),
-            );
-        }
+        self.check_lease(node, raft, reading, now)?;
+        self.check_overdue(node, replica, reading, now)?;
         self.polls += 1;
         if !self.polls.is_multiple_of(INVARIANTS_EVERY) {
             return Ok(());
         }
+        status::check(node, replica, reading)?;
         let standing = raft.standing();
         let is_told =
             |it: &RoleChange| (it.role, it.term, it.leader) == (standing.role, standing.term, raft.leader());
@@ -288,29 +317,18 @@ impl Rules {
         self.records[node].process.announced = Some(*change);
     }
 
-    pub(super) fn sent(&mut self, node: usize, envelope: &Envelope, raft: &Raft) -> Verdict {
+    /// Returns whether the message makes a new promise.
+    pub(super) fn sent(&mut self, node: usize, envelope: &Envelope, raft: &Raft) -> Result<bool, End> {
         let is_among_members = self.members().names(envelope.from) && self.members().names(envelope.to);
         let Record { sent, process, .. } = &mut self.records[node];
         if process.has_failed {
-            return broken(
-                "fail-stop",
-                node,
-                format_args!("sends {} after a failure", envelope.message.name()),
-            );
+            broken("fail-stop", node, format_args!("sends {} after a failure", envelope.message.name()))?;
         }
         if vote_in(envelope).zip(sent.vote).is_some_and(|(new, old)| new.0 == old.0 && new.1 != old.1) {
-            return broken(
-                "vote-once",
-                node,
-                format_args!("votes twice in term {}", envelope.message.term().0),
-            );
+            broken("vote-once", node, format_args!("votes twice in term {}", envelope.message.term().0))?;
         }
         if process.lacks_target && matches!(envelope.message, Message::AppendAcknowledgement(_)) {
-            return broken(
-                "abstaining",
-                node,
-                format_args!("acknowledges entries before it knows what repairs it"),
-            );
+            broken("abstaining", node, format_args!("acknowledges entries before it knows what repairs it"))?;
         }
         process.has_lost_time &= !matches!(envelope.message, Message::Heartbeat(_) | Message::Quiesce(_));
         self.chatter += u64::from(
@@ -319,8 +337,9 @@ impl Rules {
                 Message::Heartbeat(_) | Message::HeartbeatAnswer(_) | Message::Quiesce(_)
             ) && is_among_members,
         );
+        let before = *sent;
         sent.note(envelope, raft);
-        Ok(())
+        Ok(*sent != before)
     }
 
     /// A core has taken a message, before which it had this vote.
@@ -333,6 +352,7 @@ impl Rules {
         raft: &Raft,
         now: u64,
     ) -> Verdict {
+        self.note_heard(node, envelope, raft, now);
         let (process, from) = (&mut self.records[node].process, envelope.from);
         match &envelope.message {
             message if message.term() != raft.term() || raft.stopped().is_some() => {}
@@ -376,7 +396,8 @@ impl Rules {
     }
 
     pub(super) fn clock_went_back(&mut self, node: usize) {
-        self.records[node].process.has_lost_time = true;
+        let process = &mut self.records[node].process;
+        (process.has_lost_time, process.has_bad_clock) = (true, true);
     }
 
     /// Nobody lies here, so a message can only be old or for an earlier member.

@@ -30,6 +30,8 @@ pub(super) struct Settings {
     pub(super) priorities: [u8; MACHINES_MAX],
     /// Hosts say that they have links. Messages are lost and reordered all the same, as the contract allows.
     pub(super) has_links: bool,
+    /// If there is such a machine, it keeps flight recordings.
+    pub(super) recorded: usize,
     /// Some commands have at least so many bytes. In few walks that is enough to be held by a replica with links.
     pub(super) padding: u64,
     /// The empty state, and a new store if it is on disk.
@@ -75,6 +77,7 @@ impl Settings {
             padding,
             store: d.one_in(2).then(|| Store::new(ledger.clone(), estimate)),
             ledger,
+            recorded: d.place(3 * machines),
         }
     }
 }

@@ -22,6 +22,7 @@ use crate::cluster::node::initialised;
 use crate::disk::VirtualDisk;
 use crate::disk_ops::{SNAPSHOTS, perform};
 use crate::erased::WayBack;
+use crate::machine::notes;
 
 /// So many attempts may end in a crash.
 const CRASHES_MAX: u64 = 3;
@@ -55,7 +56,10 @@ fn drill_backup(host: &mut Host<'_, '_>, node: usize, config: &ReplicaConfig) ->
     if dice(host).below(8) == 7 {
         replica.observations_mut().fill(crate::replicas::host::filler(dice(host).below(BACKUP_BYTES_MAX)));
     }
-    let Some(backup) = replica.backup(TIME_OF_DAY) else { return Ok(()) };
+    // A clock that shows 1970, or a time in 500 years, is plainly wrong.
+    let [taken_at, restored_at] =
+        [(); 2].map(|()| TIME_OF_DAY * [1, 1, 1, 1, 1, 1, 0, 10][dice(host).below(8) as usize]);
+    let Some(backup) = replica.backup(taken_at) else { return Ok(()) };
     let (mut due, member) = (
         Likeness { digest: replica.true_digest(), time: replica.state_time() },
         host.cluster().members[node],
@@ -84,8 +88,9 @@ fn drill_backup(host: &mut Host<'_, '_>, node: usize, config: &ReplicaConfig) ->
         let lost_time = Duration::from_secs(dice(host).below(3));
         // The time may change a user's state.
         due.digest.take_if(|_| due.time.is_some() && spare.timer.is_none());
-        due.time = due.time.map(|time| time + lost_time);
-        WayBack::Backup { bytes: &backup, now: TIME_OF_DAY + lost_time }
+        due.time =
+            due.time.map(|time| time + lost_time * u32::from([taken_at, restored_at] == [TIME_OF_DAY; 2]));
+        WayBack::Backup { bytes: &backup, now: restored_at + lost_time }
     };
     if let Err(error) = attempt(host, node, &mut spare, way, config)? {
         return tell(host, node, Finding::Error(error.to_string()));
@@ -156,7 +161,7 @@ fn drill_copy(host: &mut Host<'_, '_>, node: usize, config: &ReplicaConfig) -> R
     try_out(host, node, spare, config, (Likeness { digest, time: None }, ahead))
 }
 
-/// The operator takes the store of the next node for that of this one.
+/// The operator takes the store of the next node for that of this one, or one whose notes are damaged, or none.
 fn try_wrong_store(
     host: &mut Host<'_, '_>,
     node: usize,
@@ -168,12 +173,25 @@ fn try_wrong_store(
     if other == node || kept.stored.index() == Index(0) {
         return Ok(());
     }
-    let mut mixed = Spare { disk: spare.disk.clone(), store: Some(kept.clone()), timer: spare.timer };
+    let has_checkpoint = || {
+        read(&spare.disk)
+            .is_ok_and(|it| !it.hard_state().abstaining && it.snapshot().is_some_and(|it| it.length == 0))
+    };
+    let (mut store, mut by) = (Some(kept.clone()), "the store of another member");
+    match (dice(host).below(3), spare.store.clone()) {
+        (1, Some(mut own)) => {
+            own.stored = notes::spoiled(&own.stored, dice(host).below(1 << 16));
+            (store, by) = (Some(own), "a store whose notes are damaged");
+        }
+        (2, _) if has_checkpoint() => (store, by) = (None, "a checkpoint without its store"),
+        _ => {}
+    }
+    let mut mixed = Spare { disk: spare.disk.clone(), store, timer: spare.timer };
     let way = WayBack::Disk { ahead: Index(1 << 32), random: 0 };
     let error = mixed.go_back(host.program(), way, config, None, &mut None).0.err();
-    let refusal =
-        error.filter(|_| !trial::starts(host.program(), mixed, config)).map(|error| error.to_string());
-    host.tell(Fact::Misled { node, by: "the store of another member", refusal: refusal.as_deref() })
+    // A process without its store stops only when it reads the checkpoint.
+    let error = error.filter(|_| mixed.store.is_none() || !trial::starts(host.program(), mixed, config));
+    host.tell(Fact::Misled { node, by, refusal: error.map(|error| error.to_string()).as_deref() })
 }
 
 /// Repeats a way back until no crash ends it. Returns the last entry that the first attempt has planned to keep.

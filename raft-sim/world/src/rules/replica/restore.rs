@@ -25,8 +25,8 @@ fn check_restored(node: usize, seen: Seen, due: Likeness, ahead: Index) -> Resul
         (Some(state), _) if due.digest.is_some_and(|_| state.digest != due.digest) => {
             format!("it leads to the state {:016x?}, not {:016x?}", state.digest, due.digest)
         }
-        (Some(state), _) if state.time < due.time => {
-            format!("the time goes back from {:?} to {:?}", due.time, state.time)
+        (Some(state), _) if due.time.is_some() && state.time != due.time => {
+            format!("it begins at the time {:?}, not {:?}", state.time, due.time)
         }
         (_, Some(first)) if first <= ahead => {
             format!("the new cluster uses {first}, which is not after {ahead}")

@@ -5,19 +5,32 @@ use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::Erased;
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{DetachError, Replica, StopReason};
-use raft_core::{Configuration, Member, Raft, RestoreError, Restored};
+use raft_core::{Configuration, Index, LogId, Member, Raft, RestoreError, Restored};
 
 use super::{End, Loss, OfProcess, Promises, Record, Rules, Verdict, broken, holds, needs, place_of};
 use crate::disk::DiskError;
 use crate::disk_ops::describe;
 
 impl Rules {
-    pub(in crate::walk) fn started(&mut self, node: usize, replica: &Replica<Erased>) -> Verdict {
+    /// Its store has the entries through `stored`.
+    pub(in crate::walk) fn started(
+        &mut self,
+        node: usize,
+        replica: &Replica<Erased>,
+        stored: Index,
+    ) -> Verdict {
         let record = &mut self.records[node];
         record.has_unread_rot = false;
         let abstains = replica.raft().standing().abstaining;
         if record.losses.is_empty() && (abstains || replica.misfit().is_some()) {
             return broken("damaged-start", node, format_args!("takes a whole disk or store for damaged"));
+        }
+        if stored > replica.raft().standing().last.index && !abstains {
+            return broken(
+                "set-back",
+                node,
+                format_args!("does not abstain, although its store is ahead of its log"),
+            );
         }
         record.process.lacks_target = abstains;
         if abstains {
@@ -49,12 +62,58 @@ impl Rules {
             && process.target.take_if(|(term, last)| *term == it.term && *last <= it.matched).is_some()
     }
 
-    /// A node has acknowledged the end of its repair, and a start after a power loss would find this.
-    pub(in crate::walk) fn check_repair(&self, node: usize, found: Option<Restored>) -> Verdict {
-        if found.is_some_and(|found| !found.hard_state().abstaining) {
+    /// A node has made a promise, and a start after a power loss would find this.
+    pub(in crate::walk) fn check_disk(
+        &self,
+        node: usize,
+        found: Option<Restored>,
+        ends_repair: bool,
+    ) -> Verdict {
+        let Record { sent, losses, .. } = &self.records[node];
+        if ends_repair && found.as_ref().is_none_or(|found| found.hard_state().abstaining) {
+            return broken(
+                "abstaining",
+                node,
+                format_args!("says that it is repaired, and its disk does not"),
+            );
+        }
+        let Some(found) = found.filter(|_| losses.is_empty()) else { return Ok(()) };
+        let stored = found.hard_state();
+        if stored.term < sent.term
+            || sent.vote.is_some_and(|(term, vote)| term == stored.term && stored.vote != Some(vote))
+        {
+            return broken(
+                "vote-durable",
+                node,
+                format_args!("promises a term or a vote that its disk lacks"),
+            );
+        }
+        if sent.entry.term == stored.term && found.last() < sent.entry {
+            return broken(
+                "ack-durable",
+                node,
+                format_args!("acknowledges {}, which its disk lacks", sent.entry),
+            );
+        }
+        Ok(())
+    }
+
+    /// A batch is done. Returns whether the disk may hold entries that a leader has replaced.
+    pub(in crate::walk) fn synced(&mut self, node: usize) -> bool {
+        let process = &mut self.records[node].process;
+        process.stalls_since = None;
+        process.drills.checked_sub(1).map(|left| process.drills = left).is_some()
+    }
+
+    /// Damage may bring replaced entries back. A start must not take those for committed.
+    pub(in crate::walk) fn check_damaged(&self, node: usize, found: &Restored, harm: &str) -> Verdict {
+        let index = found.knowledge().commit.min(found.last().index);
+        let start =
+            found.term_starts().iter().rfind(|start| start.index <= index && found.base().index < index);
+        if start.is_none_or(|start| self.is_committed(LogId { index, ..*start })) {
             return Ok(());
         }
-        broken("abstaining", node, format_args!("says that it is repaired, and its disk does not"))
+        broken("commit-quorum", node, format_args!("takes a replaced entry for committed, if it {harm}"))
     }
 
     pub(in crate::walk) fn refused(&self, node: usize, error: &DetachError) -> Verdict {

@@ -1,0 +1,85 @@
+//! A host keeps flight recordings as raft-net does: the erased replica writes them, and one with the types of the state machine replays them.
+
+use raft_core::replica::Plain;
+use raft_core::replica::erased::{AnyApplier, Erased};
+use raft_core::replica::recording::{Ending, Head, Recorder};
+use raft_sim_oracles::failure::FailureKind;
+use raft_sim_oracles::recording::{Replay, replay};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::host::Cluster;
+use super::ledger::Ledger;
+use super::rules::{Verdict, broken};
+use crate::dice::Dice;
+use crate::erased::tools::{Recordings, tape};
+
+/// The bytes before the first frame, and before the body of each: see [`raft_core::replica::recording`].
+const PREFIX: usize = 12;
+
+/// None for a state on disk.
+pub(super) fn begin(replica: &mut Recorder<Erased>, applier: &AnyApplier) -> Option<Recordings> {
+    let (member, boot) = (replica.raft().identity().member, replica.raft().boot());
+    let (program, version, build, number, clock_began_us) = Default::default();
+    let (head, recordings) =
+        (Head { program, version, build, member, boot, number, clock_began_us }, Recordings::default());
+    replica.record_any(head, tape(recordings.clone()), applier).then_some(recordings)
+}
+
+impl Cluster<'_> {
+    /// Ends the recording of a process. Each file must replay, and lead to the beginning of the next one.
+    pub(super) fn replay_recordings(&mut self, node: usize) -> Verdict {
+        let Some(process) = self.nodes.get_mut(node).and_then(|it| it.process.as_mut()) else {
+            return Ok(());
+        };
+        let Some(recordings) = process.recordings.take() else { return Ok(()) };
+        process.replica.end();
+        let mut before: Option<Replay> = None;
+        for file in recordings.files().iter() {
+            self.log.figures.replays += 1;
+            let mut played = match replay::<Plain<Ledger>>(file, None) {
+                Ok(played) => played,
+                Err(error) => {
+                    return broken("recording", node, format_args!("can't read its recording: {error}"));
+                }
+            };
+            before.iter().for_each(|before| played.check_follows(before));
+            match &played.failure {
+                Some(failure) if process.was_damaged && failure.kind == FailureKind::Nondeterminism => break,
+                None if played.ending == Some(Ending::Whole) => before = Some(played),
+                Some(_) | None => {
+                    return broken("recording", node, format_args!("can't replay its recording: {played}"));
+                }
+            }
+            if self.dice.one_in(4) {
+                let error = replay::<Plain<Ledger>>(&of_other_version(file, &mut self.dice), None).err();
+                if error.is_none_or(|error| error.to_string().is_empty()) {
+                    return broken(
+                        "recording",
+                        node,
+                        format_args!("does not refuse a recording of another version"),
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// All checksums are right, and one frame has another layout or another kind.
+fn of_other_version(file: &[u8], d: &mut Dice) -> Vec<u8> {
+    let end_of =
+        |start: usize| Some(start + PREFIX + u32::from_le_bytes(*file.get(start..)?.first_chunk()?) as usize);
+    let bounds: Vec<usize> = std::iter::successors(Some(PREFIX), |start| end_of(*start)).collect();
+    let frame = (d.octaves(6) as usize - 1) % (bounds.len() - 1);
+    let (start, end) = (bounds[frame], bounds[frame + 1]);
+    let mut body = file[start + PREFIX..end].to_vec();
+    match d.below(3) {
+        0 if frame > 0 => body[0] = 1,
+        1 => body.push(u8::MAX),
+        _ => _ = body.pop(),
+    }
+    let (length, checksum) = ((body.len() as u32).to_le_bytes(), xxh3_64(&body).to_le_bytes());
+    let mut other = [&file[..start], &length, &checksum, &body, &file[end..]].concat();
+    other[PREFIX - 1] = d.one_in(4).into();
+    other
+}

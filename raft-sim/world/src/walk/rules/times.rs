@@ -1,0 +1,143 @@
+//! What the settings promise about time: when a request ends, and how long a leader may rely on its followers.
+
+use raft_core::message::Envelope;
+use raft_core::replica::erased::Erased;
+use raft_core::replica::{Outcome, Replica, Ticket};
+use raft_core::{Instant, Member, Raft, Refused};
+use raft_sim_oracles::oracle::is_quorum;
+
+use super::{Asked, ELECTION_TIMEOUT, Rules, Verdict, broken, needs, place_of};
+use crate::walk::ledger::{Balance, Receipt};
+
+/// A request times out between these two times.
+pub(super) struct Timeout {
+    ticket: Ticket,
+    is_query: bool,
+    earliest: u64,
+    latest: u64,
+}
+
+impl Rules {
+    pub(in crate::walk) fn asked(&mut self, node: usize, ticket: Ticket, asked: Asked, now: u64) {
+        let is_query = matches!(asked, Asked::Query(..));
+        // A command may wait for room first.
+        let (timeout, times) = if is_query { (self.read_timeout, 1) } else { (self.proposal_timeout, 2) };
+        self.records[node].process.timeouts.push(Timeout {
+            ticket,
+            is_query,
+            earliest: now + timeout,
+            latest: now + times * timeout,
+        });
+    }
+
+    /// A request ends.
+    pub(in crate::walk) fn check_timeout(
+        &mut self,
+        node: usize,
+        ticket: Ticket,
+        outcome: &Outcome<Receipt, Balance>,
+        now: u64,
+    ) -> Verdict {
+        let timeouts = &mut self.records[node].process.timeouts;
+        let timeout =
+            timeouts.iter().position(|it| it.ticket == ticket).map(|place| timeouts.swap_remove(place));
+        if timeout.is_some_and(|it| now < it.earliest)
+            && matches!(outcome, Outcome::Refused(Refused::TimedOut))
+        {
+            return broken("refusal", node, format_args!("times request {} out before its time", ticket.0));
+        }
+        Ok(())
+    }
+
+    pub(in crate::walk) fn ticked(&mut self, node: usize, now: u64) {
+        self.records[node].process.ticked = now;
+    }
+
+    pub(super) fn note_heard(
+        &mut self,
+        node: usize,
+        Envelope { from, message, .. }: &Envelope,
+        raft: &Raft,
+        now: u64,
+    ) {
+        if message.term() == raft.term() {
+            self.records[node].process.heard[place_of(*from)] = now;
+            if raft.leader() == Some(*from) {
+                self.records[node].followed = (raft.term(), now);
+            }
+        }
+    }
+
+    /// A lease needs a majority that has followed within an election timeout.
+    pub(super) fn check_lease(&self, node: usize, raft: &Raft, reading: Instant, now: u64) -> Verdict {
+        if !raft.has_lease(reading) {
+            return Ok(());
+        }
+        let follows = |member: Member| {
+            let (term, at) = self.records[place_of(member)].followed;
+            place_of(member) == node || (term >= raft.term() && now < at + ELECTION_TIMEOUT)
+        };
+        let although = if self.records[node].process.has_lost_time && !needs(raft.configuration(), node) {
+            "its clock has gone back"
+        } else if raft.term() < self.committed_in {
+            "a later leader has committed"
+        } else if !is_quorum(raft.configuration(), follows) {
+            "no majority has heard it lately"
+        } else {
+            return Ok(());
+        };
+        broken("lease", node, format_args!("has a lease, although {although}"))
+    }
+
+    /// A tick ends all requests whose time is over, and a leadership without a majority or a working disk.
+    pub(super) fn check_overdue(
+        &mut self,
+        node: usize,
+        replica: &Replica<Erased>,
+        reading: Instant,
+        now: u64,
+    ) -> Verdict {
+        let (process, raft) = (&mut self.records[node].process, replica.raft());
+        for (peer, heard) in process.heard.iter_mut().enumerate() {
+            let is_awaited = raft.is_leader() && !raft.is_quiet() && !raft.configuration().is_joint();
+            if peer == node || !is_awaited {
+                *heard = u64::MAX;
+            } else {
+                *heard = now.min(*heard);
+            }
+        }
+        let writes = raft.is_leader()
+            && raft.standing().durable < raft.standing().last.index
+            && !needs(raft.configuration(), node);
+        process.stalls_since = writes.then(|| process.stalls_since.unwrap_or(now));
+        let ticked = std::mem::take(&mut process.ticked);
+        // A late poll may start a timer that is due at once.
+        if ticked == 0 || process.has_bad_clock || replica.next_tick().is_some_and(|due| due <= reading) {
+            return Ok(());
+        }
+        // A command that is committed waits for its response, however long the state machine takes.
+        let has_applied_all = replica.applied() >= raft.standing().commit;
+        if let Some(late) =
+            process.timeouts.iter().find(|it| it.latest <= ticked && (it.is_query || has_applied_all))
+        {
+            return broken(
+                "deadline",
+                node,
+                format_args!("keeps request {} open after its time", late.ticket.0),
+            );
+        }
+        if process.stalls_since.is_some_and(|since| since + 4 * ELECTION_TIMEOUT < ticked) {
+            return broken(
+                "stalled-disk",
+                node,
+                format_args!("leads, while its disk has stood still for four election timeouts"),
+            );
+        }
+        // A new leader also waits for as long as its votes took.
+        let is_heard = |member| ticked.saturating_sub(process.heard[place_of(member)]) < 2 * ELECTION_TIMEOUT;
+        if raft.is_leader() && !is_quorum(raft.configuration(), is_heard) {
+            return broken("outstayed", node, format_args!("leads long after it has last heard a majority"));
+        }
+        Ok(())
+    }
+}
