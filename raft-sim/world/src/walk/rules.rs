@@ -119,7 +119,7 @@ struct OfProcess {
     /// Those of its open requests, and when it last had a tick.
     timeouts: Vec<Timeout>,
     ticked: u64,
-    /// When it last heard each node in its present term, or began to wait for it.
+    /// When it last heard each node in its present term, or began to wait for it. The highest time while it waits for none.
     heard: [u64; MACHINES_MAX],
     /// Its clock has gone back at some time.
     has_bad_clock: bool,
@@ -196,6 +196,9 @@ impl Rules {
     pub(super) fn moved(&mut self, node: usize, raft: &Raft) -> Verdict {
         if raft.is_leader() {
             self.leads(node, raft)?;
+        }
+        if raft.is_quiet() {
+            self.records[node].process.heard.fill(u64::MAX);
         }
         let Standing { commit, last, .. } = raft.standing();
         let before = std::mem::replace(&mut self.records[node].process.last, last);
