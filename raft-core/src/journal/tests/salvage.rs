@@ -260,3 +260,40 @@ fn a_snapshot_that_is_salvaged_is_durable_whatever_names_it() {
     let restored = disk.restart().1;
     assert_eq!(restored.snapshot().map(|snapshot| snapshot.last.index), Some(Index(COVERED as u64)));
 }
+
+/// Four long entries, of which only an unfinished copy has the last one. Returns the name of that copy too.
+fn with_void_end() -> (Disk, Vec<Entry>, String) {
+    let mut node = Node::start(Disk::initialised());
+    for _ in 0..4 {
+        node.append(1, 40_000);
+        node.settle();
+    }
+    let mut files = node.disk.cache.clone();
+    files.values_mut().next_back().expect("the segment has the last name")[2 * SECTOR..].fill(0);
+    let mut disk = Disk::of(&files);
+    perform_until_header(&mut disk, node.disk.recover(OnDamage::Refuse).expect("it is whole").ops());
+    let copy = disk.cache.keys().next_back().expect("it has the last name").clone();
+    (disk, node.log, copy)
+}
+
+fn perform_until_header(disk: &mut Disk, ops: &[DiskOp]) {
+    let is_header =
+        |op: &DiskOp| matches!(op, DiskOp::Write { file, offset: 0, .. } if file.starts_with("segment-"));
+    ops.iter().take_while(|op| !is_header(op)).for_each(|op| disk.perform(op));
+}
+
+#[test]
+fn a_salvage_of_an_unfinished_copy_keeps_the_same_when_it_is_repeated() {
+    let (mut disk, log, _) = with_void_end();
+    for op in ops(&disk) {
+        disk.perform(&op);
+        for lost in [0..0, 0..u32::MAX, 100..101, 200..u32::MAX] {
+            let mut count = 0;
+            let left = disk.power_loss(&mut || {
+                count += 1;
+                !lost.contains(&count)
+            });
+            assert!(commands(&bootstrapped(left)) == log, "without the sectors {lost:?}");
+        }
+    }
+}
