@@ -154,10 +154,12 @@ pub(super) fn keep_void_end(
     config: &JournalConfig,
 ) -> Result<(), RestoreError> {
     let last = found.segments.last_key_value().filter(|(_, segment)| segment.state == HeaderState::Void);
-    if let Some(number) = last.map(|(number, _)| *number)
-        && keep_more(found, directory, config)?
-    {
-        found.damage = Some(Damage::at(number, 0, "the segment has no header"));
+    let Some((&number, _)) = last else { return Ok(()) };
+    match keep_more(found, directory, config) {
+        Ok(true) => found.damage = Some(Damage::at(number, 0, "the segment has no header")),
+        // The log needs no file that can't be read.
+        Ok(false) | Err(RestoreError::Unreadable { .. }) => {}
+        Err(error) => return Err(error),
     }
     Ok(())
 }
@@ -299,9 +301,13 @@ fn read_remains(found: &mut Found, directory: &dyn Directory) -> Result<Remains,
         let is_unnamed = through == u64::MAX && *number > found.hard_state.mark.segment;
         if *number <= through {
             let place = Place { identity_digest: identity_digest(found.identity), segment: *number };
-            let mut intact = intact_batches(directory, place)?;
-            // It may be a copy of the segment before it that was never finished, so it supersedes nothing.
             let is_void = segment.state == HeaderState::Void;
+            let mut intact = match intact_batches(directory, place) {
+                // That may be why it was never finished.
+                Err(RestoreError::Unreadable { .. }) if is_void && is_unnamed => Vec::new(),
+                read => read?,
+            };
+            // It may be a copy of the segment before it that was never finished, so it supersedes nothing.
             if is_unnamed && (is_void || segment.header().is_none() && found.hard_state.mark.segment > 0) {
                 unproven.push((*number, is_void, intact));
                 continue;
@@ -316,12 +322,8 @@ fn read_remains(found: &mut Found, directory: &dyn Directory) -> Result<Remains,
     }
     let mut remains = Remains::default();
     batches.into_iter().rev().for_each(|(number, records)| remains.take_batch(number, records));
-    for (number, is_void, mut intact) in unproven.into_iter().rev() {
-        intact.retain(|(batch, _)| *batch > remains.last_batch);
-        // A part of a copy of the whole log would cut off the rest.
-        if !intact.iter().flat_map(|(_, records)| records).all(|record| remains.has(record)) {
-            intact.into_iter().for_each(|(batch, records)| remains.take_batch(batch, records));
-        } else if is_void {
+    for (number, is_void, intact) in unproven.into_iter().rev() {
+        if !remains.take_unproven(intact) && is_void {
             found.segments.remove(&number);
             found
                 .repairs
@@ -394,12 +396,28 @@ impl Remains {
         }
     }
 
-    /// Whether a record only appends entries that are here.
-    fn has(&self, record: &Record) -> bool {
-        let has_entry = |entry: &Entry| {
-            self.runs.iter().any(|run| run.entries.binary_search_by_key(&entry.id(), Entry::id).is_ok())
-        };
-        matches!(record, Record::Append { entries } if entries.iter().all(has_entry))
+    /// Takes the batches of what may be an unfinished copy. Returns whether they add anything.
+    fn take_unproven(&mut self, batches: Vec<(u64, Vec<Record>)>) -> bool {
+        let (mut adds, last) = (false, self.last_batch);
+        for (number, mut records) in batches.into_iter().filter(|(number, _)| *number > last) {
+            // In a torn copy of the whole log, an entry that is here would cut off those after it.
+            if let [Record::Append { entries }] = &mut records[..] {
+                entries.drain(..entries.iter().take_while(|entry| self.has(entry.id())).count());
+                if entries.is_empty() {
+                    records.clear();
+                }
+            }
+            adds |= !records.is_empty();
+            self.take_batch(number, records);
+        }
+        if !adds {
+            self.last_batch = last;
+        }
+        adds
+    }
+
+    fn has(&self, id: LogId) -> bool {
+        self.runs.iter().any(|run| run.entries.binary_search_by_key(&id, Entry::id).is_ok())
     }
 
     fn doubt(&mut self) {

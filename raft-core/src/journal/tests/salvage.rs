@@ -297,3 +297,46 @@ fn a_salvage_of_an_unfinished_copy_keeps_the_same_when_it_is_repeated() {
         }
     }
 }
+
+/// The first copy was in the cache alone. The power loss takes its batch, and tears the copy that the salvage was writing.
+#[test]
+fn a_torn_copy_of_the_whole_log_cuts_off_no_whole_entries() {
+    let (mut disk, log, copy) = with_void_end();
+    let salvage = ops(&disk);
+    perform_until_header(&mut disk, &salvage);
+    let mut files = disk.cache;
+    files.get_mut(&copy).expect("it stays for now").fill(0);
+    let (_, torn) = files.iter_mut().rfind(|(name, _)| name.starts_with("segment-")).expect("it was begun");
+    torn[100 * SECTOR..101 * SECTOR].fill(0);
+    let kept = commands(&bootstrapped(Disk::of(&files)));
+    assert!(kept.starts_with(&log[..3]), "{} entries are kept", kept.len());
+}
+
+#[test]
+fn an_unfinished_copy_that_is_unreadable_costs_nothing() {
+    use crate::journal::{Files, ReadFailed};
+    struct BadSector(Files);
+    impl Directory for BadSector {
+        fn names(&self) -> Result<Vec<String>, ReadFailed> {
+            self.0.names()
+        }
+        fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+            if self.0.keys().rfind(|name| name.starts_with("segment-")).is_some_and(|last| last == file)
+                && offset.saturating_add(bytes) > 2 * SECTOR as u64
+            {
+                return Err(ReadFailed::Failed("input/output error".into()));
+            }
+            self.0.read(file, offset, bytes)
+        }
+    }
+    let (Node { mut disk, .. }, places) = survivor();
+    let start = disk.recover(OnDamage::Refuse).expect("it is whole");
+    perform_until_header(&mut disk, start.ops());
+    let last = |recovery: Recovery| recovery.finish().1.last.index;
+    let mut directory = BadSector(disk.cache);
+    let salvaged = Recovery::salvage(config(), &directory).map(last);
+    let (file, at) = &places[COVERED - 1][0];
+    directory.0.get_mut(file).expect("it has a later entry too")[at + 60] ^= 1;
+    let started = Recovery::start(config(), &directory, OnDamage::Abstain).map(last);
+    assert_eq!([salvaged, started], [Ok(Index(8)), Ok(Index(8))]);
+}
