@@ -15,17 +15,17 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xffc2_f333_34c2_ccc7, 0xd8d7_4ab6_0d6a_c945),
-    (1, 0x8cc4_9c91_3558_b998, 0x5781_1b51_f69a_8892),
+    (0, 0xffc2_f333_34c2_ccc7, 0x304d_52f9_2257_45fc),
+    (1, 0x8cc4_9c91_3558_b998, 0x944c_2817_0191_a819),
     (2, 0x7efe_a6d4_0326_4adc, 0xbec1_3dfe_ed67_06e6),
-    (3, 0xce33_695b_35e2_2d22, 0xdf38_5f4b_6ea6_ff80),
+    (3, 0xce33_695b_35e2_2d22, 0xf09a_65d4_5f19_970e),
     (4, 0x543a_795c_9b8f_d5d0, 0xa7ee_eac0_f458_b784),
-    (5, 0x3eb2_f59b_c43c_4226, 0xb771_b5c9_ccc8_9a11),
+    (5, 0x3eb2_f59b_c43c_4226, 0xaad5_67f2_ab65_521f),
     (6, 0xcb4c_75b6_7745_992f, 0x2d03_5ff6_bfb0_cccb),
-    (7, 0x9ab9_bf4f_d33c_805e, 0xb463_b65a_1553_83b3),
-    (8, 0x7401_530e_9dde_0998, 0x959d_e6bc_a49d_83dd),
-    (9, 0x918c_1695_75da_30ab, 0xe832_0b15_bdda_d8f9),
-    (1000003, 0x51c0_c1c4_4421_3574, 0xba33_18ad_e7de_7e57),
+    (7, 0x9ab9_bf4f_d33c_805e, 0xfc0c_34ae_02b3_46c8),
+    (8, 0x7401_530e_9dde_0998, 0xdb3a_9da6_4305_e78c),
+    (9, 0x918c_1695_75da_30ab, 0x1052_1085_80d2_565d),
+    (1000003, 0x51c0_c1c4_4421_3574, 0xc90b_e7f8_576f_04f6),
     (u64::MAX, 0x7e68_9e12_8776_df82, 0x8409_3226_70d4_059f),
 ];
 

@@ -1,10 +1,6 @@
 //! Very late datagrams do no lasting harm to a link.
 
-use raft_core::message::Envelope;
-use raft_core::wire::WireConfig;
-use raft_core::{Boot, Span};
-
-use super::{Pair, heartbeat, member};
+use super::*;
 use crate::wire::datagrams;
 
 /// After a late message of an earlier boot, the next message without a link looks like a restart.
@@ -35,4 +31,48 @@ fn a_dead_link_is_given_up_in_time_although_its_only_round_trip_took_very_long()
     pair.send_appends(1);
     pair.run(23_000);
     assert_eq!((pair.figures().is_up, pair.figures().queue_bytes), (false, 0));
+}
+
+#[test]
+fn a_late_packet_of_an_earlier_start_resets_nothing() {
+    let mut pair = Pair::new(20);
+    pair.send(&append(0, 100));
+    pair.run_until(|pair| pair.path.values().any(|(from, _)| *from == 1));
+    let (_, (_, late)) = pair.path.pop_last().unwrap();
+    for start in 3..6 {
+        pair.links[1] = links(1, start);
+        pair.send(&append(start, 100));
+        pair.run(500);
+        (pair.arrived, pair.sent_bytes) = (Vec::new(), 0);
+        pair.send(&forward(start, 1_000_000));
+        for _ in 0..20 {
+            pair.run(if pair.arrived.is_empty() { 100 } else { 0 });
+            pair.links[0].handle_datagram(pair.now, member(1), &late).unwrap();
+        }
+        assert!(pair.arrived == [forward(start, 1_000_000)], "start {start}");
+        assert!(pair.sent_bytes < 1_060_000, "start {start}: {}", pair.sent_bytes);
+    }
+}
+
+/// That packet looks like a new start.
+#[test]
+fn the_late_first_packet_of_an_earlier_start_costs_two_round_trips() {
+    for start in 3..6 {
+        let mut pair = Pair::new(20);
+        let late = transmitted(&mut links(0, start), pair.now, &heartbeat(0)).remove(0);
+        pair.links[1].handle_datagram(pair.now, member(0), &late).unwrap();
+        pair.send(&append(0, 100));
+        let took_ms = pair.run_until(|pair| pair.arrived.contains(&append(0, 100)));
+        assert!(took_ms <= 2 * 20 + 10 + 5, "{took_ms} ms");
+    }
+}
+
+#[test]
+fn such_a_packet_loses_no_message_that_its_receiver_sends_after_it() {
+    let (mut pair, answer) = (Pair::new(20), Envelope { from: member(1), to: member(0), ..heartbeat(0) });
+    let late = transmitted(&mut links(1, 3), pair.now, &answer).remove(0);
+    pair.links[0].handle_datagram(pair.now, member(1), &late).unwrap();
+    let sent = pair.send_appends(10);
+    pair.run(1_000);
+    assert!(pair.arrived == sent, "{} have arrived", pair.arrived.len());
 }
