@@ -34,7 +34,11 @@ fn send(cluster: &Cluster, clients: usize, command: impl Fn(u64) -> Option<Strin
             let (mut full, mut turn) = (vec![false; nodes.len()], first);
             let is_done = eventually("a command is done, or no node has room", || {
                 turn = (turn + 1) % nodes.len();
-                let status = nodes[turn].post("/command", &text).unwrap().status;
+                let Ok(status) = nodes[turn].post("/command", &text).map(|response| response.status) else {
+                    // On a slow machine, a node closes a connection that has been idle for a minute.
+                    nodes[turn] = Connection::open(ports[turn]).unwrap();
+                    return None;
+                };
                 full[turn] = status == 507;
                 let is_full = full.iter().filter(|full| **full).count() * 2 > nodes.len();
                 matches!(status, 200 | 404).then_some(true).or(is_full.then_some(false))
