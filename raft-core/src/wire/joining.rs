@@ -178,10 +178,7 @@ impl Joining {
                 bytes == peer.bytes && bytes <= self.bytes_max,
                 "the half-joined bytes are those of the messages, and bounded",
             )?;
-            check(
-                peer.messages.values().all(|half| half.pieces.len() < half.header.count as usize),
-                "a message is joined with its last piece",
-            )
+            peer.messages.values().try_for_each(Half::check_invariants)
         })
     }
 }
@@ -245,6 +242,15 @@ impl Half {
             self.bytes += piece.len();
             self.pieces.insert(*at, piece.into());
         }
+    }
+
+    fn check_invariants(&self) -> Checked {
+        check(
+            self.pieces.len() + self.parities.len() < self.header.count as usize,
+            "a message is joined as soon as its pieces and their parity suffice",
+        )?;
+        let bytes: usize = self.pieces.values().chain(self.parities.values()).map(|piece| piece.len()).sum();
+        check(bytes == self.bytes, "the bytes of a half-joined message are those of its pieces")
     }
 
     /// Joins the pieces. All of them arrived, so the allocation is no larger than the received bytes.

@@ -9,6 +9,9 @@ use crate::dice::Dice;
 /// A walk has so many rounds, of about so many steps and a calm.
 const ROUNDS: u64 = 3;
 const STEPS: u64 = 64;
+/// One walk in so many has a further round, with a flood in its middle.
+const FLOODS: u64 = 12;
+
 /// One walk in so many is that of two links.
 const PAIRS: u64 = 10;
 
@@ -112,6 +115,8 @@ pub(crate) enum Move {
     RollBack,
     /// Those two, with a heartbeat interval between them.
     Rewind,
+    /// One move is made dozens or thousands of times.
+    Flood,
 }
 
 use Move::*;
@@ -186,8 +191,11 @@ const OF_PAIRS: [Move; 10] = [Beat, Wait, Release, Isolate, CutLink, Mend, Link,
 
 fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
     let mut steps = Vec::new();
-    for _ in 0..ROUNDS {
-        let mut sum = 0;
+    for round in 0..=ROUNDS {
+        if round == ROUNDS && !d.one_in(FLOODS) {
+            break;
+        }
+        let (first, mut sum) = (steps.len(), 0);
         let sums = PHRASES.map(|(odds, weight, phrase)| {
             let is_on =
                 d.one_in(odds) && (!is_of_pair || phrase.iter().all(|(what, _)| OF_PAIRS.contains(what)));
@@ -207,6 +215,10 @@ fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
                 let drawn = d.below(sum);
                 to_come.extend(PHRASES[sums.partition_point(|sum| *sum <= drawn)].2.iter().rev());
             }
+        }
+        if round == ROUNDS {
+            let flood = Step { what: Flood, at: d.pick(&[Focus, Leader]), inputs: None, dice: d.split() };
+            steps.insert(first.midpoint(steps.len()), flood);
         }
         steps.push(Step { what: Calm, at: Focus, inputs: None, dice: d.split() });
     }

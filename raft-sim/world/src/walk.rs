@@ -8,10 +8,12 @@
 //!       `-> pair.rs: links alone                                `-> rules.rs
 //! ```
 
+mod audits;
 mod calm;
 mod commands;
 mod damage;
 mod false_starts;
+mod floods;
 mod host;
 mod inputs;
 mod ledger;

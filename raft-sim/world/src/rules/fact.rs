@@ -418,6 +418,8 @@ pub(crate) enum Tape {
     Whole,
     Cut,
     Flipped,
+    /// Zeros follow its last frame, as after a power loss.
+    Padded,
 }
 
 /// What a process has handled.

@@ -26,6 +26,11 @@ pub(super) fn run_all(report: &mut RunReport) {
             (Tally::WalkRequests, figures.served),
             (Tally::WalkReplays, figures.replays),
             (Tally::WalkFalseStarts, figures.false_starts),
+            (Tally::WalkFloods, figures.floods),
+            (Tally::WalkAudits, figures.audits),
+            (Tally::WalkDrills, figures.drills),
+            (Tally::WalkEarlyTicks, figures.early_ticks),
+            (Tally::WalkFlawedCommands, figures.flawed),
             (Tally::WalksWithoutQuorum, figures.has_lost_quorum.into()),
         ];
         counts.into_iter().for_each(|(tally, count)| report.counts.tally_many(tally, count));

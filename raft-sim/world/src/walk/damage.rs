@@ -54,6 +54,7 @@ impl Cluster<'_> {
             if let Some(harm) = rot(&mut disk, &mut self.dice)
                 && let Ok(recovery) = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Abstain)
             {
+                self.log.figures.drills += 1;
                 self.rules.check_damaged(node, &recovery.finish().1, &harm)?;
             }
         }

@@ -9,6 +9,7 @@ use raft_core::replica::store::OnDisk;
 use raft_core::replica::{ActionOf, DetachError, Plain, ReplicaAction, Scrubber, SnapshotJob, Work};
 use raft_core::{ClusterId, Configuration, Epoch, Identity, Incarnation, Instant, Member, NodeId, Standing};
 
+use super::audits::Audit;
 use super::inputs::{Input, Inputs};
 use super::ledger::{Ledger, Store};
 use super::log::Log;
@@ -59,6 +60,7 @@ pub(super) struct Process {
     /// Its applier has read a snapshot, and its replica does not know yet.
     pub(super) has_restored: bool,
     pub(super) has_put_off: bool,
+    pub(super) audit: Audit,
     pub(super) recordings: Option<Recordings>,
     pub(super) wants_new_recording: bool,
     /// Its state has changed in a way that no recording has.
@@ -247,13 +249,14 @@ impl Cluster<'_> {
                 self.inputs.add(node, Input::Work(work), &mut self.dice);
             }
             self.log.look(node, process.replica.raft());
-            return self.rules.rests(node, &process.replica, now, self.log.now);
+            self.rules.rests(node, &process.replica, now, self.log.now)?;
+            return self.audit(node);
         }
         broken("busy-loop", node, format_args!("has actions without end"))
     }
 
     fn act(&mut self, node: usize, action: ActionOf<Erased>) -> Verdict {
-        let Some(process) = &self.nodes[node].process else { return Ok(()) };
+        let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         let input = match action {
             ReplicaAction::Send(envelope) => {
                 self.log.sent(node, &envelope);
@@ -263,15 +266,16 @@ impl Cluster<'_> {
                 if ends_repair
                     || (is_promise && !process.replica.is_disk_idle() && self.dice.one_in(POWER_LOSS_ODDS))
                 {
-                    let mut disk = self.nodes[node].disk.clone();
-                    disk.power_loss(&mut || false);
-                    let recovery = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Refuse);
-                    self.rules.check_disk(node, recovery.ok().map(|it| it.finish().1), ends_repair)?;
+                    let found = self.after_power_loss(self.nodes[node].disk.clone());
+                    self.rules.check_disk(node, &found, ends_repair)?;
                 }
                 self.inputs.send(node, place_of(envelope.to), envelope, &mut self.dice);
                 return Ok(());
             }
-            ReplicaAction::Disk(batch) => Input::Batch(batch.ops),
+            ReplicaAction::Disk(batch) => {
+                process.audit.note(&batch.ops);
+                Input::Batch(batch.ops)
+            }
             ReplicaAction::Receive(job) => Input::Receive(job.ops),
             ReplicaAction::Load(job) => Input::Load(Box::new(job)),
             ReplicaAction::TakeSnapshot(job) => {
@@ -362,6 +366,7 @@ impl Cluster<'_> {
         self.perform(node, recovery.ops())?;
         self.try_false_start(node, &recovery)?;
         let (journal, restored) = recovery.finish();
+        self.rules.check_knowledge(node, &restored)?;
         let (mut config, now) = (self.settings.replica.clone(), self.reading(node));
         config.raft.priority = self.settings.priorities[node];
         if self.settings.varies_sessions {
@@ -403,6 +408,7 @@ impl Cluster<'_> {
             awaits_poll,
             has_restored,
             has_put_off,
+            audit: Audit::Nothing,
             recordings,
             wants_new_recording: false,
             was_damaged: false,

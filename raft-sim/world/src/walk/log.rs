@@ -18,6 +18,11 @@ pub(crate) struct Figures {
     pub(crate) served: u64,
     pub(crate) replays: u64,
     pub(crate) false_starts: u64,
+    pub(crate) floods: u64,
+    pub(crate) audits: u64,
+    pub(crate) drills: u64,
+    pub(crate) early_ticks: u64,
+    pub(crate) flawed: u64,
     pub(crate) has_lost_quorum: bool,
 }
 

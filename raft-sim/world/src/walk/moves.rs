@@ -12,6 +12,7 @@ use raft_core::replica::Plain;
 use raft_core::replica::erased::{AnyCommand, AnyQuery};
 use raft_core::{Config, Instant, Member, Span, Target};
 
+use super::audits::Audit;
 use super::commands::{Command, Flaw};
 use super::host::{Cluster, Node};
 use super::inputs::Input;
@@ -87,6 +88,7 @@ impl Cluster<'_> {
                 self.wait(1)?;
                 return self.roll_back(node);
             }
+            Move::Flood => return self.flood(node, d),
             Move::RollBack => return self.roll_back(node),
             _ => return self.order(what, node),
         }
@@ -126,6 +128,7 @@ impl Cluster<'_> {
                 let alarm = d.one_in(8).then(|| d.below(2 * ELECTION_TIMEOUT));
                 let padding = filler(if d.one_in(4) { self.settings.padding + d.octaves(10) } else { 0 });
                 let flaw = d.one_in(64).then(|| d.pick(&[Flaw::Unwritable, Flaw::Unreadable]));
+                self.log.figures.flawed += u64::from(flaw.is_some());
                 let command =
                     AnyCommand::new::<Plain<Ledger>>(Command { attempt, frees_room, alarm, padding, flaw });
                 let ticket = if d.one_in(8) {
@@ -191,7 +194,7 @@ impl Cluster<'_> {
                 replica.reconfigure(now, config).expect("these settings are valid");
             }
             Move::Seal => {
-                process.wants_new_recording = true;
+                (process.wants_new_recording, process.audit) = (true, Audit::ToSeal);
                 replica.seal();
             }
             Move::DiskLow => {

@@ -143,10 +143,21 @@ impl Pair<'_> {
                 (0..d.octaves(3))
                     .try_for_each(|_| self.send(node, d.place(URGENT + 1), d.octaves(octaves)))?;
             }
+            Move::Flood => self.flood(node, d)?,
             _ => {}
         }
         self.poll(node)?;
         self.pass(self.path.latency * step.inputs.unwrap_or(u64::MAX).min(16) / 4)
+    }
+
+    /// Many messages of one kind, or a few of the longest.
+    fn flood(&mut self, node: usize, d: &mut Dice) -> Verdict {
+        let (kind, is_long) = (d.place(URGENT + 1), d.one_in(2));
+        self.log.figures.floods += 1;
+        for _ in 0..if is_long { d.octaves(3) } else { super::floods::count(6, d) } {
+            self.send(node, kind, if is_long { (39 << 10) - d.octaves(15) } else { d.octaves(10) })?;
+        }
+        Ok(())
     }
 
     fn calm(&mut self, node: usize) -> Verdict {

@@ -1,6 +1,7 @@
 //! The rules of a walk: what nodes commit and promise, and why they may stop. They have the names of the rules of a run, and keep
 //! much less, since an input must cost little.
 
+mod disks;
 mod losses;
 mod requests;
 mod status;
@@ -12,8 +13,8 @@ use raft_core::message::{Envelope, Message, RequestVote};
 use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
 use raft_core::{
-    ChangeId, ChangeOutcome, Configuration, FeatureLevel, Index, Instant, LogId, Member, MemberSet, Raft,
-    RoleChange, Standing, Target, Term, Violation,
+    ChangeId, ChangeOutcome, Configuration, FeatureLevel, Index, Instant, Knowledge, LogId, Member,
+    MemberSet, Raft, RoleChange, Standing, Target, Term, Violation,
 };
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
@@ -106,6 +107,8 @@ struct Record {
     copied_at: Option<usize>,
     /// When it last took a message of a leader, with its term.
     followed: (Term, u64),
+    /// What its disk knew when it was last read, unless it has lost something since.
+    known: Option<Knowledge>,
     process: OfProcess,
 }
 

@@ -40,6 +40,7 @@ impl Cluster<'_> {
                 && early.0 > now.0 - span
                 && self.dice.one_in(EARLY_ODDS)
             {
+                self.log.figures.early_ticks += 1;
                 process.replica.tick(early);
                 if process.replica.poll_action().is_some() {
                     return broken(

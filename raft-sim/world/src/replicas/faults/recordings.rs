@@ -1,4 +1,4 @@
-//! The file of a flight recording is cut off, or has a flipped bit.
+//! The file of a flight recording is cut off, has a flipped bit, or ends in zeros.
 
 use super::{Host, Tape};
 
@@ -15,6 +15,10 @@ pub(super) fn spoil(Host { env, .. }: &mut Host<'_, '_>, file: &mut Vec<u8>) -> 
         2 => {
             file[place] ^= 1;
             Tape::Flipped
+        }
+        3 => {
+            file.resize(file.len() + place + 1, 0);
+            Tape::Padded
         }
         _ => Tape::Whole,
     }

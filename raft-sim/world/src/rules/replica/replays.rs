@@ -83,7 +83,7 @@ impl Replays {
             (Tape::Whole, Some(Ending::Whole)) => self.last[node] = Some(Box::new(replay)),
             // A cut may lie between two frames, and a flipped length may reach beyond the end.
             (Tape::Cut, Some(Ending::Cut | Ending::Whole))
-            | (Tape::Flipped, Some(Ending::Cut | Ending::Damaged(_))) => {}
+            | (Tape::Flipped | Tape::Padded, Some(Ending::Cut | Ending::Damaged(_))) => {}
             (_, ending) => return broken(format!("is wrongly taken for {ending:?}")),
         }
         Ok(())

@@ -5,7 +5,7 @@ use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::Erased;
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{DetachError, Replica, StopReason};
-use raft_core::{Configuration, Index, LogId, Member, Raft, RestoreError, Restored};
+use raft_core::{Configuration, Index, Member, Raft, RestoreError};
 
 use super::{End, Loss, OfProcess, Promises, Record, Rules, Verdict, broken, holds, needs, place_of};
 use crate::disk::DiskError;
@@ -60,60 +60,6 @@ impl Rules {
         let Message::AppendAcknowledgement(it) = &envelope.message else { return false };
         !*has_unread_rot
             && process.target.take_if(|(term, last)| *term == it.term && *last <= it.matched).is_some()
-    }
-
-    /// A node has made a promise, and a start after a power loss would find this.
-    pub(in crate::walk) fn check_disk(
-        &self,
-        node: usize,
-        found: Option<Restored>,
-        ends_repair: bool,
-    ) -> Verdict {
-        let Record { sent, losses, .. } = &self.records[node];
-        if ends_repair && found.as_ref().is_none_or(|found| found.hard_state().abstaining) {
-            return broken(
-                "abstaining",
-                node,
-                format_args!("says that it is repaired, and its disk does not"),
-            );
-        }
-        let Some(found) = found.filter(|_| losses.is_empty()) else { return Ok(()) };
-        let stored = found.hard_state();
-        if stored.term < sent.term
-            || sent.vote.is_some_and(|(term, vote)| term == stored.term && stored.vote != Some(vote))
-        {
-            return broken(
-                "vote-durable",
-                node,
-                format_args!("promises a term or a vote that its disk lacks"),
-            );
-        }
-        if sent.entry.term == stored.term && found.last() < sent.entry {
-            return broken(
-                "ack-durable",
-                node,
-                format_args!("acknowledges {}, which its disk lacks", sent.entry),
-            );
-        }
-        Ok(())
-    }
-
-    /// A batch is done. Returns whether the disk may hold entries that a leader has replaced.
-    pub(in crate::walk) fn synced(&mut self, node: usize) -> bool {
-        let process = &mut self.records[node].process;
-        process.stalls_since = None;
-        process.drills.checked_sub(1).map(|left| process.drills = left).is_some()
-    }
-
-    /// Damage may bring replaced entries back. A start must not take those for committed.
-    pub(in crate::walk) fn check_damaged(&self, node: usize, found: &Restored, harm: &str) -> Verdict {
-        let index = found.knowledge().commit.min(found.last().index);
-        let start =
-            found.term_starts().iter().rfind(|start| start.index <= index && found.base().index < index);
-        if start.is_none_or(|start| self.is_committed(LogId { index, ..*start })) {
-            return Ok(());
-        }
-        broken("commit-quorum", node, format_args!("takes a replaced entry for committed, if it {harm}"))
     }
 
     pub(in crate::walk) fn refused(&self, node: usize, error: &DetachError) -> Verdict {
@@ -199,6 +145,7 @@ impl Rules {
     pub(in crate::walk) fn lost(&mut self, node: usize, loss: Loss) {
         let record = &mut self.records[node];
         record.losses.push(loss);
+        record.known = None;
         record.has_unread_rot |= loss == Loss::Rot;
         if loss == Loss::Rollback {
             (record.sent, record.was_rolled_back, record.is_recalling) = (record.heard, true, true);
