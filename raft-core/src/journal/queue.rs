@@ -469,20 +469,26 @@ impl Journal {
     }
 
     /// Removes files that the durable record before these operations has made obsolete: segments whose entries are all discarded,
-    /// and older snapshots. Recovery follows the same rule.
+    /// and older snapshots.
     fn remove_outdated(&mut self, snapshot_before: u64, ops: &mut Vec<DiskOp>) {
         assert!(
             matches!(ops.last(), Some(DiskOp::Sync { .. })),
             "a file goes after the record that replaces it is synced"
         );
         let before = ops.len();
-        while let Some(after) = self.segments.get(1)
-            && after.first_index.previous() <= self.base.through.index
-        {
-            let Some(segment) = self.segments.pop_front() else { break };
+        let may_be_first = |segment: &LiveSegment| segment.first_index.previous() <= self.base.through.index;
+        let outdated = self.segments.iter().rposition(may_be_first).unwrap_or(0);
+        // One that was begun among entries that are replaced must not become the first, or a start would miss those before it. So the
+        // newest one goes alone, and cuts all others off.
+        let is_cut_off = !self.segments.iter().take(outdated).all(may_be_first);
+        for segment in self.segments.drain(..outdated) {
             assert!(segment.number != self.position.segment, "the segment in use stays");
             self.index.forget_segment(segment.number);
             ops.push(DiskOp::Remove { file: segment::file_name(segment.number) });
+        }
+        if is_cut_off {
+            ops.push(DiskOp::SyncDirectory);
+            ops[before..].rotate_right(2);
         }
         for serial in self.snapshots.take_outdated(self.base.file, snapshot_before) {
             ops.push(DiskOp::Remove { file: snapshot::file_name(serial) });

@@ -56,10 +56,10 @@ impl Journal {
     /// if it is removed already.
     pub(crate) fn retire_segment(&mut self, number: u64) -> Option<Index> {
         let place = self.segments.iter().position(|segment| segment.number == number)?;
-        let is_last = number == self.position.segment;
-        self.must_roll |= is_last;
-        // Segments are removed in order.
-        let ends = self.segments.iter().skip(1).take(place + 1).map(|next| next.first_index.previous());
-        ends.chain(is_last.then_some(self.written_through)).max()
+        // It goes when a later one can be the first. After a truncation, those may all begin beyond the end of the log.
+        let ends = self.segments.iter().skip(place + 1).map(|later| later.first_index.previous());
+        let end = ends.min().filter(|end| *end <= self.written_through);
+        self.must_roll |= end.is_none();
+        Some(end.unwrap_or(self.written_through))
     }
 }

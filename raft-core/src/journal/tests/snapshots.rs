@@ -583,3 +583,51 @@ fn queued_writes_that_name_the_same_content_take_their_own_files() {
     assert_eq!(files.count(), 1);
     assert_eq!(Node::start(node.disk).state.snapshot, Some(meta(id(1, 1), &[])));
 }
+
+/// Entries through 40 fill several segments, and all but the first are replaced by one.
+fn with_replaced_segments() -> Node {
+    let mut node = Node::start(Disk::initialised());
+    node.submit(Write { hard_state: Some(voted(2)), ..Write::default() });
+    for _ in 0..40 {
+        node.append(1, 10);
+        node.settle();
+    }
+    node.submit(Write {
+        truncate_from: Some(Index(2)),
+        append: [entry(2, 2, 10)].into(),
+        ..Write::default()
+    });
+    node.settle();
+    assert!(segments(&node) > 5);
+    node
+}
+
+fn segments(node: &Node) -> usize {
+    node.disk.cache.keys().filter(|name| name.starts_with("segment")).count()
+}
+
+#[test]
+fn segments_of_replaced_entries_go_before_the_log_is_as_long_again_and_no_crash_makes_that_damage() {
+    let (mut node, mut dice) = (with_replaced_segments(), 0x5EED);
+    node.append(2, 3_000);
+    node.settle();
+    let snapshot = Step::Own { last: id(2, 3), content: content(100, 1), through: id(2, 3) };
+    carry_out(&mut node, vec![snapshot], &mut |disk, op, _| {
+        for crashed in crashes(disk, op, &mut dice) {
+            assert_eq!(
+                crashed.recover(OnDamage::Refuse).expect("a crash is not damage").finish().1.last(),
+                id(2, 3)
+            );
+        }
+    });
+    assert_eq!(segments(&node), 1);
+}
+
+#[test]
+fn the_repair_of_a_segment_of_replaced_entries_waits_for_no_further_entry() {
+    let mut node = with_replaced_segments();
+    assert_eq!(node.journal.retire_segment(3), Some(Index(2)));
+    let snapshot = Step::Own { last: id(2, 2), content: content(100, 1), through: id(2, 2) };
+    carry_out(&mut node, vec![snapshot], &mut |_, _, _| {});
+    assert_eq!(segments(&node), 1);
+}
