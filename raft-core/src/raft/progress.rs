@@ -19,6 +19,10 @@ use crate::types::{Boot, FeatureLevel, Index, Instant, Round};
 /// A probe is short, because nothing else is sent before it is answered.
 pub(super) const PROBE_BYTES_MAX: u64 = 1_024;
 
+/// After so many probes in one round, a gap on a link waits for a later round. Each append behind a gap is refused, and each return
+/// sends a whole window again: late refusals would multiply the traffic.
+const PROBES_MAX: u8 = 4;
+
 /// How a peer is brought up to date.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Mode {
@@ -77,6 +81,8 @@ pub(crate) struct Progress {
     pub(crate) round_asked: Round,
     /// That round when the last probe left.
     round_probed: Round,
+    /// How many have left in it.
+    probes: u8,
     /// The highest round in which the peer said that it is quiet.
     pub(crate) quiet: Round,
     /// The latest feature level that the peer knows.
@@ -113,6 +119,7 @@ impl Progress {
             round: Round(0),
             round_asked: Round(0),
             round_probed: Round(0),
+            probes: 0,
             quiet: Round(0),
             feature_level: FeatureLevel::default(),
             commit_told: Index(0),
@@ -245,7 +252,11 @@ impl Progress {
     pub(crate) fn sent(&mut self, want: Want, last: Index, bytes: u64, at: Instant) {
         let append = Sent::new(want.first, last, bytes, at);
         match &mut self.mode {
-            Mode::Probe { sent } => (*sent, self.round_probed) = (Some(append), self.round_asked),
+            Mode::Probe { sent } => {
+                self.probes =
+                    if self.round_probed == self.round_asked { self.probes.saturating_add(1) } else { 1 };
+                (*sent, self.round_probed) = (Some(append), self.round_asked);
+            }
             Mode::Pipeline(window) if window.is_question_due => {
                 (window.waits_since, window.is_question_due) = (at, false);
             }
@@ -367,6 +378,7 @@ impl Progress {
             return;
         }
         let is_settled = match self.room {
+            Some(_) if refused > peer_last && self.has_returned_often() => true,
             Some(_) => peer_last < self.matched, // An acknowledgement has overtaken this answer.
             None => refused > peer_last && self.note_gap(peer_last, refused, now, config),
         };
@@ -377,6 +389,12 @@ impl Progress {
         self.next = after.min(refused).max(self.matched.next());
         self.probe();
         (self.is_starting, self.is_new) = (false, false);
+    }
+
+    fn has_returned_often(&self) -> bool {
+        matches!(self.mode, Mode::Pipeline(_))
+            && self.round_probed == self.round_asked
+            && self.probes >= PROBES_MAX
     }
 
     /// When an answer is overdue.
@@ -426,6 +444,27 @@ mod tests {
     use crate::membership::Configuration;
     use crate::snapshot::SnapshotMeta;
     use crate::types::LogId;
+
+    #[test]
+    fn late_refusals_on_a_link_send_a_window_only_a_few_times_in_a_round() {
+        let (config, now, end) = (Config::default(), Instant(0), Index(100));
+        let mut peer = Progress::new(Index(1), now, Some(1 << 20));
+        let appends_after = |peer: &mut Progress, refusals| {
+            let mut appends = 0;
+            for _ in 0..refusals {
+                peer.reject(Index(50), Some(Index(10)), Index(10), now, &config);
+                while let Some(want) = peer.wants(&config, end) {
+                    peer.sent(want, want.first, 1, now);
+                    peer.acknowledge(Index(10), now);
+                    appends += 1;
+                }
+            }
+            appends
+        };
+        assert!(appends_after(&mut peer, 50) <= 400);
+        peer.round_asked = Round(1);
+        assert_eq!(appends_after(&mut peer, 1), 90);
+    }
 
     #[test]
     fn a_snapshot_begins_anew_only_for_a_peer_that_has_missed_it() {
