@@ -12,6 +12,9 @@ const STEPS: u64 = 64;
 /// One walk in so many has a further round, with a flood in its middle.
 const FLOODS: u64 = 12;
 
+/// One walk of a cluster in so many ends with a checkup.
+const CHECKUPS: u64 = 2;
+
 /// One walk in so many is that of two links.
 const PAIRS: u64 = 10;
 
@@ -117,6 +120,8 @@ pub(crate) enum Move {
     Rewind,
     /// One move is made dozens or thousands of times.
     Flood,
+    /// A calm, after which one feature must have its effect.
+    Checkup,
 }
 
 use Move::*;
@@ -221,6 +226,9 @@ fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
             steps.insert(first.midpoint(steps.len()), flood);
         }
         steps.push(Step { what: Calm, at: Focus, inputs: None, dice: d.split() });
+    }
+    if !is_of_pair && d.one_in(CHECKUPS) {
+        steps.push(Step { what: Checkup, at: Any, inputs: None, dice: d.split() });
     }
     steps
 }

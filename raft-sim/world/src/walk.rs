@@ -10,6 +10,7 @@
 
 mod audits;
 mod calm;
+mod checkups;
 mod commands;
 mod damage;
 mod false_starts;

@@ -31,6 +31,9 @@ pub(super) fn run_all(report: &mut RunReport) {
             (Tally::WalkDrills, figures.drills),
             (Tally::WalkEarlyTicks, figures.early_ticks),
             (Tally::WalkFlawedCommands, figures.flawed),
+            (Tally::WalkCheckups, figures.checkups),
+            (Tally::WalkResumptions, figures.resumptions),
+            (Tally::WalkSpoiledHandovers, figures.spoiled_handovers),
             (Tally::WalksWithoutQuorum, figures.has_lost_quorum.into()),
         ];
         counts.into_iter().for_each(|(tally, count)| report.counts.tally_many(tally, count));

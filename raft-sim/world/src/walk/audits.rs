@@ -2,16 +2,19 @@
 //! rules get what a start would find.
 
 use raft_core::journal::{DiskOp, OnDamage, Recovery};
-use raft_core::{RestoreError, Restored};
+use raft_core::{Entry, RestoreError, Restored};
 
 use super::host::Cluster;
 use super::rules::{Verdict, broken};
 use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
-use crate::disk_ops::SEGMENTS;
+use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable};
 
 /// The sectors of a segment before its batches: see `docs/formats.md`.
 const HEADERS: u64 = 2;
+
+/// The head and the checksums of a snapshot of a walk take fewer bytes.
+const SNAPSHOT_OVERHEAD: u64 = 5 << 10;
 
 /// What is looked up when a disk is next at rest.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,6 +52,47 @@ impl Cluster<'_> {
         Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Refuse).map(|it| it.finish().1)
     }
 
+    /// A batch is performed. If it has replaced a snapshot, a start must miss the segments before the last one.
+    pub(super) fn audit_compaction(&mut self, node: usize, batch: &[DiskOp]) -> Verdict {
+        if !batch.iter().any(|op| matches!(op, DiskOp::Remove { file } if file.starts_with(SNAPSHOTS))) {
+            return Ok(());
+        }
+        let disk = &self.nodes[node].disk;
+        let segments = || disk.names().filter(|name| name.starts_with(SEGMENTS));
+        let older @ 1.. = segments().count().saturating_sub(1) else { return Ok(()) };
+        let mut copy = disk.clone();
+        segments().take(older).for_each(|name| _ = copy.lose(name));
+        if self.after_power_loss(copy).is_ok() {
+            return broken("disk-use", node, format_args!("keeps {older} segments that no start needs"));
+        }
+        Ok(())
+    }
+
+    /// A job has stored pieces of a snapshot. If they are from its middle, a start must go on where the job began, or later.
+    pub(super) fn audit_transfer(&mut self, node: usize, job: &[DiskOp]) -> Verdict {
+        let is_in_middle = |op: &DiskOp| match op {
+            DiskOp::Write { offset, bytes, .. } => offset + bytes.len() as u64 <= self.settings.ballast,
+            DiskOp::Sync { .. } | DiskOp::SyncDirectory => true,
+            DiskOp::Create { .. } | DiskOp::Remove { .. } => false,
+        };
+        let Some(DiskOp::Write { offset: offset @ SNAPSHOT_OVERHEAD.., .. }) =
+            job.first().filter(|_| job.iter().all(is_in_middle))
+        else {
+            return Ok(());
+        };
+        let mut disk = self.nodes[node].disk.clone();
+        disk.power_loss(&mut || false);
+        self.log.figures.resumptions += 1;
+        let directory = Unreadable::after(&disk, u64::MAX).with_room(u64::MAX);
+        match Recovery::start(self.settings.journal.clone(), &directory, OnDamage::Refuse) {
+            Ok(recovery) => {
+                let kept = recovery.resumed().map_or(0, |(_, bytes)| bytes);
+                self.rules.check_resumed(node, &recovery.finish().1, kept, offset - SNAPSHOT_OVERHEAD)
+            }
+            Err(error) => self.rules.check_disk(node, &Err(error), false),
+        }
+    }
+
     /// The replica has no action left.
     pub(super) fn audit(&mut self, node: usize) -> Verdict {
         let process = self.nodes[node].process.as_mut().filter(|it| it.replica.is_disk_idle());
@@ -61,6 +105,13 @@ impl Cluster<'_> {
         self.rules.check_disk(node, &found, false)?;
         let (Ok(found), Some(process)) = (found, &self.nodes[node].process) else { return Ok(()) };
         self.rules.check_at_rest(node, &found, process.replica.raft())?;
+        if found.entries().iter().map(Entry::size).sum::<u64>() > self.settings.journal.recovered_bytes_max {
+            return broken(
+                "memory",
+                node,
+                format_args!("would start with more entries than `recovered_bytes_max`"),
+            );
+        }
         // Dice of its own, so that an audit does not change the walk.
         if audit != Audit::Whole
             && let Some(sectors) = zero_end(&mut disk, &mut Dice(!self.dice.0))

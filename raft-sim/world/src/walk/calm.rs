@@ -26,7 +26,7 @@ impl Cluster<'_> {
     }
 
     /// Clients turn to `entry`, if that is a member.
-    pub(super) fn calm(&mut self, entry: usize) -> Verdict {
+    pub(super) fn come_to_rest(&mut self, entry: usize) -> Verdict {
         self.end_faults()?;
         for node in 0..self.nodes.len() {
             if self.rules.requests.is_low(node) {
@@ -40,7 +40,11 @@ impl Cluster<'_> {
         self.settle(entry)?;
         self.rules.settled();
         self.log.figures.calms += 1;
-        [Move::Query, Move::Commands].into_iter().try_for_each(|what| self.serve(what, entry))?;
+        [Move::Query, Move::Commands].into_iter().try_for_each(|what| self.serve(what, entry))
+    }
+
+    pub(super) fn calm(&mut self, entry: usize) -> Verdict {
+        self.come_to_rest(entry)?;
         match self.dice.below(24) {
             0 => self.idle(entry),
             1 | 2 => self.compact(entry),
@@ -98,10 +102,14 @@ impl Cluster<'_> {
             }
             self.wait(1)?;
         }
+        let files = self.nodes[node].disk.names().filter(|it| it.starts_with(SEGMENTS)).count();
+        let bytes = self.replica(node).map_or(0, |it| it.raft().memory().log);
         broken(
             "disk-use",
             node,
-            format_args!("keeps more log on its disk or in memory than its settings say"),
+            format_args!(
+                "keeps more log than its settings say: {bytes} bytes in memory, and {files} segments"
+            ),
         )
     }
 
@@ -134,7 +142,7 @@ impl Cluster<'_> {
         self.end_faults()
     }
 
-    fn settle(&mut self, entry: usize) -> Verdict {
+    pub(super) fn settle(&mut self, entry: usize) -> Verdict {
         for beats in 0.. {
             let Some((node, lack)) = self.unsettled() else { break };
             if beats == BEATS_MAX {
@@ -172,7 +180,7 @@ impl Cluster<'_> {
     }
 
     /// The first node from this one on that is a member, and knows the others.
-    fn member_from(&self, first: usize) -> usize {
+    pub(super) fn member_from(&self, first: usize) -> usize {
         let members = self.rules.members();
         let knows = |raft: &Raft| {
             members.names(raft.identity().member) && raft.configuration().voters == members.voters

@@ -122,7 +122,7 @@ impl Cluster<'_> {
 }
 
 /// A bit of the log or of a snapshot flips, or a file is lost that a later one follows. Returns that in words.
-fn rot(disk: &mut VirtualDisk, d: &mut Dice) -> Option<String> {
+pub(super) fn rot(disk: &mut VirtualDisk, d: &mut Dice) -> Option<String> {
     let names: Vec<&str> =
         disk.durable_names().filter(|it| it.starts_with(SEGMENTS) || it.starts_with(SNAPSHOTS)).collect();
     let place = d.place(names.len());

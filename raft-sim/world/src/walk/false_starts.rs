@@ -1,15 +1,19 @@
 //! Before some starts, the operator tries the same directory with a wrong setting, a broken store or an earlier program. That must be
 //! refused with a reason.
 
+use std::time::Duration;
+
+use raft_core::Index;
 use raft_core::journal::Recovery;
 use raft_core::replica::erased::AnyMachine;
 use raft_core::replica::store::OnDisk;
-use raft_core::replica::{Plain, ReplicaConfig, replay_directory};
+use raft_core::replica::{Bootstrap, Plain, ReplicaConfig, replay_directory};
 
 use super::commands::Earlier;
 use super::host::Cluster;
 use super::rules::{Verdict, broken};
-use crate::disk_ops::Unreadable;
+use crate::disk::VirtualDisk;
+use crate::disk_ops::{Unreadable, perform};
 use crate::machine::notes::spoiled;
 
 /// One start in so many follows a false one; and one in so many of those is that of an earlier program, which costs a whole segment.
@@ -23,7 +27,7 @@ impl Cluster<'_> {
         }
         self.log.figures.false_starts += 1;
         if self.dice.one_in(ODDS) {
-            return self.try_earlier_program(node);
+            return self.try_earlier_program(node).and_then(|()| self.try_earlier_bootstrap(node, recovery));
         }
         let (now, mut config) = (self.reading(node), self.settings.replica.clone());
         let (machine, with) = match (self.nodes[node].store.clone(), self.dice.one_in(8)) {
@@ -50,14 +54,53 @@ impl Cluster<'_> {
         broken("damaged-start", node, format_args!("does not refuse to start with {with}"))
     }
 
+    /// A forced bootstrap of a copy. If the program can't read it, a whole member must still start, with all that it had.
+    fn try_earlier_bootstrap(&mut self, node: usize, recovery: &Recovery) -> Verdict {
+        let (mut disk, before) = (self.nodes[node].disk.clone(), recovery.clone().finish().1);
+        let plan =
+            Bootstrap::plan((&self.settings.journal, &disk), (Plain(Earlier(0)), &self.settings.replica), 0);
+        let mut operate =
+            |disk: &mut VirtualDisk, op| perform(disk, &op).map_err(|error| format!("{error:?}"));
+        let result =
+            plan.and_then(|plan| plan.perform((Index(1 << 32), Duration::ZERO), &mut disk, &mut operate));
+        let after = self.after_power_loss(disk);
+        let is_right = match (&result, after) {
+            (Ok(()), after) => {
+                before.snapshot().is_none() && after.is_ok_and(|it| it.base().index >= Index(1 << 32))
+            }
+            (Err(error), _) if error.to_string().is_empty() => false,
+            (Err(_), Ok(after)) => (after.last(), after.hard_state()) == (before.last(), before.hard_state()),
+            (Err(_), Err(_)) => before.hard_state().abstaining,
+        };
+        if is_right {
+            Ok(())
+        } else {
+            broken(
+                "restore",
+                node,
+                format_args!(
+                    "is harmed by the forced bootstrap of an earlier program, which ends in {result:?}"
+                ),
+            )
+        }
+    }
+
     /// It may replay a log of old commands, unless a read fails.
     fn try_earlier_program(&mut self, node: usize) -> Verdict {
         let directory = Unreadable::after(&self.nodes[node].disk, self.dice.below(24));
-        let is_right = match replay_directory(&directory, Plain(Earlier(0)), &self.settings.replica) {
+        // The two programs have responses of other lengths, and must not differ in the sessions that expire.
+        let config = ReplicaConfig::default();
+        let is_right = match replay_directory(&directory, Plain(Earlier(0)), &config) {
             Ok(replayed) => {
+                let today = replay_directory(
+                    &Unreadable::after(&self.nodes[node].disk, u64::MAX),
+                    Plain(self.settings.ledger.clone()),
+                    &config,
+                );
                 !directory.has_failed()
                     && replayed.snapshot.is_none()
                     && replayed.commands == replayed.state.0.0
+                    && today.is_ok_and(|today| today.commands == replayed.commands)
             }
             Err(error) => !error.to_string().is_empty(),
         };

@@ -22,6 +22,9 @@ const MOVES: [(Move, u64); 12] = [
     (Crash, 2),
 ];
 
+/// A move has up to four commands, and each may need its own messages, batch, work and digests at five nodes.
+const INPUTS_EACH: u64 = 200;
+
 /// From 24 to below 24 times 2 to this power. High counts are rare.
 pub(super) fn count(octaves: u64, d: &mut Dice) -> u64 {
     let least = 24 << d.below(octaves).min(d.below(octaves));
@@ -35,6 +38,7 @@ impl Cluster<'_> {
         self.log.figures.floods += 1;
         for made in 1..=count(octaves, d) {
             let node = self.leader().filter(|_| follows_leader).unwrap_or(first);
+            self.at_once_max += INPUTS_EACH;
             self.log.step(node, what);
             self.make(what, node)?;
             if made.is_multiple_of(at_once) {

@@ -35,6 +35,8 @@ pub(super) struct Cluster<'l> {
     pub(super) rules: Rules,
     pub(super) dice: Dice,
     pub(super) reflexes: Reflexes,
+    /// [`AT_ONCE_MAX`], and what floods explain.
+    pub(super) at_once_max: u64,
     pub(super) log: &'l mut Log,
 }
 
@@ -102,6 +104,7 @@ impl Cluster<'_> {
             inputs,
             dice,
             reflexes: Reflexes::new(),
+            at_once_max: AT_ONCE_MAX,
             log,
         }
     }
@@ -125,7 +128,7 @@ impl Cluster<'_> {
     pub(super) fn flow(&mut self, inputs: u64) -> Verdict {
         for handled in 0..inputs {
             let Some((node, input)) = self.inputs.next(&mut self.dice) else { break };
-            if handled == AT_ONCE_MAX {
+            if handled >= self.at_once_max {
                 return broken(
                     "busy-loop",
                     node,
@@ -170,7 +173,9 @@ impl Cluster<'_> {
             }
             Input::Start | Input::Poll => return self.poll(node),
             Input::Batch(ops) => {
-                return self.perform(node, &ops).and_then(|()| self.report(node, Input::BatchDone));
+                self.perform(node, &ops)?;
+                self.audit_compaction(node, &ops)?;
+                return self.report(node, Input::BatchDone);
             }
             Input::BatchDone => {
                 replica.handle_batch_done(now);
@@ -181,6 +186,9 @@ impl Cluster<'_> {
             Input::Receive(ops) => {
                 let room = self.room_for(node, &ops);
                 self.perform(node, &ops[..room.unwrap_or(ops.len())])?;
+                if room.is_none() {
+                    self.audit_transfer(node, &ops)?;
+                }
                 return self.report(node, Input::Received(room));
             }
             Input::Received(None) => replica.handle_receive_done(now),
@@ -230,7 +238,7 @@ impl Cluster<'_> {
     }
 
     fn poll(&mut self, node: usize) -> Verdict {
-        for _ in 0..AT_ONCE_MAX {
+        for _ in 0..self.at_once_max {
             let now = self.reading(node);
             let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
             if let Some(action) = process.replica.poll_action() {
@@ -286,8 +294,7 @@ impl Cluster<'_> {
             ReplicaAction::Reply(ticket, outcome) => {
                 let (outcome, applied) = (super::rules::opened(outcome), process.replica.applied());
                 self.log.note(node, &|| format!("ends request {}: {outcome:?}", ticket.0));
-                self.rules.check_timeout(node, ticket, &outcome, self.log.now)?;
-                return self.rules.requests.ended(node, ticket, &outcome, applied);
+                return self.rules.requests.ended(node, ticket, &outcome, applied, self.log.now);
             }
             ReplicaAction::ChangeEnded(id, outcome) => {
                 self.log.note(node, &|| format!("ends its change: {outcome}"));

@@ -50,6 +50,7 @@ impl Cluster<'_> {
                 self.reflexes.change(d);
             }
             Move::Calm => return self.calm(node),
+            Move::Checkup => return self.check_up(node),
             Move::Beat => return self.pass(HEARTBEAT >> d.pick(&[0, 0, 0, 1, 4])),
             Move::Wait if d.one_in(4) => return self.pass(HEARTBEAT * d.octaves(5)),
             Move::Wait => return self.wait(1 + d.octaves(4)),
@@ -139,8 +140,7 @@ impl Cluster<'_> {
                 (ticket, Asked::Command { attempt, frees_room })
             }
         };
-        self.rules.requests.asked(node, ticket, asked);
-        self.rules.asked(node, ticket, asked, self.log.now);
+        self.rules.requests.asked(node, ticket, asked, self.log.now);
         self.log.note(node, &|| format!("takes request {}: {asked:?}", ticket.0));
         self.poll_soon(node)
     }

@@ -20,7 +20,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use self::requests::Requests;
 pub(super) use self::requests::{Asked, opened};
-use self::times::Timeout;
+
 use super::host::place_of;
 use super::ledger::Balance;
 use super::settings::{ELECTION_TIMEOUT, MACHINES_MAX, Settings};
@@ -119,11 +119,12 @@ struct OfProcess {
     /// Each with its term, and the number of the configurations that were committed before it.
     changes: Vec<(ChangeId, Goal, Term, usize)>,
     has_failed: bool,
-    /// Those of its open requests, and when it last had a tick.
-    timeouts: Vec<Timeout>,
+    /// When it last had a tick.
     ticked: u64,
     /// When it last heard each node in its present term, or began to wait for it. The highest time while it waits for none.
     heard: [u64; MACHINES_MAX],
+    /// Its voters and its outgoing ones at its last poll, as bits.
+    halves: [u8; 2],
     /// Its clock has gone back at some time.
     has_bad_clock: bool,
     /// Since then it leads, and its disk has entries to write and has finished nothing.
@@ -135,6 +136,10 @@ struct OfProcess {
     patient_until: u64,
     /// Its clock has gone back since its last heartbeat.
     has_lost_time: bool,
+    /// The last term in which it has asked a successor to campaign.
+    asked_successor_in: Option<Term>,
+    /// The oldest snapshot of which a piece has reached it.
+    offered: Option<Index>,
     /// It abstains, and no leader has told it how far its log must reach.
     lacks_target: bool,
     /// With this acknowledgement it says that it is repaired.
@@ -156,9 +161,9 @@ pub(super) struct Rules {
     polls: u64,
     /// The messages among members that a cluster at rest does not need.
     pub(super) chatter: u64,
+    /// The questions of rollback checks.
+    pub(super) recalls: u64,
     has_leases: bool,
-    read_timeout: u64,
-    proposal_timeout: u64,
 }
 
 impl Rules {
@@ -176,8 +181,8 @@ impl Rules {
             proposed,
             polls,
             chatter: 0,
-            read_timeout: settings.replica.raft.read_timeout.0,
-            proposal_timeout: settings.replica.raft.proposal_timeout.0,
+            recalls: 0,
+
             has_leases: settings.replica.raft.lease_drift_ppm.is_some(),
         }
     }
@@ -337,6 +342,10 @@ impl Rules {
             broken("abstaining", node, format_args!("acknowledges entries before it knows what repairs it"))?;
         }
         process.has_lost_time &= !matches!(envelope.message, Message::Heartbeat(_) | Message::Quiesce(_));
+        if let Message::TimeoutNow(it) = &envelope.message {
+            process.asked_successor_in = Some(it.term);
+        }
+        self.recalls += u64::from(matches!(envelope.message, Message::Recall(_)));
         self.chatter += u64::from(
             !matches!(
                 envelope.message,
@@ -374,6 +383,9 @@ impl Rules {
                 (process.lacks_target, process.target) =
                     (false, process.target.max(Some((it.term, it.last))));
             }
+            Message::SnapshotChunk(it) => {
+                process.offered = process.offered.into_iter().chain([it.snapshot.last.index]).min();
+            }
             Message::Heartbeat(_) if self.has_leases && raft.leader() == Some(from) && !raft.is_quiet() => {
                 process.patient_until = now + ELECTION_TIMEOUT
             }
@@ -394,6 +406,11 @@ impl Rules {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Such a request may arrive at any time, so its sender has no lease for the rest of its term.
+    pub(super) fn has_asked_successor(&self, leader: usize) -> bool {
+        self.records[leader].process.asked_successor_in == self.leaders.iter().map(|(term, _)| *term).max()
     }
 
     /// Something rare is about to happen, so the next poll is followed by all checks.

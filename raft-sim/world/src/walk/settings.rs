@@ -34,6 +34,8 @@ pub(super) struct Settings {
     pub(super) recorded: usize,
     /// Some commands have at least so many bytes. In few walks that is enough to be held by a replica with links.
     pub(super) padding: u64,
+    /// Each snapshot has at least so many bytes.
+    pub(super) ballast: u64,
     /// The empty state, and a new store if it is on disk.
     pub(super) ledger: Ledger,
     pub(super) store: Option<Store>,
@@ -75,6 +77,7 @@ impl Settings {
             priorities: [(); MACHINES_MAX].map(|()| d.below(priorities) as u8),
             has_links: padding > 0 || d.one_in(2),
             padding,
+            ballast,
             store: d.one_in(2).then(|| Store::new(ledger.clone(), estimate)),
             ledger,
             recorded: d.place(3 * machines),

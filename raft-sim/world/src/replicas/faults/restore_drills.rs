@@ -145,6 +145,16 @@ fn drill_copy(host: &mut Host<'_, '_>, node: usize, config: &ReplicaConfig) -> R
     let mut result = attempt(host, node, &mut spare, way, config)?;
     // The operator follows the advice.
     if let Err(BootstrapError::Index { most, .. }) = result {
+        if is_plain {
+            let mut copy = Spare { disk: spare.disk.clone(), store: None, timer: spare.timer };
+            let error =
+                copy.go_back(host.program(), WayBack::Log { ahead, random }, config, None, &mut None).0.err();
+            host.tell(Fact::Misled {
+                node,
+                by: "too high an index",
+                refusal: error.map(|error| error.to_string()).as_deref(),
+            })?;
+        }
         (way, ahead) = (WayBack::Disk { ahead: most, random }, most);
         result = attempt(host, node, &mut spare, way, config)?;
     }

@@ -99,6 +99,25 @@ impl Rules {
         }
     }
 
+    /// A start keeps so many bytes of a snapshot, of which earlier jobs had stored at least `due`.
+    pub(in crate::walk) fn check_resumed(
+        &self,
+        node: usize,
+        found: &Restored,
+        kept: u64,
+        due: u64,
+    ) -> Verdict {
+        let is_overtaken = found.snapshot().map(|it| it.last.index) > self.records[node].process.offered;
+        if kept >= due || is_overtaken || self.records[node].has_unread_rot {
+            return Ok(());
+        }
+        broken(
+            "waste",
+            node,
+            format_args!("has stored {due} bytes of a snapshot, and would go on after {kept}"),
+        )
+    }
+
     /// A whole disk never knows less of the commit index, or of the promises of a member, than it once knew.
     pub(in crate::walk) fn check_knowledge(&mut self, node: usize, found: &Restored) -> Verdict {
         let (record, has) = (&mut self.records[node], found.knowledge());

@@ -1,8 +1,8 @@
 //! Follows each request to its end. All states apply the same commands in one order, and each outcome must fit that order.
 
-use raft_core::Index;
 use raft_core::replica::erased::{AnyAnswer, AnyResponse};
 use raft_core::replica::{Outcome, ReplicaConfig, SessionId, SessionRequest, Ticket, Time};
+use raft_core::{Index, Refused};
 
 use super::{Verdict, broken};
 use crate::dice::Dice;
@@ -50,7 +50,10 @@ pub(in crate::walk) struct Requests {
     history: Vec<Balance>,
     /// By index, where some work has ended.
     states: Vec<Option<(Balance, Option<Time>)>>,
-    open: [Vec<(Ticket, Asked)>; MACHINES_MAX],
+    /// Each with the end of its timeout.
+    open: [Vec<(Ticket, Asked, u64)>; MACHINES_MAX],
+    read_timeout: u64,
+    proposal_timeout: u64,
     /// By node whose disk is low: the attempts before that.
     low_since: [Option<usize>; MACHINES_MAX],
     served: u64,
@@ -59,7 +62,13 @@ pub(in crate::walk) struct Requests {
 impl Requests {
     pub(super) fn new(config: &ReplicaConfig) -> Requests {
         let has_room_for_sessions = config.sessions_max.min(config.session_bytes_max as usize) >= 1 << 16;
-        Requests { has_room_for_sessions, history: vec![Balance::default()], ..Requests::default() }
+        Requests {
+            read_timeout: config.raft.read_timeout.0,
+            proposal_timeout: config.raft.proposal_timeout.0,
+            has_room_for_sessions,
+            history: vec![Balance::default()],
+            ..Requests::default()
+        }
     }
 
     /// One of the latest.
@@ -88,11 +97,25 @@ impl Requests {
         (attempt, request)
     }
 
-    pub(in crate::walk) fn asked(&mut self, node: usize, ticket: Ticket, asked: Asked) {
+    pub(in crate::walk) fn asked(&mut self, node: usize, ticket: Ticket, asked: Asked, now: u64) {
         if let Asked::Close(id) = asked {
             self.sessions.iter_mut().for_each(|session| session.may_be_closed |= session.id == id);
         }
-        self.open[node].push((ticket, asked));
+        let timeout =
+            if matches!(asked, Asked::Query(..)) { self.read_timeout } else { self.proposal_timeout };
+        self.open[node].push((ticket, asked, now + timeout));
+    }
+
+    /// A request that must have ended by now. A command may wait for room first, and so gets a second timeout.
+    pub(super) fn overdue(&self, node: usize, now: u64, has_applied_all: bool) -> Option<Ticket> {
+        let is_late = |asked: Asked, end: u64| {
+            if matches!(asked, Asked::Query(..)) {
+                end <= now
+            } else {
+                has_applied_all && end + self.proposal_timeout <= now
+            }
+        };
+        self.open[node].iter().find(|(_, asked, end)| is_late(*asked, *end)).map(|(ticket, ..)| *ticket)
     }
 
     /// `applied` is how far the state of the node is.
@@ -102,13 +125,15 @@ impl Requests {
         ticket: Ticket,
         outcome: &Outcome<Receipt, Balance>,
         applied: Index,
+        now: u64,
     ) -> Verdict {
-        let Some(place) = self.open[node].iter().position(|(open, _)| *open == ticket) else {
+        let Some(place) = self.open[node].iter().position(|(open, ..)| *open == ticket) else {
             return broken("outcome", node, format_args!("ends request {}, which is not open", ticket.0));
         };
-        let (_, asked) = self.open[node].swap_remove(place);
+        let (_, asked, end) = self.open[node].swap_remove(place);
         self.served += u64::from(matches!(outcome, Outcome::Done(_) | Outcome::Answer(..)));
         let (rule, is_right) = match (asked, outcome) {
+            (_, Outcome::Refused(Refused::TimedOut)) if now < end => ("refusal", false),
             (Asked::Command { attempt, frees_room: false }, Outcome::Done(_))
                 if self.low_since[node].is_some_and(|since| since <= attempt) =>
             {

@@ -1,54 +1,14 @@
 //! What the settings promise about time: when a request ends, and how long a leader may rely on its followers.
 
 use raft_core::message::Envelope;
+use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
-use raft_core::replica::{Outcome, Replica, Ticket};
-use raft_core::{Instant, Member, Raft, Refused};
+use raft_core::{Configuration, Instant, Member, Raft};
 use raft_sim_oracles::oracle::is_quorum;
 
-use super::{Asked, ELECTION_TIMEOUT, Rules, Verdict, broken, needs, place_of};
-use crate::walk::ledger::{Balance, Receipt};
-
-/// A request times out between these two times.
-pub(super) struct Timeout {
-    ticket: Ticket,
-    is_query: bool,
-    earliest: u64,
-    latest: u64,
-}
+use super::{ELECTION_TIMEOUT, Rules, Verdict, broken, needs, place_of};
 
 impl Rules {
-    pub(in crate::walk) fn asked(&mut self, node: usize, ticket: Ticket, asked: Asked, now: u64) {
-        let is_query = matches!(asked, Asked::Query(..));
-        // A command may wait for room first.
-        let (timeout, times) = if is_query { (self.read_timeout, 1) } else { (self.proposal_timeout, 2) };
-        self.records[node].process.timeouts.push(Timeout {
-            ticket,
-            is_query,
-            earliest: now + timeout,
-            latest: now + times * timeout,
-        });
-    }
-
-    /// A request ends.
-    pub(in crate::walk) fn check_timeout(
-        &mut self,
-        node: usize,
-        ticket: Ticket,
-        outcome: &Outcome<Receipt, Balance>,
-        now: u64,
-    ) -> Verdict {
-        let timeouts = &mut self.records[node].process.timeouts;
-        let timeout =
-            timeouts.iter().position(|it| it.ticket == ticket).map(|place| timeouts.swap_remove(place));
-        if timeout.is_some_and(|it| now < it.earliest)
-            && matches!(outcome, Outcome::Refused(Refused::TimedOut))
-        {
-            return broken("refusal", node, format_args!("times request {} out before its time", ticket.0));
-        }
-        Ok(())
-    }
-
     pub(in crate::walk) fn ticked(&mut self, node: usize, now: u64) {
         self.records[node].process.ticked = now;
     }
@@ -98,9 +58,15 @@ impl Rules {
         now: u64,
     ) -> Verdict {
         let (process, raft) = (&mut self.records[node].process, replica.raft());
+        let Configuration { voters, outgoing, .. } = raft.configuration();
+        let halves = [voters, outgoing].map(|half| half.iter().fold(0, |bits, it| bits | 1 << place_of(it)));
+        let awaited = if raft.is_leader() && !raft.is_quiet() { halves[0] | halves[1] } else { 0 };
+        // A majority of the voters before may have answered just now.
+        if std::mem::replace(&mut process.halves, halves) != halves {
+            process.heard.fill(now);
+        }
         for (peer, heard) in process.heard.iter_mut().enumerate() {
-            let is_awaited = raft.is_leader() && !raft.is_quiet() && !raft.configuration().is_joint();
-            if peer == node || !is_awaited {
+            if peer == node || awaited >> peer & 1 == 0 {
                 *heard = u64::MAX;
             } else {
                 *heard = now.min(*heard);
@@ -117,14 +83,8 @@ impl Rules {
         }
         // A command that is committed waits for its response, however long the state machine takes.
         let has_applied_all = replica.applied() >= raft.standing().commit;
-        if let Some(late) =
-            process.timeouts.iter().find(|it| it.latest <= ticked && (it.is_query || has_applied_all))
-        {
-            return broken(
-                "deadline",
-                node,
-                format_args!("keeps request {} open after its time", late.ticket.0),
-            );
+        if let Some(late) = self.requests.overdue(node, ticked, has_applied_all) {
+            return broken("deadline", node, format_args!("keeps request {} open after its time", late.0));
         }
         if process.stalls_since.is_some_and(|since| since + 4 * ELECTION_TIMEOUT < ticked) {
             return broken(

@@ -1,0 +1,177 @@
+//! A feature that does nothing breaks no rule of safety, and a timer mostly makes up for it. So a cluster that has come to rest uses one
+//! feature, and that must have its whole effect. Messages and disks take no time here, so nothing may wait for a timer.
+
+use raft_core::journal::Directory;
+use raft_core::replica::Scrubber;
+use raft_core::replica::erased::Erased;
+use raft_core::replica::recording::Recorder;
+use raft_core::{Advice, FeatureLevel, Instant, Refused, Span, Target};
+
+use super::damage::rot;
+use super::host::Cluster;
+use super::rules::{Goal, Verdict, broken};
+use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
+use crate::steps::Move;
+
+/// After so many heartbeat intervals, no fault counts against a member any more.
+const FORGIVEN: u64 = 2 * ELECTION_TIMEOUT / HEARTBEAT;
+
+/// A round of a scrubber reads a disk at so many bytes a second.
+const SCRUB_RATE: u64 = 1 << 16;
+
+fn demand(holds: bool, rule: &str, node: usize, lack: &str) -> Verdict {
+    if holds { Ok(()) } else { broken(rule, node, format_args!("{lack}, in a cluster at rest")) }
+}
+
+impl Cluster<'_> {
+    pub(super) fn check_up(&mut self, entry: usize) -> Verdict {
+        self.come_to_rest(entry)?;
+        self.wait(FORGIVEN)?;
+        self.come_to_rest(entry)?;
+        self.settle(entry)?;
+        // Priorities move the leadership at times of their own.
+        let is_steady = self.rules.is_whole() && self.settings.priorities == [0; MACHINES_MAX];
+        let Some(leader) = self.leader().filter(|_| is_steady) else { return Ok(()) };
+        let node = self.member_from(entry);
+        self.log.figures.checkups += 1;
+        self.check_scrub(node)?;
+        self.check_requests(leader, node)?;
+        match self.dice.below(4) {
+            0 if node != leader => self.check_removal(leader, node),
+            1 | 2 if node != leader && self.rules.members().is_voter(self.nodes[node].member) => {
+                self.check_handover(leader, node)
+            }
+            _ => self.check_leader(leader),
+        }
+    }
+
+    fn at(&mut self, node: usize) -> &mut Recorder<Erased> {
+        &mut self.nodes[node].process.as_mut().expect("all nodes of a cluster at rest run").replica
+    }
+
+    fn carry_out(&mut self, node: usize) -> Verdict {
+        self.poll_soon(node)?;
+        self.flow(u64::MAX)
+    }
+
+    fn check_requests(&mut self, leader: usize, node: usize) -> Verdict {
+        // Otherwise a follower learns of a commit by the next heartbeat.
+        let node = if self.settings.replica.raft.commit_notices { node } else { leader };
+        for what in [Move::Query, Move::Open, Move::Commands, Move::Close, Move::Query] {
+            self.ask(what, node)?;
+            self.flow(u64::MAX)?;
+            demand(
+                !self.rules.requests.has_open(node),
+                "slow-answer",
+                node,
+                "needs a timer to end a request",
+            )?;
+        }
+        Ok(())
+    }
+
+    fn check_leader(&mut self, leader: usize) -> Verdict {
+        self.wait(1)?;
+        let (now, has_leases) = (self.reading(leader), self.settings.replica.raft.lease_drift_ppm.is_some());
+        let has_tried_handover = self.rules.has_asked_successor(leader);
+        let raft = self.at(leader).raft();
+        // That one is about its last snapshot, however old.
+        demand(
+            matches!(raft.advice(), None | Some(Advice::FollowerOvertaken { .. })),
+            "advice",
+            leader,
+            "advises other settings",
+        )?;
+        demand(
+            raft.has_lease(now) == has_leases || raft.is_quiet() || has_tried_handover,
+            "lease",
+            leader,
+            "does not have a lease as its settings say",
+        )
+    }
+
+    /// A voter takes over in the next term, unless its disk is low.
+    fn check_handover(&mut self, leader: usize, node: usize) -> Verdict {
+        let is_low = self.rules.members().feature_level == FeatureLevel::LATEST && self.dice.one_in(3);
+        if is_low {
+            self.at(node).handle_disk_low(true);
+            self.rules.requests.told_low(node, true);
+            self.carry_out(node)?;
+            self.wait(2)?;
+        }
+        let (now, id, term) =
+            (self.reading(leader), self.nodes[node].member.id, self.at(leader).raft().term());
+        let recalls = self.rules.recalls;
+        let result = self.at(leader).transfer_leadership(now, Some(id));
+        self.carry_out(leader)?;
+        if is_low {
+            return demand(
+                result == Err(Refused::NoSuccessor),
+                "transfer",
+                leader,
+                "hands over to a voter whose disk is low",
+            );
+        }
+        let has_taken_over = self.leader() == Some(node) && self.at(node).raft().term() == term.next();
+        demand(result.is_ok(), "transfer", leader, "refuses to hand over")?;
+        // A known defect: a member that resumes its rollback check drops out of the election.
+        let is_known = !has_taken_over && self.rules.recalls > recalls;
+        self.log.figures.spoiled_handovers += u64::from(is_known);
+        demand(has_taken_over || is_known, "transfer", leader, "does not hand over at once")
+    }
+
+    /// A member learns of its removal before it would campaign, and is then left alone.
+    fn check_removal(&mut self, leader: usize, node: usize) -> Verdict {
+        let (now, member, present) = (self.reading(leader), self.nodes[node].member, self.rules.members());
+        let mut target =
+            Target { learners: present.learners.clone(), ..Target::of_voters(present.voters.iter()) };
+        target.voters.remove(member);
+        target.learners.remove(member);
+        let term = self.at(leader).raft().term();
+        let Ok(id) = self.at(leader).change_membership(now, target.clone()) else {
+            return demand(false, "membership-change", leader, "refuses to remove a follower");
+        };
+        self.rules.change_began(leader, id, Goal::Members(target), term);
+        self.carry_out(leader)?;
+        demand(
+            !self.rules.members().names(member),
+            "membership-change",
+            leader,
+            "needs a timer to remove a follower",
+        )?;
+        self.wait(2)?;
+        let raft = self.at(node).raft();
+        let is_told = raft.configuration_at(raft.standing().commit).is_some_and(|it| !it.names(member));
+        demand(is_told, "membership-change", node, "is not told that its removal is committed")?;
+        let is_dropped = self.at(leader).raft().status().progress.iter().all(|it| it.member != member);
+        demand(is_dropped, "waste", leader, "still replicates to a server that knows of its removal")
+    }
+
+    /// One round over a damaged copy keeps its pace, and ends. It reports the damage once, if a start would mind it.
+    fn check_scrub(&mut self, node: usize) -> Verdict {
+        let mut disk = self.nodes[node].disk.clone();
+        let is_rotten = !self.dice.one_in(4) && rot(&mut disk, &mut self.dice).is_some();
+        let is_refused = self.after_power_loss(disk.clone()).is_err();
+        let (mut scrubber, mut now, mut reports, mut bytes) = (Scrubber::new(Instant(0)), Instant(0), 0, 0);
+        scrubber.set_pace(now, SCRUB_RATE, Span(0));
+        let replica = &*self.at(node);
+        for _ in 0..=disk.names().count() as u64 + disk.used() / SCRUB_RATE {
+            now = scrubber.next_tick().unwrap_or(now);
+            let Some(job) = scrubber.poll(now, replica) else { break };
+            let scrubbed = job.run(&mut |file, offset, bytes| Directory::read(&disk, file, offset, bytes));
+            bytes += scrubbed.bytes();
+            reports += u64::from(scrubber.finish(now, scrubbed, replica).is_some());
+        }
+        demand(scrubber.rounds() == 1, "scrub", node, "does not end a round of its scrubber")?;
+        demand(
+            (u64::from(is_refused)..=u64::from(is_rotten)).contains(&reports),
+            "scrub",
+            node,
+            "does not report each damaged file once",
+        )?;
+        let is_paced = bytes > 0
+            && (bytes..=2 * bytes).contains(&(now.0 * SCRUB_RATE / 1_000_000))
+            && (is_rotten || bytes <= disk.used());
+        demand(is_paced, "scrub", node, "does not scrub at its pace")
+    }
+}
