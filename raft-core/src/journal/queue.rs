@@ -479,22 +479,24 @@ impl Journal {
         let may_be_first = |segment: &LiveSegment| segment.first_index.previous() <= self.base.through.index;
         let outdated = self.segments.iter().rposition(may_be_first).unwrap_or(0);
         // One that was begun among entries that are replaced must not become the first, or a start would miss those before it. So the
-        // newest one goes alone, and cuts all others off.
+        // newest one goes before the others, and cuts them off.
         let is_cut_off = !self.segments.iter().take(outdated).all(may_be_first);
         for segment in self.segments.drain(..outdated) {
             assert!(segment.number != self.position.segment, "the segment in use stays");
             self.index.forget_segment(segment.number);
             ops.push(DiskOp::Remove { file: segment::file_name(segment.number) });
         }
-        if is_cut_off {
-            ops.push(DiskOp::SyncDirectory);
-            ops[before..].rotate_right(2);
-        }
+        let cut_off: Vec<DiskOp> =
+            ops.drain(before..if is_cut_off { ops.len() - 1 } else { before }).collect();
         for serial in self.snapshots.take_outdated(self.base.file, snapshot_before) {
             ops.push(DiskOp::Remove { file: snapshot::file_name(serial) });
         }
         assert!(self.snapshot().is_some(), "the snapshot before the log stays");
         if ops.len() > before {
+            ops.push(DiskOp::SyncDirectory);
+        }
+        if !cut_off.is_empty() {
+            ops.extend(cut_off);
             ops.push(DiskOp::SyncDirectory);
         }
     }
