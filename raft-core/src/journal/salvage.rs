@@ -224,7 +224,14 @@ fn begin_anew(
             Some((serial, snapshot))
         }
         Start::Checkpoint(last) => {
-            let configuration = remains.configuration_at(last.index).unwrap_or(&found.founding).clone();
+            let mut configuration = remains.configuration_at(last.index).unwrap_or(&found.founding).clone();
+            // An earlier release may have founded a cluster that fits no snapshot. Its forced bootstrap needs only this member.
+            if !configuration.fits_snapshot() && remains.snapshots.iter().all(|named| named.last != last) {
+                let me = found.identity.member;
+                configuration.addresses.retain(|member, _| *member == me);
+                configuration.learners =
+                    configuration.learners.iter().filter(|member| *member == me).collect();
+            }
             Some(write_checkpoint(found, last, &configuration)?)
         }
     };
