@@ -137,7 +137,8 @@ pub(super) fn keep_more(
     let fits = headers.fold(0, |bytes: u64, header| bytes.saturating_add(header.bytes)) <= START_BYTES_MAX;
     let remains = if fits { read_remains(found, directory)? } else { Remains::default() };
     let start = Start::find(found, directory, &remains, None)?;
-    if remains.after(start.last()).0.last().map_or(start.last(), Entry::id).index > found.last().index {
+    let last = remains.after(start.last()).0.last().map_or(start.last(), Entry::id);
+    if last.index > found.last().index || last > found.last() {
         let knowledge = found.reading.log.knowledge().clone();
         // The entries may be older than that knowledge, and a snapshot that is lost may have replaced some.
         let commit = begin_anew(found, directory, start, &remains, config)?;
@@ -321,6 +322,10 @@ fn read_remains(found: &mut Found, directory: &dyn Directory) -> Result<Remains,
             }
             intact.retain(|(batch, _)| *batch < below);
             below = intact.first().map_or(below, |(batch, _)| *batch);
+            // The log ended there when the segment was begun. The record that has cut it may be removed.
+            if let (Some(header), Some((_, records))) = (segment.header(), intact.first_mut()) {
+                records.insert(0, Record::Truncate { from: header.first_index });
+            }
             batches.extend(intact.into_iter().rev());
             if let Some(header) = segment.header() {
                 (through, below) = (header.previous, header.first_batch);

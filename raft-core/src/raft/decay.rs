@@ -26,6 +26,11 @@ impl Decay {
         self.log.filter(|through| *through <= last).unwrap_or_default()
     }
 
+    /// The log is cut back to this index. A repair does not wait until it is as long again: the next scrub tells what is needed now.
+    pub(super) fn note_shortened(&mut self, last: Index) {
+        self.log = self.log.map(|through| through.min(last));
+    }
+
     /// Another file is the current snapshot, and the log begins after `base`.
     pub(super) fn note_compacted(&mut self, base: Index) {
         *self = Decay { snapshot: false, log: self.log.filter(|through| *through > base) };
@@ -44,5 +49,18 @@ impl Raft {
     /// Whether a snapshot of the present state would repair something.
     pub(crate) fn is_repair_due(&self) -> bool {
         self.node.decay.is_repaired_by(self.node.applying.applied) && !self.node.applying.is_replaced()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repair_waits_for_no_entry_that_was_replaced() {
+        let mut decay = Decay { snapshot: false, log: Some(Index(40)) };
+        assert!(!decay.is_repaired_by(Index(2)));
+        decay.note_shortened(Index(2));
+        assert_eq!((decay.is_repaired_by(Index(2)), decay.discards(Index(2))), (true, Index(2)));
     }
 }

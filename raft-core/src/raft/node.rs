@@ -278,5 +278,6 @@ impl Node {
         self.log.truncate_from(from);
         self.durability.truncated(from);
         self.configurations.truncate_from(from);
+        self.decay.note_shortened(from.previous());
     }
 }

@@ -366,6 +366,7 @@ impl Follower {
         assert!(last.term <= node.hard_state.term, "no snapshot is installed before its term");
         node.durability.install(snapshot.clone(), node.commit);
         node.log.reset(last);
+        node.decay.note_shortened(last.index);
         node.configurations.install(&snapshot);
         node.commit = last.index;
         for id in node.proposals.resolve_covered(last.index) {

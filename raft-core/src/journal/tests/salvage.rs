@@ -340,3 +340,69 @@ fn an_unfinished_copy_that_is_unreadable_costs_nothing() {
     let started = Recovery::start(config(), &directory, OnDamage::Abstain).map(last);
     assert_eq!([salvaged, started], [Ok(Index(8)), Ok(Index(8))]);
 }
+
+fn ids(entries: &[Entry]) -> Vec<(u64, u64)> {
+    entries.iter().map(|entry| (entry.term.0, entry.index.0)).collect()
+}
+
+/// The batch that discards the log through this entry. It is not performed.
+fn discard(node: &mut Node, through: usize) -> Vec<DiskOp> {
+    let (last, plan) = (node.log[through - 1].id(), node.journal.plan_snapshot());
+    let mut perform = |op| {
+        node.disk.perform(&op);
+        Ok::<(), ()>(())
+    };
+    let written = plan.write(last, &founding(), &|out| out.write(b"state"), &mut perform).unwrap();
+    node.journal.handle_snapshot_written(&written);
+    let discard = Discard { snapshot: written.meta().clone(), through: last };
+    node.submit(Write { discard_through: Some(Box::new(discard)), ..Write::default() });
+    node.journal.poll_batch().unwrap().ops
+}
+
+fn of_terms(terms: impl IntoIterator<Item = u64>) -> Node {
+    let mut node = Node::start(Disk::initialised());
+    node.submit(Write { hard_state: Some(voted(4)), ..Write::default() });
+    for term in terms {
+        node.append(term, 10);
+        node.settle();
+    }
+    node
+}
+
+/// Raft figure 8: the leader of term 4 replaces entries of term 3 by those of term 2. No byte is damaged.
+#[test]
+fn left_over_segments_bring_no_replaced_entries_back() {
+    let mut node = of_terms([1].into_iter().chain([3; 22]));
+    let append: Vec<Entry> = (2..=6).map(|index| entry(2, index, 10)).collect();
+    node.submit(Write { truncate_from: Some(Index(2)), append: append.into(), ..Write::default() });
+    node.settle();
+    for op in discard(&mut node, 6) {
+        node.disk.perform(&op);
+        if matches!(op, DiskOp::Remove { .. }) {
+            let mut killed = node.disk.clone();
+            let start = killed.recover(OnDamage::Refuse).expect("it is whole");
+            perform_until_header(&mut killed, start.ops());
+            assert_eq!(start.finish().1.last, node.log[5].id());
+            assert_eq!(ids(&commands(&bootstrapped(killed))), [], "after {op:?}");
+        }
+    }
+}
+
+#[test]
+fn a_start_keeps_a_snapshot_rather_than_a_longer_log_that_it_contradicts() {
+    let mut node = of_terms([1; 23]);
+    let append: Vec<Entry> = (2..=6).map(|index| entry(2, index, 10)).collect();
+    node.submit(Write { truncate_from: Some(Index(2)), append: append.into(), ..Write::default() });
+    node.settle();
+    let ops = discard(&mut node, 4);
+    node.disk.perform_all(&ops);
+    let mut files = node.disk.cache;
+    let (_, third) = files.iter_mut().filter(|(name, _)| name.starts_with("segment-")).nth(2).unwrap();
+    third[3 * SECTOR + 60] ^= 1;
+    let mut started = Disk::of(&files);
+    let start = started.recover(OnDamage::Abstain).unwrap();
+    started.perform_all(start.ops());
+    let [direct, after_start] =
+        [Disk::of(&files), started].map(bootstrapped).map(|it| (it.base(), ids(&commands(&it))));
+    assert_eq!(after_start, direct);
+}
