@@ -81,7 +81,7 @@ pub(crate) struct Progress {
     pub(crate) round_asked: Round,
     /// That round when the last probe left.
     round_probed: Round,
-    /// How many have left in it.
+    /// How many have left in it, on a link.
     probes: u8,
     /// The highest round in which the peer said that it is quiet.
     pub(crate) quiet: Round,
@@ -253,8 +253,8 @@ impl Progress {
         let append = Sent::new(want.first, last, bytes, at);
         match &mut self.mode {
             Mode::Probe { sent } => {
-                self.probes =
-                    if self.round_probed == self.round_asked { self.probes.saturating_add(1) } else { 1 };
+                let before = if self.round_probed == self.round_asked { self.probes } else { 0 };
+                self.probes = before.saturating_add(self.room.is_some().into());
                 (*sent, self.round_probed) = (Some(append), self.round_asked);
             }
             Mode::Pipeline(window) if window.is_question_due => {
