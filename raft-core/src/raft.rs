@@ -249,6 +249,9 @@ impl Raft {
         }
         let from = Sender { member: envelope.from, boot: envelope.from_boot };
         if self.node.is_quiet && self.is_news(from, &envelope.message) {
+            if matches!(envelope.message, Message::Wake(_)) && !self.node.configuration().names(from.member) {
+                return Ok(());
+            }
             let is_led = envelope.message.class() == MessageClass::Replication
                 && envelope.message.term() >= self.node.hard_state.term;
             self.rouse(is_led);
@@ -325,7 +328,9 @@ impl Raft {
             (Role::Leader(leader), Message::SnapshotRequest(m)) => {
                 leader.handle_snapshot_request(node, from, m);
             }
-            (Role::Leader(leader), Message::Wake(_)) => leader.quiet_from = None,
+            (Role::Leader(leader), Message::Wake(_)) if node.configuration().names(from.member) => {
+                leader.quiet_from = None
+            }
             (Role::Follower(follower), Message::ReadIndexAnswer(m)) => {
                 return follower.handle_read_index_answer(node, from, m);
             }
@@ -352,7 +357,10 @@ impl Raft {
         if self.node.stopped.is_some() || self.node.is_quiet {
             return;
         }
-        self.node.tick_recall();
+        if self.node.recall.is_some() {
+            self.node.tick_recall();
+            self.count_own_vote();
+        }
         self.node.expire_proposals();
         self.expire_reads();
         self.tick_role();

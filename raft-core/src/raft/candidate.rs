@@ -77,6 +77,11 @@ impl Candidate {
         node.durability.is_durable_through(self.needs)
     }
 
+    /// Whether it has enough votes, and waits for no answer of the rollback check.
+    pub(super) fn is_elected(&self, node: &Node) -> bool {
+        self.votes.elect(node.configuration()) && !node.is_recalling()
+    }
+
     /// The next request. The election timer starts with the first request, so that a slow disk does not use it up. The timer
     /// includes the time for a voter's write: a voter's disk may need as long as this node's disk did.
     pub(super) fn poll_question(&mut self, node: &mut Node) -> Option<(Member, Message)> {

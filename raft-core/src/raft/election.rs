@@ -101,7 +101,7 @@ impl Raft {
         if deadline.is_some_and(|deadline| deadline <= self.node.now) {
             if self.node.may_campaign() {
                 self.start_pre_vote();
-            } else if self.leader().is_some() || self.node.is_wanted {
+            } else if self.leader().is_some() || self.node.must_wake_others() {
                 self.become_follower(None); // The leader is silent, and somebody else must replace it.
                 self.wake_others();
             }
@@ -114,10 +114,12 @@ impl Raft {
             Role::Leader(leader) => return leader.deadline(&self.node),
             Role::Follower(follower) => Some(follower.election_deadline),
             Role::PreCandidate(candidate) => Some(candidate.election_deadline),
+            // Another event than a tick may have passed the end of its rollback check.
+            Role::Candidate(candidate) if candidate.is_elected(&self.node) => return Some(self.node.now),
             Role::Candidate(candidate) => candidate.election_deadline,
         };
         // While the disk is behind, only a finished write can start a campaign.
-        let must_act = self.leader().is_some() || self.node.is_wanted || self.node.may_campaign();
+        let must_act = self.leader().is_some() || self.node.must_wake_others() || self.node.may_campaign();
         let election = election.filter(|_| must_act);
         let claim =
             if let Role::Follower(follower) = &self.role { follower.claim_due(&self.node) } else { None };
@@ -237,7 +239,7 @@ impl Raft {
             && candidate.may_ask(&self.node)
         {
             candidate.votes.insert(voter, decision);
-            if candidate.votes.elect(self.node.configuration()) {
+            if candidate.is_elected(&self.node) {
                 let round_trip = candidate.asked.map_or(Span(0), |asked| self.node.now.since(asked));
                 self.node.pre_votes = PreVotes::default();
                 self.role = Role::Leader(Leader::take_office(&mut self.node, round_trip));

@@ -7,7 +7,8 @@
 //!    takes nobody for silent.
 //! 4. Whatever is news wakes a node: a request of its host, a question, a restart of a member. A leader that wakes begins a round of
 //!    heartbeats, and that wakes its followers. A follower that wakes tells its leader ([`Message::Wake`]). If the leader stays silent, the
-//!    follower starts a pre-vote, which wakes the others. If it can't campaign, for example as a learner, it tells them to wake.
+//!    follower starts a pre-vote, which wakes the others. If it can't campaign, for example as a learner, it tells them to wake. A learner
+//!    repeats that until it hears a leader. It may never learn of its removal, so only members are listened to.
 //!
 //! So a cluster that is quiet does not notice that its leader is gone, until somebody wants something from it. A host that knows it says
 //! so: [`Raft::handle_leader_gone`].
@@ -59,9 +60,10 @@ impl Raft {
         }
     }
 
-    /// This node can't campaign, its leader is silent, and the host wants something: those that can campaign may be quiet.
+    /// This node can't campaign, and its leader is silent: those that can campaign may be quiet.
     pub(super) fn wake_others(&mut self) {
-        if core::mem::take(&mut self.node.is_wanted) {
+        if self.node.must_wake_others() {
+            self.node.is_wanted = false;
             let me = self.node.identity.member;
             let others: Vec<Member> =
                 self.node.configuration().members().filter(|other| *other != me).collect();
@@ -145,6 +147,12 @@ impl Follower {
 }
 
 impl Node {
+    /// Whether the silence of its leader makes this node wake the others, if it can't campaign.
+    pub(super) fn must_wake_others(&self) -> bool {
+        self.is_wanted
+            || (self.config.quiescence && self.configuration().learners.contains(self.identity.member))
+    }
+
     fn send_wake(&mut self, to: Member) {
         // After a restart, it may not be known here yet that the level is committed.
         if self.configuration().feature_level < FeatureLevel::QUIESCENCE {

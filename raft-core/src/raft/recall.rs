@@ -381,7 +381,13 @@ impl Raft {
                 message.class() == MessageClass::Replication && message.term() >= self.node.hard_state.term;
             let may_vote = !is_led && (self.leader().is_none() || !self.is_sticky());
             self.node.ask_latecomer(from, may_vote);
-            if self.node.is_recalling() && matches!(self.role, Role::PreCandidate(_) | Role::Candidate(_)) {
+            // A successor whose requests have left stays a candidate, or nobody would lead. It takes office after the wait.
+            let gives_up = match &self.role {
+                Role::PreCandidate(_) => true,
+                Role::Candidate(candidate) => !candidate.is_transfer || !candidate.to_ask.is_empty(),
+                Role::Follower(_) | Role::Leader(_) => false,
+            };
+            if self.node.is_recalling() && gives_up {
                 self.become_follower(None);
             }
         }
@@ -393,6 +399,7 @@ impl Raft {
             self.node.promises.note_nonce(from, m.nonce);
         } else if let Message::RecallAnswer(m) = message {
             self.handle_recall_answer(from, m);
+            self.count_own_vote();
         } else if self.leader().is_none() {
             self.node.meet(from.member);
         } else if let Some(recall) = &mut self.node.recall {

@@ -24,7 +24,10 @@ use crate::action::Action;
 use crate::error::Refused;
 use crate::message::{Message, SnapshotRequest};
 use crate::snapshot::SnapshotMeta;
-use crate::types::{Boot, Index, Instant, Member, Round};
+use crate::types::{Boot, Index, Instant, Member, Round, Span};
+
+/// A node that has started refuses pre-votes for one election timeout, and the next ones come within two more.
+const PRECEDENCE_TIMEOUTS: u64 = 3;
 
 /// A follower that asked for a snapshot.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -64,6 +67,14 @@ impl Raft {
         self.node.end_transfer(self.node.commit);
         self.node.applying.note_damage();
         Ok(())
+    }
+
+    /// This node starts without a state, and lets the others campaign first. As a leader it could only hand over or stop. Even a voter
+    /// with a damaged state is a better one: it stops too, and its restart may rebuild that state.
+    pub(crate) fn put_off_campaign(&mut self) {
+        let wait = Span(PRECEDENCE_TIMEOUTS * self.node.config.election_timeout.0);
+        let follower = self.role.expect_follower();
+        follower.election_deadline = follower.election_deadline.plus(wait);
     }
 
     /// The index that the next snapshot should reach, if a follower asked for one and the current one is older. The host of a leader then

@@ -63,7 +63,10 @@ fn check_candidate(candidate: &Candidate, node: &Node) -> Checked {
         !has_begun || candidate.may_ask(node),
         "no vote is requested or counted before the own one is durable",
     )?;
-    check(!candidate.votes.elect(node.configuration()), "a candidate with enough votes leads")?;
+    check(
+        !candidate.votes.elect(node.configuration()) || node.recall.is_some(),
+        "a candidate with enough votes leads, or ends its rollback check",
+    )?;
     let waits =
         !candidate.may_ask(node) || !candidate.to_ask.is_empty() || candidate.election_deadline.is_some();
     // Only a forged configuration has no voters.

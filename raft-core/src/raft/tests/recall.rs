@@ -483,3 +483,42 @@ fn a_leader_that_stops_has_ended_its_change_of_members() {
     assert!(matches!(cluster.raft(1).stopped(), Some(StopCause::Contradicted { .. })));
     assert_eq!(cluster.raft(1).take_changes(), [(change, ChangeOutcome::LeaderChanged)]);
 }
+
+#[test]
+fn a_lost_answer_of_the_rollback_check_spoils_no_handover() {
+    for (successor, other) in [(2, 3), (3, 2)] {
+        let mut cluster = cluster(5);
+        cluster.cut = alloc::vec![(other, successor), (4, successor), (5, successor)];
+        cluster.restart(successor);
+        cluster.run(Span::from_millis(500));
+        cluster.cut.clear();
+        let (now, term) = (cluster.now, cluster.raft(1).term());
+        cluster.raft(1).transfer_leadership(now, Some(NodeId(successor))).expect("it follows");
+        cluster.settle();
+        assert_eq!((cluster.leader(), cluster.raft(successor).term()), (Some(successor), term.next()));
+    }
+}
+
+#[test]
+fn a_successor_takes_office_only_after_the_wait_for_a_voter_that_has_not_answered() {
+    let mut cluster = cluster(3);
+    cluster.cut = alloc::vec![(3, 2)];
+    cluster.restart(2);
+    cluster.run(Span::from_millis(500));
+    cluster.cut.clear();
+    let (now, term) = (cluster.now, cluster.raft(1).term());
+    cluster.raft(1).transfer_leadership(now, Some(NodeId(2))).expect("it follows");
+    for _ in 0..20 {
+        for id in [3, 2, 1] {
+            cluster.drain(id);
+        }
+        // The vote of 3 comes first.
+        let Some(envelope) = cluster.network.pop_back() else { continue };
+        if envelope.message.name() != "RecallAnswer" {
+            cluster.deliver(envelope);
+        }
+    }
+    assert!(cluster.raft(2).term() == term.next() && !cluster.raft(2).is_leader());
+    cluster.run(Span::from_millis(50));
+    assert_eq!((cluster.leader(), cluster.raft(2).term()), (Some(2), term.next()));
+}

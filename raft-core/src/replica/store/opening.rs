@@ -112,6 +112,7 @@ impl<S: StateMachine> Replica<S> {
             self.resume_after(covered.index);
         }
         self.request_snapshot(self.reading).map_err(|_| misfit.clone())?;
+        self.raft.put_off_campaign();
         if let Misfit::Ahead { .. } = misfit {
             self.raft.abstain(last.term);
             self.notice_term();

@@ -105,7 +105,6 @@ const SHARES: &[(Tally, Needs, u64)] = &[
     (Tally::WalkFlawedCommands, |_| true, 998),
     (Tally::WalkCheckups, |_| true, 995),
     (Tally::WalkResumptions, |_| true, 428),
-    (Tally::WalkSpoiledHandovers, |_| true, 0),
     (Tally::WalksWithoutQuorum, |_| true, 50),
     (Tally::Rehearsals, |_| true, 400),
     (Tally::ForgedMessages, |_| true, 400),

@@ -300,7 +300,6 @@ counts! {
         WalkFlawedCommands "flawed commands in walks",
         WalkCheckups "checkups in walks",
         WalkResumptions "half-received snapshots audited in walks",
-        WalkSpoiledHandovers "handovers in walks that a late rollback check spoiled (known defect)",
         WalksWithoutQuorum "walks that ended since an only voter lost data",
         Rehearsals "rehearsals on a copy of a process",
         ForgedMessages "forged messages in rehearsals",

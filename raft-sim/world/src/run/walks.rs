@@ -33,7 +33,6 @@ pub(super) fn run_all(report: &mut RunReport) {
             (Tally::WalkFlawedCommands, figures.flawed),
             (Tally::WalkCheckups, figures.checkups),
             (Tally::WalkResumptions, figures.resumptions),
-            (Tally::WalkSpoiledHandovers, figures.spoiled_handovers),
             (Tally::WalksWithoutQuorum, figures.has_lost_quorum.into()),
         ];
         counts.into_iter().for_each(|(tally, count)| report.counts.tally_many(tally, count));

@@ -101,7 +101,7 @@ impl Cluster<'_> {
         }
         let (now, id, term) =
             (self.reading(leader), self.nodes[node].member.id, self.at(leader).raft().term());
-        let recalls = self.rules.recalls;
+
         let result = self.at(leader).transfer_leadership(now, Some(id));
         self.carry_out(leader)?;
         if is_low {
@@ -114,10 +114,7 @@ impl Cluster<'_> {
         }
         let has_taken_over = self.leader() == Some(node) && self.at(node).raft().term() == term.next();
         demand(result.is_ok(), "transfer", leader, "refuses to hand over")?;
-        // A known defect: a member that resumes its rollback check drops out of the election.
-        let is_known = !has_taken_over && self.rules.recalls > recalls;
-        self.log.figures.spoiled_handovers += u64::from(is_known);
-        demand(has_taken_over || is_known, "transfer", leader, "does not hand over at once")
+        demand(has_taken_over, "transfer", leader, "does not hand over at once")
     }
 
     /// A member learns of its removal before it would campaign, and is then left alone.

@@ -19,7 +19,6 @@ pub(crate) struct Figures {
     pub(crate) replays: u64,
     pub(crate) false_starts: u64,
     pub(crate) floods: u64,
-    pub(crate) spoiled_handovers: u64,
     pub(crate) checkups: u64,
     pub(crate) resumptions: u64,
     pub(crate) audits: u64,

@@ -161,8 +161,6 @@ pub(super) struct Rules {
     polls: u64,
     /// The messages among members that a cluster at rest does not need.
     pub(super) chatter: u64,
-    /// The questions of rollback checks.
-    pub(super) recalls: u64,
     has_leases: bool,
 }
 
@@ -181,7 +179,6 @@ impl Rules {
             proposed,
             polls,
             chatter: 0,
-            recalls: 0,
 
             has_leases: settings.replica.raft.lease_drift_ppm.is_some(),
         }
@@ -345,7 +342,6 @@ impl Rules {
         if let Message::TimeoutNow(it) = &envelope.message {
             process.asked_successor_in = Some(it.term);
         }
-        self.recalls += u64::from(matches!(envelope.message, Message::Recall(_)));
         self.chatter += u64::from(
             !matches!(
                 envelope.message,
