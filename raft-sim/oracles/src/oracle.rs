@@ -157,6 +157,7 @@ impl Oracles {
 
     /// The operator founded the cluster anew from what this node has. Call this before the node starts.
     pub fn founded_anew(&mut self, node: usize, epoch: Epoch) {
+        self.take_silent_commits(node);
         self.ghost.founded_anew = Some((self.models[self.places[node]].member, epoch));
     }
 

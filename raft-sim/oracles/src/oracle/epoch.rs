@@ -13,13 +13,8 @@ impl Oracles {
     /// log before the new epoch is the committed one.
     #[doc(hidden)]
     pub fn begin_epoch(&mut self, node: usize, restored: &Restored, medium: &impl Medium) -> bool {
+        self.take_silent_commits(node);
         let (ghost, first) = (&mut self.ghost, restored.last());
-        // An only voter commits without a message, and its state machine may not have shown that yet.
-        let founder = &self.models[self.places[node]];
-        let mut unseen = (ghost.committed.end().0 + 1..=founder.image.log.end().0).rev();
-        let _ = unseen.any(|index| {
-            commit_quorum::committed(ghost, &self.models, founder, Term::MAX, Index(index)).is_ok()
-        });
         let term_at = |index: Index| {
             restored.term_starts().iter().rfind(|start| start.index <= index).map(|start| start.term)
         };
@@ -61,6 +56,15 @@ impl Oracles {
         *model = MemberModel { remembered: vec![ghost.committed.clone()], ..MemberModel::new(model.member) };
         self.sessions.begin_epoch(kept, first);
         is_whole
+    }
+
+    /// An only voter commits without a message, and its state machine may not have shown that before its epoch ends.
+    pub(super) fn take_silent_commits(&mut self, node: usize) {
+        let (ghost, founder) = (&mut self.ghost, &self.models[self.places[node]]);
+        let mut unseen = (ghost.committed.end().0 + 1..=founder.image.log.end().0).rev();
+        let _ = unseen.any(|index| {
+            commit_quorum::committed(ghost, &self.models, founder, Term::MAX, Index(index)).is_ok()
+        });
     }
 
     /// The digest of the state after this entry, if it is committed and a state machine has shown that digest.

@@ -20,6 +20,8 @@ const WAKINGS_MAX: u64 = 4;
 pub(crate) struct Quiescence {
     /// When a quiet node last woke.
     woken: u64,
+    /// The nodes that were awake after another event than a request, and were not polled since.
+    roused: u16,
 }
 
 impl Quiescence {
@@ -32,6 +34,12 @@ impl Quiescence {
     ) -> Result<(), Breach> {
         match fact {
             Fact::Woke { .. } => self.woken = scene.env.now,
+            Fact::Defers { node } if !matches!(scene.env.present, Event::Request { .. }) => {
+                let is_awake =
+                    scene.cluster.nodes[node].running().is_some_and(|it| !it.replica.raft().is_quiet());
+                self.roused |= u16::from(is_awake) << node;
+            }
+            Fact::Rests { node, .. } if self.roused >> node & 1 == 1 => self.roused ^= 1 << node,
             Fact::Rests { node, has_told: false } => check_silent_waking(scene, node)?,
             _ => {}
         }

@@ -10,7 +10,7 @@
 //!
 //! **The bound.** There are four snapshots at most: the current one, the one before it, one being written and one coming in. The log
 //! has what lies between two snapshots twice, since a follower may need it, and the trailing entries; and whatever the node has not
-//! applied yet. In the worst case each entry of 32 bytes has a batch of its own, of three sectors.
+//! applied yet, or has applied while its disk wrote one of the last three snapshots. In the worst case each entry of 32 bytes has a batch of its own, of three sectors.
 
 use raft_core::Index;
 use raft_core::journal::DiskOp;
@@ -39,6 +39,8 @@ pub(crate) struct Room {
     credit: ByNode<i64>,
     /// By process: its new snapshot makes the log through this entry needless.
     needless: ByNode<Option<Index>>,
+    /// By node: the entries that it has applied while it wrote its last snapshots, the newest first.
+    overruns: ByNode<[u64; 2]>,
 }
 
 impl Room {
@@ -54,7 +56,11 @@ impl Room {
                 self.longest_snapshot = self.longest_snapshot.max(length * 9 / 8 + (16 << 10))
             }
             Fact::SnapshotReplaced { node, before } => {
-                self.needless[node] = needless(scene, node, before.index)
+                self.needless[node] = needless(scene, node, before.index);
+                let overrun = scene.cluster.nodes[node].running().map_or(0, |running| {
+                    running.replica.applied().0.saturating_sub(running.replica.raft().snapshot_last().index.0)
+                });
+                self.overruns[node] = [overrun, self.overruns[node][0]];
             }
             Fact::Rests { node, .. }
                 if self.needless[node].is_some() && scene.cluster.nodes[node].job.is_none() =>
@@ -109,7 +115,10 @@ impl Room {
             return Ok(());
         }
         let entry = scene.env.setup.entry_bytes_max() + BATCH;
-        let waiting = scene.cluster.oracles.durable_end(node).0.saturating_sub(running.replica.applied().0);
+        let frozen =
+            running.writing.as_ref().map_or(running.replica.applied(), |it| it.written.meta().last.index);
+        let waiting = scene.cluster.oracles.durable_end(node).0.saturating_sub(frozen.0)
+            + self.overruns[node].iter().sum::<u64>();
         let log = 2 * between * (1 + BATCH / 32) + (settings.trailing_entries + waiting) * entry;
         let batch =
             settings.segment_bytes + settings.batch_bytes_max + settings.uncommitted_bytes_max + entry;

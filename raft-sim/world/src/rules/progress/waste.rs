@@ -177,7 +177,10 @@ impl Waste {
         let Some(link) = self.links.get_mut(&(to, from)) else { return };
         // Old answers come again. Those of another term, or of a process that has ended, are no sign of life.
         let is_current = envelope.message.term() == link.term && envelope.from_boot >= link.boot;
-        if is_sign_of_life(&envelope.message) && is_current {
+        // A follower that has asked for a state answers heartbeats whether or not it still wants the snapshot.
+        let wants = matches!(envelope.message, Message::SnapshotRequest(_) | Message::SnapshotChunkAnswer(_));
+        let is_sign = if link.asked > Index(0) { wants } else { is_sign_of_life(&envelope.message) };
+        if is_sign && is_current {
             link.is_needed &= !time.is_silence(link.heard);
             link.heard = time.now;
         }
@@ -190,7 +193,10 @@ impl Waste {
         if let Message::SnapshotRequest(request) = &envelope.message
             && request.term == link.term
         {
-            link.asked = request.least;
+            // A process that has ended takes no request of its successor back.
+            if is_current || link.asked == Index(0) {
+                link.asked = request.least;
+            }
             link.is_needed &= request.least > Index(0); // It has all of it.
         }
         if let Message::AppendAcknowledgement(answer) = &envelope.message
@@ -317,6 +323,13 @@ impl Waste {
         }
         let time = time(scene);
         self.took(from, to, envelope, time);
+        // What a removed server acknowledges is forgotten too, by the time it is added again.
+        let is_removed = |running: &Running<'_>| !running.replica.raft().configuration().names(envelope.from);
+        if matches!(envelope.message, Message::AppendAcknowledgement(_))
+            && scene.cluster.nodes[to].running().is_some_and(is_removed)
+        {
+            self.removed(to, from);
+        }
     }
 
     /// Checks the bytes that did not fit into links. A new leader does not know how much a link takes, and sends a window at
@@ -518,6 +531,8 @@ mod tests {
         waste.took(1, 0, &envelope(asks(7)), AT);
         waste.sent(0, 1, &envelope(piece(7))).expect("it asked for this one");
         assert!(waste.sent(0, 1, &envelope(piece(6))).is_err(), "it has applied more");
+        waste.took(1, 0, &Envelope { from_boot: Boot(0), ..envelope(asks(0)) }, AT);
+        waste.sent(0, 1, &envelope(piece(7))).expect("only an earlier process has needed none");
         waste.took(1, 0, &envelope(asks(0)), AT);
         assert!(waste.sent(0, 1, &envelope(piece(7))).is_err(), "it needs none any more");
         assert_eq!(waste.needs(0, Term(3), LogId { term: Term(2), index: Index(7) }, AT), None);
@@ -557,6 +572,13 @@ mod tests {
         echoed.took(1, 0, &Envelope { from_boot: Boot(0), ..alive.clone() }, later);
         assert_eq!(needs(&echoed, Time { now: AT.now + 50, ..AT }), None, "an earlier process has answered");
 
+        let asks = envelope(Message::SnapshotRequest(SnapshotRequest { term: Term(3), least: Index(2) }));
+        for (sign, needed) in [(&alive, None), (&asks, Some(1))] {
+            let mut asked = waste.clone();
+            asked.took(1, 0, &asks, AT);
+            asked.took(1, 0, sign, later);
+            assert_eq!(needs(&asked, Time { now: AT.now + 50, ..AT }), needed, "a request must be repeated");
+        }
         let mut late = waste.clone();
         late.took(1, 0, &holds(5), AT);
         assert_eq!(needs(&late, AT), None, "late appends came in");

@@ -29,6 +29,8 @@ pub(crate) struct Refusals {
     held: ByNode<Map<Ticket, Instant>>,
     /// None of them must end before then.
     earliest: ByNode<Instant>,
+    /// The `uncommitted_bytes_max` that its host has last set.
+    uncommitted_max: ByNode<u64>,
 }
 
 impl Refusals {
@@ -40,6 +42,9 @@ impl Refusals {
         notes: &mut Notes<'_>,
         stalls: &Stalls,
     ) -> Result<(), Breach> {
+        if let Fact::Started { node, config } | Fact::Reconfigured { node, config } = fact {
+            self.uncommitted_max[node] = config.uncommitted_bytes_max;
+        }
         match fact {
             Fact::Started { node, .. } | Fact::ClockSetBack { node } => {
                 self.deadlines[node].clear();
@@ -110,7 +115,7 @@ impl Refusals {
                 true
             }
             Refused::Busy(Limit::UncommittedBytes)
-                if open_bytes(scene, node) / 4 >= settings.uncommitted_bytes_max =>
+                if open_bytes(scene, node) / 4 >= self.uncommitted_max[node] =>
             {
                 true
             }
