@@ -19,6 +19,7 @@ mod lease;
 mod length;
 mod log_model;
 mod loss;
+mod lost_store;
 mod membership;
 mod memory;
 mod paper;
