@@ -15,6 +15,7 @@ mod flow;
 mod handover;
 mod hostile;
 mod idle;
+mod leaderless;
 mod lease;
 mod length;
 mod log_model;
