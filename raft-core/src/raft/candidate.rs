@@ -85,7 +85,7 @@ impl Candidate {
     /// The next request. The election timer starts with the first request, so that a slow disk does not use it up. The timer
     /// includes the time for a voter's write: a voter's disk may need as long as this node's disk did.
     pub(super) fn poll_question(&mut self, node: &mut Node) -> Option<(Member, Message)> {
-        if !self.may_ask(node) {
+        if !self.may_ask(node) || node.is_recalling() {
             return None;
         }
         let member = self.to_ask.pop_front()?;

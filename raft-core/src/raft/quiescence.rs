@@ -7,8 +7,8 @@
 //!    takes nobody for silent.
 //! 4. Whatever is news wakes a node: a request of its host, a question, a restart of a member. A leader that wakes begins a round of
 //!    heartbeats, and that wakes its followers. A follower that wakes tells its leader ([`Message::Wake`]). If the leader stays silent, the
-//!    follower starts a pre-vote, which wakes the others. If it can't campaign, for example as a learner, it tells them to wake. A learner
-//!    repeats that until it hears a leader. It may never learn of its removal, so only members are listened to.
+//!    follower starts a pre-vote, which wakes the others. If it can't campaign, for example as a learner, it tells them to wake. A learner or a node
+//!    that abstains repeats that until it hears a leader. It may never learn of its removal, so only members are listened to.
 //!
 //! So a cluster that is quiet does not notice that its leader is gone, until somebody wants something from it. A host that knows it says
 //! so: [`Raft::handle_leader_gone`].
@@ -147,10 +147,11 @@ impl Follower {
 }
 
 impl Node {
-    /// Whether the silence of its leader makes this node wake the others, if it can't campaign.
+    /// Whether the silence of its leader makes this node wake the others, if it can't campaign. The questions of a rollback check do so too.
     pub(super) fn must_wake_others(&self) -> bool {
-        self.is_wanted
-            || (self.config.quiescence && self.configuration().learners.contains(self.identity.member))
+        let depends =
+            || self.hard_state.abstaining || self.configuration().learners.contains(self.identity.member);
+        (self.is_wanted || (self.config.quiescence && depends())) && !self.is_recalling()
     }
 
     fn send_wake(&mut self, to: Member) {

@@ -381,10 +381,10 @@ impl Raft {
                 message.class() == MessageClass::Replication && message.term() >= self.node.hard_state.term;
             let may_vote = !is_led && (self.leader().is_none() || !self.is_sticky());
             self.node.ask_latecomer(from, may_vote);
-            // A successor whose requests have left stays a candidate, or nobody would lead. It takes office after the wait.
+            // A successor stays a candidate, or nobody would lead. Its campaign goes on after the wait.
             let gives_up = match &self.role {
                 Role::PreCandidate(_) => true,
-                Role::Candidate(candidate) => !candidate.is_transfer || !candidate.to_ask.is_empty(),
+                Role::Candidate(candidate) => !candidate.is_transfer,
                 Role::Follower(_) | Role::Leader(_) => false,
             };
             if self.node.is_recalling() && gives_up {
