@@ -1,23 +1,37 @@
-//! Runs that failed once, with a mistake that is fixed or was planted: see `regressions/README.md`.
+//! Runs that failed once, with a mistake that is fixed or was planted: see `regressions/README.md`. And those that still fail.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use raft_sim::Plan;
 use raft_sim::run::{RunOptions, run_plan};
 
-#[test]
-fn what_failed_once_does_not_fail_again() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
+/// Each plan in a folder of this crate, with its failure.
+fn run_all(folder: &str) -> Vec<(PathBuf, Option<String>)> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
     let files =
         fs::read_dir(folder).expect("the folder is there").map(|entry| entry.expect("it can be read"));
     let mut schedules: Vec<_> = files.map(|entry| entry.path()).collect();
     schedules.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
     schedules.sort();
     assert!(!schedules.is_empty());
-    for path in schedules {
+    let run = |path: PathBuf| {
         let plan = Plan::read(&path).unwrap_or_else(|error| panic!("{error}"));
-        let report = run_plan(&plan, &RunOptions::default());
-        assert_eq!(report.failure_line(), None, "{}", path.display());
+        (path, run_plan(&plan, &RunOptions::default()).failure_line())
+    };
+    schedules.into_iter().map(run).collect()
+}
+
+#[test]
+fn what_failed_once_does_not_fail_again() {
+    for (path, failure) in run_all("regressions") {
+        assert_eq!(failure, None, "{}", path.display());
+    }
+}
+
+#[test]
+fn the_plan_of_a_known_defect_still_shows_it() {
+    for (path, failure) in run_all("defects") {
+        assert!(failure.is_some(), "{} passes: replace it, or take it out of docs/limits.md", path.display());
     }
 }
