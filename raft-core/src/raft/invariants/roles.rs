@@ -67,8 +67,9 @@ fn check_candidate(candidate: &Candidate, node: &Node) -> Checked {
         !candidate.votes.elect(node.configuration()) || node.recall.is_some(),
         "a candidate with enough votes leads, or ends its rollback check",
     )?;
-    let waits =
-        !candidate.may_ask(node) || !candidate.to_ask.is_empty() || candidate.election_deadline.is_some();
+    let waits = !candidate.may_ask(node)
+        || !candidate.to_ask.is_empty()
+        || candidate.election_deadline.or(node.recall_deadline()).is_some();
     // Only a forged configuration has no voters.
     check(
         waits || node.configuration().voters.is_empty(),

@@ -8,13 +8,15 @@ use super::host::Cluster;
 use super::rules::{Verdict, broken};
 use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
-use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable};
+use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable, perform};
 
 /// The sectors of a segment before its batches: see `docs/formats.md`.
 const HEADERS: u64 = 2;
 
 /// The head and the checksums of a snapshot of a walk take fewer bytes.
 const SNAPSHOT_OVERHEAD: u64 = 5 << 10;
+/// Of so many batches that create or remove a file, one is cut short on a copy.
+const DOUBLE_CRASH_ODDS: u64 = 24;
 
 /// What is looked up when a disk is next at rest.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,6 +52,32 @@ impl Cluster<'_> {
         self.log.figures.audits += 1;
         disk.power_loss(&mut || false);
         Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Refuse).map(|it| it.finish().1)
+    }
+
+    /// On a copy, the process is killed within this batch, and the power fails within the next start. That start has read what was
+    /// never synced.
+    pub(super) fn audit_double_crash(&mut self, node: usize, batch: &[DiskOp]) -> Verdict {
+        let d = &mut Dice(!self.dice.0);
+        let changes_names =
+            batch.iter().any(|op| matches!(op, DiskOp::Create { .. } | DiskOp::Remove { .. }));
+        if !changes_names || !d.one_in(DOUBLE_CRASH_ODDS) {
+            return Ok(());
+        }
+        // A file that rot has taken can't be removed.
+        let mut begin = |disk: &mut VirtualDisk, ops: &[DiskOp]| {
+            ops[..d.place(ops.len())].iter().for_each(|op| _ = perform(disk, op))
+        };
+        let mut disk = self.nodes[node].disk.clone();
+        begin(&mut disk, batch);
+        match Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Refuse) {
+            Ok(recovery) => begin(&mut disk, recovery.ops()),
+            Err(error) => return self.rules.check_disk(node, &Err(error), false),
+        }
+        disk.power_loss(&mut || d.one_in(2));
+        self.log
+            .note(node, &|| "has a copy of its disk crash in this batch, and again in its start".to_owned());
+        let found = self.after_power_loss(disk);
+        self.rules.check_disk(node, &found, false)
     }
 
     /// A batch is performed. If it has replaced a snapshot, a start must miss the segments before the last one.

@@ -102,6 +102,7 @@ impl Cluster<'_> {
         let (now, id, term) =
             (self.reading(leader), self.nodes[node].member.id, self.at(leader).raft().term());
 
+        let recalls = self.rules.recalls;
         let result = self.at(leader).transfer_leadership(now, Some(id));
         self.carry_out(leader)?;
         if is_low {
@@ -111,6 +112,10 @@ impl Cluster<'_> {
                 leader,
                 "hands over to a voter whose disk is low",
             );
+        }
+        // A successor that resumes its rollback check also waits for servers that are gone.
+        if self.rules.recalls > recalls && self.leader().is_none() {
+            self.wait(self.settings.replica.raft.recall_timeout.0.div_ceil(HEARTBEAT))?;
         }
         let has_taken_over = self.leader() == Some(node) && self.at(node).raft().term() == term.next();
         demand(result.is_ok(), "transfer", leader, "refuses to hand over")?;

@@ -173,6 +173,7 @@ impl Cluster<'_> {
             }
             Input::Start | Input::Poll => return self.poll(node),
             Input::Batch(ops) => {
+                self.audit_double_crash(node, &ops)?;
                 self.perform(node, &ops)?;
                 self.audit_compaction(node, &ops)?;
                 return self.report(node, Input::BatchDone);

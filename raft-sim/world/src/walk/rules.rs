@@ -13,7 +13,7 @@ use raft_core::message::{Envelope, Message, RequestVote};
 use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
 use raft_core::{
-    ChangeId, ChangeOutcome, Configuration, FeatureLevel, Index, Instant, Knowledge, LogId, Member,
+    Boot, ChangeId, ChangeOutcome, Configuration, FeatureLevel, Index, Instant, Knowledge, LogId, Member,
     MemberSet, Raft, RoleChange, Standing, Target, Term, Violation,
 };
 use raft_sim_oracles::failure::{Breach, FailureKind};
@@ -107,6 +107,8 @@ struct Record {
     copied_at: Option<usize>,
     /// When it last took a message of a leader, with its term.
     followed: (Term, u64),
+    /// A lease of this leader may rest on its not voting before this time, even after a restart.
+    patience: Option<(Member, Boot, u64)>,
     /// What its disk knew when it was last read, unless it has lost something since.
     known: Option<Knowledge>,
     process: OfProcess,
@@ -132,8 +134,6 @@ struct OfProcess {
     last: LogId,
     /// Its log has lost entries to a leader, and so many of its next batches are followed by a drill.
     drills: u8,
-    /// A lease may rest on its not voting before this time.
-    patient_until: u64,
     /// Its clock has gone back since its last heartbeat.
     has_lost_time: bool,
     /// The last term in which it has asked a successor to campaign.
@@ -161,6 +161,8 @@ pub(super) struct Rules {
     polls: u64,
     /// The messages among members that a cluster at rest does not need.
     pub(super) chatter: u64,
+    /// The questions of rollback checks.
+    pub(super) recalls: u64,
     has_leases: bool,
 }
 
@@ -179,6 +181,7 @@ impl Rules {
             proposed,
             polls,
             chatter: 0,
+            recalls: 0,
 
             has_leases: settings.replica.raft.lease_drift_ppm.is_some(),
         }
@@ -290,6 +293,7 @@ impl Rules {
             return Ok(());
         }
         status::check(node, replica, reading)?;
+        self.check_patience(node, raft, reading, now)?;
         let standing = raft.standing();
         let is_told =
             |it: &RoleChange| (it.role, it.term, it.leader) == (standing.role, standing.term, raft.leader());
@@ -342,6 +346,7 @@ impl Rules {
         if let Message::TimeoutNow(it) = &envelope.message {
             process.asked_successor_in = Some(it.term);
         }
+        self.recalls += u64::from(matches!(envelope.message, Message::Recall(_)));
         self.chatter += u64::from(
             !matches!(
                 envelope.message,
@@ -364,7 +369,7 @@ impl Rules {
         now: u64,
     ) -> Verdict {
         self.note_heard(node, envelope, raft, now);
-        let (process, from) = (&mut self.records[node].process, envelope.from);
+        let (Record { process, patience, .. }, from) = (&mut self.records[node], envelope.from);
         match &envelope.message {
             message if message.term() != raft.term() || raft.stopped().is_some() => {}
             Message::AppendAcknowledgement(_)
@@ -383,13 +388,13 @@ impl Rules {
                 process.offered = process.offered.into_iter().chain([it.snapshot.last.index]).min();
             }
             Message::Heartbeat(_) if self.has_leases && raft.leader() == Some(from) && !raft.is_quiet() => {
-                process.patient_until = now + ELECTION_TIMEOUT
+                *patience = Some((from, envelope.from_boot, now + ELECTION_TIMEOUT))
             }
             Message::TimeoutNow(_) | Message::RequestVote(RequestVote { transfer: true, .. }) => {
-                process.patient_until = 0
+                *patience = None
             }
             Message::RequestVote(it)
-                if now < process.patient_until
+                if patience.is_some_and(|(.., until)| now < until)
                     && vote != Some((it.term, from))
                     && raft.standing().vote == Some(from) =>
             {

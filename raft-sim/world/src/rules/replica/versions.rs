@@ -12,7 +12,7 @@ use crate::rules::notes::Notes;
 /// The rules about feature levels.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Levels {
-    /// By leader: the nodes whose last answer has named the earlier level, as bits.
+    /// By leader: the nodes whose last answer or rollback check was one of the earlier version, as bits.
     earlier: ByNode<u16>,
 }
 
@@ -42,6 +42,11 @@ impl Levels {
         let level = match &envelope.message {
             Message::AppendAcknowledgement(answer) => answer.feature_level,
             Message::HeartbeatAnswer(answer) => answer.feature_level,
+            Message::Recall(_)
+                if scene.cluster.versions.of(from) == EARLIER && is_first_use(scene, from, envelope) =>
+            {
+                EARLIER
+            }
             _ => return,
         };
         let is_earlier = level == EARLIER && scene.cluster.members[from] == envelope.from;
@@ -69,6 +74,13 @@ impl Levels {
         let what = format!("n{} raises the level, and {member} does not know it", leader + 1);
         Err(Breach::new(FailureKind::Invariant, "feature-level", what))
     }
+}
+
+/// Whether a message is of a node's present process, whose boot no earlier one has had.
+fn is_first_use(scene: Scene<'_>, node: usize, envelope: &Envelope) -> bool {
+    let one = &scene.cluster.nodes[node];
+    !one.repeats_boots
+        && one.running().is_some_and(|running| running.replica.raft().boot() == envelope.from_boot)
 }
 
 /// Nobody may send what the earlier version does not know, unless its log has the newer level. And the earlier version does not go on with

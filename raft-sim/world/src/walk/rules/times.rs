@@ -1,9 +1,9 @@
 //! What the settings promise about time: when a request ends, and how long a leader may rely on its followers.
 
-use raft_core::message::Envelope;
+use raft_core::message::{Envelope, Message, RequestVote};
 use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
-use raft_core::{Configuration, Instant, Member, Raft};
+use raft_core::{Boot, Configuration, Identity, Instant, Member, Raft};
 use raft_sim_oracles::oracle::is_quorum;
 
 use super::{ELECTION_TIMEOUT, Rules, Verdict, broken, needs, place_of};
@@ -47,6 +47,28 @@ impl Rules {
             return Ok(());
         };
         broken("lease", node, format_args!("has a lease, although {although}"))
+    }
+
+    /// A candidate seldom comes just after a node has forgotten its leader. So a copy of that node is asked for its vote.
+    pub(super) fn check_patience(&self, node: usize, raft: &Raft, reading: Instant, now: u64) -> Verdict {
+        let patience =
+            self.records[node].patience.filter(|(.., until)| now < *until && raft.leader().is_none());
+        let Some((from, from_boot, _)) = patience else { return Ok(()) };
+        let (Identity { cluster, epoch, member: to }, term) = (raft.identity(), raft.term().next());
+        let message = Message::RequestVote(RequestVote { term, last: raft.standing().last, transfer: false });
+        let mut copy = raft.clone();
+        _ = copy.handle_message(
+            reading,
+            Envelope { cluster, epoch, from, from_boot, to, to_boot: Boot(0), message },
+        );
+        if (copy.term(), copy.standing().vote) == (term, Some(from)) {
+            return broken(
+                "lease",
+                node,
+                format_args!("would vote within an election timeout of a heartbeat"),
+            );
+        }
+        Ok(())
     }
 
     /// A tick ends all requests whose time is over, and a leadership without a majority or a working disk.
