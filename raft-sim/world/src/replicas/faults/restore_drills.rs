@@ -129,8 +129,8 @@ fn drill_copy(host: &mut Host<'_, '_>, node: usize, config: &ReplicaConfig) -> R
     let logged = if has_all_batches { &before } else { &after }
         .as_ref()
         .filter(|_| spare.store.is_none() || !may_misfit);
-    let logged = logged.map_or(Index(0), |after| not_replaced(after, before.as_ref()));
-    let whole = covered.map_or(Index(0), |snapshot| snapshot.last.index).max(logged).max(stored);
+    let logged = logged.map(|after| (after.last().term, not_replaced(after, before.as_ref())));
+    let whole = covered.map_or(Index(0), |snapshot| snapshot.last.index).max(stored);
     let is_member = after.as_ref().is_some_and(|after| after.configuration().names(after.identity().member));
 
     try_wrong_store(host, node, &spare, config)?;
@@ -164,6 +164,11 @@ fn drill_copy(host: &mut Host<'_, '_>, node: usize, config: &ReplicaConfig) -> R
         Err(BootstrapError::Misfit(Misfit::Behind { .. })) if lacks_state => return Ok(()),
         Err(error) => return tell(host, node, Finding::Error(error.to_string())),
     };
+    // A snapshot of a later term may have arrived, and replaces a longer log.
+    let is_committed = host.cluster().oracles.committed_term(last.index) == Some(last.term);
+    let whole = logged
+        .filter(|(term, _)| !is_committed || last.term <= *term)
+        .map_or(whole, |(_, end)| whole.max(end));
     tell(host, node, Finding::Kept { kept: last.index, whole })?;
     let is_salvaged = last.index > after.map_or(Index(0), |after| after.last().index);
     host.tell(Fact::Drilled { node, is_backup: false, is_salvaged })?;
