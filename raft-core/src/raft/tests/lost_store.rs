@@ -70,7 +70,7 @@ fn a_replica_without_its_store_stays_leaderless_for_four_timeouts_before_it_camp
         // A pre-vote writes nothing, so an empty journal will do.
         let mut files = Files::new();
         journal::perform(&mut files, &journal::initialise(identity(1), &founding));
-        let recovery = Recovery::start(JournalConfig::default(), &mut files, OnDamage::Refuse);
+        let recovery = Recovery::start(JournalConfig::default(), &files, OnDamage::Refuse);
         let (journal, _) = recovery.expect("it is whole").finish();
         let restored = disk.restored(1, founding.clone());
         let (mut replica, _applier) =
