@@ -185,6 +185,11 @@ impl<S: StateMachine> Replica<S> {
         else {
             return false;
         };
+        // Room may come before a late tick, and must not give the command a whole timeout more.
+        if matches!(self.tickets.get(ticket), Some(Waiting::Held { deadline, .. }) if *deadline < self.now) {
+            self.give_up(ticket, Refused::Busy(Limit::Proposals));
+            return true;
+        }
         admission.held.pop_front();
         admission.held_bytes -= bytes;
         if let Some(Waiting::Held { request, .. }) = self.tickets.close(ticket)
