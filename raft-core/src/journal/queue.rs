@@ -1,5 +1,6 @@
 //! The write queue: group commit, order, and no writes after the first failure.
 
+mod compaction;
 mod invariants;
 mod scrubbing;
 
@@ -14,7 +15,7 @@ use super::hard_state::{HardStateRecord, LogMark};
 use super::index::{LoadPlan, LoadSource, LogIndex, Sample};
 use super::sector::identity_digest;
 use super::segment::{self, Base, HEADER_BYTES, Place, SegmentHeader};
-use super::snapshot::{self, Home, RestorePlan, SnapshotPlan, WrittenSnapshot};
+use super::snapshot::{Home, RestorePlan, SnapshotPlan, WrittenSnapshot};
 use super::snapshot_files::SnapshotFiles;
 use super::{Batch, DiskOp, JournalConfig, ReceiveJob, Unfinished, record};
 use crate::entry::entries_size;
@@ -466,39 +467,6 @@ impl Journal {
         let snapshot = named(self.queue.front()?)?;
         let writes = self.queue.iter().filter_map(named).filter(|other| other.same_content(snapshot));
         self.snapshots.serials_of(snapshot).take(writes.count()).last()
-    }
-
-    /// Removes files that the durable record before these operations has made obsolete: segments whose entries are all discarded,
-    /// and older snapshots.
-    fn remove_outdated(&mut self, snapshot_before: u64, ops: &mut Vec<DiskOp>) {
-        assert!(
-            matches!(ops.last(), Some(DiskOp::Sync { .. })),
-            "a file goes after the record that replaces it is synced"
-        );
-        let before = ops.len();
-        let may_be_first = |segment: &LiveSegment| segment.first_index.previous() <= self.base.through.index;
-        let outdated = self.segments.iter().rposition(may_be_first).unwrap_or(0);
-        // One that was begun among entries that are replaced must not become the first, or a start would miss those before it. So the
-        // newest one goes before the others, and cuts them off.
-        let is_cut_off = !self.segments.iter().take(outdated).all(may_be_first);
-        for segment in self.segments.drain(..outdated) {
-            assert!(segment.number != self.position.segment, "the segment in use stays");
-            self.index.forget_segment(segment.number);
-            ops.push(DiskOp::Remove { file: segment::file_name(segment.number) });
-        }
-        let cut_off: Vec<DiskOp> =
-            ops.drain(before..if is_cut_off { ops.len() - 1 } else { before }).collect();
-        for serial in self.snapshots.take_outdated(self.base.file, snapshot_before) {
-            ops.push(DiskOp::Remove { file: snapshot::file_name(serial) });
-        }
-        assert!(self.snapshot().is_some(), "the snapshot before the log stays");
-        if ops.len() > before {
-            ops.push(DiskOp::SyncDirectory);
-        }
-        if !cut_off.is_empty() {
-            ops.extend(cut_off);
-            ops.push(DiskOp::SyncDirectory);
-        }
     }
 
     /// Begins a new segment if the batch does not fit the old one, or that is damaged.

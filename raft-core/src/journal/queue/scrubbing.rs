@@ -1,10 +1,9 @@
-//! What a journal knows for a scrub: which files count, and what must happen so that a damaged one goes.
+//! What a journal knows for a scrub: which files count.
 
 use super::Journal;
 use crate::journal::scrub::{Cursor, DamagedFile, LogFile, ScrubJob};
 use crate::journal::sector::identity_digest;
 use crate::journal::snapshot;
-use crate::types::Index;
 
 impl Journal {
     /// The next piece of a round, or the first one of a new round. None at its end. A file that was removed meanwhile is left out.
@@ -50,16 +49,5 @@ impl Journal {
     /// Whether this is the file of the current snapshot.
     pub(crate) fn is_current(&self, serial: u64) -> bool {
         self.snapshot().is_some() && serial == self.base.file
-    }
-
-    /// Adds nothing more to a segment. Returns the index through which the log must be discarded, so that the segment is removed; none
-    /// if it is removed already.
-    pub(crate) fn retire_segment(&mut self, number: u64) -> Option<Index> {
-        let place = self.segments.iter().position(|segment| segment.number == number)?;
-        // It goes when a later one can be the first. After a truncation, those may all begin beyond the end of the log.
-        let ends = self.segments.iter().skip(place + 1).map(|later| later.first_index.previous());
-        let end = ends.min().filter(|end| *end <= self.written_through);
-        self.must_roll |= end.is_none();
-        Some(end.unwrap_or(self.written_through))
     }
 }
