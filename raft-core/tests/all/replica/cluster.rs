@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use raft_core::replica::{Outcome, ReplicaConfig};
 use raft_core::{Configuration, Limit, NodeId, ReadBasis, Refused, Span};
 
-use super::world::{Dice, World, is_forward, is_forward_answer, member, request};
+use super::world::{Command, Dice, World, is_forward, is_forward_answer, member, request};
 
 const SHORT: Span = Span::from_millis(100);
 const LONG: Span = Span::from_millis(20_000);
@@ -354,4 +354,20 @@ fn outcomes_tell_the_truth_under_loss_copies_delays_and_restarts() {
         "{done} done, {unknown} unknown ({unknown_applied} applied), {refused} busy, {restarts} restarts"
     );
     assert!(done > 500 && unknown > 50 && unknown_applied > 0 && refused > 50 && restarts > 50);
+}
+
+#[test]
+fn a_held_command_is_refused_if_its_room_comes_after_its_time_and_before_a_tick() {
+    for (waited, outcome) in
+        [(2_400, Outcome::Done(0)), (2_600, Outcome::Refused(Refused::Busy(Limit::Proposals)))]
+    {
+        let mut world = World::new(1);
+        let (id, now) = (world.elect(), world.now);
+        world.at(id).handle_link(now, member(2), Some(1 << 20));
+        let [_, held] =
+            [300_000, 1].map(|bytes| world.at(id).propose(now, None, Command::Pad("x".repeat(bytes))));
+        world.now = now.plus(Span::from_millis(waited));
+        world.settle();
+        assert_eq!(world.reply(id, held), Some(outcome));
+    }
 }

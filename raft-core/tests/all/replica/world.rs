@@ -44,6 +44,8 @@ pub(crate) enum Command {
     /// Sets the alarm to so many milliseconds from now.
     Alarm(u64),
     Panic,
+    /// Is only long.
+    Pad(String),
 }
 
 impl StateMachine for Counter {
@@ -64,6 +66,7 @@ impl StateMachine for Counter {
                 let alarm = self.time().map(|time| time + Duration::from_millis(ms));
                 self.clock.iter_mut().for_each(|clock| clock.alarm = alarm);
             }
+            Command::Pad(_) => {}
             Command::Panic => panic!("the counter was told to panic"),
         }
         self.sum
