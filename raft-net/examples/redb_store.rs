@@ -13,9 +13,7 @@ use raft_net::directory::{FoundingRecord, MemberRecord};
 use raft_net::raft_redb::redb::{ReadTransaction, ReadableTable, TableDefinition, WriteTransaction};
 use raft_net::raft_redb::{Now, OnDisk, Redb, RedbMachine, StateTable, StoreError, Time};
 use raft_net::secure::{ClusterSecret, ClusterSecrets};
-use raft_net::{
-    ChangeOutcome, Consistency, Contact, Node, NodeConfig, NodeId, SessionRequest, Target, directory,
-};
+use raft_net::{Consistency, Node, NodeConfig, NodeId, SessionRequest, directory};
 use serde::{Deserialize, Serialize};
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
@@ -137,8 +135,7 @@ async fn main() -> Fallible<()> {
     let newcomer = directory::prepare(&folder(id), id, address, &members, &secret)?;
     let newcomer: MemberRecord = newcomer.to_string().parse()?;
     nodes.push(start(id, address).await?);
-    let leader = nodes[0].leaders().next().await.and_then(|now| now.leader).ok_or("there is no leader")?;
-    println!("a learner: {}", add_learner(&nodes[leader.id.0 as usize - 1], &newcomer).await?);
+    nodes[0].add_learner(&newcomer).await?;
 
     let file = folder(NodeId(1)).with_extension("backup");
     let last = nodes[1].back_up(&file, Consistency::Linearizable).await?;
@@ -177,17 +174,6 @@ async fn order_once(nodes: &[Shop]) -> Fallible<()> {
     nodes[1].propose_in(request, order).await?;
     nodes[1].close_session(session).await?;
     Ok(())
-}
-
-async fn add_learner(leader: &Shop, newcomer: &MemberRecord) -> Fallible<ChangeOutcome> {
-    let (member, address) = (newcomer.member, newcomer.address.ok_or("the record has no address")?);
-    let contact = Contact { public: newcomer.public, address, note: String::new() };
-    let change = leader.change_membership(move |present| Target {
-        learners: present.learners.iter().chain([member]).collect(),
-        addresses: [(member, contact.to_string())].into(),
-        ..Target::of_voters(present.voters.iter())
-    });
-    Ok(change.await?)
 }
 
 /// Makes the member of a directory the only one of a new epoch.

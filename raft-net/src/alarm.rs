@@ -2,8 +2,12 @@
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use tokio::time::{Instant, Sleep, sleep_until};
+
+/// One deadline is a little different each time that it is converted from the clock of the node. Timers are no more exact than this.
+const SLACK: Duration = Duration::from_micros(500);
 
 /// Rings at the deadline or before it, so its loop must check what is due.
 ///
@@ -18,7 +22,7 @@ impl Alarm {
     }
 
     pub(crate) fn ring_by(&mut self, deadline: Instant) {
-        if deadline < self.0.deadline() || self.0.is_elapsed() {
+        if deadline + SLACK < self.0.deadline() || self.0.is_elapsed() {
             self.0.as_mut().reset(deadline);
         }
     }
@@ -31,7 +35,6 @@ impl Alarm {
 #[cfg(test)]
 mod tests {
     use std::future::poll_fn;
-    use std::time::Duration;
 
     use super::*;
 

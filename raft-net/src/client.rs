@@ -5,13 +5,14 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use raft_core::Refused;
 use raft_core::replica::StateMachine;
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyQuery, AnyResponse};
-use raft_node::{ClientId, Unanswered};
+use raft_core::{Index, Refused, Span};
+use raft_node::{Bound, ClientId, Unanswered};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use crate::clock::{COUNTS_SLEEP, micros};
 use crate::event_loop::Request;
 use crate::handle::{Boxed, Handle};
 use crate::node::Node;
@@ -35,6 +36,20 @@ pub struct Client<S: StateMachine> {
     timeout: Duration,
 }
 
+/// What the answer to a [read](Client::read) must contain. If this node's state is known to have that, the read waits for no message.
+/// Otherwise it is a linearizable one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Freshness {
+    /// Every command that any node had acknowledged so long before the call, by this node's clock.
+    ///
+    /// The first such read is linearizable, and vouches for the state for so long. After half of that time, the next read is also made
+    /// as a linearizable one, for which nobody waits. On other systems than Linux, each read is linearizable.
+    Within(Duration),
+    /// The commands through this index. [`Node::applied`] gives one that covers a write.
+    After(Index),
+}
+
 /// Why a request of a [`Client`] failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -44,12 +59,23 @@ pub enum ClientError {
     /// **The command may or may not be applied, now or later.** The time is over, the node has stopped or the session has expired, after
     /// a try whose outcome is unknown.
     UnknownOutcome,
+    /// The index of [`Freshness::After`] is beyond the last entry of the cluster.
+    #[non_exhaustive]
+    Ahead {
+        /// That entry.
+        last: Index,
+    },
 }
 
 impl fmt::Display for ClientError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ClientError::Refused(refused) => write!(f, "nothing happened: {refused}"),
+            ClientError::Ahead { last } => write!(
+                f,
+                "the cluster has only reached index {}; give an index that one of its members has returned",
+                last.0
+            ),
             ClientError::UnknownOutcome => f.write_str(
                 "unknown: the command may or may not be applied, now or later; read before sending it again",
             ),
@@ -97,6 +123,14 @@ where
     pub async fn query(&self, query: S::Query) -> Result<S::Answer, ClientError> {
         self.shared.query(AnyQuery::new::<S>(query), self.timeout).await.map(AnyAnswer::open)
     }
+
+    /// Sends a query whose answer may be older than that of [`query`](Client::query), within a bound.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] and [`ClientError::Ahead`].
+    pub async fn read(&self, query: S::Query, freshness: Freshness) -> Result<S::Answer, ClientError> {
+        self.shared.read(AnyQuery::new::<S>(query), freshness, self.timeout).await.map(AnyAnswer::open)
+    }
 }
 
 impl<S: StateMachine> Clone for Client<S> {
@@ -137,6 +171,25 @@ impl Shared {
         ))
     }
 
+    fn read(
+        &self,
+        query: AnyQuery,
+        freshness: Freshness,
+        limit: Duration,
+    ) -> Boxed<'_, Result<AnyAnswer, ClientError>> {
+        let time = (Instant::now(), limit);
+        let bound = match freshness {
+            Freshness::Within(age) => Bound::Age(Span(if COUNTS_SLEEP { micros(age) } else { 0 })),
+            Freshness::After(index) => Bound::Index(index),
+        };
+        Boxed::new(async move {
+            let permit = timeout(limit, self.node.stale_permit()).await;
+            let permit = permit.map_err(|_| ClientError::Refused(Refused::TimedOut))?;
+            let request = move |reply| Request::Read { query, bound, time, permit, reply };
+            self.call(request, limit.saturating_sub(time.0.elapsed()), ClientError::Refused).await
+        })
+    }
+
     /// `lost` makes the error of a request that the event loop has taken, and not answered.
     async fn call<T>(
         &self,
@@ -152,6 +205,7 @@ impl Shared {
             answer.await.map_err(|_| lost(Refused::Stopped))?.map_err(|unanswered| match unanswered {
                 Unanswered::Refused(refused) => ClientError::Refused(refused),
                 Unanswered::Unknown => ClientError::UnknownOutcome,
+                Unanswered::Ahead(last) => ClientError::Ahead { last },
             })
         });
         answered.await.unwrap_or(Err(error))

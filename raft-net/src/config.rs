@@ -13,7 +13,7 @@ use raft_core::{ClusterId, Config, ConfigError, NodeId, Span};
 use raft_node::Limits;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::clock::micros;
+use crate::clock::{COUNTS_SLEEP, micros};
 use crate::disk::Faults;
 use crate::secure::ClusterSecrets;
 
@@ -39,7 +39,8 @@ pub struct NodeConfig {
     pub addresses: BTreeMap<NodeId, SocketAddr>,
     /// What the program tells the others about this node: see [`Contact::note`](crate::Contact::note).
     pub note: String,
-    /// The secrets that all members share, and nobody else has.
+    /// The secrets that all members share, and nobody else has. Only Noise uses them: on another transport, give
+    /// [`ClusterSecret::none`](crate::secure::ClusterSecret::none).
     pub secrets: ClusterSecrets,
     /// Limits and times of Raft. By default a command has at most 1 MiB ([`COMMAND_BYTES_MAX`]).
     pub replica: ReplicaConfig,
@@ -180,9 +181,9 @@ impl NodeConfig {
             ),
             (self.requests_max > 0, "requests_max", "must be above zero"),
             (
-                raft.lease_drift_ppm.is_none(),
+                raft.lease_drift_ppm.is_none() || COUNTS_SLEEP,
                 "lease_drift_ppm",
-                "must be None: the clock of this crate stands still while the machine sleeps",
+                "must be None on this system: only on Linux is the clock known to go on while the machine sleeps",
             ),
             (self.disk.stop_after > self.disk.warn_after, "stop_after", "must be above warn_after"),
         ];

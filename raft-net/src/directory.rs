@@ -224,7 +224,7 @@ fn initialise(
     if read::is_initialised(directory)? {
         return Err(DirectoryError::NotEmpty(directory.to_path_buf()));
     }
-    if let Some(secret) = secret {
+    if let Some(secret) = secret.filter(|secret| !secret.is_none()) {
         let text = Zeroizing::new(format!("{}\n", *secret.to_text()));
         write_twice(directory, SECRET, text.as_bytes())?;
     }

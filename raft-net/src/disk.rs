@@ -23,7 +23,7 @@ use tokio::sync::mpsc as answers;
 pub(crate) use activity::Activity;
 pub use faults::Faults;
 pub(crate) use files::{Closer, DataFiles, DataReader};
-pub(crate) use jobs::{JobDone, Jobs};
+pub(crate) use jobs::{JobDone, Jobs, PageReply};
 
 /// How often the thread looks whether its directory and the files in it are still there.
 const CHECK_EVERY: Duration = Duration::from_millis(500);

@@ -21,6 +21,8 @@ mod votes;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use raft_core::compat::Translate;
@@ -44,7 +46,7 @@ use crate::secure::{PrivateKey, SEAL_BYTES};
 use crate::status::NodeStatus;
 use crate::transport::{Endpoint, Inbox, Opening};
 
-use applying::Applying;
+use applying::{Applying, State};
 pub(crate) use applying::{Stale, StaleAsker};
 use engine::{Engine, Parts};
 use network::Network;
@@ -97,6 +99,7 @@ pub(crate) fn start(
     transport: OpenTransport<'_>,
     requests: mpsc::Receiver<Request>,
     contacts: watch::Sender<BTreeMap<Member, Contact>>,
+    applied: Arc<AtomicU64>,
 ) -> Result<watch::Receiver<NodeStatus>, StartError> {
     let Recovered { config, files, reader, key, founding, build, clock, replica, applier, is_quick } =
         recovered;
@@ -154,12 +157,15 @@ pub(crate) fn start(
         .map_err(no_thread)?;
     let recording =
         Recording::start(config.record.map(|record| (record, build)), node.replica_mut(), &applier, clock);
+    applied.store(node.replica().applied().0, Ordering::Release);
+    let counters = Counters::new(identity.cluster, identity.member.id);
+    let state = State::new(applier, applied, counters.of_state());
     let parts = Parts {
         node,
         network,
         known_level: config.replica.raft.feature_level,
         clock,
-        counters: Counters::new(identity.member.id),
+        counters,
         threads,
         space,
         disk_timeouts: config.disk,
@@ -167,7 +173,7 @@ pub(crate) fn start(
     };
     let (engine, status) = Engine::new(parts);
     let span = tracing::info_span!("raft", node = identity.member.id.0);
-    let applying = Applying::start(applier, is_quick, restoring, span.clone())
+    let applying = Applying::start(state, is_quick, restoring, span.clone())
         .map_err(|error| StartError::System(format!("no thread for the state machine: {error}")))?;
     let event_loop = EventLoop {
         engine,
@@ -250,7 +256,7 @@ struct EventLoop {
     disk: Disk,
     jobs: Jobs,
     applying: Applying,
-    /// Stale queries that wait until a copy has replaced a state that does not fit its log.
+    /// Stale queries on their way to the state. They wait until a copy has replaced a state that does not fit its log.
     held: Vec<Stale>,
     /// Stored only to reuse its capacity.
     inbox: Inbox,
@@ -262,11 +268,7 @@ impl EventLoop {
         let EventLoop { mut engine, recording, mut requests, disk, jobs, applying, held, .. } = self;
         drop(held);
         tracing::info!(%reason, "the node stops");
-        // These requests arrived too late. They had no effect, and their callers get an error that says so.
-        requests.close();
-        while let Ok(request) = requests.try_recv() {
-            request.refuse();
-        }
+        refuse_all(&mut requests);
         engine.close_network();
         engine.fail_waiters();
         // A thread may hang in a system call for ever. It still holds the directory's lock then.
@@ -291,14 +293,26 @@ impl EventLoop {
     /// Runs rounds until the node stops. Returns the reason.
     async fn serve(&mut self) -> StopReason {
         let mut alarm = Alarm::new();
-        let mut shutting_down = false;
+        let (mut shutting_down, mut has_left) = (false, false);
         loop {
-            self.engine.drain(&self.disk, &self.jobs);
+            self.engine.drain(&self.disk, &self.jobs, &mut self.held);
             self.engine.follow(&self.recording);
             if let Some(reason) = self.engine.reason() {
                 return reason;
             }
-            if shutting_down && self.engine.is_settled() {
+            if !self.held.is_empty() && !self.engine.is_damaged() {
+                std::mem::take(&mut self.held).into_iter().for_each(|stale| self.ask(stale));
+                continue;
+            }
+            if shutting_down && self.engine.poll_left() {
+                has_left = true;
+                // The successor may need this node's last answer.
+                self.engine.flush();
+                self.engine.close_network();
+                self.engine.seal();
+                continue;
+            }
+            if has_left && self.engine.is_settled() {
                 return StopReason::Shutdown;
             }
             // The state machine comes before the system calls of the transport, since a client waits for it.
@@ -341,8 +355,7 @@ impl EventLoop {
             // The other sources of events get their turn in the same round.
             shutting_down = self.take_waiting(shutting_down);
             self.engine.handle_time();
-            if shutting_down {
-                self.engine.close_network();
+            if has_left {
                 self.engine.seal();
             }
         }
@@ -356,9 +369,6 @@ impl EventLoop {
         while let Some(report) = self.applying.try_next() {
             self.engine.handle_report(report);
         }
-        if !self.engine.is_damaged() {
-            std::mem::take(&mut self.held).into_iter().for_each(|stale| self.ask(stale));
-        }
         while let Some(done) = self.jobs.try_next() {
             self.engine.handle_job(done);
         }
@@ -369,7 +379,7 @@ impl EventLoop {
             match self.requests.try_recv() {
                 Ok(request) => shutting_down = self.handle_request(Some(request)),
                 Err(mpsc::error::TryRecvError::Empty) => break,
-                Err(mpsc::error::TryRecvError::Disconnected) => shutting_down = true,
+                Err(mpsc::error::TryRecvError::Disconnected) => shutting_down = self.handle_request(None),
             }
         }
         shutting_down
@@ -379,7 +389,9 @@ impl EventLoop {
         if self.engine.is_damaged() {
             match stale.asker {
                 StaleAsker::Backup(reply) => _ = reply.send(None),
-                StaleAsker::Query(..) | StaleAsker::Inspect(..) => self.held.push(stale),
+                StaleAsker::Query(..) | StaleAsker::Read(..) | StaleAsker::Inspect(..) => {
+                    self.held.push(stale)
+                }
             }
         } else if let Some(report) = self.applying.ask(stale) {
             self.engine.handle_report(report);
@@ -388,16 +400,22 @@ impl EventLoop {
 
     /// Returns whether to shut down: the request is a shutdown, or all handles are dropped.
     fn handle_request(&mut self, request: Option<Request>) -> bool {
-        match request {
-            Some(Request::Shutdown) | None => true,
-            Some(Request::Stale(stale)) => {
-                self.ask(stale);
-                false
-            }
-            Some(request) => {
-                self.engine.handle_request(request);
-                false
-            }
+        let request = request.unwrap_or(Request::Shutdown { hands_over: false });
+        let is_shutdown = matches!(request, Request::Shutdown { .. });
+        if is_shutdown {
+            refuse_all(&mut self.requests);
         }
+        if let Some(stale) = self.engine.handle_request(request) {
+            self.ask(stale);
+        }
+        is_shutdown
+    }
+}
+
+/// These requests arrive too late. They have no effect, and their callers get an error that says so.
+fn refuse_all(requests: &mut mpsc::Receiver<Request>) {
+    requests.close();
+    while let Ok(request) = requests.try_recv() {
+        request.refuse();
     }
 }

@@ -12,10 +12,10 @@ use std::time::Duration;
 use raft_core::compat::Translate;
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyImage, AnyMachine, AnyQuery, AnyResponse};
 use raft_core::replica::{Backup, SessionId, SessionRequest};
-use raft_core::{Limit, Member, Refused};
+use raft_core::{Index, Limit, Member, Refused};
 use raft_node::ClientId;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 use crate::config::NodeConfig;
 use crate::contact::Contact;
@@ -52,6 +52,8 @@ pub(crate) struct Handle {
     requests: mpsc::Sender<Request>,
     status: watch::Receiver<NodeStatus>,
     contacts: watch::Receiver<BTreeMap<Member, Contact>>,
+    /// The index of the state. It is set before any answer from that state leaves.
+    applied: Arc<AtomicU64>,
     /// Numbers the clients.
     clients: AtomicU64,
     /// Clients that were dropped while the event loop took no request.
@@ -75,9 +77,19 @@ impl Handle {
             let patience = Duration::from_micros(raft_node::patience(config.replica.raft.election_timeout).0);
             let recovered = event_loop::recover(config, state, translate).await?;
             let launch: Launch = Box::new(move |transport| {
-                let status = event_loop::start(recovered, transport, inbox, told)?;
+                let applied = Arc::default();
+                let status = event_loop::start(recovered, transport, inbox, told, Arc::clone(&applied))?;
                 let (clients, dropped) = Default::default();
-                Ok(Arc::new(Handle { requests, status, contacts, clients, dropped, stale, patience }))
+                Ok(Arc::new(Handle {
+                    requests,
+                    status,
+                    contacts,
+                    applied,
+                    clients,
+                    dropped,
+                    stale,
+                    patience,
+                }))
             });
             Ok(launch)
         })
@@ -90,6 +102,10 @@ impl Handle {
 
     pub(crate) fn next_client(&self) -> ClientId {
         ClientId(self.clients.fetch_add(1, Ordering::Relaxed))
+    }
+
+    pub(crate) fn applied(&self) -> Index {
+        Index(self.applied.load(Ordering::Acquire))
     }
 
     pub(crate) fn status(&self) -> NodeStatus {
@@ -211,8 +227,12 @@ impl Handle {
         answer.await.unwrap_or(Err(ProposeError::UnknownOutcome))
     }
 
+    pub(crate) async fn stale_permit(&self) -> OwnedSemaphorePermit {
+        Arc::clone(&self.stale).acquire_owned().await.expect("nobody closes the semaphore")
+    }
+
     async fn ask_state<T>(&self, asker: impl FnOnce(oneshot::Sender<T>) -> StaleAsker) -> Result<T, Stopped> {
-        let permit = Arc::clone(&self.stale).acquire_owned().await.map_err(|_| Stopped)?;
-        self.ask(|reply| Request::Stale(Stale { asker: asker(reply), _permit: permit })).await
+        let permit = self.stale_permit().await;
+        self.ask(|reply| Request::Stale(Stale { asker: asker(reply), _permit: Some(permit) })).await
     }
 }

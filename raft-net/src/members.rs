@@ -108,7 +108,20 @@ where
     /// # Errors
     /// [`MemberError`].
     pub async fn add_member(&self, newcomer: &MemberRecord) -> Result<(), MemberError> {
-        self.handle.amend(Amendment { leaving: None, newcomer: Some(contact_of(newcomer)?) }).await
+        self.handle
+            .amend(Amendment { leaving: None, newcomer: Some(contact_of(newcomer)?), is_learner: false })
+            .await
+    }
+
+    /// Adds a learner, as [`add_member`](Node::add_member) adds a voter. It receives the log and serves clients, and has no vote. The call
+    /// does not wait until it has caught up. A voter stays one.
+    ///
+    /// # Errors
+    /// [`MemberError`]. Below feature level 3, only the leader takes this call.
+    pub async fn add_learner(&self, newcomer: &MemberRecord) -> Result<(), MemberError> {
+        self.handle
+            .amend(Amendment { leaving: None, newcomer: Some(contact_of(newcomer)?), is_learner: true })
+            .await
     }
 
     /// Replaces a voter in one change, as [`add_member`](Node::add_member) adds one. The newcomer may have its number.
@@ -116,7 +129,9 @@ where
     /// # Errors
     /// [`MemberError`].
     pub async fn replace_member(&self, old: NodeId, newcomer: &MemberRecord) -> Result<(), MemberError> {
-        self.handle.amend(Amendment { leaving: Some(old), newcomer: Some(contact_of(newcomer)?) }).await
+        self.handle
+            .amend(Amendment { leaving: Some(old), newcomer: Some(contact_of(newcomer)?), is_learner: false })
+            .await
     }
 
     /// Removes a member, as [`add_member`](Node::add_member) adds one. It may be the leader, or this node. If there is no such member,
@@ -125,7 +140,7 @@ where
     /// # Errors
     /// [`MemberError`].
     pub async fn remove_member(&self, id: NodeId) -> Result<(), MemberError> {
-        self.handle.amend(Amendment { leaving: Some(id), newcomer: None }).await
+        self.handle.amend(Amendment { leaving: Some(id), newcomer: None, is_learner: false }).await
     }
 }
 

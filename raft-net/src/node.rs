@@ -46,7 +46,7 @@ pub struct FeatureLevels {
     pub needed: FeatureLevel,
 }
 
-/// A handle of a running node. Clones are cheap. When the last handle is dropped, the node shuts down.
+/// A handle of a running node. Clones are cheap. When the last handle is dropped, the node shuts down, without a handover.
 ///
 /// Verbs are requests, nouns are getters. Dropping the future of a request cancels the wait, but not a command that was sent.
 #[derive(Debug)]
@@ -326,6 +326,13 @@ where
         self.status()
     }
 
+    /// An index that covers each response and answer that this node has given. A read at any member sees all of those with
+    /// [`Freshness::After`](crate::Freshness::After).
+    #[must_use]
+    pub fn applied(&self) -> Index {
+        self.handle.applied()
+    }
+
     /// The last published status, at most some milliseconds old.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
@@ -390,11 +397,14 @@ where
     /// Shuts the node down: it sends no more messages, finishes the writes under way, marks its last batch as durable and unlocks
     /// the data directory. Returns after that, or at once if the node had stopped before.
     ///
+    /// Later requests are refused. A leader first hands over if a majority stays, and waits for its successor and for its open requests: for
+    /// two election timeouts at most, and never for more than four seconds.
+    ///
     /// It waits for a call of the state machine only for [`stop_after`](crate::config::DiskConfig::stop_after). Then it logs a warning and
     /// returns, and a store stays open until that call has ended.
     pub async fn shutdown(&self) {
         // A send fails only if the node has stopped already.
-        let _ = self.handle.send(Request::Shutdown).await;
+        let _ = self.handle.send(Request::Shutdown { hands_over: true }).await;
         self.stopped().await;
     }
 

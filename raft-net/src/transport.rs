@@ -20,7 +20,7 @@
 //!   Such a peer gets a session only by answering a call, so that the core can stop it. On another transport an old copy of a data directory gets a
 //!   connection, and may take it from the real member. Then only the checks of the core find the copy.
 //! - It uses the key in the data directory and the cluster's [`secrets`](crate::NodeConfig::secrets), and does not answer
-//!   strangers. A node on another transport still has both, but they protect nothing.
+//!   strangers. On another transport the key protects nothing, and the secret may be [none](crate::secure::ClusterSecret::none).
 //! - It refuses each replayed datagram. With another transport, that is the transport's job.
 //!
 //! # Example
@@ -119,6 +119,12 @@ pub trait Endpoint: Send {
     /// The endpoint will never work again. The node stops with [`StopReason::Broken`](crate::StopReason::Broken). For an
     /// error that may pass, call [`Inbox::note_error`].
     fn poll_receive(&mut self, context: &mut Context<'_>, inbox: &mut Inbox) -> Poll<io::Result<()>>;
+
+    /// The node's leader is silent. If the endpoint can, it finds out whether anybody listens at that peer's address. If nobody does, it
+    /// calls [`Inbox::note_gone`] in a later poll.
+    fn probe(&mut self, peer: Member) {
+        let _ = peer;
+    }
 
     /// Replaces the [peers](Opening::peers), because members or their addresses have changed. The node itself drops payloads
     /// to and from all others.

@@ -4,9 +4,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use raft_core::journal::{DamagedFile, ScrubJob};
-use raft_core::replica::erased::{AnyAnswer, AnyResponse, Erased};
+use raft_core::replica::erased::{AnyAnswer, AnyQuery, AnyResponse, Erased};
 use raft_core::replica::{ActionOf, Outcome, OutcomeOf};
-use raft_core::{ChangeId, ChangeOutcome, Member, Refused, Span};
+use raft_core::{ChangeId, ChangeOutcome, Index, Member, Refused, Span};
 
 use crate::amendment::Unamended;
 use crate::contact::{Contact, Peer};
@@ -27,12 +27,16 @@ pub enum Action {
     SendToAll(Vec<u8>),
     /// Exchange payloads with these members from now on, and with no others.
     SetPeers(Vec<Peer>),
+    /// If the transport can, find out whether anybody listens at the address of this peer. If not, call [`handle_sign`](crate::Node::handle_sign).
+    Probe(Member),
     /// Run the job, then call [`handle_scrubbed`](crate::Node::handle_scrubbed).
     Scrub(ScrubJob),
     /// The command of a client has ended.
     Applied(Call, Result<AnyResponse, Unanswered>),
     /// The query of a client has ended.
     Answered(Call, Result<AnyAnswer, Unanswered>),
+    /// The answer to a read is that of the state as it is.
+    ReadLocally(Call, AnyQuery),
     /// A change of the members or of the feature level has ended.
     Changed(Call, Result<ChangeOutcome, Unchanged>),
     /// A change of one member has ended.
@@ -48,6 +52,8 @@ pub enum Unanswered {
     Refused(Refused),
     /// One of its tries may be applied.
     Unknown,
+    /// A read names an index that the cluster has not reached: its entries end at this one.
+    Ahead(Index),
 }
 
 /// Why a change did not begin.
@@ -77,6 +83,8 @@ pub enum Notice {
         /// The voter that is cut off from this node.
         cut_off: Member,
     },
+    /// Nobody listens at the address of the leader, and it does not answer.
+    LeaderGone(Member),
     /// A peer has told how it is reached.
     Introduced(Member, Contact),
     /// The disk is nearly full, with a next snapshot of so many bytes.

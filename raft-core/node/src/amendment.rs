@@ -14,6 +14,9 @@ pub struct Amendment {
     pub leaving: Option<NodeId>,
     /// The member that comes, with the text of its [`Contact`](crate::Contact).
     pub newcomer: Option<(Member, String)>,
+    /// The newcomer gets no vote. On the wire, the kind of the note says this.
+    #[serde(skip)]
+    pub is_learner: bool,
 }
 
 /// Why an amendment was not made. `MemberError` of raft-net explains each variant.
@@ -56,7 +59,9 @@ impl Amendment {
             if let Some(id) = self.leaving.filter(|_| !has_place) {
                 return Err(Unamended::NoSuchVoter(id));
             }
-            voters.push(newcomer);
+            // A late repeat must not undo a promotion.
+            let learns = self.is_learner && !present.voters.contains(newcomer);
+            if learns { &mut learners } else { &mut voters }.push(newcomer);
         }
         // A member that is there keeps its contact, which may have a note. A learner may be left from a call with a wrong one.
         let is_known = |(member, contact): &(Member, String)| {
@@ -95,7 +100,7 @@ mod tests {
             Configuration { voters: set(voters), learners: set(learners), ..Configuration::default() };
         let newcomer = newcomer.map(|number| (member(number), String::new()));
         let Target { voters, learners, .. } =
-            Amendment { leaving: leaving.map(NodeId), newcomer }.target(&present)?;
+            Amendment { leaving: leaving.map(NodeId), newcomer, is_learner: false }.target(&present)?;
         Ok([voters, learners].map(|set| set.iter().map(|it| it.id.0 * 10 + it.incarnation.0).collect()))
     }
 
@@ -136,7 +141,11 @@ mod tests {
         let addresses = [(member(21), String::from("key 192.0.2.1:1 note"))].into();
         let present = Configuration { voters, learners, addresses, ..Configuration::default() };
         let changed = ["key 192.0.2.1:1", "key 192.0.2.1:2"].map(|contact| {
-            let amendment = Amendment { leaving: None, newcomer: Some((member(21), String::from(contact))) };
+            let amendment = Amendment {
+                leaving: None,
+                newcomer: Some((member(21), String::from(contact))),
+                is_learner: false,
+            };
             amendment.target(&present).unwrap().addresses.len()
         });
         assert_eq!(changed, [0, 1]);

@@ -142,6 +142,15 @@ impl Clients {
         }
     }
 
+    pub(crate) fn is_idle(&self) -> bool {
+        self.calls.is_empty()
+    }
+
+    /// Gives a call up without an end.
+    pub(crate) fn take_back(&mut self, call: Call) -> Option<Ask> {
+        self.remove(call).map(|tries| tries.ask)
+    }
+
     pub(crate) fn has(&self, ticket: Ticket) -> bool {
         self.tickets.contains_key(&ticket)
     }
@@ -232,6 +241,17 @@ impl Clients {
         let again = now.plus(tries.pause);
         tries.pause = Span(tries.pause.0 * 2).min(PAUSE_MAX);
         self.wake_at(call, again);
+    }
+
+    /// There is a new leader, so what the tries have met tells nothing of the next one.
+    pub(crate) fn end_pauses(&mut self, now: Instant) {
+        for (call, tries) in &mut self.calls {
+            tries.pause = PAUSE_MIN;
+            if (now..tries.deadline).contains(&tries.wakes_at) {
+                self.timers.remove(&(core::mem::replace(&mut tries.wakes_at, now), *call));
+                self.timers.insert((now, *call));
+            }
+        }
     }
 
     fn wake_at(&mut self, call: Call, at: Instant) {

@@ -21,6 +21,8 @@ mod amendment;
 mod clients;
 mod config;
 mod contact;
+mod detector;
+mod feed;
 mod node;
 mod peers;
 mod reach;
@@ -33,7 +35,8 @@ pub use amendment::{Amendment, Unamended};
 pub use clients::ClientId;
 pub use config::{COMMAND_BYTES_MAX, Config, Limits, SEGMENT_BYTES, patience};
 pub use contact::{Contact, Peer, ReadKey, Record};
-pub use node::{Node, Readings, Received};
+pub use feed::{Fed, FeedJob, Page, Unfed};
+pub use node::{Bound, Node, Read, Readings, Received};
 pub use room::{Space, has_room_for_snapshot, room_to_grow};
 pub use sequence::Sequence;
 

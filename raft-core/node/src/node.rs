@@ -2,8 +2,11 @@
 
 mod amendments;
 mod changes;
+mod leaving;
 mod payloads;
+mod pings;
 mod reach;
+mod reads;
 mod requests;
 mod room;
 
@@ -14,18 +17,23 @@ use core::net::SocketAddr;
 use raft_core::journal::{Scrubbed, WrittenSnapshot};
 use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
-use raft_core::replica::{ReplicaAction, Scrubber};
+use raft_core::replica::{ReplicaAction, Scrubber, Worked};
 use raft_core::wire::{Links, WireConfig};
-use raft_core::{Instant, Member, NodeId, Span};
+use raft_core::{Index, Instant, Member, NodeId, Span};
 
 use self::amendments::Amendments;
 use self::changes::Changes;
+use self::leaving::Leaving;
 pub use self::payloads::Received;
+use self::pings::Pings;
 use self::reach::Reach;
+use self::reads::Reads;
+pub use self::reads::{Bound, Read};
 use crate::action::{Action, Call, Notice, outcome_name};
 use crate::clients::Clients;
 use crate::config::{Config, patience};
 use crate::contact::{Peer, Record};
+use crate::feed::{Fed, Skipped};
 use crate::peers::Peers;
 use crate::room::{Room, Space};
 use crate::watchdog::Watchdog;
@@ -50,6 +58,10 @@ pub struct Node {
     amendments: Amendments,
     peers: Peers,
     reach: Reach,
+    reads: Reads,
+    skipped: Skipped,
+    pings: Pings,
+    leaving: Leaving,
     room: Room,
     watchdog: Watchdog,
     scrubber: Scrubber,
@@ -84,6 +96,10 @@ impl Node {
             amendments: Amendments::default(),
             peers,
             reach: Reach::new(raft.election_timeout),
+            reads: Reads::default(),
+            skipped: Skipped::after(replica.applied()),
+            pings: Pings::new(raft),
+            leaving: Leaving::new(raft.election_timeout),
             room: Room::new(limits.reserve_bytes, config.segment_bytes, raft.election_timeout),
             watchdog: Watchdog::new(limits),
             scrubber: Scrubber::new(now),
@@ -141,6 +157,8 @@ impl Node {
         self.look_for_room(now);
         self.introduce(now);
         self.tick_reach(now);
+        self.watch_leader(now);
+        self.tick_leaving(now);
         self.with_clients(now, |clients, server| clients.tick(now, is_awaited, server));
         self.tick_amendments(now, is_awaited);
     }
@@ -156,6 +174,8 @@ impl Node {
             self.amendments.next_tick(),
             self.peers.next_tick(self.replica.raft()),
             self.reach.next_tick(),
+            self.pings.next_tick(),
+            self.leaving.next_tick(),
             self.scrubber.next_tick(),
             self.seal_from.map(|from| from.plus(SEAL_AFTER)),
         ];
@@ -171,7 +191,7 @@ impl Node {
             self.end_amendments(now);
         }
         loop {
-            if let Some(action) = self.out.pop_front().or_else(|| self.clients.poll_ended()) {
+            if let Some(action) = self.out.pop_front().or_else(|| self.poll_ended()) {
                 return Some(action);
             }
             match self.replica.poll_action() {
@@ -187,6 +207,9 @@ impl Node {
                 Some(action) => {
                     if matches!(action, ReplicaAction::TakeSnapshot(_)) {
                         self.room.note_snapshot_begun(now);
+                    } else if matches!(action, ReplicaAction::RoleChanged(change) if change.leader.is_some())
+                    {
+                        self.clients.end_pauses(now);
                     }
                     return Some(Action::Replica(action));
                 }
@@ -202,7 +225,26 @@ impl Node {
     /// The node is stopped. Returns the ends of its clients' calls; no other call has one.
     pub fn stop(&mut self) -> impl Iterator<Item = Action> {
         self.clients.stop();
-        core::iter::from_fn(|| self.clients.poll_ended())
+        core::iter::from_fn(|| self.poll_ended())
+    }
+
+    fn poll_ended(&mut self) -> Option<Action> {
+        let action = self.clients.poll_ended()?;
+        let Action::Answered(call, result) = action else { return Some(action) };
+        self.end_read(call, result).or_else(|| self.poll_ended())
+    }
+
+    /// Takes the result of the applier's work.
+    pub fn handle_worked(&mut self, now: Instant, worked: Worked<Erased>) {
+        self.skipped.note(&worked, self.replica.raft().standing().log_start);
+        self.replica.handle_worked(now, worked);
+        self.release_reads();
+    }
+
+    /// The applied commands from an index on. None while that entry is not applied.
+    #[must_use]
+    pub fn feed(&self, from: Index) -> Option<Fed> {
+        self.skipped.feed(&self.replica, from)
     }
 
     /// The batch under way is synced.

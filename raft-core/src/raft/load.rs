@@ -175,6 +175,13 @@ impl Raft {
         }
     }
 
+    /// A request of the host for entries of the log. No request of the core has its number.
+    #[inline]
+    pub(crate) fn request_entries(&self, from: Index, through: Index, bytes_max: u64) -> LoadRequest {
+        let term_starts = self.node.log.term_starts_between(from, through);
+        LoadRequest { number: 0, wanted: Wanted::Entries { from, through, term_starts, bytes_max } }
+    }
+
     pub(crate) fn is_loading(&self) -> bool {
         self.node.loads.under_way.iter().next().is_some()
     }

@@ -55,6 +55,8 @@ pub(super) struct Applied<R, A> {
     pub(super) id: LogId,
     /// It has a command or a stamp.
     pub(super) is_command: bool,
+    /// Its session has kept its command from the state machine.
+    pub(super) is_skipped: bool,
     pub(super) outcome: Decided<R, A>,
     pub(super) digest: Option<StateDigest>,
 }
@@ -156,12 +158,13 @@ impl<S: StateMachine> Applier<S> {
     ) -> Result<Applied<S::Response, S::Answer>, StopReason> {
         assert!(entry.index == self.last.index.next(), "the core hands out entries in order, once");
         self.is_in_batch = self.state.store().is_some();
+        let mut is_skipped = false;
         let (is_command, outcome) = match &entry.payload {
             Payload::Noop | Payload::Configuration(_) => (false, None),
-            Payload::Command(bytes) => (true, self.apply_bytes(entry.id(), bytes, rules)?),
+            Payload::Command(bytes) => (true, self.apply_bytes(entry.id(), bytes, rules, &mut is_skipped)?),
         };
         self.last = entry.id();
-        Ok(Applied { id: self.last, is_command, outcome, digest: self.digest(rules)? })
+        Ok(Applied { id: self.last, is_command, is_skipped, outcome, digest: self.digest(rules)? })
     }
 
     fn apply_bytes(
@@ -169,6 +172,7 @@ impl<S: StateMachine> Applier<S> {
         at: LogId,
         bytes: &[u8],
         rules: Rules,
+        is_skipped: &mut bool,
     ) -> Result<Decided<S::Response, S::Answer>, StopReason> {
         let undecodable = |error: &dyn Display| StopReason::Undecodable { at, what: format!("{error}") };
         let (stamp, bytes) = split_stamp(bytes).map_err(|error| undecodable(&error))?;
@@ -195,7 +199,9 @@ impl<S: StateMachine> Applier<S> {
                 self.advance(at.index, stamp)?;
                 match session {
                     None => Outcome::Done(self.execute(at.index, command)?),
-                    Some(request) => self.execute_once(at, request, command, has_logged_expiry(bytes))?,
+                    Some(request) => {
+                        self.execute_once(at, request, command, has_logged_expiry(bytes), is_skipped)?
+                    }
                 }
             }
         };
@@ -225,9 +231,12 @@ impl<S: StateMachine> Applier<S> {
         request: SessionRequest,
         command: S::Command,
         has_logged_expiry: bool,
+        is_skipped: &mut bool,
     ) -> Result<OutcomeOf<S>, StopReason> {
         let broken = |error: &dyn Display| StopReason::Response { at, what: format!("{error}") };
-        match self.sessions.claim(at.index, request) {
+        let claim = self.sessions.claim(at.index, request);
+        *is_skipped = !matches!(claim, Claim::Fresh);
+        match claim {
             Claim::Fresh => {
                 let response = self.execute(at.index, command)?;
                 let bytes = S::RESPONSES.encode(&response).map_err(|error| broken(&error))?;

@@ -35,7 +35,7 @@ impl<S: StateMachine> Replica<S> {
         entry: &Entry,
         applied: Applied<S::Response, S::Answer>,
     ) -> Result<(), StopReason> {
-        let Applied { id, is_command, outcome, digest } = applied;
+        let Applied { id, is_command, outcome, digest, .. } = applied;
         assert!(
             id == entry.id() && id.index == self.applied.next(),
             "the state has each entry once, in order"

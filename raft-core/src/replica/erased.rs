@@ -11,6 +11,7 @@
 //! A value must be opened as the type that it was made of. Anything else panics.
 
 use alloc::boxed::Box;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::any::Any;
 
@@ -25,7 +26,8 @@ use super::sessions::Sessions;
 use super::store::{Misfit, Owner, StoreError};
 use super::work::{Done, Look, Seen, Task};
 use super::{
-    Applier, Backup, DetachError, Outcome, Replica, ReplicaConfig, RestoredState, StateMachine, Work, Worked,
+    Applier, Backup, DetachError, LoadJob, Outcome, Replica, ReplicaConfig, RestoredState, StateMachine,
+    Work, Worked,
 };
 use crate::error::Refused;
 use crate::journal::{Journal, ReadBytes};
@@ -116,6 +118,37 @@ impl AnyMachine {
     }
 }
 
+impl Replica<Erased> {
+    /// A job that reads applied entries of the log back, from an index on. The replica does not want its result.
+    #[inline]
+    #[must_use]
+    pub fn read_back(&self, from: Index, through: Index, bytes_max: u64) -> LoadJob {
+        let request = self.raft.request_entries(from, through, bytes_max);
+        LoadJob { plan: self.journal.plan_load(&request), request }
+    }
+}
+
+impl Worked<Erased> {
+    /// The index of each entry that was applied, and whether a session has kept its command from the state machine.
+    #[inline]
+    pub fn entries(&self) -> impl ExactSizeIterator<Item = (Index, bool)> {
+        let entries = if let Done::Applied { entries, .. } = &self.done { &entries[..] } else { &[] };
+        entries.iter().map(|entry| (entry.id.index, entry.is_skipped))
+    }
+
+    /// The last index of the snapshot that has replaced the state.
+    #[inline]
+    #[must_use]
+    pub fn restored(&self) -> Option<Index> {
+        if let Done::Restored(last, Ok(_)) = &self.done { Some(last.index) } else { None }
+    }
+}
+
+/// The command in the body of an entry.
+pub fn decode_command<S: StateMachine>(body: &[u8]) -> Result<S::Command, String> {
+    S::COMMANDS.decode(body).map_err(|error| error.to_string())
+}
+
 /// An [`Applier`] of any state machine, with the methods of that type.
 pub struct AnyApplier(Box<dyn Applies>);
 
@@ -146,6 +179,11 @@ impl AnyApplier {
         self.0.applied()
     }
 
+    #[must_use]
+    pub fn session_count(&self) -> usize {
+        self.0.session_count()
+    }
+
     pub fn state_mut(&mut self) -> &mut dyn Any {
         self.0.state_mut()
     }
@@ -167,6 +205,7 @@ trait Applies: Send {
     fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError>;
     fn sync(&mut self) -> Result<(), StoreError>;
     fn applied(&self) -> Index;
+    fn session_count(&self) -> usize;
     fn state_mut(&mut self) -> &mut dyn Any;
     fn see(&self, look: Look) -> Seen<AnyImage>;
 }
@@ -207,6 +246,10 @@ where
         Applier::applied(self)
     }
 
+    fn session_count(&self) -> usize {
+        self.sessions.count()
+    }
+
     fn state_mut(&mut self) -> &mut dyn Any {
         &mut self.state
     }
@@ -236,9 +279,9 @@ where
     match done {
         Done::Applied { entries, answers, excess } => Done::Applied {
             excess,
-            entries: map_all(entries, |Applied { id, is_command, outcome, digest }| {
+            entries: map_all(entries, |Applied { id, is_command, is_skipped, outcome, digest }| {
                 let outcome = outcome.map(|(origin, outcome)| (origin, erase_outcome::<S>(outcome)));
-                Applied { id, is_command, outcome, digest }
+                Applied { id, is_command, is_skipped, outcome, digest }
             }),
             answers: map_all(answers, |(ticket, answer)| (ticket, AnyAnswer::new(answer))),
         },

@@ -243,6 +243,9 @@ pub(crate) struct ServeArguments {
     /// A read fails if no majority has confirmed it after this time.
     #[arg(long, value_name = "MS")]
     pub(crate) read_timeout_ms: Option<u64>,
+    /// Let a leader answer reads alone. Right only if the rates of all clocks differ by at most so many parts per million, and all nodes have one election timeout.
+    #[arg(long, value_name = "PPM")]
+    pub(crate) lease_drift_ppm: Option<u64>,
     /// Don't forward commands to the leader: redirect clients to it.
     #[arg(long)]
     pub(crate) no_forwarding: bool,
@@ -448,6 +451,12 @@ pub(crate) struct GetArguments {
     /// Read the state of the node that answers. It may be old.
     #[arg(long)]
     pub(crate) stale: bool,
+    /// Accept an answer that lacks the writes of the last so many milliseconds.
+    #[arg(long, value_name = "MS", conflicts_with = "stale")]
+    pub(crate) max_age_ms: Option<u64>,
+    /// Accept any answer that has the write with this version, and all before it.
+    #[arg(long, value_name = "VERSION", conflicts_with_all = ["stale", "max_age_ms"])]
+    pub(crate) min_version: Option<u64>,
     #[command(flatten)]
     pub(crate) client: ClientArguments,
 }

@@ -16,7 +16,12 @@ use crate::program::in_hint;
 
 /// `get`.
 pub(crate) async fn get(arguments: GetArguments) -> Result<(), Fatal> {
-    let consistency = if arguments.stale { "?consistency=stale" } else { "" };
+    let consistency = match arguments {
+        GetArguments { stale: true, .. } => String::from("?consistency=stale"),
+        GetArguments { max_age_ms: Some(age), .. } => format!("?max_age_ms={age}"),
+        GetArguments { min_version: Some(version), .. } => format!("?min_version={version}"),
+        GetArguments { .. } => String::new(),
+    };
     let question = Question::get(format!("{}{consistency}", path_of(&arguments.key)));
     let answer = send(&arguments.client, &question).await?;
     let pair: Value = answer.json()?;

@@ -95,6 +95,9 @@ pub(crate) struct FileConfig {
     /// A read fails if no majority has confirmed it after this time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) read_timeout_ms: Option<u64>,
+    /// Turns leases on, with this bound for the clocks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) lease_drift_ppm: Option<u64>,
     /// Room on the disk that is kept in reserve. With less, the node takes only deletions. 0 turns this off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) disk_reserve_mib: Option<u64>,

@@ -19,7 +19,7 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use raft_core::replica::SessionId;
 use raft_core::{FeatureLevel, Refused};
 use raft_net::secure::ClusterSecrets;
-use raft_net::{Node, ProposeError, QueryError};
+use raft_net::{Client, ClientError, Freshness, Index, Node, ProposeError, QueryError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch as flag;
 use tokio::time::Instant;
@@ -43,6 +43,31 @@ pub(crate) enum Consistency {
     Linearizable,
     /// The answer comes at once from the state of this node.
     Stale,
+    /// It does so if that state is known to be fresh enough.
+    #[serde(skip)]
+    Bounded(Freshness),
+}
+
+impl Consistency {
+    /// That of the parameters of a read.
+    pub(crate) fn of(
+        named: Option<Consistency>,
+        max_age_ms: Option<u64>,
+        min_version: Option<u64>,
+    ) -> Result<Consistency, Failure> {
+        match (named, max_age_ms, min_version) {
+            (named, None, None) => Ok(named.unwrap_or(Consistency::Linearizable)),
+            (None, Some(age), None) => {
+                Ok(Consistency::Bounded(Freshness::Within(Duration::from_millis(age))))
+            }
+            (None, None, Some(version)) => Ok(Consistency::Bounded(Freshness::After(Index(version)))),
+            _ => Err(Failure::new(
+                Kind::BadRequest,
+                "more than one of consistency, max_age_ms and min_version",
+                "give one of them",
+            )),
+        }
+    }
 }
 
 /// A successful answer.
@@ -75,6 +100,8 @@ impl Reply {
 /// One node, for its clients.
 pub(crate) struct Service {
     node: Node<Store>,
+    /// For reads within a bound.
+    reader: Client<Store>,
     settings: Settings,
     secrets: ClusterSecrets,
     started: Instant,
@@ -96,6 +123,7 @@ impl Service {
         let elections = Elections::watch(node.watch_status());
         (
             Arc::new(Service {
+                reader: node.client().with_timeout(settings.links.read_timeout(settings.election_timeout_ms)),
                 node,
                 settings,
                 secrets,
@@ -250,6 +278,9 @@ impl Service {
             Consistency::Linearizable if is_in_vain => return Err(failures::no_leader()),
             Consistency::Linearizable => raft_net::Consistency::Linearizable,
             Consistency::Stale => raft_net::Consistency::Stale,
+            Consistency::Bounded(freshness) => {
+                return self.read_within(query, freshness, turn, is_in_vain).await;
+            }
         };
         let wait = self.wait(turn);
         loop {
@@ -262,6 +293,29 @@ impl Service {
                     wait.or_fail(self.query_failure(error)).await?;
                 }
             }
+        }
+    }
+
+    async fn read_within(
+        &self,
+        query: Query,
+        freshness: Freshness,
+        turn: Option<&Turn>,
+        is_in_vain: bool,
+    ) -> Result<Answer, Failure> {
+        // Such a read may need no leader, so it gets a try even after an earlier one has waited in vain.
+        let hurried = is_in_vain.then(|| self.reader.clone().with_timeout(Duration::ZERO));
+        match hurried.as_ref().unwrap_or(&self.reader).read(query, freshness).await {
+            Ok(answer) => Ok(answer),
+            Err(ClientError::Refused(refused)) => {
+                turn.inspect(|turn| turn.note_waited_in_vain());
+                Err(self.query_failure(QueryError::Refused(refused)).1)
+            }
+            Err(ClientError::Ahead { last, .. }) => {
+                let error = format!("min_version is above {}, the highest version of this cluster", last.0);
+                Err(Failure::new(Kind::BadRequest, error, "give the ETag of one of its answers"))
+            }
+            Err(_) => Err(failures::odd()),
         }
     }
 

@@ -34,6 +34,7 @@ mod names;
 mod overload;
 mod page;
 mod pipelining;
+mod reads;
 mod recording;
 mod released;
 mod safety;

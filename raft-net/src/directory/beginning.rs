@@ -103,7 +103,7 @@ fn begin(
         });
     }
     founding.members = vec![MemberRecord { address, ..own }];
-    if let Some(secret) = secret {
+    if let Some(secret) = secret.filter(|secret| !secret.is_none()) {
         write_twice(directory, SECRET, Zeroizing::new(format!("{}\n", *secret.to_text())).as_bytes())?;
     }
     write_twice(directory, MEMBERS, founding.to_string().as_bytes())?;

@@ -8,7 +8,8 @@ use std::thread;
 use raft_core::journal::{DiskOp, ReceiveJob, ScrubJob, SnapshotWriteError, WrittenSnapshot};
 use raft_core::replica::erased::AnyImage;
 use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob};
-use tokio::sync::mpsc as answers;
+use raft_node::{FeedJob, Page, Unfed};
+use tokio::sync::{mpsc as answers, oneshot};
 
 use super::files::{DataFiles, DataReader};
 use super::scrubbing::{self, ScrubReport};
@@ -16,6 +17,9 @@ use super::{Activity, describe, perform_one, room};
 
 /// The thread that writes received snapshots.
 pub(super) const INCOMING: &str = "raft-incoming";
+
+/// Where the page of a feed goes.
+pub(crate) type PageReply = oneshot::Sender<Result<Page, Unfed>>;
 
 /// The result of a job.
 pub(crate) enum JobDone {
@@ -45,6 +49,7 @@ pub(crate) enum JobDone {
 enum Read {
     Load(LoadJob),
     Scrub(ScrubJob),
+    Feed(FeedJob, PageReply),
 }
 
 /// Reports a thread that panics. Without this the event loop would not notice, since the other threads keep the channel open.
@@ -108,7 +113,7 @@ impl Jobs {
         thread::Builder::new().name(String::from("raft-reads")).spawn(move || {
             let _alarm = Alarm(outbox.clone());
             while let Ok(job) = to_read.recv() {
-                if outbox.send(read(&reader, &job)).is_err() {
+                if read(&reader, job).is_some_and(|done| outbox.send(done).is_err()) {
                     return;
                 }
             }
@@ -121,7 +126,7 @@ impl Jobs {
         self.activities.clone()
     }
 
-    /// Writes a snapshot. This method and the next three do nothing if the thread has ended, since the node is stopping then.
+    /// Writes a snapshot. This method and the next four do nothing if the thread has ended, since the node is stopping then.
     pub(crate) fn write(&self, job: SnapshotJob<AnyImage>) {
         let _ = self.snapshots.send(job);
     }
@@ -134,6 +139,11 @@ impl Jobs {
     /// Reads evicted entries or a piece of a snapshot.
     pub(crate) fn load(&self, job: LoadJob) {
         let _ = self.reads.send(Read::Load(job));
+    }
+
+    /// Reads the page of a feed.
+    pub(crate) fn feed(&self, job: FeedJob, reply: PageReply) {
+        let _ = self.reads.send(Read::Feed(job, reply));
     }
 
     /// Checks a piece of a file.
@@ -207,11 +217,16 @@ fn receive(files: &mut DataFiles, job: &ReceiveJob) -> JobDone {
     JobDone::Received
 }
 
-fn read(reader: &DataReader, job: &Read) -> JobDone {
+fn read(reader: &DataReader, job: Read) -> Option<JobDone> {
+    let mut bytes = |file: &str, offset, count| reader.bytes(file, offset, count);
     match job {
-        Read::Load(job) => {
-            JobDone::Loaded(job.run(&mut |file, offset, count| reader.bytes(file, offset, count)))
+        Read::Load(job) => Some(JobDone::Loaded(job.run(&mut bytes))),
+        Read::Scrub(job) => Some(JobDone::Scrubbed(scrubbing::run(reader, &job))),
+        Read::Feed(job, reply) => {
+            if !reply.is_closed() {
+                let _ = reply.send(job.run(&mut bytes));
+            }
+            None
         }
-        Read::Scrub(job) => JobDone::Scrubbed(scrubbing::run(reader, job)),
     }
 }

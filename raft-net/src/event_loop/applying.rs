@@ -3,7 +3,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak, mpsc};
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -13,10 +13,12 @@ use raft_core::journal::{ReadBytes, ReadFailed};
 use raft_core::replica::erased::{AnyAnswer, AnyApplier, AnyImage, AnyQuery, Erased};
 use raft_core::replica::store::StoreError;
 use raft_core::replica::{Backup, Work, Worked};
+use raft_node::Unanswered;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Sleep;
 
+use crate::counters::StateCounters;
 use crate::disk::DataReader;
 use crate::status::NodeStatus;
 
@@ -34,12 +36,13 @@ const STACK_BYTES: usize = 8 << 20;
 /// A request to the state as it is.
 pub(crate) struct Stale {
     pub(crate) asker: StaleAsker,
-    /// Limits how many wait for the thread, also after their callers have gone.
-    pub(crate) _permit: OwnedSemaphorePermit,
+    /// Limits how many wait for the thread, also after their callers have gone. A read that has waited for its index has none.
+    pub(crate) _permit: Option<OwnedSemaphorePermit>,
 }
 
 pub(crate) enum StaleAsker {
     Query(AnyQuery, oneshot::Sender<AnyAnswer>),
+    Read(AnyQuery, oneshot::Sender<Result<AnyAnswer, Unanswered>>),
     Inspect(AnyQuery, oneshot::Sender<(AnyAnswer, NodeStatus)>),
     /// The answer is none while the node waits for a state.
     Backup(oneshot::Sender<Option<Backup<AnyImage>>>),
@@ -68,10 +71,35 @@ pub(super) enum Report {
     Panicked,
 }
 
+/// The state machine, and where its progress shows.
+pub(super) struct State {
+    applier: AnyApplier,
+    applied: Arc<AtomicU64>,
+    counters: StateCounters,
+}
+
+impl State {
+    pub(super) fn new(applier: AnyApplier, applied: Arc<AtomicU64>, counters: StateCounters) -> State {
+        counters.sessions(applier.session_count());
+        State { applier, applied, counters }
+    }
+
+    fn work(&mut self, work: Work<Erased>, read: &mut ReadBytes<'_>) -> Worked<Erased> {
+        let began = Instant::now();
+        let worked = self.applier.run(work, read, &mut || began.elapsed() >= SLICE);
+        if worked.entries().len() > 0 || worked.restored().is_some() {
+            self.applied.store(self.applier.applied().0, Ordering::Release);
+            self.counters.worked(&worked, began.elapsed());
+            self.counters.sessions(self.applier.session_count());
+        }
+        worked
+    }
+}
+
 /// The event loop's end of the thread.
 pub(super) struct Applying {
     /// The thread owns it.
-    applier: Weak<Mutex<AnyApplier>>,
+    applier: Weak<Mutex<State>>,
     is_quick: bool,
     orders: mpsc::Sender<Order>,
     reports: UnboundedReceiver<Report>,
@@ -87,13 +115,13 @@ pub(super) struct Applying {
 impl Applying {
     /// The state machine finds the runtime and the span of the event loop on its thread.
     pub(super) fn start(
-        applier: AnyApplier,
+        state: State,
         is_quick: bool,
         reader: DataReader,
         span: tracing::Span,
     ) -> io::Result<Applying> {
         let ((orders, inbox), (outbox, reports)) = (mpsc::channel(), unbounded_channel());
-        let (runtime, owned) = (tokio::runtime::Handle::current(), Arc::new(Mutex::new(applier)));
+        let (runtime, owned) = (tokio::runtime::Handle::current(), Arc::new(Mutex::new(state)));
         let (applier, is_closing) = (Arc::downgrade(&owned), Arc::new(AtomicBool::new(false)));
         let is_told = Arc::clone(&is_closing);
         thread::Builder::new().name(String::from("raft-apply")).stack_size(STACK_BYTES).spawn(move || {
@@ -189,7 +217,7 @@ impl Applying {
 }
 
 fn serve(
-    applier: Arc<Mutex<AnyApplier>>,
+    applier: Arc<Mutex<State>>,
     reader: &DataReader,
     orders: &mpsc::Receiver<Order>,
     reports: &UnboundedSender<Report>,
@@ -214,15 +242,16 @@ fn serve(
     }
 }
 
-fn perform(applier: &mut AnyApplier, order: Order, read: &mut ReadBytes<'_>) -> Option<Report> {
+fn perform(state: &mut State, order: Order, read: &mut ReadBytes<'_>) -> Option<Report> {
+    let applier = &mut state.applier;
     match order {
-        Order::Work(work) => {
-            let began = Instant::now();
-            Some(Report::Worked(applier.run(work, read, &mut || began.elapsed() >= SLICE)))
-        }
+        Order::Work(work) => Some(Report::Worked(state.work(work, read))),
         Order::Stale(Stale { asker, _permit }) => match asker {
             StaleAsker::Query(query, reply) => {
                 applier.query(query).map(|answer| _ = reply.send(answer)).err().map(Report::Failed)
+            }
+            StaleAsker::Read(query, reply) => {
+                applier.query(query).map(|answer| _ = reply.send(Ok(answer))).err().map(Report::Failed)
             }
             StaleAsker::Inspect(query, reply) => Some(match applier.query(query) {
                 Ok(answer) => Report::Inspected(answer, applier.applied(), reply),

@@ -11,13 +11,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::replica::erased::Erased;
-use raft_core::replica::{ActionOf, ReplicaAction, Ticket};
+use raft_core::replica::{ActionOf, Outcome, ReplicaAction, Ticket};
 use raft_core::{FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span};
 use raft_node::{Action, Call, Node, Readings, Space, Unchanged, outcome_name};
 use tokio::sync::watch;
 
 use self::publishing::end_office;
 use super::advising::Advising;
+use super::applying::{Stale, StaleAsker};
 use super::network::Network;
 use super::receiving::Receiving;
 use super::request::{Caller, Waiter};
@@ -28,7 +29,7 @@ use crate::config::DiskConfig;
 use crate::contact::{Contact, peers_of};
 use crate::counters::Counters;
 use crate::disk::scrubbing::ScrubReport;
-use crate::disk::{Activity, Answer, BatchReport, Disk, JobDone, Jobs};
+use crate::disk::{Activity, Answer, BatchReport, Disk, JobDone, Jobs, PageReply};
 use crate::error::{ChangeError, StopReason};
 use crate::recording::Recording;
 use crate::status::{DiskFigures, NetworkFigures, NodeStatus, ScrubFigures};
@@ -66,6 +67,8 @@ pub(super) struct Engine {
     contacts: watch::Sender<BTreeMap<Member, Contact>>,
     waiters: BTreeMap<Ticket, Waiter>,
     callers: BTreeMap<Call, Caller>,
+    /// The feeds that wait for an entry.
+    feeds: Vec<(Index, PageReply)>,
     votes: Votes,
     elections: u64,
     leader: Option<Member>,
@@ -123,6 +126,7 @@ impl Engine {
             contacts,
             waiters: BTreeMap::new(),
             callers: BTreeMap::new(),
+            feeds: Vec::new(),
             votes: Votes::default(),
             elections: 0,
             leader: None,
@@ -225,8 +229,8 @@ impl Engine {
         self.node.seal();
     }
 
-    /// Performs all actions of the node.
-    pub(super) fn drain(&mut self, disk: &Disk, jobs: &Jobs) {
+    /// Performs all actions of the node. Queries for the state as it is go to `stale`.
+    pub(super) fn drain(&mut self, disk: &Disk, jobs: &Jobs, stale: &mut Vec<Stale>) {
         if self.stopped.is_some() || self.node.replica().stopped().is_some() {
             // A transport may send a payload at once, and nothing is sent after a failure.
             self.network.close();
@@ -244,6 +248,12 @@ impl Engine {
                         tracing::error!(%error, "the members' keys can't be used; the peers stay as they were");
                     }
                 }
+                Action::ReadLocally(call, query) => {
+                    if let Some(Caller::Query(reply)) = self.callers.remove(&call) {
+                        stale.push(Stale { asker: StaleAsker::Read(query, reply), _permit: None });
+                    }
+                }
+                Action::Probe(peer) => self.network.probe(peer),
                 Action::Scrub(job) => jobs.scrub(job),
                 Action::Notice(notice) => self.take_notice(notice),
                 end @ (Action::Applied(..)
@@ -254,6 +264,7 @@ impl Engine {
                 }
             }
         }
+        self.serve_feeds(jobs);
         if self.stopped.is_none() {
             self.stopped = self.node.replica().stopped().cloned().map(StopReason::Replica);
         }
@@ -285,6 +296,9 @@ impl Engine {
             ReplicaAction::Reply(ticket, outcome) => {
                 self.counters.outcome(outcome_name(&outcome));
                 if let Some(waiter) = self.waiters.remove(&ticket) {
+                    if let (Waiter::Propose(_, began), Outcome::Done(_)) = (&waiter, &outcome) {
+                        self.counters.proposal(now.since(*began));
+                    }
                     waiter.answer(outcome);
                 }
             }
@@ -305,7 +319,12 @@ impl Engine {
             return;
         };
         match (end, self.callers.remove(&call)) {
-            (Action::Applied(_, result), Some(Caller::Command(reply))) => drop(reply.send(result)),
+            (Action::Applied(_, result), Some(Caller::Command(reply, began))) => {
+                if result.is_ok() {
+                    self.counters.proposal(self.clock.now().since(began));
+                }
+                drop(reply.send(result));
+            }
             (Action::Answered(_, result), Some(Caller::Query(reply))) => drop(reply.send(result)),
             (Action::Changed(_, result), Some(Caller::Change(reply))) => {
                 self.publish(self.clock.now());
@@ -351,6 +370,11 @@ impl Engine {
         self.stopped.clone()
     }
 
+    /// Says yes once after a shutdown was asked for: when nobody needs this node any more.
+    pub(super) fn poll_left(&mut self) -> bool {
+        self.node.poll_left(self.clock.now())
+    }
+
     /// Whether no write is queued or under way.
     pub(super) fn is_settled(&self) -> bool {
         self.node.replica().is_disk_idle()
@@ -361,6 +385,7 @@ impl Engine {
     pub(super) fn fail_waiters(&mut self) {
         self.status.send_modify(end_office);
         self.waiters.clear();
+        self.feeds.clear();
         self.node.stop().collect::<Vec<_>>().into_iter().for_each(|end| self.end_call(end));
         self.callers.clear();
     }

@@ -70,6 +70,14 @@ impl Network {
         is_allowed
     }
 
+    pub(super) fn probe(&mut self, peer: Member) {
+        if let State::Open(endpoint) = &mut self.state
+            && self.peers.contains(&peer)
+        {
+            endpoint.probe(peer);
+        }
+    }
+
     pub(super) fn flush(&mut self) {
         if let State::Open(endpoint) = &mut self.state {
             endpoint.flush();
@@ -84,7 +92,7 @@ impl Network {
         let State::Open(endpoint) = &mut self.state else { return Poll::Pending };
         match endpoint.poll_receive(context, inbox) {
             // An endpoint that reads until it has to wait has filled the inbox all the same.
-            Poll::Pending if !inbox.is_empty() || inbox.error.is_some() => Poll::Ready(Ok(())),
+            Poll::Pending if inbox.has_news() => Poll::Ready(Ok(())),
             polled @ (Poll::Ready(_) | Poll::Pending) => polled,
         }
     }

@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyQuery, AnyResponse, Erased};
 use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest};
 use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Refused, Target};
-use raft_node::{Amendment, ClientId, Unamended, Unanswered};
-use tokio::sync::oneshot;
+use raft_node::{Amendment, Bound, ClientId, Unamended, Unanswered};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::applying::Stale;
 use crate::directory::FoundingRecord;
+use crate::disk::PageReply;
 use crate::error::{ChangeError, ProposeError, QueryError};
 use crate::node::FeatureLevels;
 use crate::secure::Connection;
@@ -57,6 +58,18 @@ pub(crate) enum Request {
         query: AnyQuery,
         time: (Instant, Duration),
         reply: Reply<Result<AnyAnswer, Unanswered>>,
+    },
+    Read {
+        query: AnyQuery,
+        bound: Bound,
+        time: (Instant, Duration),
+        /// For the case that it becomes a stale one.
+        permit: OwnedSemaphorePermit,
+        reply: Reply<Result<AnyAnswer, Unanswered>>,
+    },
+    Feed {
+        from: Index,
+        reply: PageReply,
     },
     CloseClients(Vec<ClientId>),
     ChangeMembership {
@@ -125,7 +138,9 @@ pub(crate) enum Request {
         limit: usize,
         reply: Reply<Vec<LogLine>>,
     },
-    Shutdown,
+    Shutdown {
+        hands_over: bool,
+    },
 }
 
 impl std::fmt::Debug for Request {
@@ -155,6 +170,8 @@ impl Request {
                 drop(reply.send(Err(Unanswered::Refused(Refused::Stopped))))
             }
             Request::CallQuery { .. }
+            | Request::Read { .. }
+            | Request::Feed { .. }
             | Request::CloseClients(_)
             | Request::Amend { .. }
             | Request::Record { .. }
@@ -171,14 +188,15 @@ impl Request {
             | Request::Links { .. }
             | Request::Dropped { .. }
             | Request::Log { .. }
-            | Request::Shutdown => {}
+            | Request::Shutdown { .. } => {}
         }
     }
 }
 
 /// The channel for the outcome of a ticket.
 pub(super) enum Waiter {
-    Propose(Reply<Result<AnyResponse, ProposeError>>),
+    /// With its beginning.
+    Propose(Reply<Result<AnyResponse, ProposeError>>, raft_core::Instant),
     Open(Reply<Result<SessionId, ProposeError>>),
     Close(Reply<Result<(), ProposeError>>),
     Query(Reply<Result<AnyAnswer, QueryError>>),
@@ -188,7 +206,7 @@ impl Waiter {
     /// Sends the outcome.
     pub(super) fn answer(self, outcome: OutcomeOf<Erased>) {
         match self {
-            Waiter::Propose(reply) => {
+            Waiter::Propose(reply, _) => {
                 let result = if let Outcome::Done(response) = outcome { Ok(response) } else { Err(outcome) };
                 drop(reply.send(result.map_err(propose_error)));
             }
@@ -238,7 +256,8 @@ fn query_error(outcome: OutcomeOf<Erased>) -> QueryError {
 
 /// The channel for the end of a call.
 pub(super) enum Caller {
-    Command(Reply<Result<AnyResponse, Unanswered>>),
+    /// With its beginning.
+    Command(Reply<Result<AnyResponse, Unanswered>>, raft_core::Instant),
     Query(Reply<Result<AnyAnswer, Unanswered>>),
     Change(Reply<Result<ChangeOutcome, ChangeError>>),
     Amend(Reply<Result<(), Unamended>>),
@@ -248,7 +267,7 @@ impl Caller {
     /// Whether its future has not been dropped.
     pub(super) fn waits(&self) -> bool {
         match self {
-            Caller::Command(reply) => !reply.is_closed(),
+            Caller::Command(reply, _) => !reply.is_closed(),
             Caller::Query(reply) => !reply.is_closed(),
             Caller::Change(reply) => !reply.is_closed(),
             Caller::Amend(reply) => !reply.is_closed(),

@@ -114,6 +114,17 @@ impl ClusterSecret {
         random_bytes().map(ClusterSecret)
     }
 
+    /// No secret, for a cluster on another [transport](crate::transport) than Noise. No data directory keeps it, and no node starts with
+    /// it on Noise.
+    #[must_use]
+    pub const fn none() -> ClusterSecret {
+        ClusterSecret(*b"raft-net: this is not any secret")
+    }
+
+    pub(crate) fn is_none(&self) -> bool {
+        self.0 == ClusterSecret::none().0
+    }
+
     /// The secret with these bytes.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; KEY_BYTES]) -> ClusterSecret {

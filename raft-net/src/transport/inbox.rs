@@ -19,6 +19,7 @@ pub struct Inbox {
     bytes: Vec<u8>,
     pub(crate) error: Option<io::Error>,
     pub(crate) went_back: Option<WentBack>,
+    pub(crate) gone: Vec<Member>,
 }
 
 impl Inbox {
@@ -42,6 +43,19 @@ impl Inbox {
     /// Reports an error that may pass. The node counts it, logs the first of a series, and polls again after a millisecond.
     pub fn note_error(&mut self, error: io::Error) {
         self.error = Some(error);
+    }
+
+    /// Reports a sign that the process of a peer has ended, such as a refused connection. If that is the leader, and it answers no ping
+    /// either, it is replaced without an election timeout. So the sign needs no proof.
+    pub fn note_gone(&mut self, peer: Member) {
+        if !self.gone.contains(&peer) {
+            self.gone.push(peer);
+        }
+    }
+
+    /// Whether there is anything for the node.
+    pub(crate) fn has_news(&self) -> bool {
+        !self.is_empty() || self.error.is_some() || !self.gone.is_empty()
     }
 
     /// The payloads in the order of their arrival, each with its sender.

@@ -1,14 +1,16 @@
 //! The default transport: the sessions of [`secure`](crate::secure) on the socket of [`udp`](crate::udp).
 
 mod handshakes;
+mod probes;
 mod sending;
 
 use std::io;
 use std::task::{Context, Poll};
 
-use raft_core::{Epoch, Instant, Member, Span};
+use raft_core::{ConfigError, Epoch, Instant, Member, Span};
 
 use self::handshakes::Handshakes;
+use self::probes::{PROBE, Probes};
 use self::sending::Sending;
 use super::{Endpoint, Figures, Inbox, Opening, Transport};
 use crate::alarm::Alarm;
@@ -32,6 +34,11 @@ pub struct Noise;
 
 impl Transport for Noise {
     fn open(self, opening: Opening) -> Result<Box<dyn Endpoint>, StartError> {
+        if opening.secrets.other.iter().chain([&opening.secrets.current]).any(|secret| secret.is_none()) {
+            let rule =
+                "must be real ones on Noise: call ClusterSecret::generate, or start on another transport";
+            return Err(StartError::Config(ConfigError { setting: "secrets", rule }));
+        }
         let clock = Clock::start();
         let config = SecureConfig {
             own: opening.member,
@@ -60,6 +67,7 @@ impl Transport for Noise {
             udp,
             handshakes,
             clock,
+            probes: Probes::new(opening.listen.ip()),
             alarm: Alarm::new(),
             outbox: Vec::new(),
             paused_until: None,
@@ -74,6 +82,7 @@ struct Sessions {
     udp: UdpTransport,
     handshakes: Handshakes,
     clock: Clock,
+    probes: Probes,
     /// Rings by the time that a flush has work of its own.
     alarm: Alarm,
     /// Stored only to reuse its capacity.
@@ -112,6 +121,7 @@ impl Endpoint for Sessions {
     }
 
     fn poll_receive(&mut self, context: &mut Context<'_>, inbox: &mut Inbox) -> Poll<io::Result<()>> {
+        self.probes.poll(context, inbox);
         if let Poll::Ready(result) = self.handshakes.poll_next(context) {
             let (computed, took) = result.ok_or_else(|| io::Error::other("the thread of handshakes died"))?;
             self.secure.handle_computed(self.clock.now(), computed, took);
@@ -120,7 +130,9 @@ impl Endpoint for Sessions {
         }
         let received = self.udp.poll_recv(context, |from, datagram| {
             self.figures.datagrams_in += 1;
-            if let Ok(Some(received)) = self.secure.handle_datagram(self.clock.now(), from, datagram) {
+            if datagram != PROBE
+                && let Ok(Some(received)) = self.secure.handle_datagram(self.clock.now(), from, datagram)
+            {
                 inbox.push_of_boot(received.from, Some(received.boot), received.payload);
             }
         });
@@ -128,9 +140,16 @@ impl Endpoint for Sessions {
             Poll::Ready(Ok(_)) => {}
             // This socket may be fine: the error may be an unreachable port of a peer, for example.
             Poll::Ready(Err(error)) => inbox.note_error(error),
+            Poll::Pending if inbox.has_news() => {}
             Poll::Pending => return self.alarm.poll(context).map(Ok),
         }
         Poll::Ready(Ok(()))
+    }
+
+    fn probe(&mut self, peer: Member) {
+        if let Some(connection) = self.secure.connections().iter().find(|it| it.member == peer) {
+            self.probes.begin(peer, connection.address);
+        }
     }
 
     fn set_peers(&mut self, peers: &[Peer]) -> io::Result<()> {

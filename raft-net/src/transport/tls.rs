@@ -10,7 +10,7 @@
 //! wildcard in place of the first label gives one certificate for all incarnations of a node. Its holder can then pose as each
 //! later member with that number.
 //!
-//! Absent: a post-quantum key exchange, revocation lists, and new certificates without a restart. Expiry is
+//! Absent: a post-quantum key exchange, and revocation lists. [`Tls::renew`] takes new certificates. Expiry is
 //! checked when a connection begins. Anybody who reaches the port can read the node's certificate.
 //!
 //! # Connections
@@ -74,7 +74,7 @@ mod pem;
 mod refusals;
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use raft_core::{ClusterId, Member};
 
@@ -104,7 +104,26 @@ pub fn name(cluster: ClusterId, member: Member) -> String {
 /// The transport, with the credentials of one member. The [module](self) describes it.
 #[derive(Clone)]
 pub struct Tls {
+    shared: Arc<Mutex<Shared>>,
+}
+
+struct Shared {
     credentials: Arc<Credentials>,
+    /// The members that run with them.
+    holders: Vec<Weak<(ClusterId, Member)>>,
+}
+
+/// A running member's way to its present credentials.
+#[derive(Clone)]
+struct Holder {
+    tls: Tls,
+    _name: Arc<(ClusterId, Member)>,
+}
+
+impl Holder {
+    fn credentials(&self) -> Arc<Credentials> {
+        Arc::clone(&self.tls.shared().credentials)
+    }
 }
 
 impl Tls {
@@ -117,15 +136,47 @@ impl Tls {
     /// # Errors
     /// One of them can't be read, the key is not that of the certificate, or the authority does not vouch for the certificate now.
     pub fn new(authority: &Pem, certificate: &Pem, key: &Pem) -> Result<Tls, TlsError> {
-        Ok(Tls { credentials: Arc::new(Credentials::new(authority, certificate, key)?) })
+        let credentials = Arc::new(Credentials::new(authority, certificate, key)?);
+        Ok(Tls { shared: Arc::new(Mutex::new(Shared { credentials, holders: Vec::new() })) })
+    }
+
+    /// Replaces the credentials of this value and its clones, also while a node runs on one. Each later handshake uses the new ones. Open
+    /// connections stay, also those with a peer whose authority is no longer trusted.
+    ///
+    /// To change the authority, renew all members three times: to trust both, with a certificate of the new one, and to trust only that.
+    ///
+    /// # Errors
+    /// As [`new`](Tls::new), or the certificate does not have the name of the running member. The old credentials stay then.
+    pub fn renew(&self, authority: &Pem, certificate: &Pem, key: &Pem) -> Result<(), TlsError> {
+        let credentials = Credentials::new(authority, certificate, key)?;
+        let mut shared = self.shared();
+        shared
+            .holders
+            .iter()
+            .filter_map(Weak::upgrade)
+            .try_for_each(|name| credentials.check_name(name.0, name.1))?;
+        shared.credentials = Arc::new(credentials);
+        Ok(())
+    }
+
+    fn hold(&self, cluster: ClusterId, member: Member) -> Result<Holder, TlsError> {
+        let (mut shared, name) = (self.shared(), Arc::new((cluster, member)));
+        shared.credentials.check_name(cluster, member)?;
+        shared.holders.retain(|holder| holder.strong_count() > 0);
+        shared.holders.push(Arc::downgrade(&name));
+        Ok(Holder { tls: self.clone(), _name: name })
+    }
+
+    fn shared(&self) -> MutexGuard<'_, Shared> {
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Transport for Tls {
     fn open(self, opening: Opening) -> Result<Box<dyn Endpoint>, StartError> {
-        let checked = self.credentials.check_name(opening.cluster, opening.member);
-        checked.map_err(|error| StartError::System(error.to_string()))?;
-        Ok(Box::new(Connections::open(self.credentials, &opening)?))
+        let holder = self.hold(opening.cluster, opening.member);
+        let holder = holder.map_err(|error| StartError::System(error.to_string()))?;
+        Ok(Box::new(Connections::open(holder, &opening)?))
     }
 }
 

@@ -3,20 +3,10 @@
 use std::time::Duration;
 
 use raft_core::replica::command::ReplicaCommand;
-use raft_net::{ClientError, Index, Node, NodeConfig, NodeId, Refused, Span};
+use raft_net::{ClientError, Index, Node, NodeId, Refused, Span};
 use raft_net_support::nodes::{Cluster, List};
 
 const PATIENCE: Duration = Duration::from_secs(60);
-
-async fn started(count: u64, set: impl Fn(&mut NodeConfig)) -> Cluster {
-    let mut cluster = Cluster::initialised(count);
-    for id in (1..=count).map(NodeId) {
-        let mut config = cluster.config(id);
-        set(&mut config);
-        cluster.nodes.insert(id, Node::start(config, List::default()).await.unwrap());
-    }
-    cluster
-}
 
 /// How many entries of a node's log are commands of this kind.
 async fn logged(node: &Node<List>, is_counted: fn(&ReplicaCommand<'_>) -> bool) -> usize {
@@ -87,7 +77,8 @@ async fn commands_of_many_tasks_are_applied_once_while_leaders_stop() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_that_is_committed_twice_is_applied_once() {
     let mut cluster =
-        started(3, |config| config.replica.raft.proposal_timeout = Span::from_millis(500)).await;
+        Cluster::started_with(3, |config| config.replica.raft.proposal_timeout = Span::from_millis(500))
+            .await;
     let leader = cluster.settled().await;
     let home = cluster.followers(leader)[0];
     let client = cluster.nodes[&home].client().with_timeout(PATIENCE);
@@ -107,7 +98,7 @@ async fn a_command_that_is_committed_twice_is_applied_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_that_expires_during_a_command_leaves_its_outcome_unknown() {
-    let mut cluster = started(3, |config| {
+    let mut cluster = Cluster::started_with(3, |config| {
         config.replica.raft.proposal_timeout = Span::from_millis(500);
         config.replica.sessions_max = 1;
     })
@@ -136,7 +127,7 @@ async fn a_session_that_expires_during_a_command_leaves_its_outcome_unknown() {
 
 #[tokio::test]
 async fn a_session_that_has_expired_between_commands_is_replaced_and_the_last_clone_closes_it() {
-    let mut cluster = started(1, |config| config.replica.sessions_max = 1).await;
+    let mut cluster = Cluster::started_with(1, |config| config.replica.sessions_max = 1).await;
     let node = &cluster.nodes[&NodeId(1)];
     let clients = [node.client(), node.client()];
     for count in 1..=4 {

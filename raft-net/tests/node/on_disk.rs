@@ -276,6 +276,19 @@ async fn a_restart_goes_on_from_the_store_and_answers_a_retry_from_its_session()
 }
 
 #[tokio::test]
+async fn after_a_restart_a_feed_guesses_no_repeat_of_a_session() {
+    let mut stores = Stores::started(1).await;
+    stores.nodes[&ONE].client().propose("of a session".into()).await.unwrap();
+    let after = stores.nodes[&ONE].applied().next();
+    stores.nodes[&ONE].propose("of none".into()).await.unwrap();
+    stores.stop(ONE).await;
+    stores.start(ONE).await;
+    let fed = async |from| timeout(PATIENCE, stores.nodes[&ONE].feed(from).next()).await.unwrap();
+    assert!(matches!(fed(Index(1)).await, Err(raft_net::FeedError::Gone { first, .. }) if first > after));
+    assert_eq!(fed(after).await.unwrap().1, "of none");
+}
+
+#[tokio::test]
 async fn a_lagging_follower_and_a_new_member_get_a_copy_which_is_removed_again() {
     let (mut stores, lagging, new) = (Stores::initialised(3), NodeId(3), NodeId(4));
     let secret = ClusterSecret::generate().unwrap();

@@ -1,6 +1,7 @@
 //! The pages of the manual that are generated from the source. `RAFT_DOCS=write` makes these tests
 //! write them.
 
+mod metrics;
 mod rules;
 mod settings;
 
@@ -20,14 +21,8 @@ fn the_page_of_settings_is_current() {
 }
 
 #[test]
-fn the_manual_lists_each_metric() {
-    let read = |file| fs::read_to_string(in_repository(file)).unwrap();
-    let (page, source) = (read("raft-net/README.md"), read("raft-net/src/counters.rs"));
-    let names: Vec<&str> = source.split('"').filter(|text| text.starts_with("raft_")).collect();
-    assert!(!names.is_empty(), "no metric was found");
-    for name in names {
-        assert!(page.contains(&format!("| `{name}` |")), "raft-net/README.md does not list {name}");
-    }
+fn the_page_of_metrics_is_current() {
+    keep_current("docs/metrics.md", &metrics::page());
 }
 
 fn keep_current(file: &str, page: &str) {

@@ -5,7 +5,7 @@ use raft_sim_world::choices::{Choices, Draw};
 
 use crate::load::cost;
 use crate::plan::{
-    Fault, Hardware, Links, Load, Network, Plan, Requests, Surge, Target, Task, Trouble, Work,
+    Fault, Hardware, Links, Load, Network, Plan, Requests, Signs, Surge, Target, Task, Trouble, Work,
 };
 use crate::{SECOND, time_for};
 
@@ -23,6 +23,25 @@ impl Plan {
     /// The plan of a seed.
     #[must_use]
     pub fn of_seed(seed: u64) -> Plan {
+        let (mut plan, mut choices) = (Plan::for_any_raft(seed), Choices::seeded(seed));
+        let stream = choices.stream("plan", 1, 0);
+        let draw = &mut Draw::new(&mut choices, stream);
+        (plan.signs, plan.has_readers) =
+            (pick(draw, &[Signs::None, Signs::True, Signs::Forged]), draw.below(2) == 0);
+        // Later, few clusters are still without a fault.
+        if draw.below(3) == 0 {
+            let (at_ms, what) = (draw.between(1_500, 2_500), pick(draw, &[Trouble::Kill, Trouble::Stop]));
+            plan.faults.push(Fault { at_ms, for_ms: Some(500), target: Target::Leader, what });
+        }
+        if draw.below(4) == 0 {
+            let (at_ms, for_ms) = (QUIET_MS + draw.below(BUSY_MS), Some(draw.log_uniform(100, 5_000)));
+            plan.faults.push(Fault { at_ms, for_ms, target: target(draw), what: Trouble::Stop });
+        }
+        plan
+    }
+
+    /// The part of it that needs nothing of the whole node.
+    pub(crate) fn for_any_raft(seed: u64) -> Plan {
         let mut choices = Choices::seeded(seed);
         let stream = choices.stream("plan", 0, 0);
         let draw = &mut Draw::new(&mut choices, stream);
@@ -58,6 +77,8 @@ impl Plan {
             is_bare: false,
             byte_weight,
             without_links: 0,
+            signs: Signs::None,
+            has_readers: false,
             network,
             hardware,
             load,

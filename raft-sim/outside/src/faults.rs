@@ -48,6 +48,7 @@ impl World<'_> {
             Trouble::Delay(links, ms) => (links, Effect::Delay(ms * 1_000)),
             Trouble::Kill
             | Trouble::PowerLoss
+            | Trouble::Stop
             | Trouble::Pause
             | Trouble::DiskFull(_)
             | Trouble::DiskSlow(_)
@@ -68,9 +69,13 @@ impl World<'_> {
     }
 
     fn strike(&mut self, number: usize, machine: usize) {
+        let what = self.plan.faults[number].what;
+        self.expect_successor(machine, what);
         self.faults.push(Struck { number, machine, used_bytes: self.machines[machine].used_bytes() });
         self.follow_faults(machine);
-        let what = self.plan.faults[number].what;
+        if what == Trouble::Stop {
+            self.stop(machine);
+        }
         if matches!(what, Trouble::Kill | Trouble::PowerLoss) {
             self.kill(machine);
         }
@@ -78,6 +83,13 @@ impl World<'_> {
             self.machines[machine].has_lost_power = true;
             self.machines[machine].disk.power_loss(&mut || self.choices.below(self.chance, 2) == 1);
         }
+    }
+
+    pub(crate) fn has_power(&self, machine: usize) -> bool {
+        !self
+            .faults
+            .iter()
+            .any(|it| it.machine == machine && self.plan.faults[it.number].what == Trouble::PowerLoss)
     }
 
     pub(crate) fn end_fault(&mut self, number: usize) {
@@ -92,7 +104,7 @@ impl World<'_> {
         let mut condition = Condition::default();
         for struck in self.faults.iter().filter(|struck| struck.machine == machine) {
             match self.plan.faults[struck.number].what {
-                Trouble::Kill | Trouble::PowerLoss => condition.is_down = true,
+                Trouble::Kill | Trouble::PowerLoss | Trouble::Stop => condition.is_down = true,
                 Trouble::Pause => condition.is_paused = true,
                 Trouble::DiskFull(spare) => {
                     condition.disk_bytes = Some(struck.used_bytes.saturating_add(spare))
@@ -135,6 +147,7 @@ fn name_of(trouble: Trouble) -> &'static str {
     match trouble {
         Trouble::Kill => "faults: kill",
         Trouble::PowerLoss => "faults: power loss",
+        Trouble::Stop => "faults: planned stop",
         Trouble::Pause => "faults: pause",
         Trouble::DiskFull(_) => "faults: full disk",
         Trouble::DiskSlow(_) => "faults: slow disk",

@@ -63,7 +63,7 @@ impl Plan {
 
     fn fitted(seed: u64, voters: Option<u8>, without: &[Hardship]) -> Plan {
         let has = |hardship| !without.contains(&hardship);
-        let mut plan = Plan { byte_weight: 1, without_links: 0, seconds: 100, ..Plan::of_seed(seed) };
+        let mut plan = Plan { byte_weight: 1, without_links: 0, seconds: 100, ..Plan::for_any_raft(seed) };
         (plan.voters, plan.hardware.state_bytes) = (voters.unwrap_or(plan.voters), 0);
         if !has(Hardship::SlowNetworks) {
             plan.network = Network { is_stream: plan.network.is_stream, ..Network::FAST };
@@ -71,7 +71,11 @@ impl Plan {
         plan.load.surges.retain(|_| has(Hardship::Overload));
         plan.tasks.retain(|task| !is_change(task.what) || has(Hardship::Changes));
         plan.faults.retain(|fault| match fault.what {
-            Trouble::Kill | Trouble::PowerLoss | Trouble::Pause | Trouble::Cut(Links::All) => true,
+            Trouble::Kill
+            | Trouble::PowerLoss
+            | Trouble::Stop
+            | Trouble::Pause
+            | Trouble::Cut(Links::All) => true,
             Trouble::Cut(_) | Trouble::Flap(..) | Trouble::Delay(..) => has(Hardship::BadLinks),
             Trouble::DiskFull(_)
             | Trouble::DiskSlow(_)

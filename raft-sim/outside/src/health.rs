@@ -130,7 +130,9 @@ impl World<'_> {
             if own.sound_since.is_some() && own.ready_at <= now && health.present >> at & 1 == 1 {
                 (own.had, own.lacks_state, own.is_new) = (None, false, false);
             }
-            let is_sound = machine.is_running && machine.condition == Condition::default();
+            let is_sound = machine.is_running
+                && machine.stopping_since.is_none()
+                && machine.condition == Condition::default();
             follow(&mut own.sound_since, is_sound);
             sound |= u16::from(is_sound) << at;
             let Condition { is_down, is_paused, is_disk_hung, .. } = machine.condition;

@@ -61,7 +61,7 @@ impl Operations for Keys {
     }
 }
 
-fn encode(value: &impl serde::Serialize) -> Vec<u8> {
+pub(crate) fn encode(value: &impl serde::Serialize) -> Vec<u8> {
     postcard::to_allocvec(value).expect("numbers can be encoded")
 }
 

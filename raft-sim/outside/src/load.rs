@@ -135,6 +135,9 @@ impl World<'_> {
         } else {
             Request::Query { id, bytes }
         };
+        if is_write && self.plan.has_readers {
+            self.readers.note_write(id, key);
+        }
         let again = self.plan.is_bare.then(|| request.clone());
         self.clients.open.insert(id, Open { first: id, since: self.now, machine, is_write, request: again });
         let cost = cost(self.plan, length);
@@ -168,6 +171,7 @@ impl World<'_> {
             "requests with an unknown outcome"
         };
         self.count(name);
+        self.readers.note_end(self.now, id, reply);
         self.judge_reply(id, is_write, reply);
     }
 

@@ -28,6 +28,8 @@ pub(crate) struct Machine {
     /// The operator has stopped it.
     pub(crate) is_off: bool,
     pub(crate) is_running: bool,
+    /// When its process was asked to end.
+    pub(crate) stopping_since: Option<u64>,
     /// The end of the last operation that a fault has slowed down. That may outlast the fault.
     pub(crate) slowed_until: u64,
     /// No process has asked for it yet.
@@ -258,7 +260,7 @@ impl subject::Machine for Port<'_, '_> {
     }
 
     fn reply(&mut self, id: u64, reply: Reply) {
-        if !self.world.end_call(id, &reply) {
+        if !self.world.end_call(id, &reply) && !self.world.end_reading(id, &reply) {
             self.world.end_request(id, &reply);
         }
     }
@@ -270,6 +272,7 @@ impl subject::Machine for Port<'_, '_> {
             (Ok(true), Fact::Role { role: Role::Leader, term }) => {
                 world.last_term = world.last_term.max(term);
                 world.count("leaders");
+                world.judge_new_leader();
                 world.note(format!("n{name} leads in term {term}"));
             }
             (Ok(true), Fact::Restored { index, .. }) => {
@@ -281,6 +284,9 @@ impl subject::Machine for Port<'_, '_> {
                 world.note(format!(
                     "n{name} has the voters {voters:?}, outgoing {outgoing:?}, learners {learners:?}"
                 ));
+            }
+            (Ok(_), Fact::Applied { index, content }) if world.plan.has_readers => {
+                world.readers.note_applied(index, content)
             }
             (Ok(_), _) => {}
         }
@@ -343,6 +349,10 @@ impl Parts for Port<'_, '_> {
 
     fn count(&mut self, what: &'static str) {
         self.world.count(what);
+    }
+
+    fn probe(&mut self, machine: u64) {
+        self.world.probe(self.at, machine as usize - 1);
     }
 
     fn take_power_loss(&mut self) -> bool {

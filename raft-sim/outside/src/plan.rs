@@ -27,6 +27,12 @@ pub struct Plan {
     /// The machines, as bits, that run a release without links.
     #[serde(default)]
     pub without_links: u16,
+    /// Whether the network tells that no process listens at a machine.
+    #[serde(default)]
+    pub signs: Signs,
+    /// Further clients read within bounds, and follow the applied commands. They need the keys of the usual state machine.
+    #[serde(default)]
+    pub has_readers: bool,
     /// What is between the machines.
     pub network: Network,
     /// What each machine has.
@@ -41,6 +47,19 @@ pub struct Plan {
 
 fn one() -> u64 {
     1
+}
+
+/// What a process learns of the ports of other machines.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Signs {
+    /// Nothing, as behind a firewall.
+    #[default]
+    None,
+    /// A machine without a process answers a probe, if it has power.
+    True,
+    /// Each probe gets that answer, and all machines get it unasked about their leader.
+    Forged,
 }
 
 /// Each machine has one line for all that it sends.
@@ -153,6 +172,8 @@ pub enum Trouble {
     Kill,
     /// The same, and the disk loses what was not synced.
     PowerLoss,
+    /// The process is asked to end, and stays down. It is killed after a second.
+    Stop,
     /// The process stands still.
     Pause,
     /// Other files take all of the disk but so many bytes.
@@ -247,10 +268,11 @@ impl Plan {
         let Plan { seed, voters, seconds, has_default_settings, is_bare, byte_weight, without_links, .. } =
             self;
         let (network, hardware, load) = (line(&self.network), line(&self.hardware), line(&self.load));
+        let (signs, has_readers) = (line(&self.signs), self.has_readers);
         let (faults, tasks) = (list(&self.faults), list(&self.tasks));
         format!(
             "{{\n  \"seed\": {seed}, \"voters\": {voters}, \"seconds\": {seconds}, \"has_default_settings\": {has_default_settings},\n  \
-             \"is_bare\": {is_bare}, \"byte_weight\": {byte_weight}, \"without_links\": {without_links},\n  \
+             \"is_bare\": {is_bare}, \"byte_weight\": {byte_weight}, \"without_links\": {without_links}, \"signs\": {signs}, \"has_readers\": {has_readers},\n  \
              \"network\": {network},\n  \"hardware\": {hardware},\n  \"load\": {load},\n  \
              \"faults\": [{faults}],\n  \"tasks\": [{tasks}]\n}}"
         )
@@ -322,6 +344,7 @@ impl Plan {
                 Trouble::Delay(_, ms) => times.push(ms),
                 Trouble::Kill
                 | Trouble::PowerLoss
+                | Trouble::Stop
                 | Trouble::Pause
                 | Trouble::DiskFull(_)
                 | Trouble::DiskHung

@@ -1,7 +1,7 @@
 //! Makes a failing plan small.
 
 use crate::SECOND;
-use crate::plan::{Network, Plan, Requests};
+use crate::plan::{Network, Plan, Requests, Signs};
 use crate::world::Runner;
 
 /// Ways to make a plan plainer. They come after those that take a fault, a task or a surge away.
@@ -14,6 +14,8 @@ const PLAINER: &[fn(&mut Plan)] = &[
     |plan| plan.hardware.state_bytes = 0,
     |plan| plan.has_default_settings = true,
     |plan| plan.without_links = 0,
+    |plan| plan.signs = Signs::None,
+    |plan| plan.has_readers = false,
     |plan| plan.voters = plan.voters.min(3),
     |plan| plan.load.past = 0,
     |plan| plan.network.loss_ppm = 0,

@@ -1,6 +1,7 @@
 //! The node that raft-net ships, as a subject. This file is to the simulated machine what raft-net is to a real one: it decides nothing.
 
 mod jobs;
+mod reading;
 mod service;
 mod settings;
 mod state;
@@ -16,11 +17,12 @@ use raft_core::replica::recording::Recorder;
 use raft_core::replica::{ActionOf, Outcome, ReplicaAction, Ticket};
 use raft_core::wire::WireConfig;
 use raft_core::{
-    ClusterId, Configuration, Epoch, Identity, Incarnation, Instant, Member, MemberSet, NodeId, RoleName,
+    ClusterId, Configuration, Epoch, Identity, Incarnation, Index, Instant, Member, MemberSet, NodeId,
+    RoleName, Span,
 };
 use raft_node::{
-    Action, Amendment, Call, ClientId, Contact, Node, Peer, Readings, Record, Space, Unamended, Unanswered,
-    patience,
+    Action, Amendment, Bound, Call, ClientId, Contact, Node, Peer, Readings, Record, Space, Unamended,
+    Unanswered, patience,
 };
 use raft_sim_world::subject::{DiskFailed, Fact, Io, Parts, Reply, Request, Subject};
 use raft_sim_world::trace::{Facts, Role};
@@ -175,6 +177,9 @@ impl<'s> WholeNode<'s> {
         }
         self.begin_work(io);
         self.transmit(io, now);
+        if self.node.poll_left(now) {
+            io.exit();
+        }
         io.set_timer(self.node.next_tick().0);
     }
 
@@ -191,7 +196,8 @@ impl<'s> WholeNode<'s> {
     }
 
     fn perform(&mut self, io: &mut Io<'_>, action: Action) {
-        let unanswered = |it| if it == Unanswered::Unknown { Reply::Unknown } else { Reply::Refused };
+        let unanswered =
+            |it| if matches!(it, Unanswered::Refused(_)) { Reply::Refused } else { Reply::Unknown };
         let service = self.service;
         let note = Facts { name: "Note", ..Facts::default() };
         let (call, reply) = match action {
@@ -204,6 +210,7 @@ impl<'s> WholeNode<'s> {
                 self.peers = peers_of(&table);
                 return self.report_members(io);
             }
+            Action::Probe(peer) => return parts(io).probe(peer.incarnation.0),
             Action::Scrub(job) => return self.scrub(io, &job),
             Action::Notice(_) | Action::Changed(..) => return,
             Action::Applied(call, result) => {
@@ -212,6 +219,7 @@ impl<'s> WholeNode<'s> {
             Action::Answered(call, result) => {
                 (call, result.map_or_else(unanswered, |it| Reply::Done(service.answer(it))))
             }
+            Action::ReadLocally(call, query) => (call, self.read_locally(io, query)),
             Action::Amended(call, Ok(())) => (call, Reply::Done(Vec::new())),
             Action::Amended(call, Err(Unamended::TimedOut | Unamended::Stopped)) => (call, Reply::Unknown),
             Action::Amended(call, Err(_)) => (call, Reply::Refused),
@@ -348,7 +356,7 @@ impl Subject for WholeNode<'_> {
     #[allow(clippy::wildcard_enum_match_arm, reason = "this world sends no other requests")]
     fn handle_request(&mut self, io: &mut Io<'_>, request: Request) {
         let (now, node) = (Instant(io.now()), &mut self.node);
-        let limit = patience(raft_core::Span(io.election_timeout()));
+        let limit = patience(Span(io.election_timeout()));
         let command = |bytes| self.service.command(bytes);
         match request {
             Request::Command { id, bytes } => {
@@ -364,13 +372,18 @@ impl Subject for WholeNode<'_> {
             Request::Amend { id, leaving, newcomer } => {
                 let leaving = leaving.map(|machine| member(io, machine).id);
                 let newcomer = newcomer.map(|machine| (member(io, machine), contact(machine).to_string()));
-                self.calls.insert(node.amend(now, Amendment { leaving, newcomer }), id);
+                self.calls.insert(node.amend(now, Amendment { leaving, newcomer, is_learner: false }), id);
             }
+            Request::ReadWithin { id, bytes, age } => self.read(io, id, bytes, Bound::Age(Span(age)), limit),
+            Request::ReadAfter { id, bytes, index } => {
+                self.read(io, id, bytes, Bound::Index(Index(index)), limit)
+            }
+            Request::Feed { id, from } => self.feed(io, id, from),
+            Request::Stop => node.leave(now, true),
+            Request::Sign { machine } => node.handle_sign(member(io, machine)),
             Request::GiveUp { id } => _ = self.given_up.insert(id),
-            Request::Transfer { to } => {
-                _ = node.replica_mut().transfer_leadership(now, Some(member(io, to).id))
-            }
-            Request::HandOver => _ = node.replica_mut().transfer_leadership(now, None),
+            Request::Transfer { to } => _ = node.transfer_leadership(now, Some(member(io, to).id)),
+            Request::HandOver => _ = node.transfer_leadership(now, None),
             Request::Snapshot => node.replica_mut().take_snapshot(),
             _ => {}
         }

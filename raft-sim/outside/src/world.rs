@@ -20,6 +20,7 @@ use crate::machine::{Exit, Machine, Port};
 use crate::network::Network;
 use crate::operator::Operator;
 use crate::plan::{MACHINES_MAX, Plan};
+use crate::readers::Readers;
 use crate::{SECOND, machines_of, seconds};
 
 /// The time between two looks of the rule, of the operator, and of the supervisor that starts processes.
@@ -101,6 +102,9 @@ pub(crate) struct World<'p> {
     pub(crate) operator: Operator,
     pub(crate) health: Health,
     pub(crate) availability: Availability,
+    pub(crate) readers: Readers,
+    /// When a leader has ended that must have a successor soon.
+    pub(crate) vacant_since: Option<u64>,
     pub(crate) judge: Judge,
     /// The last term that had a leader.
     pub(crate) last_term: u64,
@@ -194,6 +198,8 @@ impl Run<'_, '_> {
                 world.plan_event(world.now + LOOK_EVERY, Event::Look);
                 world.operate();
                 world.judge_availability();
+                world.watch_succession();
+                world.read();
                 (0..world.machines.len()).for_each(|at| self.supervise(at));
             }
         }
@@ -288,6 +294,8 @@ impl<'p> World<'p> {
             health: Health::default(),
             availability: Availability::default(),
             judge: Judge::new(MACHINES_MAX),
+            readers: Readers::new(&mut choices),
+            vacant_since: None,
             last_term: 0,
             shown,
             choices,
@@ -335,6 +343,9 @@ impl<'p> World<'p> {
 
     /// A process has ended itself. Without a fault of its machine, that is a failure: a rule that excused it would excuse any.
     fn exit(&mut self, at: usize) {
+        if self.machines[at].stopping_since.is_some() {
+            return self.kill(at);
+        }
         self.count("processes that ended themselves");
         self.note(format!("n{} ends itself", at + 1));
         let since = self.now.saturating_sub(SECOND);
@@ -350,6 +361,7 @@ impl<'p> World<'p> {
     pub(crate) fn kill(&mut self, at: usize) {
         let machine = &mut self.machines[at];
         (machine.is_running, machine.timer, machine.timer_at) = (false, None, None);
+        machine.stopping_since = None;
         machine.generation += 1;
         machine.jobs.clear();
         machine.held.clear();

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use raft_sim_outside::plan::{Fault, Requests, Surge, Target, Task, Trouble, Work};
+use raft_sim_outside::plan::{Fault, Requests, Signs, Surge, Target, Task, Trouble, Work};
 use raft_sim_outside::{KNOWN_DEFECTS, Plan, Report, known_defect, run, shrink, whole_node};
 use raft_sim_world::subject::{DiskFailed, Io, Reply, Request, Subject};
 
@@ -159,6 +159,7 @@ fn each_fault_of_a_machine_strikes() {
     for what in [
         Trouble::Kill,
         Trouble::PowerLoss,
+        Trouble::Stop,
         Trouble::Pause,
         Trouble::DiskFull(0),
         Trouble::DiskSlow(slow),
@@ -405,4 +406,53 @@ fn the_program_tells_a_failure_and_refuses_wrong_input() {
     }
     let many = plain().to_json().replace("\"voters\": 3", "\"voters\": 99");
     assert_eq!(Plan::from_json(&many), Err("voters is 99; give a number from 1 to 7".to_owned()));
+}
+
+#[test]
+#[allow(clippy::wildcard_enum_match_arm, reason = "each flaw is of one kind of request")]
+fn the_rules_of_readers_and_of_the_succession_fire_only_with_a_flaw() {
+    let plan = |what, signs| {
+        let faults = vec![Fault { at_ms: 4_000, for_ms: None, target: Target::Leader, what }];
+        Plan { seconds: 10, faults, signs, has_readers: true, ..plain() }
+    };
+    let cut = plan(Trouble::Cut(raft_sim_outside::plan::Links::All), Signs::Forged);
+    let cases: [(&str, Plan, Flaw); 6] = [
+        ("freshness", cut.clone(), |_, request| match request {
+            Request::ReadWithin { id, bytes, age } => Some(Request::ReadWithin { id, bytes, age: 9 * age }),
+            other => Some(other),
+        }),
+        ("freshness", cut.clone(), |_, request| match request {
+            Request::ReadAfter { id, bytes, .. } => Some(Request::ReadAfter { id, bytes, index: 0 }),
+            other => Some(other),
+        }),
+        ("feed", cut.clone(), |_, request| match request {
+            Request::Feed { id, from } => Some(Request::Feed { id, from: from + 1 }),
+            other => Some(other),
+        }),
+        ("nothing has happened but forged signs", cut, |io, request| {
+            Some(if time(io) > 3 * SECOND { Request::HandOver } else { request })
+        }),
+        ("nobody leads", plan(Trouble::Kill, Signs::True), |_, request| {
+            Some(request).filter(|it| !matches!(it, Request::Sign { .. }))
+        }),
+        ("nobody leads", plan(Trouble::Stop, Signs::None), |io, request| {
+            if request == Request::Stop { io.exit() } else { Some(request) }
+        }),
+    ];
+    for (words, plan, flaw) in cases {
+        assert_eq!(failure(&run_node(&plan)), "");
+        let found = failure(&run(&plan, &flawed(flaw, |_, _| None), 0..0));
+        assert!(found.contains(words), "{words}: {found}");
+    }
+}
+
+/// In the 240 ms after the second stop, only a handover can give a leader.
+#[test]
+fn a_leader_that_stops_chooses_no_successor_that_has_just_stopped() {
+    for place in 0..4 {
+        let stop = |at_ms, target| Fault { at_ms, for_ms: None, target, what: Trouble::Stop };
+        let faults = vec![stop(2_759, Target::Follower(place)), stop(2_760, Target::Leader)];
+        let report = run_node(&Plan { voters: 5, seconds: 3, faults, ..plain() });
+        assert_eq!(count(&report, "leaders"), 2, "{:#?}", report.story);
+    }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 99] = [
+const ORACLES: [&str; 102] = [
     "damaged-start",
     "void-message",
     "fail-stop",
@@ -21,6 +21,9 @@ const ORACLES: [&str; 99] = [
     "snapshot-due",
     "advice",
     "availability",
+    "feed",
+    "freshness",
+    "succession",
     "membership-change",
     "outcome",
     "catching-up",

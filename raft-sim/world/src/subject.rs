@@ -102,6 +102,21 @@ pub enum Request {
     /// To a leader: hand the leadership over to a member of its own choice.
     #[doc(hidden)]
     HandOver,
+    /// As `Query`, from a state with all that was acknowledged so many microseconds ago.
+    #[doc(hidden)]
+    ReadWithin { id: u64, bytes: Vec<u8>, age: u64 },
+    /// As `Query`, from a state with the entries through this index.
+    #[doc(hidden)]
+    ReadAfter { id: u64, bytes: Vec<u8>, index: u64 },
+    /// Reply at once with applied commands from this index on.
+    #[doc(hidden)]
+    Feed { id: u64, from: u64 },
+    /// End the process in order.
+    #[doc(hidden)]
+    Stop,
+    /// The network says that no process listens at this machine.
+    #[doc(hidden)]
+    Sign { machine: u64 },
 }
 
 /// The end of a command or a query. Without one, the client gives up after a while.

@@ -41,6 +41,7 @@ pub(super) struct Question {
 enum Note {
     Question { boot: Boot, number: u64, term: Term, amendment: Amendment },
     Answer { boot: Boot, number: u64, progress: Progress },
+    LearnerQuestion { boot: Boot, number: u64, term: Term, amendment: Amendment },
 }
 
 /// What a leader says of an amendment.
@@ -136,11 +137,15 @@ impl Node {
             asking.asked = Some((leader, term, self.calls));
         }
         let number = asking.asked.map_or(0, |(.., number)| number);
-        if leader != own && !self.has_further_notes() {
-            let error = Unamended::FeatureLevel(FeatureLevel::DURABLE_COMMITS);
+        let (level, question) = if amendment.is_learner {
+            (FeatureLevel::ECHOES, Note::LearnerQuestion { boot, number, term, amendment })
+        } else {
+            (FeatureLevel::DURABLE_COMMITS, Note::Question { boot, number, term, amendment })
+        };
+        if leader != own && raft.feature_level() < level {
+            let error = Unamended::FeatureLevel(level);
             return self.note_progress(now, call, Progress::Failed(error));
         }
-        let question = Note::Question { boot, number, term, amendment };
         let payload_bytes = 1 + question.encode().len();
         if leader != own && payload_bytes > self.payload_bytes_max {
             let bytes = payload_bytes + self.seal_bytes;
@@ -194,6 +199,10 @@ impl Node {
     fn take_amend(&mut self, now: Instant, from: Member, note: Note) {
         match note {
             Note::Question { boot, number, term, amendment } => {
+                self.handle_question(now, Question { from, boot, number }, term, &amendment);
+            }
+            Note::LearnerQuestion { boot, number, term, amendment } => {
+                let amendment = Amendment { is_learner: true, ..amendment };
                 self.handle_question(now, Question { from, boot, number }, term, &amendment);
             }
             Note::Answer { boot, number, progress } if boot == self.replica.raft().boot() => {
@@ -304,7 +313,9 @@ mod tests {
     fn the_bytes_of_a_note_do_not_change() {
         let (boot, number) = (Boot(3), 4);
         let newcomer = Some((Member { id: NodeId(7), incarnation: Incarnation(8) }, String::from("c")));
-        let amendment = Amendment { leaving: Some(NodeId(6)), newcomer };
+        let amendment = Amendment { leaving: Some(NodeId(6)), newcomer, is_learner: false };
+        let learner = Note::LearnerQuestion { boot, number, term: Term(5), amendment: amendment.clone() };
+        assert_eq!(bytes(&learner), [2, 3, 4, 5, 1, 6, 1, 7, 8, 1, b'c']);
         let question = Note::Question { boot, number, term: Term(5), amendment };
         assert_eq!(bytes(&question), [0, 3, 4, 5, 1, 6, 1, 7, 8, 1, b'c']);
         let answer = |progress| bytes(&Note::Answer { boot, number, progress });

@@ -10,6 +10,7 @@ use raft_core::{Boot, ConfigError, FeatureLevel, Instant, Member, Span, Violatio
 
 use super::Node;
 use super::amendments::AMEND;
+use super::pings::PING;
 use super::reach::ECHO;
 use crate::action::{Action, Notice};
 use crate::contact::{Contact, Record};
@@ -45,6 +46,7 @@ impl Node {
     ///
     /// Then call [`take_message`](Node::take_message) until there is none.
     pub fn handle_payload(&mut self, now: Instant, from: Member, payload: &[u8]) -> bool {
+        self.pings.note_heard(now, from);
         if let [NOTE, text @ ..] = payload {
             return self.handle_note(now, from, text).is_some();
         }
@@ -109,7 +111,7 @@ impl Node {
         Received { is_message: true, vote, dropped: violation.is_some().then_some("violation"), violation }
     }
 
-    /// A peer tells of itself, speaks of an amendment, passes an echo on, asks who the members are, or answers with one of them. None if the note can't
+    /// A peer tells of itself, speaks of an amendment, passes an echo on, pings, asks who the members are, or answers with one of them. None if the note can't
     /// be read.
     fn handle_note(&mut self, now: Instant, from: Member, bytes: &[u8]) -> Option<()> {
         if let Some(note) = bytes.strip_prefix(AMEND.as_bytes()) {
@@ -117,6 +119,9 @@ impl Node {
         }
         if let Some(echo) = bytes.strip_prefix(ECHO.as_bytes()) {
             return self.handle_echo(now, from, echo);
+        }
+        if let Some(ping) = bytes.strip_prefix(PING.as_bytes()) {
+            return self.handle_ping(now, from, ping);
         }
         let (text, read_key) = (core::str::from_utf8(bytes).ok()?, self.peers.read_key);
         if text == LOW {
@@ -154,7 +159,7 @@ impl Node {
         self.out.push_back(Action::SetPeers(table));
     }
 
-    /// Whether all members know [`LOW`], [`HERE`] and [`AMEND`].
+    /// Whether all members know [`LOW`] and [`HERE`].
     pub(super) fn has_further_notes(&self) -> bool {
         self.replica.raft().feature_level() >= FeatureLevel::DURABLE_COMMITS
     }

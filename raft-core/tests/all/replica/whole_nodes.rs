@@ -22,11 +22,15 @@ fn contact(id: u64, port: u16) -> Contact {
 }
 
 fn add(id: u64, port: u16) -> Amendment {
-    Amendment { leaving: None, newcomer: Some((member(id), contact(id, port).to_string())) }
+    Amendment {
+        is_learner: false,
+        leaving: None,
+        newcomer: Some((member(id), contact(id, port).to_string())),
+    }
 }
 
 fn remove(id: u64) -> Amendment {
-    Amendment { leaving: Some(NodeId(id)), newcomer: None }
+    Amendment { is_learner: false, leaving: Some(NodeId(id)), newcomer: None }
 }
 
 struct Machine {

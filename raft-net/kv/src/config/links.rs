@@ -1,5 +1,7 @@
 //! The settings for links that are long, narrow or lossy.
 
+use std::time::Duration;
+
 use raft_core::Span;
 use raft_core::wire::LOSS_PERCENT_MAX;
 use raft_net::NodeConfig;
@@ -15,6 +17,7 @@ pub(crate) struct Links {
     loss_percent: Option<u64>,
     write_timeout_ms: Option<u64>,
     read_timeout_ms: Option<u64>,
+    lease_drift_ppm: Option<u64>,
 }
 
 impl Source {
@@ -26,6 +29,7 @@ impl Source {
             loss_percent: self.within("loss_percent", config.loss_percent, 0..=LOSS_PERCENT_MAX.into())?,
             write_timeout_ms: self.within("write_timeout_ms", config.write_timeout_ms, 10..=3_600_000)?,
             read_timeout_ms: self.within("read_timeout_ms", config.read_timeout_ms, 10..=3_600_000)?,
+            lease_drift_ppm: self.within("lease_drift_ppm", config.lease_drift_ppm, 1..=999_999)?,
         })
     }
 }
@@ -36,6 +40,12 @@ impl Links {
         self.loss_percent.unwrap_or(0) as u8
     }
 
+    /// By default, a read outlasts an election.
+    pub(crate) fn read_timeout(&self, election_timeout_ms: u64) -> Duration {
+        let usual = raft_core::Config::default().read_timeout.0 / 1_000;
+        Duration::from_millis(self.read_timeout_ms.unwrap_or(usual.max(3 * election_timeout_ms)))
+    }
+
     /// Puts them into the configuration of a node.
     pub(crate) fn apply(&self, config: &mut NodeConfig) {
         let raft = &mut config.replica.raft;
@@ -43,7 +53,8 @@ impl Links {
         let election = Span(3 * raft.election_timeout.0);
         raft.proposal_timeout =
             self.write_timeout_ms.map_or(raft.proposal_timeout.max(election), Span::from_millis);
-        raft.read_timeout = self.read_timeout_ms.map_or(raft.read_timeout.max(election), Span::from_millis);
+        raft.read_timeout = Span(self.read_timeout(raft.election_timeout.0 / 1_000).as_micros() as u64);
+        raft.lease_drift_ppm = self.lease_drift_ppm.map(|ppm| ppm as u32);
         if let Some(bytes) = self.window_kib.map(|kib| kib << 10) {
             // The other limits keep their ratios to it.
             let scaled = |count: usize| (count as u64 * bytes).div_ceil(raft.window_bytes_max) as usize;

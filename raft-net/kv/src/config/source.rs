@@ -49,6 +49,7 @@ impl Source {
             disk_reserve_mib
         );
         flags!(datagram_bytes_max, window_kib, loss_percent, write_timeout_ms, read_timeout_ms);
+        flags!(lease_drift_ppm);
         config.data = arguments.directory.or(config.data.take());
         if arguments.no_forwarding {
             config.forwarding = Some(false);

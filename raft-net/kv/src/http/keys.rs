@@ -35,6 +35,8 @@ pub(super) async fn set(State(service): State<Arc<Service>>, request: Request) -
 #[serde(deny_unknown_fields)]
 pub(super) struct ReadQuery {
     consistency: Option<Consistency>,
+    max_age_ms: Option<u64>,
+    min_version: Option<u64>,
 }
 
 /// `GET /key/{k}`.
@@ -46,11 +48,11 @@ pub(super) async fn get(
 ) -> Result<Response, Failure> {
     let key = path_key(path)?;
     let Query(query) = query.map_err(|rejection| {
-        let hint = "use ?consistency=linearizable (the default) or ?consistency=stale";
+        let hint = "use ?consistency=linearizable (the default), ?consistency=stale, ?max_age_ms=NUMBER or ?min_version=NUMBER";
         Failure::new(Kind::BadRequest, rejection.body_text(), hint)
     })?;
     let (parts, _) = request.into_parts();
-    let consistency = query.consistency.unwrap_or(Consistency::Linearizable);
+    let consistency = Consistency::of(query.consistency, query.max_age_ms, query.min_version)?;
     let reply = service.get(key, consistency, parts.extensions.get()).await?;
     Ok(pair_answer(reply.key, reply.value, reply.version))
 }
@@ -68,7 +70,9 @@ pub(super) async fn delete(
     let key = path_key(path)?;
     let command = Command::Delete { key, condition: of_change(&headers)? };
     let reply = service.change(request_id(&headers)?, command, extensions.get()).await?;
-    Ok(json(&Deleted { deleted: reply.key }))
+    let mut response = json(&Deleted { deleted: reply.key });
+    set_etag(&mut response, reply.version);
+    Ok(response)
 }
 
 /// `{"k": "v"}` and its entity tag.

@@ -26,6 +26,8 @@ pub(super) struct ListQuery {
     after: Option<String>,
     limit: Option<usize>,
     consistency: Option<Consistency>,
+    max_age_ms: Option<u64>,
+    min_version: Option<u64>,
 }
 
 /// One key of a list.
@@ -51,12 +53,12 @@ pub(super) async fn list(
     let hint = "use ?prefix=TEXT&after=KEY&limit=1..10000";
     let bad = |error: String| Failure::new(Kind::BadRequest, error, hint);
     let Query(query) = query.map_err(|rejection| bad(rejection.body_text()))?;
-    let ListQuery { prefix, after, limit, consistency } = query;
+    let ListQuery { prefix, after, limit, consistency, max_age_ms, min_version } = query;
     let limit = limit.unwrap_or(LIMIT);
     if !(1..=LIMIT_MAX).contains(&limit) {
         return Err(bad(format!("limit is {limit}")));
     }
-    let consistency = consistency.unwrap_or(Consistency::Linearizable);
+    let consistency = Consistency::of(consistency, max_age_ms, min_version)?;
     let (pairs, more, index) = service.list(prefix, after, limit, consistency).await?;
     let keys = pairs.into_iter().map(|(key, held)| Listed { key, value: held.value, version: held.version });
     Ok(json(&List { keys: keys.collect(), more, index }))

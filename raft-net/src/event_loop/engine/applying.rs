@@ -32,7 +32,7 @@ impl Engine {
         self.is_published = false;
         let now = self.clock.now();
         match report {
-            Report::Worked(worked) => self.node.replica_mut().handle_worked(now, worked),
+            Report::Worked(worked) => self.node.handle_worked(now, worked),
             Report::Inspected(answer, applied, reply) => {
                 self.publish(now);
                 let mut status = self.status.borrow().clone();

@@ -3,7 +3,7 @@
 use std::io;
 use std::task::{Context, Poll};
 
-use raft_core::message::Envelope;
+use raft_core::message::{Envelope, Message};
 use raft_core::{Boot, Instant, Member, Violation};
 use raft_node::Received;
 
@@ -29,6 +29,7 @@ impl Engine {
             self.handle_payload(from, boot, payload);
         }
         inbox.clear();
+        inbox.gone.drain(..).for_each(|peer| self.node.handle_sign(peer));
         if let Some(error) = inbox.error.take() {
             self.note_receive_failed(&error);
         }
@@ -103,6 +104,9 @@ impl Engine {
         let to = envelope.to;
         if !self.network.is_peer(to) {
             return tracing::debug!(%to, "a message can't be sent: the member is no peer");
+        }
+        if let Message::SnapshotChunk(chunk) = &envelope.message {
+            self.counters.snapshot_sent(chunk.bytes.len());
         }
         match self.node.send(now, envelope) {
             Ok(()) => self.traffic.messages_out += 1,

@@ -21,6 +21,9 @@ impl Engine {
             Notice::Unreachable(member) => {
                 tracing::error!(%member, "the configuration has no key or no address for a member, and it can't be reached");
             }
+            Notice::LeaderGone(leader) => {
+                tracing::info!(%leader, "the port of the leader is closed, and it answers no ping")
+            }
             Notice::Introduced(from, contact) => {
                 let members = self.node.replica().raft().configuration();
                 self.contacts.send_modify(|contacts| {

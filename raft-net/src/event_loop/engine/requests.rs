@@ -4,12 +4,15 @@ use std::time::{Duration, Instant};
 
 use raft_core::replica::{Outcome, Ticket};
 use raft_core::{Identity, Index, Refused, Span};
+use raft_node::{Fed, Read};
 
 use super::Engine;
 use crate::clock::micros;
 use crate::directory::{FoundingRecord, MemberRecord};
+use crate::disk::Jobs;
 use crate::error::ChangeError;
 use crate::event_loop::request::{Caller, Proposal, Request, Waiter};
+use crate::event_loop::{Stale, StaleAsker};
 use crate::node::FeatureLevels;
 use crate::status::{LogLine, ScrubFigures};
 
@@ -17,18 +20,19 @@ use crate::status::{LogLine, ScrubFigures};
 const LOG_LINES_MAX: usize = 10_000;
 
 impl Engine {
-    /// Handles a request of a handle.
-    pub(in crate::event_loop) fn handle_request(&mut self, request: Request) {
+    /// Handles a request of a handle. Returns it if it is for the state as it is.
+    pub(in crate::event_loop) fn handle_request(&mut self, request: Request) -> Option<Stale> {
         self.is_published = false;
+        // A lease and the age of a state need a reading from after the arrival of the request.
         let now = self.clock.now();
         match request {
             Request::Propose(Proposal { request, command, reply }) => {
                 let ticket = self.node.propose(now, request, &command);
-                self.wait(ticket, Waiter::Propose(reply));
+                self.wait(ticket, Waiter::Propose(reply, now));
             }
             Request::ProposeNext(sequence, Proposal { request, command, reply }) => {
                 let ticket = self.node.propose_next(now, &mut sequence.state(), request, &command);
-                self.wait(ticket, Waiter::Propose(reply));
+                self.wait(ticket, Waiter::Propose(reply, now));
             }
             Request::Open { reply } => {
                 let ticket = self.node.replica_mut().open_session(now);
@@ -45,12 +49,21 @@ impl Engine {
             Request::CallCommand { client, command, time, reply } => {
                 self.callers.insert(
                     self.node.call_command(now, client, command, rest_of(time)),
-                    Caller::Command(reply),
+                    Caller::Command(reply, now),
                 );
             }
             Request::CallQuery { query, time, reply } => {
                 self.callers.insert(self.node.call_query(now, query, rest_of(time)), Caller::Query(reply));
             }
+            Request::Read { query, bound, time, permit, reply } => {
+                match self.node.read(now, query, bound, rest_of(time)) {
+                    Read::Local(query) => {
+                        return Some(Stale { asker: StaleAsker::Read(query, reply), _permit: Some(permit) });
+                    }
+                    Read::Called(call) => _ = self.callers.insert(call, Caller::Query(reply)),
+                }
+            }
+            Request::Feed { from, reply } => self.feeds.push((from, reply)),
             Request::CloseClients(clients) => {
                 clients.into_iter().for_each(|client| self.node.close_client(now, client))
             }
@@ -74,7 +87,7 @@ impl Engine {
                 drop(reply.send(self.node.cancel_change(now, newcomer).map_err(ChangeError::Refused)))
             }
             Request::Transfer { to, reply } => {
-                let begun = self.node.replica_mut().transfer_leadership(now, to);
+                let begun = self.node.transfer_leadership(now, to);
                 drop(reply.send(begun.map_err(ChangeError::Refused)));
             }
             Request::Record { reply } => {
@@ -104,8 +117,22 @@ impl Engine {
                 let entries = self.node.replica().raft().entries(from.max(Index(1)));
                 drop(reply.send(entries.take(limit.min(LOG_LINES_MAX)).map(LogLine::of).collect()));
             }
-            // The event loop handles these.
-            Request::Stale(_) | Request::Shutdown => {}
+            Request::Stale(stale) => return Some(stale),
+            Request::Shutdown { hands_over } => self.node.leave(now, hands_over),
+        }
+        None
+    }
+
+    /// Gives each feed its page, if there is one now.
+    pub(super) fn serve_feeds(&mut self, jobs: &Jobs) {
+        for (from, reply) in
+            std::mem::take(&mut self.feeds).into_iter().filter(|(_, reply)| !reply.is_closed())
+        {
+            match self.node.feed(from) {
+                Some(Fed::Now(page)) => _ = reply.send(page),
+                Some(Fed::Load(job)) => jobs.feed(*job, reply),
+                None => self.feeds.push((from, reply)),
+            }
         }
     }
 

@@ -7,19 +7,18 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use raft_core::{Instant, Member, Span};
 use tokio::net::{TcpListener, TcpSocket};
-use tokio::time::Sleep;
 
-use super::credentials::Credentials;
+use super::Holder;
 use super::greeting::{Greeted, Greeter, Greeting};
 use super::handshakes::{Handshake, Handshakes};
 use super::link::PAYLOAD_BYTES_MAX;
 use super::peer::PeerState;
 use super::refusals::{Refusal, Refusals};
+use crate::alarm::Alarm;
 use crate::clock::Clock;
 use crate::error::StartError;
 use crate::secure::{Connection, PEERS_MAX, Peer, SecureError, Traffic};
@@ -48,14 +47,14 @@ pub(super) struct Connections {
     first: usize,
     queue_bytes_max: usize,
     clock: Clock,
-    timer: Pin<Box<Sleep>>,
+    alarm: Alarm,
     refusals: Refusals,
     /// The counts of peers that have left the table.
     former: Figures,
 }
 
 impl Connections {
-    pub(super) fn open(credentials: Arc<Credentials>, opening: &Opening) -> Result<Connections, StartError> {
+    pub(super) fn open(holder: Holder, opening: &Opening) -> Result<Connections, StartError> {
         let Opening { member, boot, cluster, listen: address, .. } = *opening;
         let listener = listen(address).map_err(|error| {
             StartError::System(format!(
@@ -63,7 +62,7 @@ impl Connections {
             ))
         })?;
         let own = Greeting { member, boot };
-        let handshakes = Handshakes::start(Greeter { credentials, cluster, own })
+        let handshakes = Handshakes::start(Greeter { holder, cluster, own })
             .map_err(|error| StartError::System(format!("no thread for handshakes: {error}")))?;
         let clock = Clock::start();
         let mut connections = Connections {
@@ -76,7 +75,7 @@ impl Connections {
             first: 0,
             queue_bytes_max: opening.message_bytes_max.saturating_mul(2).max(QUEUE_BYTES_MIN),
             clock,
-            timer: Box::pin(tokio::time::sleep_until(clock.when(clock.now()))),
+            alarm: Alarm::new(),
             refusals: Refusals::default(),
             former: Figures::default(),
         };
@@ -145,11 +144,8 @@ impl Connections {
     fn poll_timer(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let due = self.peers.iter().filter_map(PeerState::due_at).chain(self.paused_until).min();
         let Some(wake) = due.map(|due| self.clock.when(due)) else { return Poll::Pending };
-        // Each payload puts a keepalive off. A timer that ends too early costs less than one that is set each time.
-        if wake < self.timer.deadline() || self.timer.is_elapsed() {
-            self.timer.as_mut().reset(wake);
-        }
-        self.timer.as_mut().poll(context)
+        self.alarm.ring_by(wake);
+        self.alarm.poll(context)
     }
 }
 
@@ -176,13 +172,13 @@ impl Endpoint for Connections {
         self.first = (self.first + 1).checked_rem(self.peers.len()).unwrap_or(0);
         let (before, after) = self.peers.split_at_mut(self.first);
         for peer in after.iter_mut().chain(before) {
-            peer.poll_call(context, now, &self.handshakes);
+            peer.poll_call(context, now, &self.handshakes, inbox);
             peer.poll_links(context, now, inbox, &mut self.refusals);
         }
         // Strangers come last: the runtime grants a task only so many operations in one turn.
         self.poll_listener(context, now, inbox);
         let is_due = self.poll_timer(context).is_ready();
-        if is_due || !inbox.is_empty() || inbox.error.is_some() { Poll::Ready(Ok(())) } else { Poll::Pending }
+        if is_due || inbox.has_news() { Poll::Ready(Ok(())) } else { Poll::Pending }
     }
 
     fn set_peers(&mut self, peers: &[Peer]) -> io::Result<()> {

@@ -2,14 +2,14 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use raft_core::{Boot, ClusterId, Incarnation, Member, NodeId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsStream, rustls};
 
-use super::credentials::{Credentials, PROTOCOL, is_issued_to, server_name};
+use super::Holder;
+use super::credentials::{PROTOCOL, is_issued_to, server_name};
 use super::refusals::Refusal;
 
 pub(super) type Stream = TlsStream<TcpStream>;
@@ -31,7 +31,7 @@ pub(super) struct Greeted {
 /// All that the beginning of a connection needs of this node.
 #[derive(Clone)]
 pub(super) struct Greeter {
-    pub(super) credentials: Arc<Credentials>,
+    pub(super) holder: Holder,
     pub(super) cluster: ClusterId,
     pub(super) own: Greeting,
 }
@@ -41,7 +41,7 @@ impl Greeter {
     pub(super) async fn call(self, socket: TcpStream, peer: Member) -> io::Result<Greeted> {
         let address = socket.peer_addr()?;
         socket.set_nodelay(true)?;
-        let connecting = self.credentials.connector.connect(server_name(self.cluster, peer), socket);
+        let connecting = self.holder.credentials().connector.connect(server_name(self.cluster, peer), socket);
         let mut stream = Stream::from(connecting.await?);
         check_protocol(&stream)?;
         stream.write_all(&self.own.encode()).await?;
@@ -76,7 +76,7 @@ impl Greeter {
     async fn hear(&self, socket: TcpStream) -> io::Result<Greeted> {
         let address = socket.peer_addr()?;
         socket.set_nodelay(true)?;
-        let mut stream = Stream::from(self.credentials.acceptor.accept(socket).await?);
+        let mut stream = Stream::from(self.holder.credentials().acceptor.accept(socket).await?);
         check_protocol(&stream)?;
         let greeting = Greeting::read(&mut stream).await?;
         Ok(Greeted { stream, greeting, address })

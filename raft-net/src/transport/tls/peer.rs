@@ -84,7 +84,13 @@ impl PeerState {
     }
 
     /// Begins a call if one is due, and takes its result.
-    pub(super) fn poll_call(&mut self, context: &mut Context<'_>, now: Instant, handshakes: &Handshakes) {
+    pub(super) fn poll_call(
+        &mut self,
+        context: &mut Context<'_>,
+        now: Instant,
+        handshakes: &Handshakes,
+        inbox: &mut Inbox,
+    ) {
         if self.next_call().is_some_and(|at| at <= now) {
             self.call = Some(handshakes.call(self.member, self.address));
             self.attempts = self.attempts.saturating_add(1);
@@ -96,7 +102,12 @@ impl PeerState {
         self.call = None;
         match result {
             Ok(greeted) => self.add(now, Link::new(now, greeted, Caller::Own, Vec::new())),
-            Err(error) => self.note_call_failed(now, &error),
+            Err(error) => {
+                if error.kind() == io::ErrorKind::ConnectionRefused {
+                    inbox.note_gone(self.member);
+                }
+                self.note_call_failed(now, &error);
+            }
         }
     }
 

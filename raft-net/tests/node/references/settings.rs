@@ -92,7 +92,7 @@ fn sections() -> Vec<Section> {
         section(
             "raft_core::Config",
             "raft-core/src/config.rs",
-            "is `replica.raft` in a `NodeConfig`, where `lease_drift_ppm` must stay `None`",
+            "is `replica.raft` in a `NodeConfig`, where `lease_drift_ppm` needs Linux",
             Some(&Config::default()),
             Some(&node.replica.raft),
         ),

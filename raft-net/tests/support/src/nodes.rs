@@ -109,6 +109,16 @@ impl Cluster {
         cluster
     }
 
+    pub async fn started_with(count: u64, set: impl Fn(&mut NodeConfig)) -> Cluster {
+        let mut cluster = Cluster::initialised(count);
+        for id in (1..=count).map(NodeId) {
+            let mut config = cluster.config(id);
+            set(&mut config);
+            cluster.nodes.insert(id, Node::start(config, List::default()).await.unwrap());
+        }
+        cluster
+    }
+
     pub fn directory(&self, id: NodeId) -> PathBuf {
         self.root.path().join(id.0.to_string())
     }

@@ -362,7 +362,9 @@ mod tests {
         }
         assert!(expected.len() > 30, "{expected:?}");
         // The world of lasting faults tells its own story.
-        expected.remove("availability");
+        for rule in ["availability", "feed", "freshness", "succession"] {
+            expected.remove(rule);
+        }
         for oracle in expected {
             assert!(rule_of(&oracle).is_some(), "{oracle} has no rule in words");
         }

@@ -136,7 +136,7 @@ impl WholeNode<'_> {
             Job::Load(outcome) => node.replica_mut().handle_loaded(now, *outcome),
             Job::Scrub(scrubbed) => node.handle_scrubbed(now, scrubbed, false, Some(parts(io).free_bytes())),
             Job::Work(worked, News { applied, durable }, is_restore) => {
-                node.replica_mut().handle_worked(now, *worked);
+                node.handle_worked(now, *worked);
                 durable.into_iter().for_each(|durable| *parts(io).store() = durable);
                 applied.iter().for_each(|(index, response)| {
                     io.report(Fact::Applied { index: *index, content: response })

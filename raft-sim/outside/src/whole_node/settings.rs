@@ -15,11 +15,13 @@ pub(super) struct Settings {
 
 impl Settings {
     pub(super) fn of(io: &mut Io<'_>) -> Settings {
+        // As while leases are turned on, one member after the other.
+        let is_left_out = io.setting("leases only at n1", &[false, false, false, true]) && io.id() > 1;
         let raft = raft_core::Config {
             command_bytes_max: COMMAND_BYTES_MAX,
             priority: io.priority(),
             quiescence: io.setting("quiescence", &[false, true]),
-            lease_drift_ppm: io.setting("lease_drift_ppm", &[None, Some(1_000)]),
+            lease_drift_ppm: io.setting("lease_drift_ppm", &[None, Some(1_000)]).filter(|_| !is_left_out),
             ..raft_core::Config::default()
         };
         let mut replica = ReplicaConfig { raft, ..ReplicaConfig::default() };

@@ -56,6 +56,8 @@ pub trait Parts {
     fn has_links(&self) -> bool;
     /// For the story: the process hands a message to its link, which may send it later, and with others.
     fn note_message(&mut self, to: u64, about: Facts);
+    /// Asks the network whether a process listens at a machine.
+    fn probe(&mut self, machine: u64);
     /// Counts something that only the process sees.
     fn count(&mut self, what: &'static str);
     /// Whether the power has failed since this was last asked.

@@ -1,0 +1,30 @@
+//! Reads within a bound, in a cluster with leases.
+
+use crate::support::cluster::{Cluster, eventually, refused, said};
+
+#[test]
+fn a_node_that_is_alone_answers_the_reads_that_it_can_vouch_for() {
+    let mut cluster = Cluster::start_with(3, &["--lease-drift-ppm", "1000", "--read-timeout-ms", "1000"]);
+    assert_eq!([cluster.command(1, "SET k v").status, cluster.command(1, "SET gone v").status], [200; 2]);
+    let deleted = cluster.ask(1, "DELETE", "/key/gone", "");
+    let version = deleted.header("etag").unwrap().trim_matches('"');
+    let id = cluster.leader() % 3 + 1;
+    let status = |path: &str| {
+        eventually(path, || Some(cluster.ask(id, "GET", path, "").status).filter(|it| *it != 503))
+    };
+    assert_eq!(status(&format!("/key/gone?min_version={version}")), 404);
+    assert_eq!(status("/key/k?max_age_ms=3600000"), 200);
+    for wrong in
+        ["min_version=99999", "max_age_ms=-1", "max_age_ms=1&consistency=stale", "consistency=bounded"]
+    {
+        assert_eq!(status(&format!("/key/k?{wrong}")), 400, "{wrong}");
+    }
+
+    (1..=3).filter(|other| *other != id).for_each(|other| cluster.kill(other));
+    let node = cluster.address(id).to_string();
+    assert_eq!(said(&["get", "k", "--node", &node, "--min-version", version]).trim(), "v");
+    assert_eq!(said(&["get", "k", "--node", &node, "--max-age-ms", "3600000"]).trim(), "v");
+    assert_eq!(refused(&["get", "k", "--node", &node, "--max-age-ms", "1", "--stale"]).0, 2);
+    assert_eq!(cluster.ask(id, "GET", "/keys?max_age_ms=3600000", "").json()["keys"][0]["key"], "k");
+    assert_eq!(cluster.ask(id, "GET", "/key/k?max_age_ms=0", "").status, 503);
+}

@@ -1,0 +1,161 @@
+//! The commands that a node has applied, for a reader outside of the state machine.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use raft_core::Index;
+use raft_core::replica::StateMachine;
+use raft_core::replica::erased::decode_command;
+use raft_node::{Page, Unfed};
+use tokio::sync::oneshot;
+
+use crate::event_loop::Request;
+use crate::handle::{Boxed, Handle};
+use crate::node::Node;
+
+/// A read fails if its file is removed or replaced meanwhile. The next one is planned without that file.
+const READS_MAX: u32 = 3;
+
+/// The applied commands in the order of the log, each once: a command that a client has repeated does not come again. All members give
+/// the same commands with the same indexes, so a reader can go on at another one, from its [`position`](Feed::position).
+///
+/// The reader sets the pace. A feed holds one page of about 256 KiB, and reads the next from the log when that is used up. It neither slows
+/// the cluster nor keeps the log from being cut: a reader that falls behind a snapshot gets [`FeedError::Gone`].
+///
+/// A feed is a handle of its node, and keeps it running.
+///
+/// ```no_run
+/// # async fn follow(node: raft_net::Node<impl raft_net::StateMachine<Command = String>>) -> Result<(), raft_net::FeedError> {
+/// let mut feed = node.feed(raft_net::Index(1));
+/// loop {
+///     let (index, command) = feed.next().await?;
+///     println!("{index}: {command}");
+/// }
+/// # }
+/// ```
+pub struct Feed<S: StateMachine> {
+    pages: Pages,
+    node: PhantomData<Node<S>>,
+}
+
+/// Why a [`Feed`] has no next command. It stays at its position.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FeedError {
+    /// This member no longer has the commands from that position on: a snapshot has replaced them. Or they are commands of sessions that
+    /// its state had before this start, and it can't tell which of them were repeats.
+    #[non_exhaustive]
+    Gone {
+        /// It has all commands from this index on.
+        first: Index,
+    },
+    /// The next entry can't be read.
+    #[non_exhaustive]
+    Unreadable {
+        /// Its index.
+        index: Index,
+        /// The reason.
+        what: String,
+    },
+    /// The node has stopped.
+    Stopped,
+}
+
+impl fmt::Display for FeedError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            FeedError::Gone { first } => write!(
+                f,
+                "this member has the commands only from index {} on; ask another one, or read the state with `inspect` and go on after its index",
+                first.0
+            ),
+            FeedError::Unreadable { index, what } => {
+                write!(f, "the log can't be read from index {} on: {what}; go on at another member", index.0)
+            }
+            FeedError::Stopped => f.write_str("the node has stopped; go on at another member"),
+        }
+    }
+}
+
+impl std::error::Error for FeedError {}
+
+impl<S: StateMachine> Node<S> {
+    /// The commands that are applied at this index and later.
+    #[must_use]
+    pub fn feed(&self, from: Index) -> Feed<S> {
+        let page = Page { commands: VecDeque::new(), next: from };
+        Feed { pages: Pages { node: Arc::clone(&self.handle), page, asked: None }, node: PhantomData }
+    }
+}
+
+impl<S: StateMachine> Feed<S> {
+    /// The next command with its index. It waits until this node has applied one, also while the node is cut off. Dropping the future loses nothing.
+    ///
+    /// # Errors
+    /// [`FeedError`].
+    pub async fn next(&mut self) -> Result<(Index, S::Command), FeedError> {
+        if self.pages.page.commands.is_empty() {
+            self.pages.fill().await?;
+        }
+        let commands = &mut self.pages.page.commands;
+        let (index, ref body) = commands[0];
+        let command = decode_command::<S>(body).map_err(|what| FeedError::Unreadable { index, what })?;
+        commands.pop_front();
+        Ok((index, command))
+    }
+
+    /// The index from which another feed gives exactly what this one has not given yet.
+    #[must_use]
+    pub fn position(&self) -> Index {
+        let page = &self.pages.page;
+        page.commands.front().map_or(page.next, |(index, _)| *index)
+    }
+}
+
+impl<S: StateMachine> fmt::Debug for Feed<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Feed").field("position", &self.position()).finish_non_exhaustive()
+    }
+}
+
+/// A feed without the types of the state machine.
+struct Pages {
+    node: Arc<Handle>,
+    page: Page,
+    /// It outlasts a dropped future, so a feed has one request at a time.
+    asked: Option<oneshot::Receiver<Result<Page, Unfed>>>,
+}
+
+impl Pages {
+    /// Turns the pages until one has a command.
+    fn fill(&mut self) -> Boxed<'_, Result<(), FeedError>> {
+        Boxed::new(async move {
+            let mut reads = 1;
+            while self.page.commands.is_empty() {
+                match self.ask().await.ok_or(FeedError::Stopped)? {
+                    Ok(page) => (self.page, reads) = (page, 1),
+                    Err(Unfed::Gone(first)) => return Err(FeedError::Gone { first }),
+                    Err(Unfed::Unread) if reads < READS_MAX => reads += 1,
+                    Err(Unfed::Unread) => {
+                        let what = String::from("a file is damaged or missing");
+                        return Err(FeedError::Unreadable { index: self.page.next, what });
+                    }
+                }
+            }
+            Ok(())
+        })
+    }
+
+    async fn ask(&mut self) -> Option<Result<Page, Unfed>> {
+        if self.asked.is_none() {
+            let (reply, answer) = oneshot::channel();
+            self.node.send(Request::Feed { from: self.page.next, reply }).await.ok()?;
+            self.asked = Some(answer);
+        }
+        let answer = self.asked.as_mut()?.await;
+        self.asked = None;
+        answer.ok()
+    }
+}

@@ -1,0 +1,110 @@
+//! Planned stops, signs of dead processes, and the rule `succession`: a leader that ends is replaced before any election timeout is over, and
+//! a forged sign replaces none.
+
+use raft_sim_oracles::failure::{Breach, FailureKind};
+use raft_sim_world::subject::Request;
+
+use crate::plan::{Plan, Signs, Trouble};
+use crate::world::{Call, World};
+use crate::{SECOND, machines_of, seconds};
+
+/// Less than the default election timeout without one heartbeat.
+const VACANCY_MAX: u64 = 240_000;
+/// The first election is over by then.
+const FOUNDED: u64 = 3 * SECOND;
+
+impl World<'_> {
+    pub(crate) fn stop(&mut self, at: usize) {
+        let machine = &mut self.machines[at];
+        if machine.is_running && machine.stopping_since.is_none() {
+            machine.stopping_since = Some(self.now);
+            self.request(at, Request::Stop);
+        }
+    }
+
+    pub(crate) fn probe(&mut self, from: usize, to: usize) {
+        let is_closed =
+            !self.machines[to].is_running && self.has_power(to) && self.network.is_whole(from, to);
+        if self.plan.signs == Signs::Forged || (self.plan.signs == Signs::True && is_closed) {
+            self.sign(from, to);
+        }
+    }
+
+    fn sign(&mut self, at: usize, about: usize) {
+        self.count(if self.machines[about].is_running { "signs: forged" } else { "signs: true" });
+        let sign = Request::Sign { machine: about as u64 + 1 };
+        self.plan_call(self.now + 2 * self.plan.network.latency_us, at, Call::Request(sign));
+    }
+
+    /// A fault is about to strike a machine.
+    pub(crate) fn expect_successor(&mut self, machine: usize, what: Trouble) {
+        let Plan { network, hardware, load, signs, has_default_settings, .. } = self.plan;
+        // Leases, and a quiet cluster, leave a dead leader to the timeout.
+        let is_noticed = what == Trouble::Stop
+            || (what == Trouble::Kill && *signs != Signs::None && *has_default_settings);
+        let is_quick = network.latency_us <= 2_000 && network.loss_ppm == 0 && hardware.sync_us <= 5_000;
+        let (voters, since) = (self.operator.voters, self.now.saturating_sub(SECOND));
+        let is_calm = machines_of(voters).all(|at| self.health.is_healthy_since(at, since))
+            && self.health.are_linked_since(voters, since)
+            && self.operator.change.is_none()
+            && self.operator.acted <= since
+            && load.surges.iter().all(|surge| surge.at_ms * 1_000 > self.now + VACANCY_MAX);
+        let is_leader = self.judge.leader() == Some(machine) && voters.count_ones() >= 3;
+        self.vacant_since = (is_noticed && is_quick && is_calm && is_leader).then_some(self.now);
+    }
+
+    pub(crate) fn judge_new_leader(&mut self) {
+        self.judge_vacancy();
+        if self.vacant_since.take().is_some() {
+            self.count("successions judged");
+        }
+        let is_untouched = self.health.struck == 0
+            && self.operator.acted == 0
+            && self.plan.load.surges.iter().all(|surge| surge.at_ms * 1_000 > self.now);
+        if self.plan.signs == Signs::Forged
+            && self.plan.has_default_settings
+            && is_untouched
+            && self.now > FOUNDED
+        {
+            self.break_succession("the leader changes, and nothing has happened but forged signs".to_owned());
+        }
+    }
+
+    pub(crate) fn watch_succession(&mut self) {
+        self.judge_vacancy();
+        for at in 0..self.machines.len() {
+            let machine = &self.machines[at];
+            if let Some(since) = machine.stopping_since.filter(|since| since + SECOND <= self.now) {
+                if self.plan.faults.iter().all(|fault| fault.what != Trouble::Pause) {
+                    self.break_succession(format!(
+                        "n{} was asked to end at {}, and still runs",
+                        at + 1,
+                        seconds(since)
+                    ));
+                }
+                self.kill(at);
+            }
+            if let Some(leader) =
+                self.judge.leader().filter(|it| *it != at && self.plan.signs == Signs::Forged)
+            {
+                self.sign(at, leader);
+            }
+        }
+    }
+
+    fn judge_vacancy(&mut self) {
+        self.vacant_since.take_if(|since| self.health.changed.max(self.operator.acted) > *since);
+        if let Some(since) = self.vacant_since.filter(|since| since + VACANCY_MAX < self.now) {
+            let what = format!(
+                "the leader has ended at {}, and {} ms later nobody leads",
+                seconds(since),
+                VACANCY_MAX / 1_000
+            );
+            self.break_succession(what);
+        }
+    }
+
+    fn break_succession(&mut self, what: String) {
+        self.fail(Breach::new(FailureKind::Liveness, "succession", what));
+    }
+}
