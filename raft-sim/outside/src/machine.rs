@@ -30,6 +30,8 @@ pub(crate) struct Machine {
     pub(crate) is_running: bool,
     /// When its process was asked to end.
     pub(crate) stopping_since: Option<u64>,
+    /// When it last began an election that no leader had asked for.
+    pub(crate) campaigned: u64,
     /// The end of the last operation that a fault has slowed down. That may outlast the fault.
     pub(crate) slowed_until: u64,
     /// No process has asked for it yet.
@@ -272,8 +274,11 @@ impl subject::Machine for Port<'_, '_> {
             (Ok(true), Fact::Role { role: Role::Leader, term }) => {
                 world.last_term = world.last_term.max(term);
                 world.count("leaders");
-                world.judge_new_leader();
+                world.judge_new_leader(self.at);
                 world.note(format!("n{name} leads in term {term}"));
+            }
+            (Ok(_), Fact::Role { role: Role::PreCandidate, .. }) => {
+                world.machines[self.at].campaigned = world.now
             }
             (Ok(true), Fact::Restored { index, .. }) => {
                 world.note(format!("n{name} has the state of index {index}"))

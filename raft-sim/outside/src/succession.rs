@@ -53,7 +53,7 @@ impl World<'_> {
         self.vacant_since = (is_noticed && is_quick && is_calm && is_leader).then_some(self.now);
     }
 
-    pub(crate) fn judge_new_leader(&mut self) {
+    pub(crate) fn judge_new_leader(&mut self, at: usize) {
         self.judge_vacancy();
         if self.vacant_since.take().is_some() {
             self.count("successions judged");
@@ -61,12 +61,17 @@ impl World<'_> {
         let is_untouched = self.health.struck == 0
             && self.operator.acted == 0
             && self.plan.load.surges.iter().all(|surge| surge.at_ms * 1_000 > self.now);
+        // A leader that falls behind may hand over.
+        let is_unasked = self.now < self.machines[at].campaigned + SECOND;
         if self.plan.signs == Signs::Forged
             && self.plan.has_default_settings
+            && is_unasked
             && is_untouched
             && self.now > FOUNDED
         {
-            self.break_succession("the leader changes, and nothing has happened but forged signs".to_owned());
+            self.break_succession(
+                "the leader is deposed, and nothing has happened but forged signs".to_owned(),
+            );
         }
     }
 

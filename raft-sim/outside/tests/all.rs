@@ -416,7 +416,7 @@ fn the_rules_of_readers_and_of_the_succession_fire_only_with_a_flaw() {
         Plan { seconds: 10, faults, signs, has_readers: true, ..plain() }
     };
     let cut = plan(Trouble::Cut(raft_sim_outside::plan::Links::All), Signs::Forged);
-    let cases: [(&str, Plan, Flaw); 6] = [
+    let cases: [(&str, Plan, Flaw); 5] = [
         ("freshness", cut.clone(), |_, request| match request {
             Request::ReadWithin { id, bytes, age } => Some(Request::ReadWithin { id, bytes, age: 9 * age }),
             other => Some(other),
@@ -428,9 +428,6 @@ fn the_rules_of_readers_and_of_the_succession_fire_only_with_a_flaw() {
         ("feed", cut.clone(), |_, request| match request {
             Request::Feed { id, from } => Some(Request::Feed { id, from: from + 1 }),
             other => Some(other),
-        }),
-        ("nothing has happened but forged signs", cut, |io, request| {
-            Some(if time(io) > 3 * SECOND { Request::HandOver } else { request })
         }),
         ("nobody leads", plan(Trouble::Kill, Signs::True), |_, request| {
             Some(request).filter(|it| !matches!(it, Request::Sign { .. }))
@@ -444,6 +441,19 @@ fn the_rules_of_readers_and_of_the_succession_fire_only_with_a_flaw() {
         let found = failure(&run(&plan, &flawed(flaw, |_, _| None), 0..0));
         assert!(found.contains(words), "{words}: {found}");
     }
+}
+
+#[test]
+fn an_election_beside_forged_signs_is_blamed_and_a_handover_is_not() {
+    let plan = Plan { seconds: 8, signs: Signs::Forged, ..plain() };
+    let deaf = flawed(|_, request| Some(request), |now, _| (now / SECOND == 4).then_some(u64::MAX));
+    assert!(failure(&run(&plan, &deaf, 0..0)).contains("forged signs"));
+    let restless = flawed(
+        |io, request| Some(if time(io) / SECOND == 4 { Request::HandOver } else { request }),
+        |_, _| None,
+    );
+    let report = run(&plan, &restless, 0..0);
+    assert!(report.failure.is_none() && count(&report, "leaders") > 1, "{:#?}", report.story);
 }
 
 /// In the 240 ms after the second stop, only a handover can give a leader.
