@@ -1,5 +1,6 @@
 //! `Replica` beside openraft: CPU time for a command, from its proposal to its reply and until all nodes have applied it.
 
+mod frame;
 mod ours;
 mod peer;
 mod tally;
@@ -10,8 +11,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_compare::table::{Pairs, Samples, Unit, heading, json, line};
 
-const USAGE: &str = "usage: whole [--quick] [--json] [TEXT]   only the lines whose name contains TEXT
-       whole raft-core|openraft [--quick] [TEXT]   one side, for a profiler";
+const USAGE: &str =
+    "usage: whole [--encoded] [--quick] [--json] [TEXT]   only the lines whose name contains TEXT
+       whole raft-core|openraft [--encoded] [--quick] [TEXT]   one side, for a profiler
+With --encoded, both networks and openraft's store encode and checksum.";
 
 /// Clones of a static payload count no references: the cheapest command for openraft, which clones where `Replica` decodes.
 static PAYLOAD: [u8; 256] = [7; 256];
@@ -25,6 +28,8 @@ struct Load {
     /// Commands before the measurement, to grow queues and buffers.
     warm_up: u64,
     commands: u64,
+    /// Messages are encoded and checksummed, and so is the log of openraft.
+    is_encoded: bool,
 }
 
 /// The CPU time of one side for a load.
@@ -33,10 +38,12 @@ type Run = fn(&Load) -> Duration;
 fn main() -> ExitCode {
     let (mut quick, mut as_json, mut filter) = (false, false, String::new());
     let mut only: Option<Run> = None;
+    let mut is_encoded = false;
     for argument in std::env::args().skip(1) {
         match argument.as_str() {
             "--quick" => quick = true,
             "--json" => as_json = true,
+            "--encoded" => is_encoded = true,
             ours::NAME => only = Some(ours::run),
             peer::NAME => only = Some(peer::run),
             other if other.starts_with('-') => {
@@ -61,8 +68,14 @@ fn main() -> ExitCode {
                     continue;
                 }
                 let (warm_up, commands) = if window == 1 { (1_024, 8_192) } else { (8_192, 65_536) };
-                let load =
-                    Load { nodes, payload: Bytes::from_static(&PAYLOAD[..bytes]), window, warm_up, commands };
+                let load = Load {
+                    nodes,
+                    payload: Bytes::from_static(&PAYLOAD[..bytes]),
+                    window,
+                    warm_up,
+                    commands,
+                    is_encoded,
+                };
                 let each = |spent: Duration| spent.as_secs_f64() * 1e9 / commands as f64;
                 if let Some(run) = only {
                     let samples = Samples::new((0..repetitions).map(|_| each(run(&load))).collect());

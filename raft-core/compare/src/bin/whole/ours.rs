@@ -12,14 +12,15 @@ use raft_core::replica::{Outcome, Replica, ReplicaAction, ReplicaConfig, StateMa
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::{Config, Configuration, Incarnation, Index, Instant, Member, NodeId};
 
-use crate::Load;
 use crate::tally::{Command, Tally};
+use crate::{Load, frame};
 
 pub const NAME: &str = "raft-core";
 
 /// The CPU time for the commands of a load.
 pub fn run(load: &Load) -> Duration {
     let mut cluster = Cluster::<Host>::elected(load.nodes, HEARTBEAT_TICKS, ELECTION_TICKS);
+    cluster.nodes.iter_mut().for_each(|host| host.frame = load.is_encoded.then(Vec::new));
     cluster.commit(load.warm_up, &load.payload, load.window);
     cluster.settle();
     let start = cpu_time();
@@ -37,6 +38,8 @@ pub fn run(load: &Load) -> Duration {
 struct Host {
     replica: Replica<Tally>,
     files: Files,
+    /// The last message, if messages are encoded.
+    frame: Option<Vec<u8>>,
     now: Instant,
     proposed: u64,
     replies: u64,
@@ -60,7 +63,7 @@ impl Node for Host {
             let (files, journal, disk) = recovered(member, &founding, JournalConfig::default());
             let replica = Replica::new(config.clone(), journal, disk, Tally::default(), Instant(0), 42);
             let replica = replica.expect("the settings are valid");
-            Host { replica, files, now: Instant(0), proposed: 0, replies: 0, compacted: 0 }
+            Host { replica, files, frame: None, now: Instant(0), proposed: 0, replies: 0, compacted: 0 }
         };
         members.map(start).collect()
     }
@@ -83,7 +86,11 @@ impl Node for Host {
         self.proposed += 1;
     }
 
-    fn handle(&mut self, message: Envelope) {
+    fn handle(&mut self, mut message: Envelope) {
+        if let Some(bytes) = &mut self.frame {
+            frame::write(&message, bytes);
+            message = raft_core::wire::from_bytes(frame::check(bytes)).expect("it was encoded here");
+        }
         self.replica.handle_message(self.now, message).expect("peers are honest");
     }
 

@@ -4,6 +4,7 @@ mod client;
 mod log;
 mod machine;
 mod network;
+mod segments;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -46,11 +47,12 @@ pub fn run(load: &Load) -> Duration {
 }
 
 async fn measure(load: &Load) -> Duration {
-    let (config, network) = (Arc::new(config()), Network::default());
+    let (config, network) = (Arc::new(config()), Network::new(load.is_encoded));
     let machines: Vec<Machine> = (0..load.nodes).map(|_| Machine::default()).collect();
     let mut nodes = Vec::new();
     for (id, machine) in (0..).zip(&machines) {
-        let node = Raft::new(id, Arc::clone(&config), network.clone(), Log::default(), machine.clone());
+        let node =
+            Raft::new(id, Arc::clone(&config), network.clone(), Log::new(load.is_encoded), machine.clone());
         nodes.push(node.await.expect("the store is empty"));
     }
     network.connect(&nodes);

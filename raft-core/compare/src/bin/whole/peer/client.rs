@@ -15,7 +15,8 @@ pub async fn commit(leader: &Raft, numbers: Range<u64>, load: &Load) {
     while replies < numbers.end {
         let window = replies..numbers.end.min(replies + load.window);
         let commands = window.map(|number| Command { number, payload: load.payload.clone() });
-        let mut results = leader.client_write_many(commands).await.expect("the leader runs");
+        let mut results =
+            leader.client_write_many(commands, Default::default()).await.expect("the leader runs");
         let check = async {
             while let Some(result) = results.next().await {
                 let written = result.expect("the leader runs").expect("the leader stays");

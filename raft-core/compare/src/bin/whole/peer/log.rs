@@ -1,4 +1,4 @@
-//! openraft's log: entries as values in memory, durable at once. Nothing is encoded.
+//! openraft's log: entries as values in memory, durable at once. It may also write them to files, which it never reads.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -10,9 +10,10 @@ use openraft::alias::{EntryOf, LogIdOf, VoteOf};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 
 use super::Types;
+use super::segments::Segments;
 
 /// The writer and all readers share one.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct Log(Rc<RefCell<Stored>>);
 
 #[derive(Default)]
@@ -21,6 +22,14 @@ struct Stored {
     purged: Option<LogIdOf<Types>>,
     /// Invariant: consecutive, and the first one follows `purged`.
     entries: VecDeque<EntryOf<Types>>,
+    segments: Option<Segments>,
+}
+
+impl Log {
+    pub fn new(is_encoded: bool) -> Log {
+        let segments = is_encoded.then(Segments::new);
+        Log(Rc::new(RefCell::new(Stored { segments, ..Stored::default() })))
+    }
 }
 
 impl Stored {
@@ -77,7 +86,12 @@ impl RaftLogStorage<Types> for Log {
     where
         I: IntoIterator<Item = EntryOf<Types>>,
     {
-        self.0.borrow_mut().entries.extend(entries);
+        let stored = &mut *self.0.borrow_mut();
+        let before = stored.entries.len();
+        stored.entries.extend(entries);
+        if let Some(segments) = &mut stored.segments {
+            segments.write(&stored.entries.range(before..).collect::<Vec<_>>());
+        }
         flushed.io_completed(Ok(()));
         Ok(())
     }
@@ -91,6 +105,9 @@ impl RaftLogStorage<Types> for Log {
         let count = stored.count_below(through.index + 1);
         stored.entries.drain(..count);
         stored.purged = Some(through);
+        if let Some(segments) = &mut stored.segments {
+            segments.purge(through.index);
+        }
         Ok(())
     }
 }

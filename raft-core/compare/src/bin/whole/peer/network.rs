@@ -1,4 +1,4 @@
-//! openraft's network: a request is a call of the other node, with the message as a value.
+//! openraft's network: a request is a call of the other node.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -9,27 +9,46 @@ use openraft::alias::VoteOf;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, VoteRequest,
-    VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::machine::Snapshot;
 use super::{Raft, Types};
+use crate::frame;
 use crate::tally::Tally;
 
 type Answer<T> = Result<T, RPCError<Types>>;
 
-/// All nodes, by their ids.
-#[derive(Clone, Default)]
-pub struct Network(Rc<RefCell<Vec<Raft>>>);
+#[derive(Clone)]
+pub struct Network {
+    /// By their ids.
+    nodes: Rc<RefCell<Vec<Raft>>>,
+    wire: Wire,
+}
 
 /// The way to one node.
-pub struct Link(Raft);
+pub struct Link(Raft, Wire);
+
+/// It has the last message, if messages are encoded.
+#[derive(Clone)]
+struct Wire(Option<Rc<RefCell<Vec<u8>>>>);
+
+impl Wire {
+    fn carry<T: Serialize + DeserializeOwned>(&self, message: T) -> T {
+        let Some(bytes) = &self.0 else { return message };
+        frame::write(&message, &mut bytes.borrow_mut());
+        postcard::from_bytes(frame::check(&bytes.borrow())).expect("it was encoded here")
+    }
+}
 
 impl Network {
+    pub fn new(is_encoded: bool) -> Network {
+        Network { nodes: Rc::default(), wire: Wire(is_encoded.then(Rc::default)) }
+    }
+
     pub fn connect(&self, nodes: &[Raft]) {
-        self.0.replace(nodes.to_vec());
+        self.nodes.replace(nodes.to_vec());
     }
 }
 
@@ -37,7 +56,7 @@ impl RaftNetworkFactory<Types> for Network {
     type Network = Link;
 
     async fn new_client(&mut self, to: u64, _: &EmptyNode) -> Link {
-        Link(self.0.borrow()[to as usize].clone())
+        Link(self.nodes.borrow()[to as usize].clone(), self.wire.clone())
     }
 }
 
@@ -48,8 +67,9 @@ impl RaftNetworkV2<Types> for Link {
         &mut self,
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Answer<AppendEntriesResponse<Types>> {
-        self.0.append_entries(request).await.map_err(stopped)
+    ) -> Answer<AppendResult<Types>> {
+        let answer = self.0.append_entries(self.1.carry(request)).await.map_err(stopped)?;
+        Ok(answer.map(|matched| self.1.carry(matched)))
     }
 
     /// Pipelined: the next append does not wait for the answer to the last one.
@@ -57,12 +77,14 @@ impl RaftNetworkV2<Types> for Link {
         &'s mut self,
         requests: S,
         _: RPCOption,
-    ) -> BoxFuture<'s, Answer<BoxStream<'s, Answer<StreamAppendResult<Types>>>>>
+    ) -> BoxFuture<'s, Answer<BoxStream<'s, Answer<AppendResult<Types>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + Unpin + 'static,
     {
+        let wire = self.1.clone();
+        let answers = self.0.stream_append(requests.map(move |request| wire.carry(request)));
         let answers: BoxStream<'s, _> =
-            Box::pin(self.0.stream_append(requests).map(|answer| answer.map_err(stopped)));
+            Box::pin(answers.map(|answer| Ok(answer.map_err(stopped)?.map(|matched| self.1.carry(matched)))));
         Box::pin(async { Ok(answers) })
     }
 
