@@ -22,6 +22,16 @@ pub(crate) fn to_vec<T: Serialize + ?Sized>(value: &T) -> postcard::Result<Vec<u
     append(value, &mut out).map(|()| out)
 }
 
+/// Adds a number as postcard writes it, for the few values that each command passes through.
+#[inline(always)]
+pub(crate) fn number(mut value: u64, out: &mut Vec<u8>) {
+    while value >= 0x80 {
+        out.push(value as u8 | 0x80);
+        value >>= 7;
+    }
+    out.push(value as u8);
+}
+
 /// Adds bytes to a vector. Most of them are numbers of one to three bytes, for which a call of `memcpy` would take most of the time.
 #[inline]
 pub(crate) fn extend(out: &mut Vec<u8>, bytes: &[u8]) {

@@ -1,6 +1,7 @@
 //! Log entries.
 
 mod entries;
+mod reading;
 
 use alloc::boxed::Box;
 
@@ -41,6 +42,13 @@ impl Entry {
     #[must_use]
     pub fn id(&self) -> LogId {
         LogId { term: self.term, index: self.index }
+    }
+
+    /// A copy that keeps no command of another entry in memory.
+    #[cold]
+    pub(crate) fn unshared(&self) -> Entry {
+        let Payload::Command(command) = &self.payload else { return self.clone() };
+        Entry { payload: Payload::Command(Bytes::copy_from_slice(command)), ..*self }
     }
 
     /// Its size for all limits in bytes: the payload plus a fixed allowance, so that a million empty entries are not free.

@@ -9,12 +9,11 @@ use core::slice;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Entry;
-use crate::collections;
 
 /// Entries in a shared block of memory. The disk, each follower and the state machine get the same block, and a clone copies
 /// no entry.
 ///
-/// A part of a run keeps the whole block in memory.
+/// A part of a run keeps the whole block in memory. The commands of a decoded run share a second block.
 #[derive(Clone, Default)]
 pub struct Entries {
     /// None for an empty run, which needs no memory.
@@ -108,7 +107,7 @@ impl Serialize for Entries {
 
 impl<'de> Deserialize<'de> for Entries {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Entries, D::Error> {
-        collections::growing_vec::<D, Entry>(deserializer).map(Entries::from)
+        super::reading::entries(deserializer)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Reads the content of a data directory, for recovery and for tools and oracles. Changes nothing.
 
-use alloc::borrow::ToOwned;
+use alloc::borrow::{Cow, ToOwned};
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -68,9 +68,12 @@ impl Found {
     ) -> Result<Found, RestoreError> {
         let names =
             directory.names().map_err(|failed| directory::unreadable("the data directory", &failed))?;
-        let mut small = read_small(directory, &names)?;
+        let (mut small, hard_states) = read_small(directory, &names)?;
         let resumed = migration::resume(&mut small)?;
-        let files = directory::view(&small);
+        let mut files = directory::view(&small);
+        for (name, bytes) in &hard_states {
+            files.insert(name, bytes);
+        }
         let mut repairs = Vec::new();
 
         let record = identity::read_identity(&files, &mut repairs)?;
@@ -118,20 +121,27 @@ fn is_of_founding(error: &RestoreError) -> bool {
     matches!(error, RestoreError::Unsupported { file, .. } if file == identity::FOUNDING)
 }
 
+/// The files of the hard state, by their names. No migration changes them, so they need no copy.
+type HardStates<'a> = Vec<(&'a str, Cow<'a, [u8]>)>;
+
 /// Reads the files that are neither segments nor snapshots. Of segments, only the names are kept.
-fn read_small(directory: &dyn Directory, names: &[String]) -> Result<Files, RestoreError> {
+fn read_small<'a>(
+    directory: &'a dyn Directory,
+    names: &'a [String],
+) -> Result<(Files, HardStates<'a>), RestoreError> {
     const SMALL_BYTES_MAX: u64 = 1 << 20;
-    let mut files = Files::new();
+    let (mut files, mut hard_states) = (Files::new(), Vec::new());
     for name in names.iter().filter(|name| !name.starts_with(snapshot::PREFIX)) {
         let is_segment = name.starts_with(segment::PREFIX);
-        let bytes = if is_segment {
-            Vec::new()
+        let bytes =
+            if is_segment { Cow::default() } else { directory::read(directory, name, 0, SMALL_BYTES_MAX)? };
+        if hard_state::FILES.contains(&name.as_str()) {
+            hard_states.push((name.as_str(), bytes));
         } else {
-            directory::read(directory, name, 0, SMALL_BYTES_MAX)?.into_owned()
-        };
-        files.insert(name.clone(), bytes);
+            files.insert(name.clone(), bytes.into_owned());
+        }
     }
-    Ok(files)
+    Ok((files, hard_states))
 }
 
 /// A log, the snapshot before it with the number in its file's name, and the damage because of which the log is empty.

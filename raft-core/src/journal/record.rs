@@ -6,10 +6,13 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::encode;
-use crate::entry::Entry;
+use crate::entry::{Entry, Payload};
 use crate::heard::Knowledge;
 use crate::snapshot::{Discard, SnapshotMeta};
 use crate::types::Index;
+
+/// The position of [`Payload::Command`].
+const COMMAND: u8 = 1;
 
 /// One change of the log. New variants go to the end: the position of a variant is its number on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,8 +57,9 @@ enum Borrowed<'a> {
     Truncate {
         from: Index,
     },
+    /// The entries follow.
     Append {
-        entries: &'a [Entry],
+        count: usize,
     },
     #[expect(dead_code, reason = "it keeps the numbers of those after it")]
     Seal,
@@ -77,7 +81,19 @@ pub(super) fn encode_truncate(from: Index, out: &mut Vec<u8>) {
 }
 
 pub(super) fn encode_append(entries: &[Entry], out: &mut Vec<u8>) {
-    encode(&Borrowed::Append { entries }, out);
+    encode(&Borrowed::Append { count: entries.len() }, out);
+    for entry in entries {
+        // Each member writes each command, and serde takes a call for each field.
+        if let Payload::Command(command) = &entry.payload {
+            encode::number(entry.term.0, out);
+            encode::number(entry.index.0, out);
+            out.push(COMMAND);
+            encode::number(command.len() as u64, out);
+            out.extend_from_slice(command);
+        } else {
+            encode(entry, out);
+        }
+    }
 }
 
 pub(super) fn encode_install(file: u64, snapshot: &SnapshotMeta, out: &mut Vec<u8>) {
@@ -92,7 +108,7 @@ pub(super) fn encode_knowledge(knowledge: &Knowledge, out: &mut Vec<u8>) {
     encode(&Borrowed::Knowledge { knowledge }, out);
 }
 
-fn encode(record: &Borrowed<'_>, out: &mut Vec<u8>) {
+fn encode(record: &impl Serialize, out: &mut Vec<u8>) {
     encode::append(record, out).expect("a vector grows, and the types have only shapes that postcard knows");
 }
 
@@ -105,4 +121,29 @@ pub(super) fn decode(mut payload: &[u8]) -> Option<Vec<Record>> {
         payload = rest;
     }
     Some(records)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::types::Term;
+
+    proptest! {
+        #[test]
+        fn an_append_has_the_bytes_that_postcard_writes(
+            drawn in vec((any::<[u64; 2]>(), 0..64u32, proptest::option::of(0..300usize)), 0..140),
+        ) {
+            let entry = |([term, index], shift, length): ([u64; 2], u32, Option<usize>)| Entry {
+                term: Term(term >> shift),
+                index: Index(index >> (63 - shift)),
+                payload: length.map_or(Payload::Noop, |length| Payload::Command([7].repeat(length).into())),
+            };
+            let (entries, mut bytes): (Vec<Entry>, _) = (drawn.into_iter().map(entry).collect(), Vec::new());
+            encode_append(&entries, &mut bytes);
+            prop_assert_eq!(Ok(bytes), postcard::to_allocvec(&Record::Append { entries }));
+        }
+    }
 }

@@ -21,6 +21,19 @@ pub(super) const VERSION: u32 = 1;
 /// A sealed sector ends in the XXH3-64 of all that is before it.
 const CHECKSUM_AT: usize = SECTOR - 8;
 
+/// A prefix and a number in 20 digits. `format!` would add each leading zero in a call of its own.
+pub(super) fn numbered(prefix: &str, mut number: u64) -> String {
+    let mut name = [prefix.as_bytes(), &[b'0'; 20]].concat();
+    for digit in name.iter_mut().rev() {
+        if number == 0 {
+            break;
+        }
+        *digit += (number % 10) as u8;
+        number /= 10;
+    }
+    String::from_utf8(name).expect("digits are text")
+}
+
 /// Whether nothing was ever written here: files are created full of zeros, and no written sector is all zeros.
 pub(super) fn is_zero(bytes: &[u8]) -> bool {
     let (words, rest) = bytes.as_chunks::<8>();
@@ -156,4 +169,16 @@ pub(super) fn identity_digest(identity: Identity) -> u64 {
 /// An identity in words, for errors.
 pub(super) fn describe(identity: Identity) -> String {
     format!("cluster {}, epoch {}, member {}", identity.cluster, identity.epoch, identity.member)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_in_a_name_has_twenty_digits() {
+        for number in [0, 9, 10, 1_203, FILE_NUMBER_MAX, u64::MAX] {
+            assert_eq!(numbered("a-", number), format!("a-{number:020}"));
+        }
+    }
 }

@@ -1,6 +1,5 @@
 //! Segments: a header in two copies, then batches, then zeros.
 
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -24,7 +23,7 @@ pub(super) const HEADER_COPIES: usize = 2;
 pub(super) const HEADER_BYTES: usize = HEADER_COPIES * SECTOR;
 
 pub(super) fn file_name(number: u64) -> String {
-    format!("{PREFIX}{number:020}")
+    sector::numbered(PREFIX, number)
 }
 
 /// The number in a name that starts with [`PREFIX`].

@@ -40,7 +40,7 @@ const BLOCKS_AT_ONCE: usize = 16;
 const HEAD_BYTES: usize = 8 + 4 + 4 + 8 + 8;
 
 pub(super) fn file_name(serial: u64) -> String {
-    format!("{PREFIX}{serial:020}")
+    super::sector::numbered(PREFIX, serial)
 }
 
 /// The serial in a name that starts with [`PREFIX`].

@@ -152,7 +152,9 @@ impl Follower {
                 assert!(entry.index > self.confirmed, "a leader never replaces what it has confirmed");
                 node.truncate_from(entry.index);
             }
-            node.append_entry(entry.clone());
+            // The commands of an append share their memory, and no limit would count those that the log has had.
+            let is_whole = entry.index.0 - previous.index.0 == appended as u64 + 1;
+            node.append_entry(if is_whole { entry.clone() } else { entry.unshared() });
             appended += 1;
         }
         if appended == entries.len() {

@@ -5,8 +5,8 @@
 //! others are held here, in order. One that is held for long is refused, and that is certain.
 
 use alloc::collections::VecDeque;
+use alloc::vec::Vec;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::command::ReplicaCommand;
@@ -29,7 +29,7 @@ const HELD_SHARES: u64 = 4;
 /// What a client expects to take effect in the order of its calls.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    Command(Option<SessionRequest>, Bytes),
+    Command(Option<SessionRequest>, #[serde(serialize_with = "super::command::as_bytes")] Vec<u8>),
     Close(SessionId),
 }
 
@@ -164,7 +164,8 @@ impl<S: StateMachine> Replica<S> {
             return Err(Refused::Busy(Limit::UncommittedBytes));
         }
         let deadline = self.now.plus(Span(HELD_PERIODS * self.period().0));
-        self.tickets.insert(ticket, Waiting::Held { request, deadline });
+        // The copy has no spare capacity.
+        self.tickets.insert(ticket, Waiting::Held { request: request.clone(), deadline });
         self.admission.held.push_back((ticket, bytes));
         self.admission.held_bytes += bytes;
         Ok(())

@@ -44,7 +44,7 @@ impl<S: StateMachine> Replica<S> {
         if is_command {
             self.stamps.applied_at = self.now;
         }
-        if let Some((origin, mut outcome)) = outcome {
+        if let Some((origin, mut outcome)) = outcome.filter(|_| !self.tickets.is_empty()) {
             if let Outcome::Opened(session) = &mut outcome {
                 *session = session.for_clients(self.raft.identity().epoch);
             }

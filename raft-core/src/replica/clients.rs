@@ -1,5 +1,6 @@
 //! How a replica takes the requests of clients: each gets a ticket, and is started or refused.
 
+use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
@@ -43,7 +44,7 @@ impl<S: StateMachine> Replica<S> {
         &mut self,
         now: Instant,
         request: Option<SessionRequest>,
-        body: Result<Bytes, Refused>,
+        body: Result<Vec<u8>, Refused>,
         may_wait: bool,
     ) -> Ticket {
         let ticket = self.tickets.issue();
@@ -132,10 +133,10 @@ impl<S: StateMachine> Replica<S> {
 }
 
 /// Encodes a command, and checks that it can be decoded. An undecodable command in the log would stop every member.
-pub(super) fn encode_command<S: StateMachine>(command: &S::Command) -> Result<Bytes, Refused> {
-    let bytes = S::COMMANDS.encode(command).map_err(|_| Refused::Unencodable)?;
+pub(super) fn encode_command<S: StateMachine>(command: &S::Command) -> Result<Vec<u8>, Refused> {
+    let bytes = S::COMMANDS.encode_briefly(command).map_err(|_| Refused::Unencodable)?;
     S::COMMANDS.decode(&bytes).map_err(|_| Refused::Unencodable)?;
-    Ok(Bytes::from(bytes))
+    Ok(bytes)
 }
 
 /// What a replica asks about an encoded command. These are values, since the type of an [erased](super::erased) replica does not

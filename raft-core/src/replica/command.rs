@@ -66,6 +66,8 @@ enum Logged<'a> {
 const COMMAND: u8 = 1;
 /// That of one at which no session expires, however long its response is: see `expiry.rs`.
 const WITH_LOGGED_EXPIRY: u8 = 3;
+/// The first bytes of a command without a session and an origin. Its length follows.
+const PLAIN: [u8; 3] = [COMMAND, 0, 0];
 
 impl<'a> From<Logged<'a>> for ReplicaCommand<'a> {
     fn from(logged: Logged<'a>) -> ReplicaCommand<'a> {
@@ -91,6 +93,7 @@ pub(super) fn for_level(command: &Bytes, level: FeatureLevel) -> Bytes {
     }
 }
 
+#[inline]
 pub(super) fn has_logged_expiry(command: &[u8]) -> bool {
     command.first() == Some(&WITH_LOGGED_EXPIRY)
 }
@@ -98,6 +101,7 @@ pub(super) fn has_logged_expiry(command: &[u8]) -> bool {
 impl<'a> ReplicaCommand<'a> {
     /// The origin, if the command was forwarded.
     #[must_use]
+    #[inline]
     pub fn origin(&self) -> Option<Origin> {
         match self {
             ReplicaCommand::Open { origin }
@@ -108,6 +112,7 @@ impl<'a> ReplicaCommand<'a> {
 
     /// The first feature level that has this command.
     #[must_use]
+    #[inline]
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
             ReplicaCommand::Open { .. } | ReplicaCommand::Command { .. } => FeatureLevel(0),
@@ -116,6 +121,7 @@ impl<'a> ReplicaCommand<'a> {
     }
 
     /// The level that it needs, if it was decoded from these bytes.
+    #[inline]
     pub(super) fn feature_level_in(&self, bytes: &[u8]) -> FeatureLevel {
         if has_logged_expiry(bytes) { FeatureLevel::LOGGED_EXPIRY } else { self.feature_level() }
     }
@@ -139,6 +145,15 @@ impl<'a> ReplicaCommand<'a> {
     /// # Errors
     /// None in practice: these types always have an encoding. The `Result` keeps this function free of panics.
     pub fn encode(&self) -> Result<Vec<u8>, postcard::Error> {
+        // Without spare capacity, the vector becomes `Bytes` without another allocation.
+        if let ReplicaCommand::Command { session: None, origin: None, body } = self {
+            let digits = (body.len() | 1).ilog2() as usize / 7 + 1;
+            let mut out = Vec::with_capacity(PLAIN.len() + digits + body.len());
+            out.extend_from_slice(&PLAIN);
+            crate::encode::number(body.len() as u64, &mut out);
+            out.extend_from_slice(body);
+            return Ok(out);
+        }
         let mut out = Vec::with_capacity(postcard::serialize_with_flavor(self, Size::default())?);
         crate::encode::append(self, &mut out).map(|()| out)
     }
@@ -147,13 +162,30 @@ impl<'a> ReplicaCommand<'a> {
     ///
     /// # Errors
     /// An unknown variant, bytes that end too early, or bytes left over.
+    #[inline]
     pub fn decode(bytes: &'a [u8]) -> Result<ReplicaCommand<'a>, postcard::Error> {
-        decode_all(bytes)
+        let (length, body) = match bytes.strip_prefix(&PLAIN) {
+            Some([low @ ..0x80, body @ ..]) => (usize::from(*low), body),
+            Some([low, high @ ..0x80, body @ ..]) => {
+                (usize::from(low & 0x7F) | usize::from(*high) << 7, body)
+            }
+            _ => return decode_any(bytes),
+        };
+        if length == body.len() {
+            Ok(ReplicaCommand::Command { session: None, origin: None, body })
+        } else {
+            decode_any(bytes)
+        }
     }
 }
 
+#[inline(never)]
+fn decode_any(bytes: &[u8]) -> Result<ReplicaCommand<'_>, postcard::Error> {
+    decode_all(bytes)
+}
+
 /// As a slice, they would be written one by one. The result is the same.
-fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+pub(super) fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
 }
 
@@ -194,6 +226,26 @@ mod tests {
         let close = ReplicaCommand::Close { session: SessionId(5), origin: None };
         assert_eq!(close.encode().expect("it can be written"), [2, 5, 0]);
         assert_eq!(ReplicaCommand::decode(&[2, 5, 0]), Ok(close));
+    }
+
+    #[test]
+    fn a_plain_command_is_written_and_read_as_postcard_does() {
+        for length in [0, 1, 127, 128, 129, 16_383, 16_384, 1 << 21] {
+            let command =
+                ReplicaCommand::Command { session: None, origin: None, body: &[0x80].repeat(length) };
+            let bytes = command.encode().expect("it can be written");
+            assert_eq!(
+                (Ok(&bytes), bytes.capacity()),
+                (postcard::to_allocvec(&command).as_ref(), bytes.len())
+            );
+            assert_eq!(ReplicaCommand::decode(&bytes), Ok(command));
+        }
+        for length in [0, 1, 126, 128, 300] {
+            for claimed in 0..=u16::MAX {
+                let bytes = [&PLAIN[..], &claimed.to_le_bytes(), &[0; 300][..length]].concat();
+                assert_eq!(ReplicaCommand::decode(&bytes), decode_all(&bytes));
+            }
+        }
     }
 
     #[test]

@@ -15,7 +15,6 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::any::Any;
 
-use bytes::Bytes;
 use serde::ser::SerializeTuple;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
@@ -326,7 +325,7 @@ fn map_all<T, U>(items: Vec<T>, map: impl Fn(T) -> U) -> Vec<U> {
 #[derive(Clone)]
 pub struct AnyCommand {
     value: Value,
-    encode: fn(&Value) -> Result<Bytes, Refused>,
+    encode: fn(&Value) -> Result<Vec<u8>, Refused>,
 }
 
 impl AnyCommand {
@@ -335,7 +334,7 @@ impl AnyCommand {
         AnyCommand { value: Value::new(command), encode: |value| encode_command::<S>(value.content()) }
     }
 
-    pub(super) fn encode(&self) -> Result<Bytes, Refused> {
+    pub(super) fn encode(&self) -> Result<Vec<u8>, Refused> {
         (self.encode)(&self.value)
     }
 }

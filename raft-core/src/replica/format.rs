@@ -77,7 +77,8 @@ pub trait Versioned: Serialize + DeserializeOwned {
 /// How the values of a type are stored: [`Format::FIRST`] until the type changes, and [`Format::VERSIONED`] from then on.
 pub struct Format<T> {
     version: u8,
-    encode: fn(&T) -> Result<Vec<u8>, postcard::Error>,
+    /// The number is a guess at the length.
+    encode: fn(&T, usize) -> Result<Vec<u8>, postcard::Error>,
     decode: fn(&[u8]) -> Result<T, Unreadable>,
 }
 
@@ -85,7 +86,10 @@ impl<T: Serialize + DeserializeOwned> Format<T> {
     /// The value in postcard. This is the default.
     pub const FIRST: Format<T> = Format {
         version: 1,
-        encode: crate::encode::to_vec,
+        encode: |value, room| {
+            let mut out = Vec::with_capacity(room);
+            crate::encode::append(value, &mut out).map(|()| out)
+        },
         decode: |bytes| decode_all(bytes).map_err(Unreadable::Bytes),
     };
 
@@ -116,13 +120,21 @@ impl<T: Serialize + DeserializeOwned> Format<T> {
 
 impl<T: Versioned> Format<T> {
     /// Reads all versions of the type, and writes each value in the oldest version that can hold it.
-    pub const VERSIONED: Format<T> =
-        Format { version: T::PREVIOUS.version + 1, encode: encode_versioned, decode: decode_versioned };
+    pub const VERSIONED: Format<T> = Format {
+        version: T::PREVIOUS.version + 1,
+        encode: |value, _| encode_versioned(value),
+        decode: decode_versioned,
+    };
 }
 
 impl<T> Format<T> {
     pub(super) fn encode(&self, value: &T) -> Result<Vec<u8>, postcard::Error> {
-        (self.encode)(value)
+        (self.encode)(value, 64)
+    }
+
+    /// The same bytes, for a caller that does not keep them. Most values fit the first allocation.
+    pub(super) fn encode_briefly(&self, value: &T) -> Result<Vec<u8>, postcard::Error> {
+        (self.encode)(value, 1_000)
     }
 
     /// The bytes that this release writes for a value that any release has written. None if they can't be other ones.

@@ -69,8 +69,10 @@ pub fn replay_directory<S: StateMachine>(
         let bytes = directory.read(&name, 0, u64::MAX);
         files.insert(name.clone(), bytes.map_err(|error| ReplayError(format!("{name}: {error}")))?);
     }
-    let recovery = Recovery::start(JournalConfig::default(), &files, OnDamage::Refuse)
-        .map_err(|error| ReplayError(error.to_string()))?;
+    // Nothing is appended, so the new segment needs no room.
+    let journal = JournalConfig { segment_bytes: 64 << 10, ..JournalConfig::default() };
+    let recovery =
+        Recovery::start(journal, &files, OnDamage::Refuse).map_err(|error| ReplayError(error.to_string()))?;
     perform(&mut files, recovery.ops());
     let (journal, restored) = recovery.finish();
     replay(&journal, &restored, state, config, &mut |file, offset, bytes| files.read(file, offset, bytes))

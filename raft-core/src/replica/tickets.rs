@@ -220,6 +220,10 @@ impl<Q> Tickets<Q> {
         Ticket(self.issued)
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.open.len() == 0
+    }
+
     pub(super) fn has_room(&self) -> bool {
         self.open.len() < self.tickets_max
     }

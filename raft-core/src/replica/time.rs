@@ -94,6 +94,7 @@ impl Now {
 ///
 /// # Errors
 /// The stamp is cut off.
+#[inline]
 pub fn split_stamp(bytes: &[u8]) -> Result<(Option<Span>, &[u8]), postcard::Error> {
     match bytes {
         [STAMP, rest @ ..] => postcard::take_from_bytes(rest).map(|(stamp, rest)| (Some(stamp), rest)),

@@ -2,6 +2,8 @@
 
 use alloc::borrow::Cow;
 
+use alloc::vec::Vec;
+
 use bytes::Bytes;
 
 use super::event::{Event, Further};
@@ -99,13 +101,13 @@ impl<S: StateMachine> Recorder<S> {
         &mut self,
         now: Instant,
         request: Option<SessionRequest>,
-        body: Result<Bytes, Refused>,
+        body: Result<Vec<u8>, Refused>,
         may_wait: bool,
     ) -> Ticket {
         if !may_wait {
             self.note(now, || Further::AtOnce.into());
         }
-        self.note(now, || Event::Propose(request, body.as_ref().ok().cloned()));
+        self.note(now, || Event::Propose(request, body.as_deref().ok().map(Bytes::copy_from_slice)));
         self.replica.propose_encoded(now, request, body, may_wait)
     }
 

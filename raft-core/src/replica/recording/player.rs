@@ -83,7 +83,12 @@ impl<S: StateMachine<Query = ()>> Player<S> {
             Event::Close(session) => _ = replica.close_session(now, session),
             Event::Propose(request, body) => {
                 let may_wait = core::mem::replace(&mut self.may_wait, true);
-                let _ = replica.propose_encoded(now, request, body.ok_or(Refused::Unencodable), may_wait);
+                let _ = replica.propose_encoded(
+                    now,
+                    request,
+                    body.map(Into::into).ok_or(Refused::Unencodable),
+                    may_wait,
+                );
             }
             Event::Query => _ = replica.query(now, ()),
             Event::ChangeMembership(target) => drop(replica.change_membership(now, target.into_owned())),

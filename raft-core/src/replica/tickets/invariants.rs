@@ -16,15 +16,26 @@ impl<Q> Tickets<Q> {
             "the open requests have tickets that were issued, in order",
         )?;
         let (mut timers, mut places) = (0, 0);
-        for (&ticket, waiting) in self.iter() {
+        // Most requests have the same order in each index, which saves a search.
+        let (mut by_log, mut by_timer) = (self.by_log.iter().peekable(), self.timers.iter().peekable());
+        let (mut by_read, mut by_request) =
+            (self.by_read.iter().peekable(), self.by_request.iter().peekable());
+        for (key @ &ticket, waiting) in self.iter() {
             if let Some(at) = waiting.timer() {
-                check(self.timers.contains(&(at, ticket)), "the timer of each request runs")?;
+                check(
+                    by_timer.next_if_eq(&&(at, ticket)).is_some() || self.timers.contains(&(at, ticket)),
+                    "the timer of each request runs",
+                )?;
                 timers += 1;
             }
             let (is_listed, count) = match waiting {
                 Waiting::Held { .. } => (true, 0),
-                Waiting::Logged(id) => (self.by_log(*id) == Some(ticket), 1),
-                Waiting::Reading { read, .. } => (self.by_read(*read) == Some(ticket), 1),
+                Waiting::Logged(id) => {
+                    (by_log.next_if_eq(&(id, key)).is_some() || self.by_log(*id) == Some(ticket), 1)
+                }
+                Waiting::Reading { read, .. } => {
+                    (by_read.next_if_eq(&(read, key)).is_some() || self.by_read(*read) == Some(ticket), 1)
+                }
                 Waiting::Ready { index, .. } => (self.ready.contains(&(*index, ticket)), 1),
                 Waiting::Forwarded(forwarded) => {
                     let request = &forwarded.request;
@@ -35,7 +46,8 @@ impl<Q> Tickets<Q> {
                         ForwardState::Sent => self.unanswered.contains(request),
                         ForwardState::Accepted(id) => self.accepted.contains(&(id.index, ticket)),
                     };
-                    (is_listed && self.by_request.get(request) == Some(&ticket), 2)
+                    let is_next = by_request.next_if_eq(&(request, key)).is_some();
+                    (is_listed && (is_next || self.by_request.get(request) == Some(&ticket)), 2)
                 }
             };
             check(is_listed, "the event that a request waits for finds it")?;
