@@ -1,5 +1,6 @@
 //! `Replica` beside openraft: CPU time for a command, from its proposal to its reply and until all nodes have applied it.
 
+mod floor;
 mod frame;
 mod ours;
 mod peer;
@@ -12,9 +13,10 @@ use bytes::Bytes;
 use raft_compare::table::{Pairs, Samples, Unit, heading, json, line};
 
 const USAGE: &str =
-    "usage: whole [--encoded] [--quick] [--json] [TEXT]   only the lines whose name contains TEXT
+    "usage: whole [--encoded] [--floor] [--quick] [--json] [TEXT]   only the lines whose name contains TEXT
        whole raft-core|openraft [--encoded] [--quick] [TEXT]   one side, for a profiler
-With --encoded, both networks and openraft's store encode and checksum.";
+With --encoded, both networks and openraft's store encode and checksum.
+With --floor, the first column is only the work on the bytes, without any Raft.";
 
 /// Clones of a static payload count no references: the cheapest command for openraft, which clones where `Replica` decodes.
 static PAYLOAD: [u8; 256] = [7; 256];
@@ -38,12 +40,13 @@ type Run = fn(&Load) -> Duration;
 fn main() -> ExitCode {
     let (mut quick, mut as_json, mut filter) = (false, false, String::new());
     let mut only: Option<Run> = None;
-    let mut is_encoded = false;
+    let (mut is_encoded, mut first) = (false, ours::run as Run);
     for argument in std::env::args().skip(1) {
         match argument.as_str() {
             "--quick" => quick = true,
             "--json" => as_json = true,
             "--encoded" => is_encoded = true,
+            "--floor" => first = floor::run,
             ours::NAME => only = Some(ours::run),
             peer::NAME => only = Some(peer::run),
             other if other.starts_with('-') => {
@@ -82,7 +85,7 @@ fn main() -> ExitCode {
                     println!("{name}: {:.1}", samples.median());
                     continue;
                 }
-                let pairs = Pairs::measure(repetitions, || each(ours::run(&load)), || each(peer::run(&load)));
+                let pairs = Pairs::measure(repetitions, || each(first(&load)), || each(peer::run(&load)));
                 let unit = Unit::Nanoseconds;
                 println!(
                     "{}",
