@@ -225,7 +225,7 @@ fn tasks(draw: &mut Draw<'_>) -> Vec<Task> {
         let (whom, down_ms) = (target(draw), draw.log_uniform(500, 8_000));
         let kinds = [
             Work::Add,
-            Work::Add,
+            Work::AddAndPromote,
             Work::Remove(whom),
             Work::Remove(whom),
             Work::Replace(whom),

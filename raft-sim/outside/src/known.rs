@@ -27,7 +27,9 @@ fn without_slow_disks(plan: &mut Plan) {
 }
 
 fn without_newcomers(plan: &mut Plan) {
-    plan.tasks.retain(|task| !matches!(task.what, Work::Add | Work::Replace(_) | Work::ReplaceInPlace(_)));
+    plan.tasks.retain(|task| {
+        !matches!(task.what, Work::Add | Work::AddAndPromote | Work::Replace(_) | Work::ReplaceInPlace(_))
+    });
 }
 
 fn without_faults_of_single_links(plan: &mut Plan) {

@@ -269,6 +269,9 @@ impl subject::Machine for Port<'_, '_> {
 
     fn report(&mut self, fact: Fact<'_>) {
         let (world, name) = (&mut *self.world, self.at + 1);
+        if let Fact::Members { voters, learners, .. } = fact {
+            world.judge_learner(voters, learners);
+        }
         match (world.judge.report(self.at, &fact), fact) {
             (Err(breach), _) => world.fail(breach),
             (Ok(true), Fact::Role { role: Role::Leader, term }) => {

@@ -1,6 +1,7 @@
 //! The operator does one task after the other. It repeats a call whose outcome it does not know, and gives up one that is refused,
 //! or whose newcomer never starts.
 
+use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::subject::{Reply, Request};
 
 use crate::machine::Machine;
@@ -38,6 +39,8 @@ pub(crate) struct Change {
     is_uncertain: bool,
     /// When the operator gives it up.
     until: u64,
+    /// While the newcomer is only to be a learner: whether a machine has had it as one.
+    learner: Option<bool>,
 }
 
 impl Change {
@@ -100,7 +103,7 @@ impl World<'_> {
             machines_of(voters | self.operator.missing).all(|at| self.machines[at].name != *name)
         });
         let (leaving, name) = match work {
-            Work::Add | Work::AddInVain(_) => (None, free),
+            Work::Add | Work::AddAndPromote | Work::AddInVain(_) => (None, free),
             Work::Remove(_) if voters.count_ones() == 1 => return,
             Work::Remove(target) => (Some(voter(target)), None),
             Work::Replace(target) => (Some(voter(target)), free),
@@ -118,8 +121,16 @@ impl World<'_> {
             self.health.note_newcomer(self.machines.len() - 1);
             self.machines.len() - 1
         });
-        let mut change =
-            Change { leaving, newcomer, began: self.now, call: None, is_uncertain: false, until: u64::MAX };
+        let learner = (matches!(work, Work::AddAndPromote) && !self.plan.is_bare).then_some(false);
+        let mut change = Change {
+            leaving,
+            newcomer,
+            began: self.now,
+            call: None,
+            is_uncertain: false,
+            until: u64::MAX,
+            learner,
+        };
         if let (Work::AddInVain(ms) | Work::ReplaceInVain(_, ms), Some(missing)) = (work, newcomer) {
             (self.machines[missing].is_off, change.until) = (true, self.now + ms * 1_000);
             self.operator.missing |= 1 << missing;
@@ -164,7 +175,9 @@ impl World<'_> {
             (caller, Some(Change { call: Some((id, self.now)), ..change }));
         self.note(format!("the operator calls n{}", caller + 1));
         let [leaving, newcomer] = [change.leaving, change.newcomer].map(|it| it.map(|at| at as u64 + 1));
-        if !self.plan.is_bare {
+        if let (Some(_), Some(newcomer)) = (change.learner, newcomer) {
+            self.request(caller, Request::AddLearner { id, newcomer });
+        } else if !self.plan.is_bare {
             self.request(caller, Request::Amend { id, leaving, newcomer });
         }
     }
@@ -192,6 +205,14 @@ impl World<'_> {
             self.operator.change = Some(Change { call: None, is_uncertain: true, ..change });
             return true;
         }
+        if let Some(is_seen) = change.learner.filter(|_| is_done) {
+            self.count("learners added");
+            if !is_seen {
+                self.break_learner("the call is done, and no machine has had the learner");
+            }
+            self.operator.change = Some(Change { call: None, is_uncertain: false, learner: None, ..change });
+            return true;
+        }
         self.operator.change = None;
         if is_done {
             self.operator.voters = change.voters_after(self.operator.voters);
@@ -199,6 +220,23 @@ impl World<'_> {
             self.note_health();
         }
         true
+    }
+
+    /// A machine has these members.
+    pub(crate) fn judge_learner(&mut self, voters: &[u64], learners: &[u64]) {
+        let Some(Change { learner: Some(is_seen), newcomer: Some(at), .. }) = &mut self.operator.change
+        else {
+            return;
+        };
+        let newcomer = *at as u64 + 1;
+        *is_seen |= learners.contains(&newcomer);
+        if voters.contains(&newcomer) {
+            self.break_learner(&format!("n{newcomer} was added as a learner, and votes"));
+        }
+    }
+
+    fn break_learner(&mut self, what: &str) {
+        self.fail(Breach::new(FailureKind::Invariant, "learner", what.to_owned()));
     }
 
     /// The process of a machine has ended.

@@ -230,6 +230,8 @@ pub struct Task {
 pub enum Work {
     /// Adds a voter.
     Add,
+    /// Adds a learner, and makes it a voter in a second call.
+    AddAndPromote,
     /// Calls to add a machine that never starts, and leaves after so many milliseconds. No later machine takes its number.
     AddInVain(u64),
     /// The same, to replace a voter by a machine with its number.

@@ -374,6 +374,11 @@ impl Subject for WholeNode<'_> {
                 let newcomer = newcomer.map(|machine| (member(io, machine), contact(machine).to_string()));
                 self.calls.insert(node.amend(now, Amendment { leaving, newcomer, is_learner: false }), id);
             }
+            Request::AddLearner { id, newcomer } => {
+                let newcomer = Some((member(io, newcomer), contact(newcomer).to_string()));
+                self.calls
+                    .insert(node.amend(now, Amendment { leaving: None, newcomer, is_learner: true }), id);
+            }
             Request::ReadWithin { id, bytes, age } => self.read(io, id, bytes, Bound::Age(Span(age)), limit),
             Request::ReadAfter { id, bytes, index } => {
                 self.read(io, id, bytes, Bound::Index(Index(index)), limit)

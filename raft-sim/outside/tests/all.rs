@@ -416,7 +416,18 @@ fn the_rules_of_readers_and_of_the_succession_fire_only_with_a_flaw() {
         Plan { seconds: 10, faults, signs, has_readers: true, ..plain() }
     };
     let cut = plan(Trouble::Cut(raft_sim_outside::plan::Links::All), Signs::Forged);
-    let cases: [(&str, Plan, Flaw); 5] = [
+    let cases: [(&str, Plan, Flaw); 7] = [
+        ("still runs", Plan { voters: 1, ..plan(Trouble::Stop, Signs::None) }, |_, request| {
+            Some(request).filter(|it| *it != Request::Stop)
+        }),
+        ("says that they begin", cut.clone(), |io, request| match request {
+            Request::Feed { id, .. } => {
+                // `Err(1)` in postcard.
+                io.reply(id, Reply::Done(vec![1, 1]));
+                None
+            }
+            other => Some(other),
+        }),
         ("freshness", cut.clone(), |_, request| match request {
             Request::ReadWithin { id, bytes, age } => Some(Request::ReadWithin { id, bytes, age: 9 * age }),
             other => Some(other),
@@ -464,5 +475,32 @@ fn a_leader_that_stops_chooses_no_successor_that_has_just_stopped() {
         let faults = vec![stop(2_759, Target::Follower(place)), stop(2_760, Target::Leader)];
         let report = run_node(&Plan { voters: 5, seconds: 3, faults, ..plain() });
         assert_eq!(count(&report, "leaders"), 2, "{:#?}", report.story);
+    }
+}
+
+#[test]
+#[allow(clippy::wildcard_enum_match_arm, reason = "each flaw is of one kind of request")]
+fn a_learner_is_a_member_once_it_is_added_and_votes_only_after_the_second_call() {
+    let plan = Plan { seconds: 8, tasks: vec![Task { at_ms: 3_000, what: Work::AddAndPromote }], ..plain() };
+    let report = run_node(&plan);
+    assert_eq!(
+        (&*failure(&report), count(&report, "learners added"), count(&report, "calls done")),
+        ("", 1, 2)
+    );
+    let flaws: [(&str, Flaw); 2] = [
+        ("and votes", |_, request| match request {
+            Request::AddLearner { id, newcomer } => {
+                Some(Request::Amend { id, leaving: None, newcomer: Some(newcomer) })
+            }
+            other => Some(other),
+        }),
+        ("no machine has had", |_, request| match request {
+            Request::AddLearner { id, .. } => Some(Request::AddLearner { id, newcomer: 1 }),
+            other => Some(other),
+        }),
+    ];
+    for (words, flaw) in flaws {
+        let found = failure(&run(&plan, &flawed(flaw, |_, _| None), 0..0));
+        assert!(found.contains(words), "{words}: {found}");
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 102] = [
+const ORACLES: [&str; 103] = [
     "damaged-start",
     "void-message",
     "fail-stop",
@@ -23,6 +23,7 @@ const ORACLES: [&str; 102] = [
     "availability",
     "feed",
     "freshness",
+    "learner",
     "succession",
     "membership-change",
     "outcome",

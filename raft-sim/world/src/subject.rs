@@ -111,6 +111,9 @@ pub enum Request {
     /// Reply at once with applied commands from this index on.
     #[doc(hidden)]
     Feed { id: u64, from: u64 },
+    /// Add this machine as a learner.
+    #[doc(hidden)]
+    AddLearner { id: u64, newcomer: u64 },
     /// End the process in order.
     #[doc(hidden)]
     Stop,
