@@ -112,3 +112,16 @@ impl Node {
         self.send_note(to, &bytes.expect("a vector grows, and a note has only shapes that postcard knows"));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_of_the_notes_do_not_change() {
+        let (sent, bytes) = (Instant(300), |note| postcard::to_allocvec(&note).expect("it can be written"));
+        assert_eq!(bytes(Note::Ping { sent }), [0, 0xAC, 2]);
+        assert_eq!(bytes(Note::Pong { sent, term: Term(7), has_leases: true }), [1, 0xAC, 2, 7, 1]);
+        assert_eq!(bytes(Note::Present), [2]);
+    }
+}
