@@ -24,12 +24,15 @@ use std::time::Duration;
 use rustix::time::{ClockId, clock_gettime};
 
 pub mod cluster;
+pub mod frame;
 #[cfg(feature = "cores")]
 pub mod noraft;
 pub mod ours;
 #[cfg(feature = "cores")]
 pub mod raft_rs;
+pub mod replica;
 pub mod table;
+pub mod tally;
 
 /// Entries between two compactions; as many are kept behind the applied one.
 pub const COMPACT_EVERY: u64 = 4_096;

@@ -13,7 +13,8 @@ use super::Entry;
 /// Entries in a shared block of memory. The disk, each follower and the state machine get the same block, and a clone copies
 /// no entry.
 ///
-/// A part of a run keeps the whole block in memory. The commands of a decoded run share a second block.
+/// A part of a run keeps the whole block in memory. The commands of a decoded run share a second block. If a log is cut within such a run, the
+/// commands that were cut off stay in memory as long as those before them: less than one append for each term.
 #[derive(Clone, Default)]
 pub struct Entries {
     /// None for an empty run, which needs no memory.

@@ -4,11 +4,13 @@ use std::process::ExitCode;
 
 use allocation_counter::measure;
 use bytes::Bytes;
-use raft_compare::cluster::Cluster;
+use raft_compare::cluster::{Cluster, Node};
 use raft_compare::ours::Ours;
+use raft_compare::replica::Host;
 use raft_compare::{ELECTION_TICKS, HEARTBEAT_TICKS, NEVER_TICKS};
 
 const USAGE: &str = "usage: work commit NODES WINDOW COUNT   so many proposals
+       work replica NODES WINDOW COUNT  the same with journals and state machines
        work tick NODES COUNT            so many ticks of each idle node
        work heartbeat NODES COUNT       so many rounds of heartbeats
 1 to 9 nodes, a window of 1 to 1024";
@@ -20,13 +22,21 @@ fn main() -> ExitCode {
     match (kind.as_str(), numbers.as_deref()) {
         ("commit", Ok(&[nodes @ 1..=9, window @ 1..=1_024, count])) => {
             let payload = Bytes::from(vec![7; 16]);
-            report(nodes, HEARTBEAT_TICKS, ELECTION_TICKS, |cluster| cluster.commit(count, &payload, window));
+            report::<Ours>(nodes, HEARTBEAT_TICKS, ELECTION_TICKS, |cluster| {
+                cluster.commit(count, &payload, window)
+            });
+        }
+        ("replica", Ok(&[nodes @ 1..=9, window @ 1..=1_024, count])) => {
+            let payload = Bytes::from_static(&[7; 16]);
+            report::<Host>(nodes, HEARTBEAT_TICKS, ELECTION_TICKS, |cluster| {
+                cluster.commit(count, &payload, window)
+            });
         }
         ("tick", Ok(&[nodes @ 1..=9, count])) => {
-            report(nodes, NEVER_TICKS / 3, NEVER_TICKS, |cluster| cluster.idle(count));
+            report::<Ours>(nodes, NEVER_TICKS / 3, NEVER_TICKS, |cluster| cluster.idle(count));
         }
         ("heartbeat", Ok(&[nodes @ 1..=9, count])) => {
-            report(nodes, 1, ELECTION_TICKS, |cluster| cluster.idle(count));
+            report::<Ours>(nodes, 1, ELECTION_TICKS, |cluster| cluster.idle(count));
         }
         _ => {
             eprintln!("{USAGE}");
@@ -36,7 +46,12 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-fn report(nodes: u64, heartbeat_ticks: u64, election_ticks: u64, work: impl FnOnce(&mut Cluster<Ours>)) {
+fn report<N: Node>(
+    nodes: u64,
+    heartbeat_ticks: u64,
+    election_ticks: u64,
+    work: impl FnOnce(&mut Cluster<N>),
+) {
     let mut cluster = Cluster::elected(nodes as usize, heartbeat_ticks, election_ticks);
     let before = cluster.messages;
     let allocations = measure(|| work(&mut cluster)).count_total;

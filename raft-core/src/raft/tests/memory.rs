@@ -81,3 +81,22 @@ fn entries_that_a_follower_acknowledges_while_they_are_read_back_are_freed() {
     load_all(&mut node);
     assert_eq!(node.raft.memory().read_back, 0);
 }
+
+#[test]
+fn the_log_keeps_the_block_of_a_decoded_append_only_with_all_its_commands() {
+    use crate::{Payload, wire};
+    let mut node = Solo::new(3, 3, &[]);
+    for terms in [&[3, 3][..], &[3, 3, 3, 3]] {
+        let envelope = node.envelope(2, crate::Boot(0), append(3, id(0, 0), terms, 0));
+        let decoded = wire::from_bytes(&wire::to_bytes(&envelope)).expect("it was encoded here");
+        let crate::message::Message::Append(sent) = decoded.message.clone() else { unreachable!() };
+        node.receive(decoded).expect("the append fits");
+        let place = |entry: &crate::Entry| {
+            if let Payload::Command(bytes) = &entry.payload { bytes.as_ptr_range() } else { unreachable!() }
+        };
+        assert_eq!(place(&sent.entries[0]).end, place(&sent.entries[1]).start);
+        assert!(node.raft.entries(Index(1)).eq(&sent.entries));
+        let shared = node.raft.entries(Index(1)).zip(&sent.entries).filter(|(a, b)| place(a) == place(b));
+        assert_eq!(shared.count(), if terms.len() == 2 { 2 } else { 0 });
+    }
+}

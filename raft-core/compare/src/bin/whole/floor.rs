@@ -4,11 +4,11 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use raft_compare::cpu_time;
+use raft_compare::tally::{Command, Tally};
 use raft_core::journal::JournalConfig;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::Load;
-use crate::tally::{Command, Tally};
 
 /// The CPU time to encode each command once. Each node checksums it, copies it into a file in memory, decodes it and applies it.
 pub fn run(load: &Load) -> Duration {

@@ -1,15 +1,13 @@
 //! `Replica` beside openraft: CPU time for a command, from its proposal to its reply and until all nodes have applied it.
 
 mod floor;
-mod frame;
-mod ours;
 mod peer;
-mod tally;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raft_compare::replica::{self, Load};
 use raft_compare::table::{Pairs, Samples, Unit, heading, json, line};
 
 const USAGE: &str =
@@ -21,33 +19,20 @@ With --floor, the first column is only the work on the bytes, without any Raft."
 /// Clones of a static payload count no references: the cheapest command for openraft, which clones where `Replica` decodes.
 static PAYLOAD: [u8; 256] = [7; 256];
 
-/// What one measurement does.
-struct Load {
-    nodes: usize,
-    payload: Bytes,
-    /// Commands without a reply, at most.
-    window: u64,
-    /// Commands before the measurement, to grow queues and buffers.
-    warm_up: u64,
-    commands: u64,
-    /// Messages are encoded and checksummed, and so is the log of openraft.
-    is_encoded: bool,
-}
-
 /// The CPU time of one side for a load.
 type Run = fn(&Load) -> Duration;
 
 fn main() -> ExitCode {
     let (mut quick, mut as_json, mut filter) = (false, false, String::new());
     let mut only: Option<Run> = None;
-    let (mut is_encoded, mut first) = (false, ours::run as Run);
+    let (mut is_encoded, mut is_floor) = (false, false);
     for argument in std::env::args().skip(1) {
         match argument.as_str() {
             "--quick" => quick = true,
             "--json" => as_json = true,
             "--encoded" => is_encoded = true,
-            "--floor" => first = floor::run,
-            ours::NAME => only = Some(ours::run),
+            "--floor" => is_floor = true,
+            replica::NAME => only = Some(replica::run),
             peer::NAME => only = Some(peer::run),
             other if other.starts_with('-') => {
                 eprintln!("{other}: not known\n{USAGE}");
@@ -56,12 +41,19 @@ fn main() -> ExitCode {
             _ => filter = argument,
         }
     }
+    if is_floor && (as_json || only.is_some()) {
+        eprintln!("--floor goes with neither --json nor one side\n{USAGE}");
+        return ExitCode::from(2);
+    }
+    let (title, first): (_, Run) =
+        if is_floor { ("no Raft  ", floor::run) } else { (replica::NAME, replica::run) };
     let repetitions = if quick { 3 } else { 15 };
     if !as_json && only.is_none() {
+        let messages = if is_encoded { "encoded" } else { "as values" };
         println!(
-            "CPU time; medians of {repetitions} pairs, one side right after the other (lowest to highest)"
+            "CPU time, with messages {messages}; medians of {repetitions} pairs, one side right after the other (lowest to highest)"
         );
-        println!("{}", heading(peer::NAME));
+        println!("{}", heading(peer::NAME).replace(replica::NAME, title));
     }
     for nodes in [3, 5] {
         for bytes in [16, 256] {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
+use raft_compare::tally::{Command, Tally};
 use raft_compare::{COMPACT_EVERY, cpu_time};
 use tokio::task::LocalSet;
 
@@ -19,7 +20,6 @@ use self::log::Log;
 use self::machine::Machine;
 use self::network::Network;
 use crate::Load;
-use crate::tally::{Command, Tally};
 
 pub const NAME: &str = "openraft";
 

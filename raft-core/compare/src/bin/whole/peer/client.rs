@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use futures_util::StreamExt;
+use raft_compare::tally::Command;
 
 use super::Raft;
 use crate::Load;
-use crate::tally::Command;
 
 /// Proposes the commands with these numbers, a window in each call, and checks their replies. The other side also gets the replies
 /// to a whole window before it proposes the next one.

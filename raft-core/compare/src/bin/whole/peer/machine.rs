@@ -8,9 +8,9 @@ use futures_util::{Stream, TryStreamExt};
 use openraft::EntryPayload;
 use openraft::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use raft_compare::tally::Tally;
 
 use super::Types;
-use crate::tally::Tally;
 
 pub type Snapshot = SnapshotOf<Types, Tally>;
 

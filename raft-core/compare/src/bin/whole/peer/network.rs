@@ -10,13 +10,13 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
+use raft_compare::frame;
+use raft_compare::tally::Tally;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::machine::Snapshot;
 use super::{Raft, Types};
-use crate::frame;
-use crate::tally::Tally;
 
 type Answer<T> = Result<T, RPCError<Types>>;
 

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 
 use openraft::alias::EntryOf;
+use raft_compare::frame;
 use raft_core::journal::JournalConfig;
 
 use super::Types;
-use crate::frame;
 
 pub struct Segments {
     /// The oldest first, each with its last index.

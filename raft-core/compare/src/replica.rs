@@ -3,19 +3,31 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_compare::cluster::{Cluster, Node};
-use raft_compare::ours::{TICK, config, recovered};
-use raft_compare::{COMPACT_EVERY, ELECTION_TICKS, HEARTBEAT_TICKS, cpu_time};
 use raft_core::journal::{Files, JournalConfig, perform};
 use raft_core::message::Envelope;
 use raft_core::replica::{Outcome, Replica, ReplicaAction, ReplicaConfig, StateMachine};
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::{Config, Configuration, Incarnation, Index, Instant, Member, NodeId};
 
+use crate::cluster::{Cluster, Node};
+use crate::ours::{TICK, config, recovered};
 use crate::tally::{Command, Tally};
-use crate::{Load, frame};
+use crate::{COMPACT_EVERY, ELECTION_TICKS, HEARTBEAT_TICKS, cpu_time, frame};
 
 pub const NAME: &str = "raft-core";
+
+/// What one measurement does.
+pub struct Load {
+    pub nodes: usize,
+    pub payload: Bytes,
+    /// Commands without a reply, at most.
+    pub window: u64,
+    /// Commands before the measurement, to grow queues and buffers.
+    pub warm_up: u64,
+    pub commands: u64,
+    /// Messages are encoded and checksummed, and so is the log of openraft.
+    pub is_encoded: bool,
+}
 
 /// The CPU time for the commands of a load.
 pub fn run(load: &Load) -> Duration {
@@ -35,7 +47,7 @@ pub fn run(load: &Load) -> Duration {
     spent
 }
 
-struct Host {
+pub struct Host {
     replica: Replica<Tally>,
     files: Files,
     /// The last message, if messages are encoded.
