@@ -362,7 +362,7 @@ mod tests {
         }
         assert!(expected.len() > 30, "{expected:?}");
         // The world of lasting faults tells its own story.
-        for rule in ["availability", "feed", "freshness", "succession"] {
+        for rule in ["availability", "feed", "freshness", "learner", "succession"] {
             expected.remove(rule);
         }
         for oracle in expected {
