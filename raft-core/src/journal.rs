@@ -58,6 +58,9 @@ pub use found_anew::{FoundAnewError, FoundedAnew, found_anew};
 pub use identity::initialise;
 pub use index::LoadPlan;
 pub use queue::Journal;
+#[cfg(feature = "groups")]
+#[doc(hidden)]
+pub use queue::shared::{SharedStart, SharedWrite, snapshot_serial};
 pub use recovery::Recovery;
 pub(crate) use scrub::{Cursor, LogFile};
 pub use scrub::{DamagedFile, ScrubJob, Scrubbed};

@@ -104,6 +104,9 @@ pub mod message;
 #[cfg(doc)]
 mod raft;
 pub mod replica;
+#[cfg(feature = "groups")]
+#[doc(hidden)]
+pub mod shared;
 pub mod snapshot;
 #[cfg(doc)]
 mod types;

@@ -46,6 +46,8 @@ mod reorder;
 mod role;
 mod rtt;
 mod sending;
+#[cfg(feature = "groups")]
+mod shared;
 mod short_queue;
 mod snapshot;
 mod snapshot_request;
@@ -212,6 +214,8 @@ impl Raft {
             idle_until: Instant(0),
             leads_idly: false,
             links: Vec::new(),
+            #[cfg(feature = "groups")]
+            present: None,
             stopped: None,
         };
         node.check_log()?;

@@ -27,6 +27,8 @@ mod request;
 mod room;
 mod scrub;
 pub mod sessions;
+#[cfg(feature = "groups")]
+mod shared;
 #[cfg(doc)]
 mod snapshots;
 #[cfg(not(doc))] // For programs of b2acc02: see `compat`.

@@ -23,6 +23,8 @@ mod link;
 mod links;
 mod numbers;
 mod parity;
+#[cfg(feature = "groups")]
+pub(crate) mod shared;
 
 use datagram::{Datagram, PREFIX_BYTES, PieceHeader};
 use joining::Joining;

@@ -3,6 +3,8 @@
 mod compaction;
 mod invariants;
 mod scrubbing;
+#[cfg(feature = "groups")]
+pub(super) mod shared;
 
 use alloc::collections::VecDeque;
 use alloc::string::String;
@@ -348,7 +350,7 @@ impl Journal {
     /// The next batch, unless one is under way, nothing is queued, or the journal is poisoned.
     #[must_use]
     pub fn poll_batch(&mut self) -> Option<Batch> {
-        if self.is_poisoned || self.under_way.is_some() {
+        if self.is_poisoned || self.under_way.is_some() || self.is_shared() {
             return None;
         }
         if self.queue.is_empty() {
@@ -558,6 +560,11 @@ impl Journal {
             |persist: &Persist| persist.write.truncate_from.is_some() || persist.write.install.is_some();
         let is_known = !self.is_poisoned && !self.queue.iter().any(replaces);
         is_known.then_some((self.newest, self.written_through, self.under_way.is_some()))
+    }
+
+    /// Whether it has no segment, since its writes go to a log of many groups.
+    fn is_shared(&self) -> bool {
+        cfg!(feature = "groups") && self.position.segment == 0
     }
 
     /// Whether an operation failed.

@@ -46,6 +46,10 @@ impl Raft {
 impl Node {
     /// The room of the link to a peer, if it has one.
     pub(super) fn room(&self, peer: Member) -> Option<u64> {
+        #[cfg(feature = "groups")]
+        if self.present.is_some() {
+            return Some(self.config.window_bytes_max);
+        }
         self.links.iter().find(|(member, _)| *member == peer).map(|(_, room)| *room)
     }
 }

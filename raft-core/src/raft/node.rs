@@ -45,6 +45,10 @@ pub(super) struct Node {
     pub(super) log: Log,
     /// The peers that have a link, each with its room: see `link.rs`.
     pub(super) links: Vec<(Member, u64)>,
+    /// At a host of many groups: the other nodes that it reaches. See `shared.rs`.
+    #[cfg(feature = "groups")]
+    #[serde(skip)]
+    pub(super) present: Option<Arc<[crate::types::NodeId]>>,
     pub(super) configurations: Configurations,
     /// The pre-votes since this node last knew a leader.
     pub(super) pre_votes: PreVotes,

@@ -103,7 +103,8 @@ impl Leader {
             return false;
         }
         let first = *self.quiet_from.get_or_insert(self.round.next());
-        node.is_quiet = self.peers.iter().all(|(_, peer)| peer.quiet >= first);
+        node.is_quiet =
+            self.peers.iter().all(|(member, peer)| peer.quiet >= first || node.does_without(*member));
         if node.is_quiet {
             self.lease.forget_rounds();
         }
@@ -125,7 +126,7 @@ impl Leader {
             && node.durability.log_durable() == last
             && !node.configuration().is_joint()
             && node.is_needed_voter()
-            && self.peers.iter().all(has_all)
+            && self.peers.iter().all(|peer| has_all(peer) || node.does_without(peer.0))
             && self.reads.len() == 0
             && self.change.is_none()
             && self.handover.is_none()
@@ -161,6 +162,12 @@ impl Node {
         }
         let to = Sender { member: to, boot: Boot(0) };
         self.hold(self.durability.nothing(), &to, Message::Wake(Wake { term: self.hard_state.term }));
+    }
+
+    /// A cluster by itself falls quiet only with all its members: nobody would notice the return of one.
+    #[cfg(not(feature = "groups"))]
+    pub(super) fn does_without(&self, _: Member) -> bool {
+        false
     }
 
     /// Whether nothing here needs the time.

@@ -259,8 +259,14 @@ impl Node {
 
     /// Whether the node waits for answers, or a present member has not answered yet. The others may be gone for ever.
     pub(super) fn must_recall(&self) -> bool {
-        let is_named = |member: &Member| self.configuration().names(*member);
+        let is_named = |member: &Member| self.configuration().names(*member) && !self.does_without(*member);
         self.is_recalling() || self.recall.as_ref().is_some_and(|recall| recall.pending.iter().any(is_named))
+    }
+
+    /// The members that have not answered.
+    #[cfg(feature = "groups")]
+    pub(super) fn unrecalled(&self) -> &[Member] {
+        self.recall.as_ref().map_or(&[], |recall| &recall.pending)
     }
 
     /// Repeats the questions that were not answered.

@@ -91,6 +91,11 @@ impl Backlog {
         self.entries.extend(entries.iter().cloned());
     }
 
+    #[cfg(feature = "groups")]
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.entries.shrink_to_fit();
+    }
+
     fn pop(&mut self) -> Option<Entry> {
         let entry = self.entries.pop_front()?;
         (self.bytes, self.unsynced) = (self.bytes - entry.size(), self.unsynced.saturating_add(entry.size()));

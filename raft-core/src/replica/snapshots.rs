@@ -116,8 +116,8 @@ impl<S: StateMachine> Replica<S> {
         Some(self.snapshot_action(due, Some(content)))
     }
 
-    /// The next snapshot to take: one is due or requested, and nothing prevents it.
-    pub(super) fn take_due_snapshot(&mut self) -> Option<DueSnapshot> {
+    /// A snapshot is due or requested, and nothing prevents it.
+    pub(super) fn startable_snapshot(&self) -> Option<(Form, LogId, Configuration)> {
         let form = self.wanted_snapshot()?;
         if self.snapshotting.is_some()
             || self.is_damaged
@@ -130,6 +130,12 @@ impl<S: StateMachine> Replica<S> {
         let last = self.raft.id_at(self.applied)?;
         let configuration =
             self.raft.configuration_at(self.applied).filter(|then| then.fits_snapshot())?.clone();
+        Some((form, last, configuration))
+    }
+
+    /// The next snapshot to take.
+    pub(super) fn take_due_snapshot(&mut self) -> Option<DueSnapshot> {
+        let (form, last, configuration) = self.startable_snapshot()?;
         self.snapshot_wanted = false;
         assert!(
             last.index >= self.raft.snapshot_last().index,

@@ -214,6 +214,15 @@ impl<Q> Tickets<Q> {
         }
     }
 
+    /// Frees all memory, if no request is open.
+    #[cfg(feature = "groups")]
+    pub(super) fn shrink_to_fit(&mut self) {
+        if self.open.len() == 0 {
+            let Tickets { issued, requests, repeats, .. } = *self;
+            *self = Tickets { issued, requests, repeats, ..Tickets::new(self.tickets_max) };
+        }
+    }
+
     /// A new ticket. It is not open before [`insert`](Tickets::insert).
     pub(super) fn issue(&mut self) -> Ticket {
         self.issued += 1;

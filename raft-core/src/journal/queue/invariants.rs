@@ -17,6 +17,8 @@ impl Journal {
     pub fn check_invariants(&self) -> Result<(), String> {
         let checked = if self.is_poisoned {
             check(self.is_idle(), "nothing is written after a failure")
+        } else if self.is_shared() {
+            self.check_queue().and_then(|()| self.snapshots.check_invariants())
         } else {
             self.check_batches().and_then(|()| self.check_queue()).and_then(|()| self.check_files())
         };

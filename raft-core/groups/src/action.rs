@@ -1,0 +1,100 @@
+//! What a node hands to its host.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+
+use raft_core::journal::Batch;
+use raft_core::message::Envelope;
+use raft_core::replica::{OutcomeOf, StateMachine, Ticket};
+use raft_core::shared::SharedStart;
+use raft_core::{ChangeId, ChangeOutcome, ClusterId, Member, RoleChange, Violation};
+
+use crate::error::Stop;
+use crate::job::Job;
+
+/// A group is a cluster. Its id is drawn when it is founded.
+pub type GroupId = ClusterId;
+
+/// Which replica this is. A node that joins a group again has another `member`, so name a store by both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Seat {
+    /// Its group.
+    pub group: GroupId,
+    /// Its node, and a number that was drawn with the replica.
+    pub member: Member,
+    /// What the host gave when it founded or joined the group, such as the number of a shard.
+    pub tag: u64,
+}
+
+/// Work and news for the host. New kinds of work become jobs, so a host may ignore a variant that it does not know.
+#[must_use]
+#[non_exhaustive]
+pub enum Action<S: StateMachine> {
+    /// Perform the operations in order; a file to remove may be missing. Then call `handle_batch_done` or `handle_disk_failed`.
+    Disk(Batch),
+    /// [Run](Job::run) it on any thread, beside all other work. Then call `handle_job`.
+    Job(Job<S>),
+    /// A request has ended. Each start of a replica numbers its tickets anew.
+    Reply(GroupId, Ticket, OutcomeOf<S>),
+    /// News of a group.
+    Event(GroupId, Event),
+}
+
+/// What has happened to this node's replica of a group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Event {
+    /// It is durable, and runs as this member.
+    Started(Member),
+    /// Its role, term or leader has changed.
+    RoleChanged(RoleChange),
+    /// A change that it has accepted has ended.
+    ChangeEnded(ChangeId, ChangeOutcome),
+    /// What [`enter`](crate::Groups::enter) has asked for is committed.
+    Entered,
+    /// It was a member, and is none any more. It stays until the host [removes](crate::Groups::remove) it.
+    Left,
+    /// The node of this member says that it has no such replica. Nothing is deleted because of that.
+    Missing(Member),
+    /// A message was dropped, since it breaks a rule.
+    Violation(Box<Violation>),
+    /// Some of its data is damaged or rolled back, as the text says. The other voters repair it.
+    Damaged(String),
+    /// It has stopped.
+    Stopped(Box<Stop>),
+    /// It is gone for good, with its files and its store.
+    Removed,
+}
+
+/// The state of a node as a whole.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Figures {
+    /// Replicas.
+    pub groups: usize,
+    /// Those that run.
+    pub running: usize,
+    /// Those that are quiet.
+    pub quiet: usize,
+    /// Those that lead.
+    pub leaders: usize,
+    /// What counts towards [`memory_bytes_max`](crate::Options::memory_bytes_max).
+    pub memory_bytes: u64,
+    /// Bytes of the log that some group needs.
+    pub live_bytes: u64,
+    /// Bytes of the log's files.
+    pub log_bytes: u64,
+    /// Messages of groups that were sent. Pings are none.
+    pub messages_sent: u64,
+}
+
+/// What the simulator's rules see between the replicas and the links.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub enum Tapped {
+    Started(Box<SharedStart>),
+    Ended(GroupId),
+    Sent(Envelope),
+    Delivered(Envelope),
+}

@@ -1,0 +1,153 @@
+//! Why a node does not start, a call is refused, or a replica has stopped.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use core::fmt;
+
+use raft_core::replica::StopReason;
+use raft_core::{ConfigError, Refused};
+
+use crate::action::GroupId;
+
+/// Why a directory can't be opened. Nothing in it was changed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OpenError {
+    /// The options can't work.
+    Options(ConfigError),
+    /// Both copies of the table are damaged at one place, or missing. It has the terms and votes of all groups.
+    #[non_exhaustive]
+    TableLost {
+        /// The first copy.
+        file: String,
+        /// The first lost byte.
+        offset: u64,
+    },
+    /// A file is of another node.
+    #[non_exhaustive]
+    Foreign {
+        /// The file.
+        file: String,
+        /// What shows that.
+        what: String,
+    },
+    /// An intact file is of a later version.
+    #[non_exhaustive]
+    Unsupported {
+        /// The file.
+        file: String,
+        /// What is not known.
+        what: String,
+    },
+    /// The disk has refused a read.
+    #[non_exhaustive]
+    Unreadable {
+        /// The file.
+        file: String,
+        /// The disk's error.
+        what: String,
+    },
+}
+
+impl fmt::Display for OpenError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            OpenError::Options(error) => error.fmt(f),
+            OpenError::TableLost { file, offset } => write!(
+                f,
+                "{file} and its copy are damaged or missing at byte {offset}; move the directory aside, and join the groups again"
+            ),
+            OpenError::Foreign { file, what } => {
+                write!(f, "{file}: {what}; give each node its own directory")
+            }
+            OpenError::Unsupported { file, what } => write!(
+                f,
+                "{file}: {what} is not known to this version; the data is intact: start the version that wrote it"
+            ),
+            OpenError::Unreadable { file, what } => {
+                write!(f, "{file} can't be read ({what}); check the disk and the permissions")
+            }
+        }
+    }
+}
+
+impl core::error::Error for OpenError {}
+
+/// Why a call for a group is refused. No other group is affected.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum GroupError {
+    /// This node has no replica of the group: it never had one, or that was removed.
+    Unknown(GroupId),
+    /// This node has a replica of the group already.
+    Exists(GroupId),
+    /// The replica does not run yet. A request puts it first in line.
+    Starting(GroupId),
+    /// The replica is being removed.
+    Removing(GroupId),
+    /// The replica has stopped.
+    Stopped(GroupId, Box<Stop>),
+    /// The replica may still be a member of its group.
+    StillMember(GroupId),
+    /// The replica has refused.
+    Refused(Refused),
+    /// The node has so many replicas, which is [`groups_max`](crate::Options::groups_max).
+    TooManyGroups(usize),
+    /// The disk has failed, and all replicas have stopped.
+    DiskFailed,
+}
+
+impl fmt::Display for GroupError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            GroupError::Unknown(group) => {
+                write!(f, "this node has no replica of the group {group}; ask a node that has one")
+            }
+            GroupError::Exists(group) => {
+                write!(f, "this node has a replica of the group {group}; use it, or remove it first")
+            }
+            GroupError::Starting(group) => {
+                write!(f, "the replica of the group {group} is starting; try again")
+            }
+            GroupError::Removing(group) => {
+                write!(f, "the replica of the group {group} is being removed; ask another node")
+            }
+            GroupError::Stopped(group, why) => {
+                write!(f, "the replica of the group {group} has stopped: {why}")
+            }
+            GroupError::StillMember(group) => write!(
+                f,
+                "the replica may be a member of the group {group}; change the members first, or force the removal"
+            ),
+            GroupError::Refused(refused) => refused.fmt(f),
+            GroupError::TooManyGroups(most) => {
+                write!(f, "this node has {most} replicas; raise groups_max, or take another node")
+            }
+            GroupError::DiskFailed => f.write_str("the disk has failed; restart the node to recover from it"),
+        }
+    }
+}
+
+impl core::error::Error for GroupError {}
+
+/// Why one replica has stopped. It stays so until it is restarted or removed, or its node starts again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Stop {
+    /// It has stopped itself.
+    Replica(StopReason),
+    /// Its log or its snapshot is damaged, and it is the only voter. What is left stays on the disk.
+    SoleVoterDamaged,
+    /// It can't start or read its log, or a job has [failed](crate::Job::fail).
+    Failed(String),
+}
+
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Stop::Replica(reason) => reason.fmt(f),
+            Stop::SoleVoterDamaged => f.write_str("its data is damaged, and no other voter has it; put back a missing file and restart the node, or remove the group"),
+            Stop::Failed(what) => write!(f, "{what}; mend that and restart the group, or remove this replica"),
+        }
+    }
+}

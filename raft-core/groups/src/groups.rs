@@ -1,0 +1,171 @@
+//! The replicas of one node: its events, its polls and its getters.
+
+mod calls;
+mod group;
+mod jobs;
+mod lifecycle;
+mod messages;
+mod moves;
+mod node;
+mod recovery;
+mod upkeep;
+mod writes;
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use raft_core::replica::{Replica, StateMachine};
+use raft_core::wire::LinkFigures;
+use raft_core::{Instant, NodeId};
+
+use self::group::Group;
+use self::node::Node;
+pub use self::recovery::Recovery;
+use self::upkeep::Upkeep;
+use crate::action::{Action, Figures, GroupId, Seat, Tapped};
+use crate::error::GroupError;
+
+/// All replicas of one node. [`Recovery`] makes it.
+///
+/// After any number of events and calls, a host takes [`poll_action`](Groups::poll_action) until there is none, and then
+/// [`poll_transmit`](Groups::poll_transmit). It calls [`tick`](Groups::tick) at [`next_tick`](Groups::next_tick). Each action may be
+/// performed the moment it is seen. The more events come between two rounds of polls, the more groups share a datagram and a sync.
+///
+/// Architecture Invariant: no message creates or removes a replica, and no caller chooses its identity. So a removed replica never
+/// returns, and there are no tombstones.
+pub struct Groups<S: StateMachine> {
+    groups: BTreeMap<GroupId, Box<Group<S>>>,
+    node: Node<S>,
+    upkeep: Upkeep,
+}
+
+impl<S: StateMachine> Groups<S> {
+    /// Names the other nodes. Groups know their members by [`NodeId`] alone: addresses and keys are the host's.
+    pub fn set_peers(&mut self, now: Instant, nodes: &[NodeId]) {
+        let node = &mut self.node;
+        node.advance(now);
+        let others: Vec<NodeId> = nodes.iter().copied().filter(|id| *id != node.id).collect();
+        node.peers.set(&others, &mut || node.dice.draw());
+        self.ping();
+    }
+
+    /// Takes the time. May be called at any moment.
+    pub fn tick(&mut self, now: Instant) {
+        self.node.advance(now);
+        self.keep_up();
+        while let Some((at, id)) = self.node.poll_timer() {
+            if let Some(group) = self.groups.get_mut(&id) {
+                group.handle_timer(&mut self.node, at);
+            }
+        }
+    }
+
+    /// When the next tick is needed: within a heartbeat interval.
+    #[must_use]
+    pub fn next_tick(&self) -> Instant {
+        let node = &self.node;
+        let links = node.peers.next_tick().filter(|_| !node.has_failed);
+        let at = links.into_iter().chain(node.next_timer()).fold(self.upkeep.due, Instant::min);
+        node.reading.plus(at.since(node.now))
+    }
+
+    /// The next action. Groups take turns, and a batch comes last, so that it has the writes of all.
+    #[must_use]
+    pub fn poll_action(&mut self) -> Option<Action<S>> {
+        loop {
+            if let Some(action) = self.node.out.pop_front() {
+                return Some(action);
+            }
+            if self.node.has_failed {
+                return None;
+            }
+            if core::mem::take(&mut self.node.is_set_back) {
+                self.distrust_disk();
+                continue;
+            }
+            match self.node.poll_ready() {
+                Some(id) => match self.groups.get_mut(&id) {
+                    Some(group) => group.take_turn(&mut self.node),
+                    None => self.node.end_turns(id),
+                },
+                None => return self.poll_collection().or_else(|| self.poll_batch()),
+            }
+        }
+    }
+
+    /// The next datagram to send, and its receiver. It may be lost, doubled or late.
+    #[must_use]
+    pub fn poll_transmit(&mut self, now: Instant) -> Option<(NodeId, &[u8])> {
+        let now = self.node.advance(now);
+        if self.node.has_failed { None } else { self.node.peers.poll_transmit(now) }
+    }
+
+    /// All replicas that are not being removed.
+    pub fn seats(&self) -> impl Iterator<Item = Seat> {
+        self.groups.values().filter(|group| !group.is_removed()).map(|group| group.seat)
+    }
+
+    /// A replica, for its getters. It is detached: [`inspect`](Groups::inspect) reaches its state.
+    ///
+    /// # Errors
+    /// It does not run.
+    pub fn replica(&self, group: GroupId) -> Result<&Replica<S>, GroupError> {
+        self.node.check_disk()?;
+        let group = self.groups.get(&group).ok_or(GroupError::Unknown(group))?;
+        group.replica().ok_or_else(|| group.refusal())
+    }
+
+    /// The other nodes that this one can work with now.
+    #[must_use]
+    pub fn present(&self) -> &[NodeId] {
+        &self.node.peers.present
+    }
+
+    /// What the link to each other node has measured.
+    pub fn links(&self) -> impl Iterator<Item = (NodeId, LinkFigures)> {
+        self.node.peers.figures()
+    }
+
+    /// Whether the disk has failed, in a batch or a job.
+    #[must_use]
+    pub fn has_failed(&self) -> bool {
+        self.node.has_failed
+    }
+
+    /// The state of the node as a whole. It looks at each group.
+    #[must_use]
+    pub fn figures(&self) -> Figures {
+        let (node, running) = (&self.node, || self.groups.values().filter_map(|group| group.replica()));
+        Figures {
+            groups: self.groups.len(),
+            running: running().count(),
+            quiet: running().filter(|replica| replica.raft().is_quiet()).count(),
+            leaders: node.leaders,
+            memory_bytes: node.memory.bytes,
+            live_bytes: node.log.live_bytes(),
+            log_bytes: node.log.file_bytes(),
+            messages_sent: node.peers.messages_sent,
+        }
+    }
+
+    /// What has happened since the last call. Nothing is kept before the first one.
+    #[doc(hidden)]
+    pub fn tap(&mut self) -> Vec<Tapped> {
+        self.node.tapped.replace(Vec::new()).unwrap_or_default()
+    }
+
+    /// Checks everything that must hold between two calls.
+    ///
+    /// # Errors
+    /// The broken rule: a defect of this crate.
+    #[doc(hidden)]
+    pub fn check_invariants(&self) -> Result<(), String> {
+        self.node.log.check_invariants()?;
+        if self.groups.values().map(|group| group.held).sum::<u64>() != self.node.memory.bytes {
+            return Err("the memory of the node is that of its groups".into());
+        }
+        self.groups.values().filter_map(|group| group.replica()).try_for_each(Replica::check_invariants)
+    }
+}

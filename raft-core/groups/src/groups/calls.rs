@@ -1,0 +1,133 @@
+//! The calls of a replica, by the id of its group.
+
+use alloc::boxed::Box;
+
+use raft_core::replica::{Applier, Replica, SessionId, SessionRequest, StateMachine, Ticket};
+use raft_core::{ChangeId, Instant, Limit, NodeId, Refused, Target};
+
+use super::Groups;
+use super::group::Group;
+use super::node::Node;
+use crate::action::GroupId;
+use crate::error::GroupError;
+use crate::memory::Use;
+
+/// Each call fails with a [`GroupError`] if the replica does not run. Each ticket ends in one [`Reply`](crate::Action::Reply).
+impl<S: StateMachine> Groups<S> {
+    /// See [`Replica::propose`]. If the node's memory is full, the reply is [`Limit::UncommittedBytes`].
+    pub fn propose(
+        &mut self,
+        now: Instant,
+        group: GroupId,
+        request: Option<SessionRequest>,
+        command: &S::Command,
+    ) -> Result<Ticket, GroupError> {
+        let (group, node) = self.find(now, group)?;
+        group.wake(node);
+        let Some(running) = group.phase.running() else { return Err(group.refusal()) };
+        let has_room = |bytes| node.memory.take(Use::Command, &mut group.held, bytes);
+        Ok(running.replica.propose_if(node.now, request, command, has_room))
+    }
+
+    /// See [`Replica::query`].
+    pub fn query(&mut self, now: Instant, group: GroupId, query: S::Query) -> Result<Ticket, GroupError> {
+        self.call(now, group, |replica, now| replica.query(now, query))
+    }
+
+    /// See [`Replica::open_session`].
+    pub fn open_session(&mut self, now: Instant, group: GroupId) -> Result<Ticket, GroupError> {
+        self.call(now, group, Replica::open_session)
+    }
+
+    /// See [`Replica::close_session`].
+    pub fn close_session(
+        &mut self,
+        now: Instant,
+        group: GroupId,
+        session: SessionId,
+    ) -> Result<Ticket, GroupError> {
+        self.call(now, group, |replica, now| replica.close_session(now, session))
+    }
+
+    /// See [`Replica::change_membership`].
+    pub fn change_membership(
+        &mut self,
+        now: Instant,
+        group: GroupId,
+        target: Target,
+    ) -> Result<ChangeId, GroupError> {
+        self.call(now, group, |replica, now| replica.change_membership(now, target))?
+            .map_err(GroupError::Refused)
+    }
+
+    /// See [`Replica::cancel_change`].
+    pub fn cancel_change(
+        &mut self,
+        now: Instant,
+        group: GroupId,
+        change: ChangeId,
+    ) -> Result<(), GroupError> {
+        self.call(now, group, |replica, now| replica.cancel_change(now, change))?.map_err(GroupError::Refused)
+    }
+
+    /// See [`Replica::transfer_leadership`]. [Balancing](crate::Options::balances_leaders) may undo it.
+    pub fn transfer_leadership(
+        &mut self,
+        now: Instant,
+        group: GroupId,
+        to: Option<NodeId>,
+    ) -> Result<(), GroupError> {
+        self.call(now, group, |replica, now| replica.transfer_leadership(now, to))?
+            .map_err(GroupError::Refused)
+    }
+
+    /// See [`Replica::take_snapshot`].
+    pub fn take_snapshot(&mut self, now: Instant, group: GroupId) -> Result<(), GroupError> {
+        self.call(now, group, |replica, _| replica.take_snapshot())
+    }
+
+    /// Calls `inspect` in a job, between two batches of commands: for a stale read, a backup, or the sync of a store. It wakes no group. If the
+    /// replica ends before, `inspect` is dropped.
+    pub fn inspect(
+        &mut self,
+        now: Instant,
+        group: GroupId,
+        inspect: impl FnOnce(&mut Applier<S>) + Send + 'static,
+    ) -> Result<(), GroupError> {
+        let (group, node) = self.find(now, group)?;
+        let Some(running) = group.wake(node) else { return Err(group.refusal()) };
+        if running.replica.is_damaged()
+            || running.replica.applied() < running.replica.raft().snapshot_last().index
+        {
+            return Err(group.refusal());
+        }
+        if running.inspections.len() >= node.options.replica.tickets_max {
+            return Err(GroupError::Refused(Refused::Busy(Limit::Tickets)));
+        }
+        running.inspections.push(Box::new(inspect));
+        Ok(())
+    }
+
+    pub(super) fn call<T>(
+        &mut self,
+        now: Instant,
+        group: GroupId,
+        call: impl FnOnce(&mut Replica<S>, Instant) -> T,
+    ) -> Result<T, GroupError> {
+        let (group, node) = self.find(now, group)?;
+        match group.wake(node) {
+            Some(running) => Ok(call(&mut running.replica, node.now)),
+            None => Err(group.refusal()),
+        }
+    }
+
+    pub(super) fn find(
+        &mut self,
+        now: Instant,
+        group: GroupId,
+    ) -> Result<(&mut Group<S>, &mut Node<S>), GroupError> {
+        self.node.advance(now);
+        self.node.check_disk()?;
+        Ok((self.groups.get_mut(&group).ok_or(GroupError::Unknown(group))?, &mut self.node))
+    }
+}

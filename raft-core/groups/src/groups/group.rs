@@ -1,0 +1,227 @@
+//! One replica among many, and its turn.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::mem;
+
+use raft_core::replica::{ActionOf, Applier, LoadJob, Replica, ReplicaAction, StateMachine};
+use raft_core::{Instant, Wanted};
+
+use super::lifecycle::Phase;
+use super::moves::Moves;
+use super::node::Node;
+use crate::action::{Action, Event, Seat, Tapped};
+use crate::job::{Inspection, Job, Task};
+use crate::log::Slot;
+use crate::memory::Use;
+
+/// After so many actions a group goes to the end of the line.
+const TURN_ACTIONS_MAX: usize = 64;
+
+pub(super) struct Group<S: StateMachine> {
+    pub(super) seat: Seat,
+    pub(super) slot: Slot,
+    pub(super) phase: Phase<S>,
+    /// Its jobs and batches under way. A replica starts again, or its files go, only when there is none.
+    pub(super) pending: u32,
+    /// The serials of its snapshot files.
+    pub(super) files: Vec<u64>,
+    /// Its part of the node's memory, and how much of that its loads have.
+    pub(super) held: u64,
+    pub(super) loading: u64,
+    pub(super) moves: Moves,
+    /// It was there when the node started, and nothing has shown a rollback since.
+    pub(super) is_from_disk: bool,
+    /// It is in the line for a batch.
+    pub(super) is_writer: bool,
+    is_ready: bool,
+    is_leader: bool,
+    timer: Option<Instant>,
+}
+
+pub(super) struct Running<S: StateMachine> {
+    pub(super) replica: Box<Replica<S>>,
+    /// None while a job has it.
+    pub(super) applier: Option<Box<Applier<S>>>,
+    pub(super) inspections: Vec<Inspection<S>>,
+    /// Inspections and work alternate.
+    was_inspected: bool,
+    /// Pieces of its snapshot that wait for the turn to send.
+    chunks: Vec<LoadJob>,
+}
+
+impl<S: StateMachine> Running<S> {
+    pub(super) fn new(replica: Box<Replica<S>>, applier: Box<Applier<S>>) -> Running<S> {
+        Running {
+            replica,
+            applier: Some(applier),
+            inspections: Vec::new(),
+            was_inspected: false,
+            chunks: Vec::new(),
+        }
+    }
+
+    /// The next task for the state machine. The turn for a snapshot comes before the freeze, since an image may be a copy of the state.
+    fn poll_task(&mut self, take_turn: impl FnOnce() -> bool) -> Option<Task<S>> {
+        self.applier.as_ref()?;
+        let (replica, is_awaited) = (&mut self.replica, !self.inspections.is_empty());
+        let work = if is_awaited && !self.was_inspected {
+            None
+        } else if replica.wants_snapshot() && take_turn() {
+            replica.poll_work()
+        } else {
+            replica.poll_work_without_snapshot()
+        };
+        let applier = self.applier.take_if(|_| work.is_some() || is_awaited)?;
+        self.was_inspected = work.is_none();
+        Some(match work {
+            Some(work) => Task::Work(applier, work),
+            None => Task::Inspect(applier, mem::take(&mut self.inspections)),
+        })
+    }
+}
+
+impl<S: StateMachine> Group<S> {
+    pub(super) fn new(seat: Seat, slot: Slot, phase: Phase<S>) -> Group<S> {
+        let (pending, files, held, loading, moves, is_from_disk, is_writer, is_ready, is_leader, timer) =
+            Default::default();
+        Group {
+            seat,
+            slot,
+            phase,
+            pending,
+            files,
+            held,
+            loading,
+            moves,
+            is_from_disk,
+            is_writer,
+            is_ready,
+            is_leader,
+            timer,
+        }
+    }
+
+    pub(super) fn replica(&self) -> Option<&Replica<S>> {
+        if let Phase::Running(running) = &self.phase { Some(&running.replica) } else { None }
+    }
+
+    /// The group gets a turn.
+    pub(super) fn touch(&mut self, node: &mut Node<S>) {
+        if !mem::replace(&mut self.is_ready, true) {
+            node.ready.push_back(self.seat.group);
+        }
+    }
+
+    /// The replica, for an event. It first learns who is present, and gets a turn afterwards. One that waits for its start goes first.
+    pub(super) fn wake(&mut self, node: &mut Node<S>) -> Option<&mut Running<S>> {
+        self.touch(node);
+        if let Phase::Waiting { is_urgent } = &mut self.phase {
+            *is_urgent = true;
+        }
+        let running = self.phase.running()?;
+        running.replica.handle_presence(node.now, &node.peers.present);
+        Some(running)
+    }
+
+    pub(super) fn handle_timer(&mut self, node: &mut Node<S>, at: Instant) {
+        if self.timer.take_if(|set| *set == at).is_some()
+            && let Some(running) = self.wake(node)
+        {
+            running.replica.tick(node.now);
+            self.ask_to_enter(node);
+        }
+    }
+
+    pub(super) fn begin_job(&mut self, node: &mut Node<S>, task: Task<S>) {
+        let job = Job::new(Some((self.seat, self.slot)), task);
+        self.pending += 1;
+        self.loading += job.0.bytes;
+        node.out.push_back(Action::Job(job));
+    }
+
+    pub(super) fn take_turn(&mut self, node: &mut Node<S>) {
+        self.is_ready = false;
+        let Some(running) = self.phase.running() else { return self.go_on(node) };
+        running.replica.handle_presence(node.now, &node.peers.present);
+        for _ in 0..TURN_ACTIONS_MAX {
+            match self.phase.running().and_then(|running| running.replica.poll_action()) {
+                Some(action) => self.perform(node, action),
+                None => return self.end_turn(node),
+            }
+        }
+        self.touch(node);
+    }
+
+    pub(super) fn perform(&mut self, node: &mut Node<S>, action: ActionOf<S>) {
+        let id = self.seat.group;
+        match action {
+            ReplicaAction::Send(envelope) => {
+                node.peers.send(&envelope);
+                node.tap(|| Tapped::Sent(envelope));
+            }
+            ReplicaAction::Reply(ticket, outcome) => node.out.push_back(Action::Reply(id, ticket, outcome)),
+            ReplicaAction::RoleChanged(change) => node.tell(id, Event::RoleChanged(change)),
+            ReplicaAction::ChangeEnded(change, outcome) => node.tell(id, Event::ChangeEnded(change, outcome)),
+            ReplicaAction::Receive(job) => self.begin_job(node, Task::Receive(job.ops)),
+            ReplicaAction::TakeSnapshot(job) => {
+                node.writing.keep(id);
+                self.begin_job(node, Task::Snapshot(Box::new(job)));
+            }
+            ReplicaAction::Load(job) => match (&job.request().wanted, self.phase.running()) {
+                (Wanted::Entries { .. }, _) => self.load(node, job.request().clone()),
+                (Wanted::Chunk { .. }, Some(running)) => running.chunks.push(job),
+                (Wanted::Chunk { .. }, None) => {}
+            },
+            ReplicaAction::Disk(_) | ReplicaAction::RestoreSnapshot(_) => {
+                unreachable!("a detached replica on a shared log has no such action")
+            }
+        }
+    }
+
+    /// The replica has no further action.
+    fn end_turn(&mut self, node: &mut Node<S>) {
+        let (id, now, Some(running)) = (self.seat.group, node.now, self.phase.running()) else { return };
+        if let Some(reason) = running.replica.stopped().cloned() {
+            return self.handle_stop(node, reason);
+        }
+        let task = running.poll_task(|| node.writing.take(now, id));
+        let may_send = !running.chunks.is_empty() && node.sending.take(now, id);
+        let chunks = if may_send { mem::take(&mut running.chunks) } else { Vec::new() };
+        let replica = &mut running.replica;
+        if replica.raft().is_quiet() || node.memory.common(Use::Cache) == 0 {
+            replica.shrink_to_fit();
+        }
+        let raft = replica.raft();
+        let is_led = || {
+            raft.is_leader() || raft.leader().is_some_and(|leader| node.peers.present.contains(&leader.id))
+        };
+        node.waking.end_if(id, || {
+            raft.is_quiet()
+                || (is_led() && replica.applied() == raft.standing().last.index)
+                || raft.is_outside()
+        });
+        node.writing.end_if(id, || !replica.is_taking_snapshot() && !replica.wants_snapshot());
+        node.sending.end_if(id, || !raft.is_sending_snapshot());
+        node.receiving.end_if(id, || !raft.is_receiving_snapshot());
+        if replica.has_write() && !mem::replace(&mut self.is_writer, true) {
+            node.writes.line.push_back(id);
+        }
+        let asks_again = self.moves.advance(node, raft);
+        if let Some(at) = replica.next_tick().into_iter().chain(asks_again).min() {
+            node.set_timer(id, &mut self.timer, at);
+        }
+        self.count(node);
+        task.into_iter().for_each(|task| self.begin_job(node, task));
+        chunks.into_iter().for_each(|job| self.begin_job(node, Task::LoadChunk(Box::new(job))));
+    }
+
+    /// Tells the node what the group adds to its sums.
+    pub(super) fn count(&mut self, node: &mut Node<S>) {
+        let (held, leads) =
+            self.replica().map_or((0, false), |replica| (replica.held_bytes(), replica.raft().is_leader()));
+        node.memory.count(&mut self.held, held + self.loading);
+        node.leaders =
+            node.leaders + usize::from(leads) - usize::from(mem::replace(&mut self.is_leader, leads));
+    }
+}

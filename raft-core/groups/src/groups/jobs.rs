@@ -1,0 +1,153 @@
+//! The results of jobs, and reads of the log.
+
+use alloc::boxed::Box;
+use alloc::format;
+
+use raft_core::replica::StateMachine;
+use raft_core::{Instant, LoadRequest, Loaded, LogId, Wanted};
+
+use super::Groups;
+use super::group::{Group, Running};
+use super::lifecycle::Phase;
+use super::node::Node;
+use crate::action::{Action, Event, Tapped};
+use crate::error::Stop;
+use crate::job::{Done, Job, Parts, Task};
+use crate::log::Reading;
+use crate::memory::Use;
+
+impl<S: StateMachine> Groups<S> {
+    /// Takes a job back. One that was not run has failed.
+    ///
+    /// # Panics
+    /// If it is of another node, or of an earlier start of this one.
+    pub fn handle_job(&mut self, now: Instant, job: Job<S>) {
+        self.node.advance(now);
+        let Parts { of, task, bytes, effects, .. } = *job.0;
+        let done = if let Task::Done(done) = task {
+            done
+        } else {
+            Done::Failed("the host has not run a job".into())
+        };
+        if self.node.has_failed {
+            return;
+        }
+        if let Done::Read(_, reading) = &done {
+            self.find_damage(reading);
+        }
+        let (seat, slot, done) = match (of, done) {
+            (None, Done::Read(_, reading)) => return self.handle_collected(reading),
+            (Some((seat, slot)), done) if effects.disk_error.is_none() => (seat, slot, done),
+            _ => return self.handle_disk_failed(now),
+        };
+        let node = &mut self.node;
+        if let Done::Removed = done {
+            self.groups.remove(&seat.group);
+            node.memory.groups = self.groups.len();
+            node.log.forget(slot);
+            return node.tell(seat.group, Event::Removed);
+        }
+        let group = self.groups.get_mut(&seat.group).expect("a group stays until its jobs are done");
+        group.pending -= 1;
+        for (serial, is_created) in effects.files {
+            group.files.retain(|known| *known != serial);
+            group.files.extend(is_created.then_some(serial));
+        }
+        group.touch(node);
+        group.handle_done(node, done);
+        if bytes > 0 {
+            group.loading -= bytes;
+            group.count(node);
+        }
+    }
+
+    fn find_damage(&mut self, reading: &Reading) {
+        let hit = self.node.log.handle_read(reading);
+        for group in self.groups.values_mut().take_while(|_| !hit.is_empty()) {
+            if let Ok(at) = hit.binary_search_by_key(&group.slot, |(slot, ..)| *slot) {
+                let (_, file, offset) = &hit[at];
+                group.handle_damage(&mut self.node, format!("{file} is damaged at or after byte {offset}"));
+            }
+        }
+    }
+
+    pub(super) fn poll_collection(&mut self) -> Option<Action<S>> {
+        if self.upkeep.is_collection_put_off {
+            return None;
+        }
+        self.node.log.poll_collection().map(|reading| Action::Job(Job::new(None, Task::Read(None, reading))))
+    }
+
+    fn handle_collected(&mut self, reading: Reading) {
+        self.upkeep.is_collection_put_off = reading.refused.is_some();
+        self.node.log.handle_collected(reading);
+    }
+}
+
+impl<S: StateMachine> Group<S> {
+    fn handle_done(&mut self, node: &mut Node<S>, done: Done<S>) {
+        let (id, now) = (self.seat.group, node.now);
+        match (&mut self.phase, done) {
+            (Phase::Running(running), Done::Worked(applier, worked)) => {
+                running.applier = Some(applier);
+                worked.into_iter().for_each(|worked| running.replica.handle_worked(now, worked));
+            }
+            (Phase::Running(running), Done::Written(written)) => {
+                node.writing.end_if(id, || true);
+                running.replica.handle_snapshot_written(now, &written);
+            }
+            (Phase::Running(running), Done::Received) => running.replica.handle_receive_done(now),
+            (Phase::Running(running), Done::Chunk(outcome)) => running.replica.handle_loaded(now, *outcome),
+            (Phase::Running(_), Done::Read(Some(request), reading)) => {
+                self.handle_loaded(node, *request, &reading)
+            }
+            (Phase::Starting, Done::Started(mut replica, applier)) => {
+                replica.begin_at(now);
+                self.phase = Phase::Running(Running::new(replica, applier));
+                if let Some(tapped) = &mut node.tapped {
+                    tapped.extend(node.log.start(self.slot).map(|start| Tapped::Started(Box::new(start))));
+                }
+                node.tell(id, Event::Started(self.seat.member));
+            }
+            (Phase::Starting, Done::SnapshotDamaged(what)) => {
+                if !node.log.lose_snapshot(self.slot) {
+                    self.stop(node, Stop::SoleVoterDamaged);
+                }
+                self.handle_damage(node, what);
+            }
+            (Phase::Starting | Phase::Running(_), Done::Failed(what)) => self.stop(node, Stop::Failed(what)),
+            (Phase::Cleaning, Done::Failed(what)) => {
+                node.tell(id, Event::Stopped(Box::new(Stop::Failed(what))))
+            }
+            // The replica that wanted it has ended.
+            _ => {}
+        }
+    }
+
+    /// Reads entries back: one run at least, and otherwise as many as the node has room for.
+    pub(super) fn load(&mut self, node: &mut Node<S>, request: LoadRequest) {
+        let Wanted::Entries { from, through, term_starts, bytes_max } = &request.wanted else { return };
+        let room = node.memory.room(Use::Replication, self.held).min(*bytes_max);
+        let first = term_starts.first().map(|start| LogId { term: start.term, index: *from });
+        match (
+            first.and_then(|first| node.log.plan_load(self.slot, first, *through, room)),
+            self.phase.running(),
+        ) {
+            (Some(reading), _) => self.begin_job(node, Task::Read(Some(Box::new(request)), reading)),
+            (None, Some(running)) => running.replica.handle_read_back(node.now, request, Loaded::Gone),
+            (None, None) => {}
+        }
+    }
+
+    fn handle_loaded(&mut self, node: &mut Node<S>, request: LoadRequest, reading: &Reading) {
+        let Wanted::Entries { from, through, bytes_max, .. } = request.wanted else { return };
+        let entries = reading.entries(from, through, bytes_max);
+        if let Some((file, what)) = &reading.refused {
+            self.stop(node, Stop::Failed(format!("{file} can't be read: {what}")));
+        } else if entries.is_empty() {
+            self.load(node, request); // Collection has moved them meanwhile, or they are discarded.
+        } else if let Some(running) = self.phase.running() {
+            running.replica.handle_read_back(node.now, request, Loaded::Entries(entries));
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! How a replica is made, starts, stops and is removed.
+//!
+//! ```text
+//! found, join, recovery ──> Waiting ──> Starting ──> Running ──> Stopped
+//!                              ^── damage, restart ─────┴───────────┘        any ──> Removed ──> Cleaning
+//! ```
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use core::mem;
+
+use raft_core::replica::{StateMachine, StopReason};
+use raft_core::{ClusterId, Epoch, FeatureLevel, Identity, Incarnation, Instant, Member};
+
+use super::Groups;
+use super::group::{Group, Running};
+use super::node::Node;
+use crate::action::{Action, Event, GroupId, Seat, Tapped};
+use crate::error::{GroupError, Stop};
+use crate::job::{Start, Task};
+
+pub(super) enum Phase<S: StateMachine> {
+    /// For its row to be durable, for the jobs of its last start, and for its turn.
+    Waiting {
+        is_urgent: bool,
+    },
+    Starting,
+    Running(Running<S>),
+    Stopped(Box<Stop>),
+    /// It waits for its row to be durable, and for its jobs.
+    Removed,
+    /// A job removes its files and its store, or has failed to.
+    Cleaning,
+}
+
+impl<S: StateMachine> Phase<S> {
+    pub(super) fn running(&mut self) -> Option<&mut Running<S>> {
+        if let Phase::Running(running) = self { Some(running) } else { None }
+    }
+}
+
+impl<S: StateMachine> Groups<S> {
+    /// Founds a group whose only voter is this node. It survives a crash from [`Event::Started`] on. `tag` is kept for the host.
+    ///
+    /// # Errors
+    /// [`GroupError::TooManyGroups`].
+    pub fn found(&mut self, now: Instant, tag: u64) -> Result<GroupId, GroupError> {
+        let group = ClusterId(self.node.dice.draw());
+        self.create(now, group, tag, Some(self.node.options.replica.raft.feature_level)).map(|()| group)
+    }
+
+    /// Makes an empty replica of a group that other nodes have. [`Event::Started`] names it. It becomes a member by
+    /// [`enter`](Groups::enter), or by [`change_membership`](Groups::change_membership) at the leader.
+    ///
+    /// # Errors
+    /// [`GroupError::Exists`], [`GroupError::Removing`] or [`GroupError::TooManyGroups`].
+    pub fn join(&mut self, now: Instant, group: GroupId, tag: u64) -> Result<(), GroupError> {
+        self.create(now, group, tag, None)
+    }
+
+    fn create(
+        &mut self,
+        now: Instant,
+        id: GroupId,
+        tag: u64,
+        founded_at: Option<FeatureLevel>,
+    ) -> Result<(), GroupError> {
+        let node = &mut self.node;
+        node.advance(now);
+        node.check_disk()?;
+        if let Some(group) = self.groups.get(&id) {
+            return Err(if group.is_removed() { GroupError::Removing(id) } else { GroupError::Exists(id) });
+        }
+        if self.groups.len() >= node.options.groups_max {
+            return Err(GroupError::TooManyGroups(self.groups.len()));
+        }
+        let member = Member { id: node.id, incarnation: Incarnation(node.dice.draw()) };
+        let slot = node.log.create(Identity { cluster: id, epoch: Epoch(0), member }, tag, founded_at);
+        let mut group = Group::new(Seat { group: id, member, tag }, slot, Phase::Waiting { is_urgent: true });
+        group.await_row(node);
+        self.groups.insert(id, Box::new(group));
+        node.memory.groups = self.groups.len();
+        Ok(())
+    }
+
+    /// Removes a replica that is no member, with its log, its snapshots and its store. Ends in [`Event::Removed`].
+    ///
+    /// # Errors
+    /// [`GroupError::StillMember`], or the replica does not run, and so can't tell.
+    pub fn remove(&mut self, now: Instant, group: GroupId) -> Result<(), GroupError> {
+        match self.call(now, group, |replica, _| replica.raft().is_outside()) {
+            Ok(true) | Err(GroupError::Removing(_)) => self.force_remove(now, group),
+            Ok(false) => Err(GroupError::StillMember(group)),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Removes any replica. **To its group that is a lost disk**: if it is done to most voters, the group has ended.
+    ///
+    /// # Errors
+    /// [`GroupError::Unknown`].
+    pub fn force_remove(&mut self, now: Instant, group: GroupId) -> Result<(), GroupError> {
+        let (group, node) = self.find(now, group)?;
+        if !group.is_removed() || group.pending == 0 {
+            group.halt(node, Phase::Removed);
+            node.log.remove(group.slot);
+            group.await_row(node);
+        }
+        Ok(())
+    }
+
+    /// Starts one replica again from the disk, with a new state machine. Ends in [`Event::Started`] or [`Event::Stopped`].
+    ///
+    /// # Errors
+    /// [`GroupError::Unknown`] or [`GroupError::Removing`].
+    pub fn restart(&mut self, now: Instant, group: GroupId) -> Result<(), GroupError> {
+        let (group, node) = self.find(now, group)?;
+        if group.is_removed() {
+            return Err(group.refusal());
+        }
+        group.restart(node, true);
+        Ok(())
+    }
+
+    /// An operation of a batch has failed. From here on the node sends and writes nothing; open requests still get their replies.
+    pub fn handle_disk_failed(&mut self, now: Instant) {
+        let node = &mut self.node;
+        node.advance(now);
+        node.has_failed = true;
+        for group in self.groups.values_mut().filter(|group| !group.is_removed()) {
+            group.halt(node, Phase::Stopped(Box::new(Stop::Replica(StopReason::DiskFailed))));
+        }
+        node.out.retain(|action| !matches!(action, Action::Disk(_) | Action::Job(_)));
+    }
+
+    /// One group has found a rollback. The others were on the same disk, and their witnesses may be down.
+    pub(super) fn distrust_disk(&mut self) {
+        for group in self.groups.values_mut() {
+            if mem::take(&mut group.is_from_disk) && !group.is_removed() && self.node.log.abstain(group.slot)
+            {
+                group.handle_damage(
+                    &mut self.node,
+                    "another group has found that the directory was rolled back".into(),
+                );
+            }
+        }
+    }
+}
+
+impl<S: StateMachine> Group<S> {
+    pub(super) fn is_removed(&self) -> bool {
+        matches!(self.phase, Phase::Removed | Phase::Cleaning)
+    }
+
+    /// Why the replica does not run.
+    pub(super) fn refusal(&self) -> GroupError {
+        match &self.phase {
+            Phase::Waiting { .. } | Phase::Starting | Phase::Running(_) => {
+                GroupError::Starting(self.seat.group)
+            }
+            Phase::Stopped(why) => GroupError::Stopped(self.seat.group, why.clone()),
+            Phase::Removed | Phase::Cleaning => GroupError::Removing(self.seat.group),
+        }
+    }
+
+    /// The turn of a replica that does not run.
+    pub(super) fn go_on(&mut self, node: &mut Node<S>) {
+        match self.phase {
+            _ if self.pending > 0 => {}
+            Phase::Waiting { is_urgent } if is_urgent || node.waking.take(node.now, self.seat.group) => {
+                let Some(disk) = node.log.start(self.slot) else {
+                    return self.stop(node, Stop::SoleVoterDamaged);
+                };
+                let (config, files, seed) =
+                    (node.options.replica.clone(), self.files.clone(), node.dice.draw());
+                self.phase = Phase::Starting;
+                self.begin_job(node, Task::Start(Box::new(Start { disk, config, files, seed })));
+            }
+            Phase::Removed => {
+                self.phase = Phase::Cleaning;
+                self.begin_job(node, Task::Remove(self.files.clone()));
+            }
+            Phase::Waiting { .. }
+            | Phase::Starting
+            | Phase::Running(_)
+            | Phase::Stopped(_)
+            | Phase::Cleaning => node.end_turns(self.seat.group),
+        }
+    }
+
+    /// Ends the replica, if it runs, as a crash would. Its requests get their replies.
+    fn halt(&mut self, node: &mut Node<S>, next: Phase<S>) {
+        if let Phase::Running(Running { mut replica, .. }) = mem::replace(&mut self.phase, next) {
+            replica.handle_disk_failed(node.now);
+            while let Some(action) = replica.poll_action() {
+                self.perform(node, action);
+            }
+            node.tap(|| Tapped::Ended(self.seat.group));
+        }
+        self.moves.forget_change();
+        self.count(node);
+        node.end_turns(self.seat.group);
+    }
+
+    pub(super) fn stop(&mut self, node: &mut Node<S>, why: Stop) {
+        self.halt(node, Phase::Stopped(Box::new(why.clone())));
+        node.tell(self.seat.group, Event::Stopped(Box::new(why)));
+    }
+
+    fn restart(&mut self, node: &mut Node<S>, is_urgent: bool) {
+        self.halt(node, Phase::Waiting { is_urgent });
+        node.log.restart(self.slot);
+        self.await_row(node);
+    }
+
+    /// The log has changed its record of this replica.
+    pub(super) fn handle_damage(&mut self, node: &mut Node<S>, what: String) {
+        node.tell(self.seat.group, Event::Damaged(what));
+        if !self.is_removed() && !matches!(self.phase, Phase::Stopped(_)) {
+            self.restart(node, false);
+        }
+    }
+
+    /// The replica has stopped itself.
+    pub(super) fn handle_stop(&mut self, node: &mut Node<S>, reason: StopReason) {
+        if let StopReason::SetBack { witness } = reason {
+            node.is_set_back |= mem::take(&mut self.is_from_disk);
+            self.handle_damage(
+                node,
+                alloc::format!("the directory was rolled back: {witness} has heard more than it holds"),
+            );
+        } else if reason == StopReason::Damaged {
+            self.restart(node, false); // The start checks the snapshot.
+        } else {
+            self.stop(node, Stop::Replica(reason));
+        }
+    }
+}

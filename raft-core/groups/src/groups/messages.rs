@@ -1,0 +1,95 @@
+//! What arrives from other nodes, and what follows when one goes or comes.
+
+use alloc::boxed::Box;
+use core::mem;
+
+use raft_core::message::{Envelope, Message};
+use raft_core::replica::StateMachine;
+use raft_core::wire::WireError;
+use raft_core::{Entry, Instant, Member, NodeId};
+
+use super::Groups;
+use super::group::Group;
+use super::node::Node;
+use crate::action::{Event, Tapped};
+use crate::memory::Use;
+use crate::peers::{Arrival, Note};
+
+impl<S: StateMachine> Groups<S> {
+    /// Takes a datagram. The transport has proof of its sender.
+    ///
+    /// # Errors
+    /// The datagram, or a message that it completes, is invalid and already discarded. Count the error and go on.
+    pub fn handle_datagram(&mut self, now: Instant, from: NodeId, datagram: &[u8]) -> Result<(), WireError> {
+        let now = self.node.advance(now);
+        if self.node.has_failed {
+            return Ok(());
+        }
+        let mut arrivals = mem::take(&mut self.node.arrivals);
+        let result = self.node.peers.handle_datagram(now, from, datagram, &mut arrivals);
+        self.review_presence();
+        let node = &mut self.node;
+        if !node.peers.present.contains(&from) {
+            arrivals.clear();
+        }
+        for arrival in arrivals.drain(..) {
+            match arrival {
+                Arrival::Envelope(envelope) => match self.groups.get_mut(&envelope.cluster) {
+                    Some(group) if group.seat.member == envelope.to => group.handle_envelope(node, envelope),
+                    Some(_) | None => {
+                        node.peers.send_note(from, envelope.cluster, envelope.to.incarnation, Note::Missing)
+                    }
+                },
+                Arrival::Note(id, incarnation, note) => {
+                    if let Some(group) = self.groups.get_mut(&id) {
+                        group.handle_note(node, Member { id: from, incarnation }, note);
+                    }
+                }
+            }
+        }
+        node.arrivals = arrivals;
+        result
+    }
+
+    /// Groups that are awake learn of a change at once. Quiet ones wait for a turn if it concerns them, and else for their next event.
+    pub(super) fn review_presence(&mut self) {
+        let node = &mut self.node;
+        if !node.peers.review() {
+            return;
+        }
+        for (id, group) in &mut self.groups {
+            let Some(raft) = group.replica().map(|replica| replica.raft()) else { continue };
+            if !raft.is_quiet() || (raft.must_wake(&node.peers.present) && node.waking.take(node.now, *id)) {
+                group.touch(node);
+            }
+        }
+    }
+}
+
+impl<S: StateMachine> Group<S> {
+    fn handle_envelope(&mut self, node: &mut Node<S>, envelope: Envelope) {
+        let (id, has_room) =
+            (self.seat.group, self.replica().is_some() && self.has_room(node, &envelope.message));
+        let Some(running) = self.wake(node).filter(|_| has_room) else { return };
+        node.tap(|| Tapped::Delivered(envelope.clone()));
+        if let Err(violation) = running.replica.handle_message(node.now, envelope) {
+            node.tell(id, Event::Violation(Box::new(violation)));
+        }
+    }
+
+    /// A message without room is lost, and its sender repeats it.
+    #[allow(clippy::wildcard_enum_match_arm, reason = "all others are short")]
+    fn has_room(&mut self, node: &mut Node<S>, message: &Message) -> bool {
+        match message {
+            Message::Append(m) => {
+                node.memory.take(Use::Replication, &mut self.held, m.entries.iter().map(Entry::size).sum())
+            }
+            Message::Forward(m) => node.memory.take(Use::Forward, &mut self.held, m.command.len() as u64),
+            Message::SnapshotChunk(m) => {
+                node.receiving.try_take(node.now, self.seat.group)
+                    && node.memory.take(Use::Replication, &mut self.held, m.bytes.len() as u64)
+            }
+            _ => true,
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Replicas that enter and leave their groups. A newcomer asks the leader, wherever that is, until it sees itself as a voter.
+
+use raft_core::replica::StateMachine;
+use raft_core::{ChangeId, Configuration, Instant, Member, MemberSet, NodeId, Raft, Span, Target};
+
+use super::Groups;
+use super::group::Group;
+use super::node::Node;
+use crate::action::{Event, GroupId};
+use crate::error::GroupError;
+use crate::peers::Note;
+
+/// The wait between two requests doubles from a heartbeat interval to so many election timeouts.
+const ASK_TIMEOUTS_MAX: u64 = 2;
+
+#[derive(Default)]
+pub(super) struct Moves {
+    wish: Option<Wish>,
+    /// At a leader: the last change that it has begun for a newcomer.
+    change: Option<(Member, ChangeId)>,
+    /// When a missing member was last reported.
+    missing: Option<Instant>,
+    was_member: bool,
+    has_left: bool,
+}
+
+struct Wish {
+    instead_of: Option<NodeId>,
+    ask_at: Instant,
+    wait: Span,
+}
+
+impl<S: StateMachine> Groups<S> {
+    /// Makes this node's replica a voter, in place of the member on the node `instead_of`, and of an earlier one on this node. It first catches
+    /// up as a learner. Ends in [`Event::Entered`], as soon as the group has a leader and a majority. After a restart of the node, call it again.
+    ///
+    /// So a group moves by [`join`](Groups::join) and `enter` at the new node, and [`remove`](Groups::remove) at the old one.
+    ///
+    /// # Errors
+    /// The replica is unknown, removed or stopped. It may be starting.
+    pub fn enter(
+        &mut self,
+        now: Instant,
+        group: GroupId,
+        instead_of: Option<NodeId>,
+    ) -> Result<(), GroupError> {
+        match self.call(now, group, |replica, now| replica.wake(now)) {
+            Ok(()) | Err(GroupError::Starting(_)) => {}
+            Err(error) => return Err(error),
+        }
+        let (group, node) = self.find(now, group)?;
+        group.moves.wish =
+            Some(Wish { instead_of, ask_at: node.now, wait: node.options.replica.raft.heartbeat_interval });
+        Ok(())
+    }
+}
+
+impl Moves {
+    pub(super) fn forget_change(&mut self) {
+        self.change = None;
+    }
+
+    /// Tells the host what has become of the replica. Returns when it asks to enter again.
+    pub(super) fn advance<S: StateMachine>(&mut self, node: &mut Node<S>, raft: &Raft) -> Option<Instant> {
+        let (id, me) = (raft.identity().cluster, raft.identity().member);
+        self.was_member = self.was_member || raft.was_member();
+        let is_met = |wish: &mut Wish| {
+            raft.leader().is_some()
+                && raft.live_configurations().all(|live| target(live, me, wish.instead_of).is_none())
+        };
+        if self.wish.take_if(is_met).is_some() {
+            node.tell(id, Event::Entered);
+        }
+        let has_left = self.was_member && self.wish.is_none() && raft.is_outside();
+        if !core::mem::replace(&mut self.has_left, has_left) && has_left {
+            node.tell(id, Event::Left);
+        }
+        self.wish.as_ref().map(|wish| wish.ask_at)
+    }
+}
+
+impl<S: StateMachine> Group<S> {
+    pub(super) fn ask_to_enter(&mut self, node: &mut Node<S>) {
+        let Some(wish) = self.moves.wish.as_mut().filter(|wish| wish.ask_at <= node.now) else { return };
+        wish.ask_at = node.now.plus(wish.wait);
+        wish.wait = Span((2 * wish.wait.0).min(ASK_TIMEOUTS_MAX * node.timeout().0));
+        let (me, note) = (self.seat.member, Note::Enter(wish.instead_of));
+        for peer in node.peers.present.clone().iter() {
+            node.peers.send_note(*peer, self.seat.group, me.incarnation, note);
+        }
+        self.handle_note(node, me, note);
+    }
+
+    pub(super) fn handle_note(&mut self, node: &mut Node<S>, from: Member, note: Note) {
+        self.wake(node);
+        let (now, Some(running)) = (node.now, self.phase.running()) else { return };
+        let (replica, moves) = (&mut running.replica, &mut self.moves);
+        match note {
+            Note::Enter(instead_of) => {
+                let Some(target) = target(replica.raft().configuration(), from, instead_of) else { return };
+                // A newcomer whose node has gone must not hold up the next one.
+                if let Some((_, change)) = moves
+                    .change
+                    .filter(|(member, _)| member.id != node.id && !node.peers.present.contains(&member.id))
+                {
+                    let _ = replica.cancel_change(now, change);
+                }
+                // After a refusal, the newcomer asks again.
+                moves.change =
+                    replica.change_membership(now, target).ok().map(|change| (from, change)).or(moves.change);
+            }
+            Note::Missing => {
+                if let Some((_, change)) = moves.change.filter(|(member, _)| *member == from) {
+                    let _ = replica.cancel_change(now, change);
+                }
+                let is_due = moves.missing.is_none_or(|told| now.since(told) >= node.timeout());
+                if is_due && replica.raft().configuration().names(from) {
+                    moves.missing = Some(now);
+                    node.tell(self.seat.group, Event::Missing(from));
+                }
+            }
+        }
+    }
+}
+
+/// The members after a newcomer has entered. None if they are the present ones.
+fn target(present: &Configuration, newcomer: Member, instead_of: Option<NodeId>) -> Option<Target> {
+    let others =
+        |set: &MemberSet| set.iter().filter(|it| it.id != newcomer.id && Some(it.id) != instead_of).collect();
+    let mut target =
+        Target { voters: others(&present.voters), learners: others(&present.learners), ..Target::default() };
+    target.voters.insert(newcomer);
+    (present.is_joint() || target.voters != present.voters || target.learners != present.learners)
+        .then_some(target)
+}

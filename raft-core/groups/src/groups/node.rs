@@ -1,0 +1,152 @@
+//! What all groups of a node share. The methods of a group take it as a parameter.
+
+use alloc::collections::{BinaryHeap, VecDeque};
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+use raft_core::replica::StateMachine;
+use raft_core::{Instant, NodeId, Span};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::writes::Writes;
+use crate::action::{Action, Event, GroupId, Tapped};
+use crate::error::GroupError;
+use crate::log::Log;
+use crate::memory::Memory;
+use crate::options::Options;
+use crate::peers::{Arrival, Peers};
+use crate::turns::Turns;
+
+/// Timers are rounded up to this part of a heartbeat interval, so that the heartbeats of many groups share datagrams.
+const TICKS_A_HEARTBEAT: u64 = 10;
+/// A group that finds no leader, or a transfer that stands still, loses its turn after so many election timeouts.
+const TURN_TIMEOUTS: u64 = 3;
+
+pub(super) struct Node<S: StateMachine> {
+    pub(super) id: NodeId,
+    pub(super) options: Options,
+    /// The host's last reading of its clock, and a time that never goes back.
+    pub(super) reading: Instant,
+    pub(super) now: Instant,
+    pub(super) dice: Dice,
+    pub(super) log: Log,
+    pub(super) writes: Writes,
+    pub(super) peers: Peers,
+    /// Empty between two calls.
+    pub(super) arrivals: Vec<Arrival>,
+    pub(super) memory: Memory,
+    /// The groups that may have something to do.
+    pub(super) ready: VecDeque<GroupId>,
+    timers: BinaryHeap<Reverse<(Instant, GroupId)>>,
+    pub(super) waking: Turns,
+    /// For snapshots.
+    pub(super) writing: Turns,
+    pub(super) sending: Turns,
+    pub(super) receiving: Turns,
+    pub(super) leaders: usize,
+    /// A group has found that the disk was rolled back.
+    pub(super) is_set_back: bool,
+    pub(super) has_failed: bool,
+    pub(super) out: VecDeque<Action<S>>,
+    pub(super) tapped: Option<Vec<Tapped>>,
+}
+
+impl<S: StateMachine> Node<S> {
+    pub(super) fn new(id: NodeId, options: Options, log: Log, now: Instant, seed: u64) -> Node<S> {
+        let turn = Span(TURN_TIMEOUTS * options.replica.raft.election_timeout.0);
+        Node {
+            id,
+            reading: now,
+            now,
+            dice: Dice { seed: xxh3_64_with_seed(&id.0.to_le_bytes(), seed), drawn: 0 },
+            log,
+            writes: Writes::default(),
+            peers: Peers::new(&options),
+            arrivals: Vec::new(),
+            memory: Memory { bytes_max: options.memory_bytes_max, bytes: 0, groups: 0 },
+            ready: VecDeque::new(),
+            timers: BinaryHeap::new(),
+            waking: Turns::new(options.wakes_max, turn),
+            writing: Turns::new(options.copies_max, turn),
+            sending: Turns::new(options.copies_max, turn),
+            receiving: Turns::new(options.copies_max, turn),
+            leaders: 0,
+            is_set_back: false,
+            has_failed: false,
+            out: VecDeque::new(),
+            tapped: None,
+            options,
+        }
+    }
+
+    pub(super) fn advance(&mut self, reading: Instant) -> Instant {
+        (self.now, self.reading) = (self.now.plus(reading.since(self.reading)), reading);
+        self.now
+    }
+
+    pub(super) fn timeout(&self) -> Span {
+        self.options.replica.raft.election_timeout
+    }
+
+    pub(super) fn check_disk(&self) -> Result<(), GroupError> {
+        if self.has_failed { Err(GroupError::DiskFailed) } else { Ok(()) }
+    }
+
+    pub(super) fn tell(&mut self, group: GroupId, event: Event) {
+        self.out.push_back(Action::Event(group, event));
+    }
+
+    pub(super) fn tap(&mut self, what: impl FnOnce() -> Tapped) {
+        if let Some(tapped) = &mut self.tapped {
+            tapped.push(what());
+        }
+    }
+
+    /// Moves a group's timer, if that makes it earlier. One that is too early costs only a tick.
+    pub(super) fn set_timer(&mut self, group: GroupId, timer: &mut Option<Instant>, at: Instant) {
+        if timer.is_some_and(|set| set <= at) {
+            return;
+        }
+        let step = (self.options.replica.raft.heartbeat_interval.0 / TICKS_A_HEARTBEAT).max(1);
+        let at = Instant(at.0.max(self.now.0.saturating_add(1)).div_ceil(step).saturating_mul(step));
+        if timer.is_none_or(|set| at < set) {
+            *timer = Some(at);
+            self.timers.push(Reverse((at, group)));
+        }
+    }
+
+    pub(super) fn next_timer(&self) -> Option<Instant> {
+        self.timers.peek().map(|Reverse((at, _))| *at)
+    }
+
+    pub(super) fn poll_timer(&mut self) -> Option<(Instant, GroupId)> {
+        self.next_timer().filter(|at| *at <= self.now)?;
+        self.timers.pop().map(|Reverse(timer)| timer)
+    }
+
+    /// Groups with an event go before those that have waited for a turn.
+    pub(super) fn poll_ready(&mut self) -> Option<GroupId> {
+        let turns = [&mut self.waking, &mut self.writing, &mut self.sending];
+        self.ready.pop_front().or_else(|| turns.into_iter().find_map(|turns| turns.poll(self.now)))
+    }
+
+    pub(super) fn turns(&mut self) -> [&mut Turns; 4] {
+        [&mut self.waking, &mut self.writing, &mut self.sending, &mut self.receiving]
+    }
+
+    pub(super) fn end_turns(&mut self, group: GroupId) {
+        self.turns().into_iter().for_each(|turns| turns.end_if(group, || true));
+    }
+}
+
+pub(super) struct Dice {
+    seed: u64,
+    drawn: u64,
+}
+
+impl Dice {
+    pub(super) fn draw(&mut self) -> u64 {
+        self.drawn += 1;
+        xxh3_64_with_seed(&self.drawn.to_le_bytes(), self.seed)
+    }
+}

@@ -1,0 +1,87 @@
+//! The start of a node.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+
+use raft_core::journal::{Directory, DiskOp};
+use raft_core::replica::StateMachine;
+use raft_core::{Instant, Member, NodeId};
+
+use super::Groups;
+use super::group::Group;
+use super::lifecycle::Phase;
+use super::node::Node;
+use super::upkeep::Upkeep;
+use crate::action::{Event, Seat};
+use crate::error::OpenError;
+use crate::log::{Log, Recovered};
+use crate::options::Options;
+
+/// A directory that was read. Perform its [operations](Recovery::ops), then [finish](Recovery::finish) it.
+#[derive(Debug)]
+pub struct Recovery {
+    id: NodeId,
+    options: Options,
+    found: Recovered,
+}
+
+impl Recovery {
+    /// Reads the directory of a node, and changes nothing. An empty one becomes that of `owner`, whose incarnation only tells directories apart.
+    ///
+    /// # Errors
+    /// Damage to the log or to a snapshot is none: the groups that it has hit get [`Event::Damaged`].
+    pub fn start(options: Options, owner: Member, directory: &dyn Directory) -> Result<Recovery, OpenError> {
+        options.validate().map_err(OpenError::Options)?;
+        let mut found = Log::recover(directory, owner, options.segment_bytes, options.batch_bytes_max)?;
+        found.snapshots.sort_unstable();
+        Ok(Recovery { id: owner.id, options, found })
+    }
+
+    /// The operations to perform, in order. They have five syncs at most, and a new recovery can follow a crash at any point.
+    #[must_use]
+    pub fn ops(&self) -> &[DiskOp] {
+        &self.found.ops
+    }
+
+    /// The damaged segments, each with its first damaged byte. Tell the operator, even if no group was hit.
+    #[must_use]
+    pub fn damage(&self) -> &[(String, u64)] {
+        &self.found.damage
+    }
+
+    /// Call it once all operations have succeeded. The replicas then start a few at a time.
+    ///
+    /// **`seed` must be a new random number at each start.** The identities of new groups and replicas are drawn from it.
+    #[must_use]
+    pub fn finish<S: StateMachine>(self, now: Instant, seed: u64) -> Groups<S> {
+        let Recovered { log, hit, damage, snapshots, .. } = self.found;
+        let (mut groups, mut snapshots) = (BTreeMap::new(), snapshots.into_iter().peekable());
+        for (slot, identity, tag, is_removed) in log.rows() {
+            let seat = Seat { group: identity.cluster, member: identity.member, tag };
+            let mut group = Group::new(
+                seat,
+                slot,
+                if is_removed { Phase::Removed } else { Phase::Waiting { is_urgent: false } },
+            );
+            group.is_from_disk = true;
+            while let Some((_, serial)) = snapshots.next_if(|(of, _)| *of == slot) {
+                group.files.push(serial);
+            }
+            groups.insert(seat.group, Box::new(group));
+        }
+        let mut node = Node::new(self.id, self.options, log, now, seed);
+        node.memory.groups = groups.len();
+        let what = damage.first().map_or("a part of its log is lost".into(), |(file, offset)| {
+            format!("the log is damaged, first in {file} at byte {offset}")
+        });
+        for group in groups.values_mut() {
+            group.touch(&mut node);
+            if hit.binary_search(&group.slot).is_ok() {
+                node.tell(group.seat.group, Event::Damaged(what.clone()));
+            }
+        }
+        Groups { groups, node, upkeep: Upkeep::new(now) }
+    }
+}

@@ -1,0 +1,137 @@
+//! What the node does by the clock: pings, seals, the length of the log, and the spread of the leaders.
+
+use alloc::vec::Vec;
+use core::ops::Bound;
+
+use raft_core::replica::StateMachine;
+use raft_core::{ClusterId, Instant, NodeId, Span};
+
+use super::Groups;
+use crate::action::GroupId;
+use crate::peers::Ping;
+
+/// A batch that takes so many election timeouts makes the node absent. By then each leader that has written has stepped down.
+const STALL_TIMEOUTS: u64 = 4;
+/// The log is sealed after so many election timeouts.
+const SEAL_TIMEOUTS: u64 = 2;
+/// So many of the longest logs are asked for a snapshot in each election timeout, for each of `copies_max`.
+const ASKED_FOR_A_COPY: usize = 32;
+/// A round of balancing looks at so many groups for each one that it may hand over.
+const LOOKS_FOR_A_HANDOVER: usize = 8;
+
+pub(super) struct Upkeep {
+    /// The next ping.
+    pub(super) due: Instant,
+    /// The next round of the rarer work, and how many there were.
+    round_due: Instant,
+    rounds: u64,
+    /// The disk has refused a read. The next round tries again.
+    pub(super) is_collection_put_off: bool,
+    is_draining: bool,
+    /// Balancing goes on after this group.
+    balanced: GroupId,
+}
+
+impl Upkeep {
+    pub(super) fn new(now: Instant) -> Upkeep {
+        Upkeep {
+            due: now,
+            round_due: now,
+            rounds: 0,
+            is_collection_put_off: false,
+            is_draining: false,
+            balanced: ClusterId(0),
+        }
+    }
+}
+
+impl<S: StateMachine> Groups<S> {
+    /// From now on this node hands over each group that it leads, and balancing gives it none; or that ends. It still votes and follows.
+    /// It is drained when [`Figures::leaders`](crate::Figures::leaders) is 0. A group without another fit voter stays. A restart ends it too.
+    pub fn drain(&mut self, is_draining: bool) {
+        self.upkeep.is_draining = is_draining;
+    }
+
+    pub(super) fn keep_up(&mut self) {
+        let (now, upkeep) = (self.node.now, &mut self.upkeep);
+        if now < upkeep.due {
+            return;
+        }
+        upkeep.due = now.plus(self.node.options.replica.raft.heartbeat_interval);
+        if self.node.has_failed {
+            return;
+        }
+        self.node.turns().into_iter().for_each(|turns| turns.expire(now));
+        if upkeep.round_due <= now {
+            (upkeep.round_due, upkeep.is_collection_put_off) = (now.plus(self.node.timeout()), false);
+            upkeep.rounds += 1;
+            if upkeep.rounds.is_multiple_of(SEAL_TIMEOUTS) {
+                self.seal();
+            }
+            self.shorten_log();
+            self.balance();
+        }
+        self.ping();
+    }
+
+    pub(super) fn ping(&mut self) {
+        let node = &mut self.node;
+        let is_stalled = node.log.is_writing()
+            && node.now.since(node.writes.began) >= Span(STALL_TIMEOUTS * node.timeout().0);
+        let takes_leaders = !self.upkeep.is_draining && !node.waking.has_line();
+        node.peers.ping(node.now, Ping { is_well: !is_stalled, takes_leaders, leaders: node.leaders as u64 });
+        self.review_presence();
+    }
+
+    fn shorten_log(&mut self) {
+        let node = &mut self.node;
+        let mut excess = node.log.live_bytes().saturating_sub(node.options.log_bytes_max);
+        if excess == 0 {
+            return;
+        }
+        let running = self.groups.iter().filter_map(|(id, group)| Some((group.replica()?, *id)));
+        let mut gains: Vec<(u64, GroupId)> =
+            running.map(|(replica, id)| (replica.raft().applied_since_snapshot(), id)).collect();
+        gains.sort_unstable();
+        for (gain, id) in
+            gains.into_iter().rev().take(ASKED_FOR_A_COPY.saturating_mul(node.options.copies_max))
+        {
+            let Some(group) = self.groups.get_mut(&id).filter(|_| excess > 0 && gain > 0) else { break };
+            group.wake(node).into_iter().for_each(|running| running.replica.take_snapshot());
+            excess = excess.saturating_sub(gain);
+        }
+    }
+
+    /// Hands groups to the voters that lead the fewest.
+    fn balance(&mut self) {
+        let (node, upkeep) = (&mut self.node, &mut self.upkeep);
+        let (is_draining, mut takers, mut own) =
+            (upkeep.is_draining, node.peers.takers(), node.leaders as u64);
+        let gives = |own: u64, theirs: u64| own > 0 && (is_draining || own - 1 > theirs);
+        let is_on = is_draining || (node.options.balances_leaders && !node.waking.has_line());
+        // The other nodes may give to the same one meanwhile.
+        let givers = if is_draining { 1 } else { takers.len() as u64 };
+        let least = own.saturating_sub(node.options.wakes_max as u64);
+        for _ in 0..self.groups.len().min(LOOKS_FOR_A_HANDOVER.saturating_mul(node.options.wakes_max)) {
+            if !is_on || own == least || !takers.iter().any(|(_, theirs)| gives(own, *theirs)) {
+                return;
+            }
+            let mut later = self.groups.range((Bound::Excluded(upkeep.balanced), Bound::Unbounded));
+            upkeep.balanced =
+                later.next().or(self.groups.first_key_value()).map_or(upkeep.balanced, |(id, _)| *id);
+            let Some(group) = self.groups.get_mut(&upkeep.balanced) else { return };
+            let Some(raft) = group.replica().map(|replica| replica.raft()) else { continue };
+            let can_take = |id: NodeId| {
+                raft.configuration().voters.iter().any(|it| it.id == id && raft.can_hand_over_to(it))
+            };
+            let able = takers.iter_mut().filter(|(id, theirs)| gives(own, *theirs) && can_take(*id));
+            if let Some((to, theirs)) = able.min_by_key(|(_, theirs)| *theirs)
+                && group
+                    .wake(node)
+                    .is_some_and(|running| running.replica.transfer_leadership(node.now, Some(*to)).is_ok())
+            {
+                (own, *theirs) = (own - 1, theirs.saturating_add(givers));
+            }
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! Thousands of Raft groups on one node, without I/O: one log, one sync for a batch of all groups, one link to each other node.
+//!
+//! [`Recovery`] reads a directory and makes [`Groups`], which hosts an ordinary replica of each group. `docs/groups.md` is the manual.
+#![no_std]
+
+extern crate alloc;
+
+mod action;
+mod error;
+mod groups;
+mod job;
+#[doc(hidden)]
+pub mod log;
+mod memory;
+mod options;
+mod peers;
+mod record;
+mod turns;
+
+#[doc(hidden)]
+pub use action::Tapped;
+pub use action::{Action, Event, Figures, GroupId, Seat};
+pub use error::{GroupError, OpenError, Stop};
+pub use groups::{Groups, Recovery};
+pub use job::{Host, Job, JobKind};
+pub use options::Options;

@@ -1,0 +1,423 @@
+//! One log for all groups of a node. It is public for the fuzz target and the simulator, and is no part of the API.
+//!
+//! ```text
+//! table-<n>-a, table-<n>-b         for each replica: identity, term, vote, snapshot, head; which segments exist
+//! log-<n>                          a segment: batches of runs and heads
+//! group-<slot>-snapshot-<serial>   a snapshot, as the journal of one group has it
+//! ```
+//!
+//! A *run* has consecutive entries, and names the entry before them. A *head* names the last entry of a group's log. So a log is what
+//! leads back from its newest head, wherever those runs are. No record truncates or deletes, and their order means nothing: any segment can
+//! go once its live runs are copied, and a missing run is always noticed.
+//!
+//! One batch is under way at a time. It writes the table first, if that has news, and then the segment.
+
+mod collection;
+mod frames;
+mod layout;
+mod reading;
+mod recovery;
+mod stream;
+mod table;
+
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use raft_core::journal::{Batch, Directory, DiskOp, ReadFailed, SECTOR_BYTES};
+use raft_core::shared::SharedStart;
+use raft_core::{Boot, Entry, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Payload, Write};
+
+use self::collection::Collection;
+use self::frames::{CONTENT, Draft, bytes_of};
+pub use self::layout::Slot;
+pub(crate) use self::layout::group_file;
+use self::layout::{Head, Manifest, Row, Run, Segment, kind, segment_file, segment_seed};
+pub use self::reading::Reading;
+pub use self::recovery::Recovered;
+use self::stream::{Extent, Place, Stream, Unsaved};
+use self::table::Table;
+use crate::error::OpenError;
+
+/// A run has one entry, or at most so many bytes. It is read, copied and kept as a whole.
+const RUN_BYTES_MAX: u64 = 4 << 10;
+
+/// The writer of a directory, with an index of all live runs. A method that takes a slot panics if that has no row.
+#[derive(Debug)]
+pub struct Log {
+    segment_sectors: u32,
+    batch_bytes_max: usize,
+    manifest: Manifest,
+    table: Table,
+    streams: BTreeMap<Slot, Box<Stream>>,
+    /// The slots of which the table lacks something.
+    unsaved: Vec<Slot>,
+    is_table_due: bool,
+    /// The table has the heads of all batches.
+    is_sealed: bool,
+    /// The batch that is being made, and its heads.
+    draft: Draft,
+    heads: Vec<(Slot, Head)>,
+    /// Where the records of the batch under way begin.
+    under_way: Option<Place>,
+    /// Segments that no durable log needs.
+    dead: Vec<u64>,
+    /// Segments without a file, which stay in the manifest.
+    missing: Vec<u64>,
+    collection: Collection,
+}
+
+impl Log {
+    fn new(manifest: Manifest, table: Table, segment_bytes: u64, batch_bytes_max: u64) -> Log {
+        let (streams, unsaved, draft, heads, dead, missing, collection) = Default::default();
+        let (segment_sectors, batch_bytes_max) =
+            ((segment_bytes / SECTOR_BYTES) as u32, batch_bytes_max as usize);
+        Log {
+            segment_sectors,
+            batch_bytes_max,
+            manifest,
+            table,
+            streams,
+            unsaved,
+            is_table_due: false,
+            is_sealed: true,
+            draft,
+            heads,
+            under_way: None,
+            dead,
+            missing,
+            collection,
+        }
+    }
+
+    /// Each replica with its tag, and whether it is being removed.
+    pub fn rows(&self) -> impl Iterator<Item = (Slot, Identity, u64, bool)> {
+        self.streams
+            .iter()
+            .map(|(slot, stream)| (*slot, stream.row.identity, stream.row.tag, stream.row.is_removed))
+    }
+
+    /// Adds a replica. Like each change of a row, that is durable with the next batch.
+    pub fn create(&mut self, identity: Identity, tag: u64, founded_at: Option<FeatureLevel>) -> Slot {
+        self.manifest.last_slot.0 += 1;
+        let (slot, base) = (self.manifest.last_slot, LogId::default());
+        let head = Head {
+            last: base,
+            knowledge: Knowledge { has_other_voters: founded_at.is_none(), ..Knowledge::default() },
+        };
+        let row = Row {
+            identity,
+            tag,
+            founded_at,
+            is_removed: false,
+            boot: Boot(1),
+            hard_state: HardState::default(),
+            snapshot: None,
+            base,
+            head,
+        };
+        self.streams.insert(slot, Box::new(Stream::new(row)));
+        self.change(slot, Unsaved::Row);
+        slot
+    }
+
+    /// What a replica starts from. None if its log is damaged, and no other voter can repair it.
+    #[must_use]
+    pub fn start(&self, slot: Slot) -> Option<SharedStart> {
+        Some(&self.streams[&slot]).filter(|stream| !stream.is_lost).map(|stream| stream.start())
+    }
+
+    /// Takes the next boot for a replica that has stopped.
+    pub fn restart(&mut self, slot: Slot) {
+        self.change(slot, Unsaved::Row).0.row.boot.0 += 1;
+    }
+
+    /// Makes a replica abstain from its next start on, if others can repair it. Returns whether they can.
+    pub fn abstain(&mut self, slot: Slot) -> bool {
+        let row = &mut self.change(slot, Unsaved::Row).0.row;
+        row.hard_state.abstaining |= row.head.knowledge.has_other_voters;
+        row.head.knowledge.has_other_voters
+    }
+
+    /// Gives up the damaged snapshot of a replica that does not run, if others can repair it. Returns whether they can.
+    pub fn lose_snapshot(&mut self, slot: Slot) -> bool {
+        let can_be_repaired = self.abstain(slot);
+        if can_be_repaired {
+            let row = self.clear(slot, LogId::default());
+            (row.snapshot, row.head.knowledge.commit) = (None, Index(0));
+        }
+        can_be_repaired
+    }
+
+    /// Ends a replica for good. Its row stays until its files are gone.
+    pub fn remove(&mut self, slot: Slot) {
+        self.clear(slot, LogId::default()).is_removed = true;
+    }
+
+    /// Deletes the row of a removed replica.
+    pub fn forget(&mut self, slot: Slot) {
+        assert!(self.change(slot, Unsaved::Row).0.row.is_removed, "only a removed replica is forgotten");
+        self.streams.remove(&slot);
+    }
+
+    fn change(&mut self, slot: Slot, what: Unsaved) -> (&mut Stream, &mut Manifest) {
+        let stream = self.streams.get_mut(&slot).expect("the slot has a row");
+        if stream.unsaved == Unsaved::Nothing {
+            self.unsaved.push(slot);
+        }
+        stream.unsaved = stream.unsaved.max(what);
+        self.is_table_due |= what == Unsaved::Row;
+        (stream, &mut self.manifest)
+    }
+
+    /// The log of a group is empty after this entry.
+    fn clear(&mut self, slot: Slot, last: LogId) -> &mut Row {
+        let (stream, manifest) = self.change(slot, Unsaved::Row);
+        stream.truncate(Index(0), &mut |place| manifest.free(place));
+        (stream.row.base, stream.row.head.last) = (last, last);
+        &mut stream.row
+    }
+
+    fn rebuild(&mut self, slot: Slot) {
+        let (stream, manifest) = self.change(slot, Unsaved::Row);
+        stream.extents.iter().for_each(|extent| manifest.free(extent.place));
+        stream.rebuild();
+        stream.extents.iter().for_each(|extent| manifest.keep(extent.place));
+    }
+
+    /// Whether no batch is under way, and the next one takes more writes.
+    #[must_use]
+    pub fn has_room(&self) -> bool {
+        self.under_way.is_none() && self.draft.len() < self.batch_bytes_max
+    }
+
+    /// Adds a write to the next batch. `serial` is that of the snapshot that it names. Returns whether it has changed entries: then no
+    /// snapshot of the group may follow in this batch, and [`Log::stage_head`] must. Call [`Log::poll_batch`] before anything else.
+    pub fn stage(&mut self, slot: Slot, write: &Write, serial: u64) -> bool {
+        assert!(self.under_way.is_none(), "one batch is under way at a time");
+        if let Some(hard_state) = write.hard_state {
+            let row = &mut self.change(slot, Unsaved::Row).0.row;
+            (row.hard_state, row.boot) = (hard_state, row.boot.max(write.used_boot.unwrap_or_default()));
+        }
+        if let Some(snapshot) = &write.install {
+            let row = self.clear(slot, snapshot.last);
+            row.snapshot = Some(Box::new((serial, (**snapshot).clone())));
+            row.head.knowledge.has_other_voters = true;
+        }
+        if let Some(discard) = &write.discard_through {
+            let (stream, manifest) = self.change(slot, Unsaved::Row);
+            assert!(
+                stream.last() == stream.row.head.last && stream.holds(discard.snapshot.last),
+                "a snapshot is of the durable log"
+            );
+            stream.discard(discard.through, &mut |place| manifest.free(place));
+            stream.row.snapshot = Some(Box::new((serial, discard.snapshot.clone())));
+        }
+        let stream = self.streams.get_mut(&slot).expect("the slot has a row");
+        if let Some(from) = write.truncate_from {
+            assert!(from > stream.row.base.index, "no snapshot is truncated");
+            stream.truncate(from, &mut |place| self.manifest.free(place));
+        }
+        stage_entries(&mut self.draft, slot, stream, &write.append);
+        write.truncate_from.is_some() || !write.append.is_empty()
+    }
+
+    /// Ends the entries of a group in the next batch.
+    pub fn stage_head(&mut self, slot: Slot, knowledge: &Knowledge) {
+        let head = Head { last: self.streams[&slot].last(), knowledge: knowledge.clone() };
+        self.draft.push_value(kind::HEAD, &(slot, &head));
+        self.heads.push((slot, head));
+    }
+
+    /// The next batch tells the table all heads. Without that, a last batch that loses a whole sector looks like a torn write.
+    pub fn seal(&mut self) {
+        self.is_table_due |= !self.is_sealed;
+    }
+
+    /// Whether a batch is under way.
+    #[must_use]
+    pub fn is_writing(&self) -> bool {
+        self.under_way.is_some()
+    }
+
+    /// The next batch, unless one is under way or there is nothing to write.
+    pub fn poll_batch(&mut self) -> Option<Batch> {
+        if self.under_way.is_some() {
+            return None;
+        }
+        if self.collection.has_copies() {
+            self.stage_copies();
+        }
+        let (mut ops, has_records) = (Vec::new(), self.draft.len() > 0);
+        if has_records {
+            let slots: Vec<Slot> = self.heads.iter().map(|(slot, _)| *slot).collect();
+            self.draft.push_value(kind::SLOTS, &slots);
+            self.draft.pad();
+            self.draft.push_value(kind::SLOTS, &slots);
+            self.make_room(&mut ops);
+        }
+        if self.is_table_due || !self.dead.is_empty() {
+            self.write_table(&mut ops);
+            // A file that a crash brings back is in no manifest, and the next start removes it.
+            ops.extend(self.dead.drain(..).map(|number| DiskOp::Remove { file: segment_file(number) }));
+        }
+        let start = if has_records {
+            self.write_draft(&mut ops)
+        } else {
+            Place { segment: u64::MAX, at: 0, bytes: 0 }
+        };
+        self.under_way = (!ops.is_empty()).then_some(start);
+        self.under_way.map(|_| Batch { ops })
+    }
+
+    /// Begins a segment, if the draft needs one. It exists before the table names it.
+    fn make_room(&mut self, ops: &mut Vec<DiskOp>) {
+        let (manifest, needed) = (&mut self.manifest, self.draft.sectors());
+        if manifest.is_open && manifest.segments.last().is_some_and(|last| last.used + needed <= last.sectors)
+        {
+            return;
+        }
+        manifest.last_segment += 1;
+        let (number, sectors) = (manifest.last_segment, self.segment_sectors.max(needed));
+        manifest.segments.push(Segment { number, sectors, used: 0, live: 0 });
+        (manifest.is_open, self.is_table_due) = (true, true);
+        ops.push(DiskOp::Create { file: segment_file(number), bytes: bytes_of(sectors) });
+        ops.push(DiskOp::Sync { file: segment_file(number) });
+        ops.push(DiskOp::SyncDirectory);
+    }
+
+    /// Returns where the batch begins.
+    fn write_draft(&mut self, ops: &mut Vec<DiskOp>) -> Place {
+        let open = self.manifest.segments.last_mut().expect("a segment has room");
+        let (segment, start) = (open.number, open.used);
+        open.used += self.draft.sectors();
+        let bytes = self.draft.finish(segment_seed(self.manifest.owner, segment), start);
+        ops.push(DiskOp::Write { file: segment_file(segment), offset: bytes_of(start), bytes });
+        ops.push(DiskOp::Sync { file: segment_file(segment) });
+        let placed = |place: Place| Place { segment, at: start * CONTENT as u32 + place.at, ..place };
+        self.collection.places().for_each(|place| *place = placed(*place));
+        while let Some((slot, head)) = self.heads.pop() {
+            let (stream, manifest) = self.change(slot, Unsaved::Head);
+            stream.row.head = head;
+            for extent in stream.extents.iter_mut().rev().take_while(|extent| extent.place.segment == 0) {
+                extent.place = placed(extent.place);
+                manifest.keep(extent.place);
+            }
+        }
+        self.is_sealed = false;
+        placed(Place::in_draft(0..0))
+    }
+
+    /// The batch under way is durable.
+    pub fn handle_batch_done(&mut self) {
+        assert!(self.under_way.take().is_some(), "a batch is under way");
+        self.move_to_copies();
+        self.dead = self.take_dead_segments();
+    }
+
+    /// What has freed them is durable, or is in the same batch of the table that drops them.
+    fn take_dead_segments(&mut self) -> Vec<u64> {
+        let closed = self.manifest.closed().len();
+        let is_dead = |segment: &mut Segment| segment.live == 0 && !self.missing.contains(&segment.number);
+        self.manifest.segments.extract_if(..closed, is_dead).map(|segment| segment.number).collect()
+    }
+
+    /// Bytes of the runs that the logs of all groups need.
+    #[must_use]
+    pub fn live_bytes(&self) -> u64 {
+        self.manifest.segments.iter().map(|segment| segment.live).sum()
+    }
+
+    /// The same for one group.
+    #[must_use]
+    pub fn live_bytes_of(&self, slot: Slot) -> u64 {
+        self.streams[&slot].extents.iter().map(|extent| u64::from(extent.place.bytes)).sum()
+    }
+
+    /// Bytes of all segments.
+    #[must_use]
+    pub fn file_bytes(&self) -> u64 {
+        self.manifest.segments.iter().map(|segment| bytes_of(segment.sectors)).sum()
+    }
+
+    /// Checks what must hold between two batches.
+    ///
+    /// # Errors
+    /// The broken rule: a defect of this crate.
+    pub fn check_invariants(&self) -> Result<(), &'static str> {
+        let is_linked = |stream: &Stream| {
+            let (extents, base) = (&stream.extents, stream.row.base);
+            stream.last() == stream.row.head.last
+                && extents.iter().is_sorted_by(|a, b| a.run.last == b.run.previous)
+                && extents.front().is_none_or(|first| first.run.previous == base || first.run.holds(base))
+        };
+        if !self.streams.values().all(|stream| stream.is_lost || is_linked(stream)) {
+            return Err("the runs of a group lead from its base to its head");
+        }
+        let live: u64 = self.streams.keys().map(|slot| self.live_bytes_of(*slot)).sum();
+        if live == self.live_bytes() {
+            Ok(())
+        } else {
+            Err("the live bytes of the segments are those of the groups")
+        }
+    }
+}
+
+fn stage_entries(draft: &mut Draft, slot: Slot, stream: &mut Stream, mut entries: &[Entry]) {
+    while let Some((first, others)) = entries.split_first() {
+        let mut bytes = first.size();
+        let fits = |entry: &&Entry| {
+            bytes += entry.size();
+            entry.term == first.term && bytes <= RUN_BYTES_MAX
+        };
+        let taken;
+        (taken, entries) = entries.split_at(1 + others.iter().take_while(fits).count());
+        let run = Run { previous: stream.last(), last: taken[taken.len() - 1].id() };
+        assert!(run.previous.index.next() == first.index, "an append follows the log");
+        let place = Place::in_draft(draft.push(kind::RUN, |out| run.encode(slot, taken, out)));
+        stream.extents.push_back(Extent { run, place });
+        for entry in taken {
+            if let Payload::Configuration(configuration) = &entry.payload {
+                stream.configurations.reserve_exact(1);
+                stream.configurations.push((entry.id(), (**configuration).clone()));
+            }
+        }
+    }
+}
+
+impl Place {
+    fn in_draft(bytes: Range<usize>) -> Place {
+        Place { segment: 0, at: bytes.start as u32, bytes: bytes.len() as u32 }
+    }
+}
+
+impl Manifest {
+    fn closed(&self) -> &[Segment] {
+        &self.segments[..self.segments.len().saturating_sub(usize::from(self.is_open))]
+    }
+
+    fn segment(&mut self, number: u64) -> Option<&mut Segment> {
+        self.segments.iter_mut().rfind(|segment| segment.number == number)
+    }
+
+    fn keep(&mut self, place: Place) {
+        self.segment(place.segment).expect("a live run has its segment").live += u64::from(place.bytes);
+    }
+
+    fn free(&mut self, place: Place) {
+        if place.segment != 0 {
+            self.segment(place.segment).expect("a live run has its segment").live -= u64::from(place.bytes);
+        }
+    }
+}
+
+/// The beginning of a file. A missing one is empty.
+fn read_file<'a>(directory: &'a dyn Directory, file: &str, bytes: u64) -> Result<Cow<'a, [u8]>, OpenError> {
+    match directory.read_borrowed(file, 0, bytes) {
+        Ok(bytes) => Ok(bytes),
+        Err(ReadFailed::Missing) => Ok(Cow::default()),
+        Err(ReadFailed::Failed(what)) => Err(OpenError::Unreadable { file: file.into(), what }),
+    }
+}

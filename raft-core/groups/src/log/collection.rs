@@ -1,0 +1,89 @@
+//! Frees segments, whatever their groups do. A run means the same at any place, so it is copied as it is, and a crash amid copying needs no care.
+
+use alloc::vec::Vec;
+
+use super::Log;
+use super::frames::{CONTENT, bytes_of};
+use super::layout::{Segment, kind};
+use super::reading::{ReadRun, Reading};
+use super::stream::{Extent, Place};
+
+/// Collection begins when the files have twice the live bytes, and so many segments more.
+const SPARE_SEGMENTS: u64 = 4;
+
+#[derive(Debug, Default)]
+pub(super) struct Collection {
+    is_reading: bool,
+    /// What was read and is not written yet, the last one first.
+    waiting: Vec<ReadRun>,
+    /// The copies in the batch under way. Until it is durable, loads read the originals.
+    copies: Vec<(ReadRun, Place)>,
+}
+
+impl Collection {
+    pub(super) fn has_copies(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    pub(super) fn places(&mut self) -> impl Iterator<Item = &mut Place> {
+        self.copies.iter_mut().map(|(_, place)| place)
+    }
+}
+
+impl Log {
+    /// A plan to read what is live in the emptiest segment, if the files are too long. Give it to [`Log::handle_read`], and then to
+    /// [`Log::handle_collected`].
+    pub fn poll_collection(&mut self) -> Option<Reading> {
+        let Collection { is_reading, waiting, copies } = &self.collection;
+        if *is_reading || !waiting.is_empty() || !copies.is_empty() {
+            return None;
+        }
+        let closed = self.manifest.closed().iter().filter(|segment| segment.live > 0);
+        let bytes: u64 = closed.clone().map(|segment| bytes_of(segment.sectors)).sum();
+        if bytes <= 2 * self.live_bytes() + (SPARE_SEGMENTS - 1) * bytes_of(self.segment_sectors) {
+            return None;
+        }
+        // Unless two such copies fit one segment, copying might never end.
+        let gains = |segment: &&Segment| segment.live / CONTENT as u64 + 3 <= u64::from(segment.sectors / 2);
+        let emptiest =
+            closed.filter(gains).min_by_key(|segment| segment.live / u64::from(segment.sectors))?.number;
+        let mut runs = Vec::new();
+        for (slot, stream) in &self.streams {
+            let there = stream.extents.iter().filter(|extent| extent.place.segment == emptiest);
+            runs.extend(there.map(|extent| ReadRun { slot: *slot, extent: *extent, body: None }));
+        }
+        runs.sort_unstable_by_key(|run| run.extent.place);
+        self.collection.is_reading = true;
+        Some(Reading::new(self.manifest.owner, runs))
+    }
+
+    /// The next batches write these runs again.
+    pub fn handle_collected(&mut self, mut reading: Reading) {
+        reading.runs.reverse();
+        (self.collection.is_reading, self.collection.waiting) = (false, reading.runs);
+    }
+
+    /// Copies get as much room as the groups may have, so collection keeps up with any load.
+    pub(super) fn stage_copies(&mut self) {
+        let end = self.draft.len() + self.batch_bytes_max;
+        while let Some(mut run) = self.collection.waiting.pop_if(|_| self.draft.len() < end) {
+            let is_live =
+                self.streams.get(&run.slot).is_some_and(|stream| stream.find(&run.extent).is_some());
+            if let Some(body) = run.body.take().filter(|_| is_live) {
+                let place = Place::in_draft(self.draft.push(kind::RUN, |out| out.extend_from_slice(&body)));
+                self.collection.copies.push((run, place));
+            }
+        }
+    }
+
+    pub(super) fn move_to_copies(&mut self) {
+        for (ReadRun { slot, extent, .. }, copy) in core::mem::take(&mut self.collection.copies) {
+            let Some(stream) = self.streams.get_mut(&slot) else { continue };
+            let Some(Extent { place, .. }) = stream.find(&extent).map(|at| &mut stream.extents[at]) else {
+                continue;
+            };
+            self.manifest.free(core::mem::replace(place, copy));
+            self.manifest.keep(copy);
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! Batches of records in sectors. Each sector proves itself, and says where its first record begins. So damage takes only the records that
+//! have a byte in it.
+//!
+//! ```text
+//! sector = checksum (8), first sector of its batch (4), the sector after its batch (4), first record (2), content (494)
+//! ```
+
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use serde::Serialize;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::record;
+
+pub(super) const SECTOR: usize = raft_core::journal::SECTOR_BYTES as usize;
+const HEADER: usize = 18;
+/// The contents of a file's sectors form one stream. Places are offsets in it.
+pub(super) const CONTENT: usize = SECTOR - HEADER;
+
+/// The bytes of so many sectors.
+pub(super) fn bytes_of(sectors: u32) -> u64 {
+    u64::from(sectors) * SECTOR as u64
+}
+
+/// A batch that is being made.
+#[derive(Debug, Default)]
+pub(super) struct Draft {
+    content: Vec<u8>,
+    /// For each sector so far, where its first record begins; [`CONTENT`] if none does.
+    firsts: Vec<u16>,
+}
+
+impl Draft {
+    /// Returns where the record is in the batch.
+    pub(super) fn push(&mut self, kind: u8, write: impl FnOnce(&mut Vec<u8>)) -> Range<usize> {
+        let start = self.content.len();
+        if self.firsts.len() <= start / CONTENT {
+            self.firsts.resize(start / CONTENT, CONTENT as u16);
+            self.firsts.push((start % CONTENT) as u16);
+        }
+        record::push(&mut self.content, kind, write);
+        start..self.content.len()
+    }
+
+    pub(super) fn push_value(&mut self, kind: u8, value: &impl Serialize) {
+        self.push(kind, |out| record::encode(value, out));
+    }
+
+    /// The next record begins a sector.
+    pub(super) fn pad(&mut self) {
+        self.content.resize(self.content.len().next_multiple_of(CONTENT), 0);
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.content.len()
+    }
+
+    pub(super) fn sectors(&self) -> u32 {
+        u32::try_from(self.content.len().div_ceil(CONTENT)).expect("the options bound each batch")
+    }
+
+    /// The bytes to write at a sector of the file with this seed. The draft is empty afterwards.
+    pub(super) fn finish(&mut self, seed: u64, start: u32) -> Vec<u8> {
+        self.pad();
+        let end = start + self.sectors();
+        self.firsts.resize(self.sectors() as usize, CONTENT as u16);
+        let mut out = Vec::with_capacity(self.firsts.len() * SECTOR);
+        for ((number, content), first) in
+            (start..).zip(self.content.chunks(CONTENT)).zip(self.firsts.drain(..))
+        {
+            let at = out.len();
+            out.extend_from_slice(&[0; 8]);
+            out.extend_from_slice(&start.to_le_bytes());
+            out.extend_from_slice(&end.to_le_bytes());
+            out.extend_from_slice(&first.to_le_bytes());
+            out.extend_from_slice(content);
+            let checksum = checksum(seed, number, &out[at + 8..]);
+            out[at..at + 8].copy_from_slice(&checksum);
+        }
+        self.content.clear();
+        out
+    }
+}
+
+/// It covers the file and the position, so that a sector in the wrong place is not accepted.
+fn checksum(seed: u64, number: u32, rest: &[u8]) -> [u8; 8] {
+    let place = xxh3_64_with_seed(&number.to_le_bytes(), seed);
+    (xxh3_64_with_seed(rest, 0) ^ place).to_le_bytes()
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Sector {
+    Unwritten,
+    /// Or beyond the end of the file.
+    Damaged,
+    Intact {
+        batch: Range<u32>,
+        first: u16,
+    },
+}
+
+impl Sector {
+    fn of(seed: u64, number: u32, bytes: &[u8; SECTOR]) -> Sector {
+        let word = |at: usize| u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
+        let (batch, first) = (word(8)..word(12), u16::from_le_bytes([bytes[16], bytes[17]]));
+        if batch.contains(&number) && bytes[..8] == checksum(seed, number, &bytes[8..]) {
+            Sector::Intact { batch, first }
+        } else if *bytes == [0; SECTOR] {
+            Sector::Unwritten
+        } else {
+            Sector::Damaged
+        }
+    }
+
+    pub(super) fn batch(&self) -> Option<Range<u32>> {
+        if let Sector::Intact { batch, .. } = self { Some(batch.clone()) } else { None }
+    }
+}
+
+/// A record whose sectors are all intact.
+pub(super) struct Record<'a> {
+    pub(super) kind: u8,
+    pub(super) body: &'a [u8],
+    /// In the file's stream.
+    pub(super) place: Range<usize>,
+    pub(super) batch: Range<u32>,
+}
+
+/// Consecutive sectors of a file.
+pub(super) struct Frames {
+    start: u32,
+    sectors: Vec<Sector>,
+    content: Vec<u8>,
+}
+
+impl Frames {
+    pub(super) fn read(seed: u64, start: u32, bytes: &[u8]) -> Frames {
+        let mut frames = Frames { start, sectors: Vec::new(), content: Vec::with_capacity(bytes.len()) };
+        for (number, sector) in (start..).zip(bytes.as_chunks::<SECTOR>().0) {
+            frames.sectors.push(Sector::of(seed, number, sector));
+            frames.content.extend_from_slice(&sector[HEADER..]);
+        }
+        frames
+    }
+
+    /// The better one of each sector of two copies. None if two intact ones differ.
+    pub(super) fn merge(self, other: Frames) -> Option<Frames> {
+        let (mut long, short) = if self.end() < other.end() { (other, self) } else { (self, other) };
+        let ours = long.sectors.iter_mut().zip(long.content.chunks_mut(CONTENT));
+        for ((sector, content), (theirs, their_content)) in
+            ours.zip(short.sectors.iter().zip(short.content.chunks(CONTENT)))
+        {
+            match (&*sector, theirs) {
+                (Sector::Intact { .. }, Sector::Intact { .. }) if content != their_content => return None,
+                (Sector::Intact { .. }, _) | (_, Sector::Damaged) => {}
+                (Sector::Unwritten | Sector::Damaged, Sector::Unwritten | Sector::Intact { .. }) => {
+                    *sector = theirs.clone();
+                    content.copy_from_slice(their_content);
+                }
+            }
+        }
+        Some(long)
+    }
+
+    pub(super) fn end(&self) -> u32 {
+        self.start + self.sectors.len() as u32
+    }
+
+    pub(super) fn sector(&self, number: u32) -> &Sector {
+        number
+            .checked_sub(self.start)
+            .and_then(|at| self.sectors.get(at as usize))
+            .unwrap_or(&Sector::Damaged)
+    }
+
+    /// The last batch of which any sector is intact.
+    pub(super) fn last_batch(&self) -> Option<Range<u32>> {
+        self.sectors.iter().rev().find_map(Sector::batch)
+    }
+
+    /// Whether a crash has left a sector of this batch unwritten.
+    pub(super) fn is_torn(&self, batch: &Range<u32>) -> bool {
+        (batch.start..batch.end.min(self.end())).any(|number| *self.sector(number) == Sector::Unwritten)
+    }
+
+    pub(super) fn record_at(&self, at: usize) -> Option<Record<'_>> {
+        let offset = at.checked_sub(self.start as usize * CONTENT)?;
+        let (kind, body, _) = record::split(self.content.get(offset..)?).filter(|(kind, ..)| *kind != 0)?;
+        let length = record::HEADER_BYTES + body.len();
+        let sectors = &self.sectors[offset / CONTENT..(offset + length).div_ceil(CONTENT)];
+        let batch = sectors[0].batch()?;
+        let is_whole = sectors.iter().all(|sector| sector.batch().as_ref() == Some(&batch));
+        is_whole.then_some(Record { kind, body, place: at..at + length, batch })
+    }
+
+    /// The records that begin before a sector, in order.
+    pub(super) fn records(&self, end: u32) -> impl Iterator<Item = Record<'_>> {
+        (self.start..end.min(self.end())).flat_map(move |number| {
+            let first = if let Sector::Intact { first, .. } = self.sector(number) {
+                usize::from(*first)
+            } else {
+                CONTENT
+            };
+            let start = number as usize * CONTENT;
+            let begun_here = move |at: usize| if at < start + CONTENT { self.record_at(at) } else { None };
+            core::iter::successors(begun_here(start + first), move |record| begun_here(record.place.end))
+        })
+    }
+}

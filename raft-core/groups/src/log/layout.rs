@@ -1,0 +1,162 @@
+//! The names of the files, and the bodies of their records. `docs/formats.md` describes every byte.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use raft_core::shared::snapshot_serial;
+use raft_core::snapshot::SnapshotMeta;
+use raft_core::{
+    Boot, Entry, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Member, Payload, Term,
+};
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::record;
+
+pub(super) const MAGIC: &[u8; 8] = b"RAFTgrps";
+pub(super) const VERSION: u32 = 1;
+
+/// The kinds of records.
+pub(super) mod kind {
+    /// The first record of a table: magic, version (4 bytes), the sectors of the file.
+    pub(in crate::log) const FORMAT: u8 = 1;
+    pub(in crate::log) const MANIFEST: u8 = 2;
+    /// A slot, and its row if it still has one.
+    pub(in crate::log) const ROW: u8 = 3;
+    /// A slot and its head, in a segment or in the table.
+    pub(in crate::log) const HEAD: u8 = 4;
+    /// A [`Run`](super::Run), and the payloads of its entries.
+    pub(in crate::log) const RUN: u8 = 5;
+    /// The slots that have a head in this batch.
+    pub(in crate::log) const SLOTS: u8 = 6;
+}
+
+/// The number of a replica in its directory. It is never used again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Slot(pub u64);
+
+/// What the table says of the whole directory.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Manifest {
+    pub(super) owner: Member,
+    pub(super) last_slot: Slot,
+    pub(super) last_segment: u64,
+    /// Ascending.
+    pub(super) segments: Vec<Segment>,
+    /// Batches may follow in the last segment.
+    pub(super) is_open: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Segment {
+    pub(super) number: u64,
+    pub(super) sectors: u32,
+    /// So many sectors are written. In the table they are durable, and it has their heads.
+    pub(super) used: u32,
+    /// Bytes of the records that some group's log needs.
+    #[serde(skip)]
+    pub(super) live: u64,
+}
+
+/// What the table says of one replica.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Row {
+    pub(super) identity: Identity,
+    pub(super) tag: u64,
+    /// It has founded its group as the only voter, at this level.
+    pub(super) founded_at: Option<FeatureLevel>,
+    /// Only its files and its store are left to remove.
+    pub(super) is_removed: bool,
+    pub(super) boot: Boot,
+    pub(super) hard_state: HardState,
+    /// With the serial of its file.
+    pub(super) snapshot: Option<Box<(u64, SnapshotMeta)>>,
+    /// The log starts after this entry.
+    pub(super) base: LogId,
+    pub(super) head: Head,
+}
+
+/// Where a group's log ends. By Log Matching (Raft §5.3) that determines all of it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Head {
+    pub(super) last: LogId,
+    pub(super) knowledge: Knowledge,
+}
+
+/// Consecutive entries of one term.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Run {
+    /// The entry before the first one.
+    pub(super) previous: LogId,
+    pub(super) last: LogId,
+}
+
+impl Run {
+    pub(super) fn holds(&self, id: LogId) -> bool {
+        id.term == self.last.term && self.previous.index < id.index && id.index <= self.last.index
+    }
+
+    pub(super) fn encode(&self, slot: Slot, entries: &[Entry], out: &mut Vec<u8>) {
+        record::encode(&(slot, self), out);
+        entries.iter().for_each(|entry| record::encode(&entry.payload, out));
+    }
+
+    /// The slot and the run of a record, and the bytes of its payloads.
+    pub(super) fn split(body: &[u8]) -> Option<(Slot, Run, &[u8])> {
+        let ((slot, run), payloads): ((Slot, Run), _) = postcard::take_from_bytes(body).ok()?;
+        let Run { previous, last } = run;
+        (previous.index < last.index && previous.term <= last.term && last.term <= Term::MAX)
+            .then_some((slot, run, payloads))
+    }
+
+    /// Calls `take` for each entry. None if the bytes are anything else.
+    pub(super) fn decode(&self, mut payloads: &[u8], take: &mut dyn FnMut(Entry)) -> Option<()> {
+        for index in self.previous.index.0..self.last.index.0 {
+            let payload: Payload;
+            (payload, payloads) = postcard::take_from_bytes(payloads).ok()?;
+            take(Entry { term: self.last.term, index: Index(index + 1), payload });
+        }
+        payloads.is_empty().then_some(())
+    }
+}
+
+/// A file that the log or a replica has made. All others are left alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Name {
+    Table(u64),
+    Segment(u64),
+    Snapshot(Slot, u64),
+}
+
+impl Name {
+    pub(super) fn parse(name: &str) -> Option<Name> {
+        let (what, rest) = name.split_once('-')?;
+        let (digits, rest) = rest.split_at_checked(20).filter(|(digits, _)| digits.starts_with('0'))?;
+        match (what, digits.parse().ok()?, rest) {
+            ("table", number, "-a" | "-b") => Some(Name::Table(number)),
+            ("log", number, "") => Some(Name::Segment(number)),
+            ("group", slot, _) => Some(Name::Snapshot(Slot(slot), snapshot_serial(rest.strip_prefix('-')?)?)),
+            _ => None,
+        }
+    }
+}
+
+pub(super) fn table_files(generation: u64) -> [String; 2] {
+    ['a', 'b'].map(|copy| format!("table-{generation:020}-{copy}"))
+}
+
+pub(super) fn segment_file(number: u64) -> String {
+    format!("log-{number:020}")
+}
+
+/// The name in the directory of what a replica calls `file`.
+pub(crate) fn group_file(slot: Slot, file: &str) -> String {
+    format!("group-{:020}-{file}", slot.0)
+}
+
+/// The seed of a segment's checksums. That of a table is its generation.
+pub(super) fn segment_seed(owner: Member, number: u64) -> u64 {
+    xxh3_64([owner.id.0, owner.incarnation.0, number].map(u64::to_le_bytes).as_flattened())
+}

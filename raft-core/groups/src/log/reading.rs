@@ -1,0 +1,133 @@
+//! Reads runs back, for a replica or for collection.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use raft_core::journal::{Directory, ReadFailed};
+use raft_core::{Entry, Index, LogId, Member};
+
+use super::Log;
+use super::frames::{CONTENT, Frames, bytes_of};
+use super::layout::{Run, Slot, segment_file, segment_seed};
+use super::stream::{Extent, Place};
+
+/// Records with no more bytes between them are read in one call.
+const GAP_BYTES_MAX: u32 = 4 << 10;
+/// The most runs of one load. Each one may need a call of its own.
+const RUNS_MAX: usize = 256;
+
+/// Runs to read, on any thread.
+#[derive(Debug)]
+pub struct Reading {
+    owner: Member,
+    pub(super) runs: Vec<ReadRun>,
+    /// The file that the disk has refused to read, and why. That proves no damage.
+    pub refused: Option<(String, String)>,
+}
+
+#[derive(Debug)]
+pub(super) struct ReadRun {
+    pub(super) slot: Slot,
+    pub(super) extent: Extent,
+    /// That of its record, once it was read intact.
+    pub(super) body: Option<Vec<u8>>,
+}
+
+impl Reading {
+    pub(super) fn new(owner: Member, runs: Vec<ReadRun>) -> Reading {
+        Reading { owner, runs, refused: None }
+    }
+
+    /// The length of the records.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.runs.iter().map(|run| u64::from(run.extent.place.bytes)).sum()
+    }
+
+    /// Reads them.
+    pub fn run(&mut self, directory: &dyn Directory) {
+        let is_near = |a: Place, b: Place| {
+            a.segment == b.segment && b.at.checked_sub(a.at + a.bytes).is_some_and(|gap| gap <= GAP_BYTES_MAX)
+        };
+        for runs in self.runs.chunk_by_mut(|a, b| is_near(a.extent.place, b.extent.place)) {
+            let (first, last) = (runs[0].extent.place, runs[runs.len() - 1].extent.place);
+            let (start, end) = (first.at / CONTENT as u32, (last.at + last.bytes).div_ceil(CONTENT as u32));
+            let file = segment_file(first.segment);
+            let bytes = match directory.read_borrowed(&file, bytes_of(start), bytes_of(end - start)) {
+                Ok(bytes) => bytes,
+                Err(ReadFailed::Missing) => continue,
+                Err(ReadFailed::Failed(what)) => return self.refused = Some((file, what)),
+            };
+            let frames = Frames::read(segment_seed(self.owner, first.segment), start, &bytes);
+            for run in runs {
+                run.body = frames.record_at(run.extent.place.at as usize).map(|record| record.body.to_vec());
+            }
+        }
+    }
+
+    /// The entries of a range, up to the first run that was not read: at least one, and else at most `bytes_max`.
+    #[must_use]
+    pub fn entries(&self, from: Index, through: Index, bytes_max: u64) -> Vec<Entry> {
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        for ReadRun { extent, body, .. } in &self.runs {
+            let mut take = |entry: Entry| {
+                if (from..=through.min(extent.run.last.index)).contains(&entry.index) {
+                    bytes += entry.size();
+                    if entries.is_empty() || bytes <= bytes_max {
+                        entries.push(entry);
+                    }
+                }
+            };
+            if body
+                .as_deref()
+                .and_then(Run::split)
+                .and_then(|(_, run, payloads)| run.decode(payloads, &mut take))
+                .is_none()
+            {
+                break;
+            }
+        }
+        entries
+    }
+}
+
+impl Log {
+    /// A plan to read durable entries of a group from this one on. None if the log does not hold it.
+    #[must_use]
+    pub fn plan_load(&self, slot: Slot, first: LogId, through: Index, bytes_max: u64) -> Option<Reading> {
+        let stream =
+            self.streams.get(&slot).filter(|stream| first != stream.row.base && stream.holds(first))?;
+        let (mut runs, mut bytes) = (Vec::new(), 0);
+        for extent in stream.from(first.index).take(RUNS_MAX) {
+            let is_durable = self.under_way.is_none_or(|batch| extent.place < batch);
+            if !is_durable || extent.run.previous.index >= through || bytes > bytes_max {
+                break;
+            }
+            bytes += u64::from(extent.place.bytes);
+            runs.push(ReadRun { slot, extent: *extent, body: None });
+        }
+        (!runs.is_empty()).then(|| Reading::new(self.manifest.owner, runs))
+    }
+
+    /// Gives up the runs that a reading has not found where they should still be. Returns their groups, each with the file and the offset. Those
+    /// replicas must stop at once, and may [start again](Log::restart).
+    pub fn handle_read(&mut self, reading: &Reading) -> Vec<(Slot, String, u64)> {
+        let mut hit: Vec<(Slot, String, u64)> = Vec::new();
+        for ReadRun { slot, extent, .. } in
+            reading.runs.iter().filter(|run| run.body.is_none() && reading.refused.is_none())
+        {
+            let Some(stream) = self.streams.get_mut(slot) else { continue };
+            let Some(at) = stream.find(extent) else { continue };
+            stream.extents.remove(at);
+            self.manifest.free(extent.place);
+            if let Err(at) = hit.binary_search_by_key(slot, |(slot, ..)| *slot) {
+                hit.insert(
+                    at,
+                    (*slot, segment_file(extent.place.segment), bytes_of(extent.place.at / CONTENT as u32)),
+                );
+            }
+        }
+        hit.iter().for_each(|(slot, ..)| self.rebuild(*slot));
+        hit
+    }
+}

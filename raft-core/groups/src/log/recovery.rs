@@ -1,0 +1,248 @@
+//! Reads a directory after a crash or damage, and finds out which groups have lost something.
+//!
+//! The table has the heads of all batches before the *tail*. So before the tail, damage hits just the groups whose logs need a run in it.
+//! In the tail a head may be lost too: each batch lists its slots twice. If both lists are lost, each group without a later head is hit.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use raft_core::journal::{Directory, DiskOp};
+use raft_core::{Member, Payload};
+
+use super::frames::{Frames, Record, SECTOR, Sector, bytes_of};
+use super::layout::{Head, Manifest, Name, Run, Slot, kind, segment_file, segment_seed, table_files};
+use super::stream::{Extent, Place, Stream};
+use super::table::{self, Rows, Table};
+use super::{Log, read_file};
+use crate::error::OpenError;
+use crate::record;
+
+/// A log that counts once its operations are performed. A new recovery can follow a crash at any point.
+#[derive(Debug)]
+pub struct Recovered {
+    /// Each replica has a new boot.
+    pub log: Log,
+    /// They have at most five syncs.
+    pub ops: Vec<DiskOp>,
+    /// The groups that have lost entries, or may have.
+    pub hit: Vec<Slot>,
+    /// The first damaged sector of each segment that has one: the file and the offset.
+    pub damage: Vec<(String, u64)>,
+    /// The serials of all snapshot files.
+    pub snapshots: Vec<(Slot, u64)>,
+}
+
+/// What the tail says of the heads. A batch is named by the sector after it.
+#[derive(Default)]
+struct Tail {
+    /// For each slot, the last batch that lists it and the last one in which its head was found.
+    slots: BTreeMap<Slot, (u32, u32)>,
+    /// The last batch with a list.
+    listed: u32,
+    /// The last batch without one.
+    unlisted: u32,
+}
+
+impl Tail {
+    fn has_head_of(&self, slot: Slot) -> bool {
+        let (listed, found) = self.slots.get(&slot).copied().unwrap_or_default();
+        found >= listed.max(self.unlisted)
+    }
+
+    /// No list was found between the last one and this sector.
+    fn skip_to(&mut self, sector: u32) {
+        if self.listed < sector {
+            self.unlisted = self.unlisted.max(sector);
+        }
+    }
+}
+
+impl Log {
+    /// Reads a directory, one segment at a time. One without files of a log becomes that of `owner`.
+    ///
+    /// # Errors
+    /// Damage to a segment is none.
+    pub fn recover(
+        directory: &dyn Directory,
+        owner: Member,
+        segment_bytes: u64,
+        batch_bytes_max: u64,
+    ) -> Result<Recovered, OpenError> {
+        let unreadable =
+            |error| OpenError::Unreadable { file: "the directory".into(), what: format!("{error}") };
+        let names = directory.names().map_err(unreadable)?;
+        let names: Vec<(Name, String)> =
+            names.into_iter().filter_map(|file| Some((Name::parse(&file)?, file))).collect();
+        let (table, manifest, rows) = read_table(directory, &names, owner)?;
+        let mut log = Log::new(manifest, table, segment_bytes, batch_bytes_max);
+        log.streams.extend(rows.into_iter().map(|(slot, row)| (slot, Stream::new(row).into())));
+        let mut found =
+            Recovered { log, ops: Vec::new(), hit: Vec::new(), damage: Vec::new(), snapshots: Vec::new() };
+        let mut tail = Tail::default();
+        for position in 0..found.log.manifest.segments.len() {
+            found.read_segment(directory, position, &mut tail)?;
+        }
+        let Recovered { log, ops, hit, snapshots, .. } = &mut found;
+        for (slot, stream) in log.streams.iter_mut().filter(|(_, stream)| !stream.row.is_removed) {
+            let (is_whole, has_head) = (stream.rebuild(), tail.has_head_of(*slot));
+            stream.row.hard_state.abstaining |= !has_head;
+            stream.row.boot.0 = stream.row.boot.0.saturating_add(1);
+            stream.extents.iter().for_each(|extent| log.manifest.keep(extent.place));
+            hit.extend((!is_whole || !has_head).then_some(*slot));
+        }
+        // What a torn batch has left must not mix with a new one, so each start begins a segment.
+        log.manifest.is_open = false;
+        // A missing file may be put back, and may have what a lost log needs.
+        let has_lost = log.streams.values().any(|stream| stream.is_lost);
+        let is_missing = |number| names.iter().all(|(name, _)| *name != Name::Segment(number));
+        log.missing = log
+            .manifest
+            .segments
+            .iter()
+            .map(|it| it.number)
+            .filter(|it| has_lost && is_missing(*it))
+            .collect();
+        log.take_dead_segments();
+        log.write_table(ops);
+        for (name, file) in names {
+            match name {
+                Name::Snapshot(slot, serial) if log.streams.contains_key(&slot) => {
+                    snapshots.push((slot, serial))
+                }
+                Name::Segment(number) if log.manifest.segment(number).is_some() => {}
+                Name::Snapshot(..) | Name::Segment(_) => ops.push(DiskOp::Remove { file }),
+                Name::Table(_) => {}
+            }
+        }
+        Ok(found)
+    }
+
+    /// None if the record is not known.
+    fn take_run(&mut self, segment: u64, record: &Record<'_>) -> Option<()> {
+        let (slot, run, payloads) = Run::split(record.body)?;
+        let stream =
+            self.streams.get_mut(&slot).filter(|it| !it.row.is_removed && it.row.base.index < run.last.index);
+        let Some(stream) = stream else { return Some(()) };
+        stream
+            .extents
+            .push_back(Extent { run, place: Place { segment, ..Place::in_draft(record.place.clone()) } });
+        run.decode(payloads, &mut |entry| {
+            if let Payload::Configuration(configuration) = &entry.payload {
+                stream.configurations.push((entry.id(), (**configuration).clone()));
+            }
+        })
+    }
+
+    fn take_of_tail(&mut self, record: &Record<'_>, tail: &mut Tail) -> Option<()> {
+        if record.kind == kind::HEAD {
+            let (slot, head): (Slot, Head) = record::decode(record.body)?;
+            self.streams.get_mut(&slot)?.row.head = head;
+            tail.slots.entry(slot).or_default().1 = record.batch.end;
+        } else {
+            for slot in record::decode::<Vec<Slot>>(record.body)? {
+                tail.slots.entry(slot).or_default().0 = record.batch.end;
+            }
+            tail.skip_to(record.batch.start);
+            tail.listed = record.batch.end;
+        }
+        Some(())
+    }
+}
+
+impl Recovered {
+    fn read_segment(
+        &mut self,
+        directory: &dyn Directory,
+        position: usize,
+        tail: &mut Tail,
+    ) -> Result<(), OpenError> {
+        let manifest = &mut self.log.manifest;
+        let is_open = position == manifest.closed().len();
+        let segment = &mut manifest.segments[position];
+        let (number, sealed, file) = (segment.number, segment.used, segment_file(segment.number));
+        let bytes = read_file(directory, &file, bytes_of(if is_open { segment.sectors } else { sealed }))?;
+        let frames = Frames::read(segment_seed(manifest.owner, number), 0, &bytes);
+        if is_open {
+            let last = frames.last_batch().filter(|last| last.start >= sealed).unwrap_or(sealed..sealed);
+            // Each batch has two sectors at least. With an unwritten one, it was not synced.
+            let is_damaged = |sector| sector < segment.sectors && *frames.sector(sector) == Sector::Damaged;
+            let has_successor = is_damaged(last.end) && is_damaged(last.end + 1);
+            segment.used = if frames.is_torn(&last) && !has_successor { last.start } else { last.end };
+            (tail.listed, tail.unlisted) = (sealed, if has_successor { u32::MAX } else { 0 });
+            // After a failed sync, reads may return bytes that no later sync writes, unless they are written again.
+            let unsure =
+                bytes.get(last.start as usize * SECTOR..segment.used.min(frames.end()) as usize * SECTOR);
+            if let Some(unsure) = unsure.filter(|bytes| !bytes.is_empty()) {
+                self.ops.push(DiskOp::Write {
+                    file: file.clone(),
+                    offset: bytes_of(last.start),
+                    bytes: unsure.to_vec(),
+                });
+                self.ops.push(DiskOp::Sync { file: file.clone() });
+            }
+        }
+        let used = segment.used;
+        for record in frames.records(used) {
+            let taken = match record.kind {
+                kind::RUN => self.log.take_run(number, &record),
+                kind::HEAD | kind::SLOTS if record.batch.start < sealed => Some(()),
+                kind::HEAD | kind::SLOTS => self.log.take_of_tail(&record, tail),
+                _ => None,
+            };
+            let what = || format!("a record of the batch at byte {}", bytes_of(record.batch.start));
+            taken.ok_or_else(|| OpenError::Unsupported { file: file.clone(), what: what() })?;
+        }
+        if is_open {
+            tail.skip_to(used);
+        }
+        let damaged = (0..used).find(|sector| frames.sector(*sector).batch().is_none());
+        self.damage.extend(
+            damaged.or((tail.unlisted > used).then_some(used)).map(|sector| (file, bytes_of(sector))),
+        );
+        Ok(())
+    }
+}
+
+/// The newest generation that can be read. While an earlier one is there, nothing depends on a later one.
+fn read_table(
+    directory: &dyn Directory,
+    names: &[(Name, String)],
+    owner: Member,
+) -> Result<(Table, Manifest, Rows), OpenError> {
+    let tables = || {
+        names.iter().filter_map(
+            |(name, file)| if let Name::Table(number) = name { Some((*number, file)) } else { None },
+        )
+    };
+    let below = |end: u64| tables().map(|(number, _)| number).filter(|number| *number < end).max();
+    let newest = below(u64::MAX);
+    let full = |generation, files| Table { generation, sectors: 0, used: 0, files };
+    let mut lost = None;
+    for generation in core::iter::successors(newest, |later| below(*later)) {
+        match table::read(directory, generation) {
+            Ok(Some((manifest, rows))) if manifest.owner == owner => {
+                let files = tables().map(|(_, file)| file.clone()).collect();
+                return Ok((full(newest.unwrap_or(generation), files), manifest, rows));
+            }
+            Ok(Some((manifest, _))) => {
+                let [file, _] = table_files(generation);
+                return Err(OpenError::Foreign {
+                    file,
+                    what: format!("it belongs to {}, and this is {owner}", manifest.owner),
+                });
+            }
+            Ok(None) => {}
+            Err(error @ OpenError::TableLost { .. }) => lost = Some(error),
+            Err(error) => return Err(error),
+        }
+    }
+    if lost.is_some() || names.iter().any(|(name, _)| *name != Name::Table(1)) {
+        let [file, _] = table_files(newest.unwrap_or(1));
+        return Err(lost.unwrap_or(OpenError::TableLost { file, offset: 0 }));
+    }
+    let manifest =
+        Manifest { owner, last_slot: Slot(0), last_segment: 0, segments: Vec::new(), is_open: false };
+    Ok((full(0, Vec::new()), manifest, Rows::new()))
+}

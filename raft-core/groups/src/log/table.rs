@@ -1,0 +1,146 @@
+//! The table: two files with the same batches. The first batch has all rows, and each later one what has changed. A full pair is
+//! replaced by the next *generation*.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::mem;
+
+use raft_core::journal::{Directory, DiskOp};
+
+use super::frames::{Draft, Frames, Sector, bytes_of};
+use super::layout::{Head, MAGIC, Manifest, Row, Slot, VERSION, kind, table_files};
+use super::stream::Unsaved;
+use super::{Log, read_file};
+use crate::error::OpenError;
+use crate::record;
+
+/// A table has room for so many times its first batch.
+const GROWTH: u32 = 4;
+/// No table of the most groups is longer.
+const BYTES_MAX: u64 = 1 << 32;
+
+/// Where the next batch of the table goes.
+#[derive(Debug)]
+pub(super) struct Table {
+    pub(super) generation: u64,
+    pub(super) sectors: u32,
+    pub(super) used: u32,
+    /// The files of all generations on the disk.
+    pub(super) files: Vec<String>,
+}
+
+impl Log {
+    /// Makes the manifest, all rows and all heads durable. All batches of the log must be durable by then.
+    pub(super) fn write_table(&mut self, ops: &mut Vec<DiskOp>) {
+        let mut draft = Draft::default();
+        draft.push_value(kind::MANIFEST, &self.manifest);
+        for slot in self.unsaved.drain(..) {
+            match self.streams.get_mut(&slot).map(|stream| (mem::take(&mut stream.unsaved), &stream.row)) {
+                Some((Unsaved::Head, row)) => draft.push_value(kind::HEAD, &(slot, &row.head)),
+                other => draft.push_value(kind::ROW, &(slot, other.map(|(_, row)| row))),
+            }
+        }
+        (self.is_table_due, self.is_sealed) = (false, true);
+        if self.table.used + draft.sectors() <= self.table.sectors {
+            return self.table.write(draft, ops);
+        }
+        let sectors = (GROWTH * self.all_rows(0).sectors()).max(self.segment_sectors / 8);
+        let generation = self.table.generation + 1;
+        let old = mem::replace(
+            &mut self.table,
+            Table { generation, sectors, used: 0, files: table_files(generation).into() },
+        );
+        ops.extend(table_files(generation).map(|file| DiskOp::Create { file, bytes: bytes_of(sectors) }));
+        let draft = self.all_rows(sectors);
+        self.table.write(draft, ops);
+        ops.push(DiskOp::SyncDirectory);
+        // A start takes an earlier generation if it can't read the last one. So none may be left when this one counts.
+        ops.extend(old.files.into_iter().map(|file| DiskOp::Remove { file }));
+        ops.push(DiskOp::SyncDirectory);
+    }
+
+    fn all_rows(&self, sectors: u32) -> Draft {
+        let mut draft = Draft::default();
+        draft.push_value(kind::FORMAT, &(MAGIC, VERSION.to_le_bytes(), sectors));
+        draft.push_value(kind::MANIFEST, &self.manifest);
+        for (slot, stream) in &self.streams {
+            draft.push_value(kind::ROW, &(*slot, Some(&stream.row)));
+        }
+        draft
+    }
+}
+
+impl Table {
+    /// One copy is synced before the other is touched, so a crash spoils at most one.
+    fn write(&mut self, mut draft: Draft, ops: &mut Vec<DiskOp>) {
+        let start = self.used;
+        self.used += draft.sectors();
+        assert!(self.used <= self.sectors, "a batch lies within its table");
+        let bytes = draft.finish(self.generation, start);
+        for file in table_files(self.generation) {
+            ops.push(DiskOp::Write { file: file.clone(), offset: bytes_of(start), bytes: bytes.clone() });
+            ops.push(DiskOp::Sync { file });
+        }
+    }
+}
+
+pub(super) type Rows = BTreeMap<Slot, Row>;
+
+/// Reads a generation. None if its first batch was never written in full.
+pub(super) fn read(
+    directory: &dyn Directory,
+    generation: u64,
+) -> Result<Option<(Manifest, Rows)>, OpenError> {
+    let [file, other] = table_files(generation);
+    let copy =
+        |file: &str| read_file(directory, file, BYTES_MAX).map(|bytes| Frames::read(generation, 0, &bytes));
+    let (a, b) = (copy(&file)?, copy(&other)?);
+    let frames = a
+        .merge(b)
+        .ok_or_else(|| OpenError::Foreign { file: other, what: "it differs from its copy".into() })?;
+    let lost = |sector| OpenError::TableLost { file: file.clone(), offset: bytes_of(sector) };
+    let unknown = |what| OpenError::Unsupported { file: file.clone(), what };
+    let format = frames.record_at(0).and_then(|first| first.body.strip_prefix(MAGIC)?.split_first_chunk());
+    if let Some(version) = format.map(|(version, _)| u32::from_le_bytes(*version)).filter(|it| *it != VERSION)
+    {
+        return Err(unknown(format!("format version {version}")));
+    }
+    let last = frames.last_batch().unwrap_or_default();
+    let end = if frames.is_torn(&last) { last.start } else { last.end };
+    if let Some(sector) = (0..end).find(|sector| frames.sector(*sector).batch().is_none()) {
+        return Err(lost(sector));
+    }
+    if end == 0 {
+        // A crash spoils one sector at most.
+        let spoilt = (0..frames.end()).filter(|sector| *frames.sector(*sector) == Sector::Damaged).count();
+        return if spoilt > 1 { Err(lost(0)) } else { Ok(None) };
+    }
+    let sectors: u32 = format
+        .and_then(|(_, rest)| record::decode(rest))
+        .ok_or_else(|| unknown("its first record".into()))?;
+    if last.end < sectors && *frames.sector(last.end) == Sector::Damaged {
+        return Err(lost(last.end));
+    }
+    replay(&frames, end).map(Some).ok_or_else(|| unknown("one of its records".into()))
+}
+
+fn replay(frames: &Frames, end: u32) -> Option<(Manifest, Rows)> {
+    let (mut manifest, mut rows) = (None, Rows::new());
+    for found in frames.records(end).skip(1) {
+        match found.kind {
+            kind::MANIFEST => manifest = Some(record::decode(found.body)?),
+            kind::ROW => match record::decode(found.body)? {
+                (slot, Some(row)) => drop(rows.insert(slot, row)),
+                (slot, None) => drop(rows.remove(&slot)),
+            },
+            kind::HEAD => {
+                let (slot, head): (Slot, Head) = record::decode(found.body)?;
+                rows.get_mut(&slot)?.head = head;
+            }
+            _ => return None,
+        }
+    }
+    Some((manifest?, rows))
+}

@@ -1,0 +1,240 @@
+//! The other nodes: one link to each, and whether it is present.
+//!
+//! A node is *present* while it is heard, says that it hears this one, and both disks work. No message of a group goes to an absent node,
+//! or is taken from one. So each such fault looks like a dead node, and no late message makes a follower trust one again.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::mem;
+
+use raft_core::message::{Envelope, Message};
+use raft_core::shared::{SharedLink, append_envelope};
+use raft_core::wire::{LinkFigures, WireError, from_bytes};
+use raft_core::{Incarnation, Instant, NodeId, Span};
+use serde::{Deserialize, Serialize};
+
+use crate::action::GroupId;
+use crate::options::Options;
+use crate::record;
+
+/// The kinds of records on a link. Others are of a later version, and are skipped.
+const PING: u8 = 1;
+const ENVELOPE: u8 = 2;
+const NOTE: u8 = 3;
+/// The lanes. Heartbeats, votes and answers are in one too: those of ten thousand groups need a congestion window.
+const ENTRIES: usize = 0;
+const SNAPSHOTS: usize = 1;
+const CONTROL: usize = 2;
+/// The records of a round are one message of their link, until it has so many bytes.
+const BUNDLE_BYTES: usize = 16 << 10;
+/// What each direction of a link holds, beside four of the longest messages.
+const LINK_BYTES: usize = 32 << 20;
+
+/// What a node tells each other one in each heartbeat interval.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Ping {
+    /// Its disk works, and it hears the receiver.
+    pub(crate) is_well: bool,
+    pub(crate) takes_leaders: bool,
+    /// How many groups it leads.
+    pub(crate) leaders: u64,
+}
+
+/// What a node says of its own replica of a group.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum Note {
+    /// It has none with this number.
+    Missing,
+    /// It wants to be a voter, in place of the member on this node.
+    Enter(Option<NodeId>),
+}
+
+#[derive(Debug)]
+pub(crate) enum Arrival {
+    Envelope(Envelope),
+    Note(GroupId, Incarnation, Note),
+}
+
+#[derive(Debug)]
+struct Peer {
+    id: NodeId,
+    link: SharedLink,
+    bundles: [Vec<u8>; SharedLink::LANES],
+    heard: Option<Instant>,
+    /// Its last ping, and the last one to it.
+    said: Ping,
+    told: Ping,
+    is_present: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Peers {
+    peers: Vec<Peer>,
+    /// A new list for each change.
+    pub(crate) present: Arc<[NodeId]>,
+    own: Ping,
+    timeout: Span,
+    datagram_bytes_max: usize,
+    message_bytes_max: usize,
+    datagram: Vec<u8>,
+    /// The peer that is polled first.
+    turn: usize,
+    pub(crate) messages_sent: u64,
+}
+
+impl Peers {
+    pub(crate) fn new(options: &Options) -> Peers {
+        Peers {
+            peers: Vec::new(),
+            present: Arc::new([]),
+            own: Ping { is_well: true, ..Ping::default() },
+            timeout: options.replica.raft.election_timeout,
+            datagram_bytes_max: options.datagram_bytes_max,
+            message_bytes_max: 2 * options.message_bytes() as usize + 4 * BUNDLE_BYTES,
+            datagram: Vec::new(),
+            turn: 0,
+            messages_sent: 0,
+        }
+    }
+
+    pub(crate) fn set(&mut self, nodes: &[NodeId], draw: &mut dyn FnMut() -> u64) {
+        self.peers.retain(|peer| nodes.contains(&peer.id));
+        for id in nodes.iter().copied() {
+            if self.peers.iter().all(|peer| peer.id != id) {
+                let longest = self.message_bytes_max;
+                let link =
+                    SharedLink::new(draw(), self.datagram_bytes_max, longest, LINK_BYTES + 4 * longest);
+                let (bundles, heard, said, told, is_present) = Default::default();
+                self.peers.push(Peer { id, link, bundles, heard, said, told, is_present });
+            }
+        }
+    }
+
+    /// Pings all peers, and forgets those that are silent.
+    pub(crate) fn ping(&mut self, now: Instant, own: Ping) {
+        self.own = own;
+        for peer in &mut self.peers {
+            peer.heard.take_if(|heard| now.since(*heard) >= self.timeout);
+            peer.ping(own);
+        }
+    }
+
+    /// Returns whether other nodes are present than before.
+    pub(crate) fn review(&mut self) -> bool {
+        self.peers.iter_mut().for_each(|peer| peer.is_present = peer.said.is_well && peer.told.is_well);
+        let present = || self.peers.iter().filter(|peer| peer.is_present).map(|peer| peer.id);
+        let has_changed = !present().eq(self.present.iter().copied());
+        if has_changed {
+            self.present = present().collect();
+        }
+        has_changed
+    }
+
+    /// Adds what the datagram completes to `arrivals`. A stranger's is dropped.
+    pub(crate) fn handle_datagram(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        datagram: &[u8],
+        arrivals: &mut Vec<Arrival>,
+    ) -> Result<(), WireError> {
+        let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == from) else { return Ok(()) };
+        let mut result = Ok(());
+        let mut arrived = |bundle: &[u8]| result = result.and(unpack(from, bundle, &mut peer.said, arrivals));
+        peer.link.handle_datagram(now, datagram, self.message_bytes_max, &mut arrived)?;
+        if peer.heard.replace(now).is_none() {
+            peer.ping(self.own);
+        }
+        result
+    }
+
+    #[allow(clippy::wildcard_enum_match_arm, reason = "all others are short")]
+    pub(crate) fn send(&mut self, envelope: &Envelope) {
+        let lane = match envelope.message {
+            Message::Append(_) | Message::Forward(_) => ENTRIES,
+            Message::SnapshotChunk(_) => SNAPSHOTS,
+            _ => CONTROL,
+        };
+        self.push(envelope.to.id, lane, ENVELOPE, &|out| append_envelope(envelope, out));
+    }
+
+    pub(crate) fn send_note(&mut self, to: NodeId, group: GroupId, own: Incarnation, note: Note) {
+        self.push(to, CONTROL, NOTE, &|out| record::encode(&(group, own, note), out));
+    }
+
+    fn push(&mut self, to: NodeId, lane: usize, kind: u8, write: &dyn Fn(&mut Vec<u8>)) {
+        let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == to && peer.is_present) else { return };
+        self.messages_sent += 1;
+        record::push(&mut peer.bundles[lane], kind, write);
+        if peer.bundles[lane].len() >= BUNDLE_BYTES {
+            let next = Vec::with_capacity(BUNDLE_BYTES + BUNDLE_BYTES / 8);
+            peer.link.send(Some(lane), mem::replace(&mut peer.bundles[lane], next));
+        }
+    }
+
+    /// The datagrams to one peer follow each other, so that a socket can send them in one call.
+    pub(crate) fn poll_transmit(&mut self, now: Instant) -> Option<(NodeId, &[u8])> {
+        for _ in 0..self.peers.len() {
+            self.turn %= self.peers.len();
+            let peer = &mut self.peers[self.turn];
+            for (lane, bundle) in peer.bundles.iter_mut().enumerate().filter(|(_, bundle)| !bundle.is_empty())
+            {
+                peer.link.send(Some(lane), bundle.clone());
+                bundle.clear();
+            }
+            if peer.link.poll_datagram(now, &mut self.datagram) {
+                return Some((peer.id, &self.datagram));
+            }
+            self.turn += 1;
+        }
+        None
+    }
+
+    pub(crate) fn next_tick(&self) -> Option<Instant> {
+        self.peers.iter().filter_map(|peer| peer.link.next_tick()).min()
+    }
+
+    /// The nodes that would lead more groups, each with how many it leads.
+    pub(crate) fn takers(&self) -> Vec<(NodeId, u64)> {
+        let takers = self.peers.iter().filter(|peer| peer.is_present && peer.said.takes_leaders);
+        takers.map(|peer| (peer.id, peer.said.leaders)).collect()
+    }
+
+    pub(crate) fn figures(&self) -> impl Iterator<Item = (NodeId, LinkFigures)> {
+        self.peers.iter().map(|peer| (peer.id, peer.link.figures()))
+    }
+}
+
+impl Peer {
+    fn ping(&mut self, own: Ping) {
+        self.told = Ping { is_well: own.is_well && self.heard.is_some(), ..own };
+        let mut bytes = Vec::new();
+        record::push(&mut bytes, PING, |out| record::encode(&self.told, out));
+        self.link.send(None, bytes);
+    }
+}
+
+fn unpack(
+    from: NodeId,
+    mut bundle: &[u8],
+    said: &mut Ping,
+    arrivals: &mut Vec<Arrival>,
+) -> Result<(), WireError> {
+    while !bundle.is_empty() {
+        let (kind, body, rest) = record::split(bundle).ok_or(WireError::Malformed)?;
+        match kind {
+            PING => *said = record::decode(body).ok_or(WireError::Malformed)?,
+            ENVELOPE => match from_bytes(body)? {
+                envelope if envelope.from.id == from => arrivals.push(Arrival::Envelope(envelope)),
+                _ => return Err(WireError::Inconsistent),
+            },
+            NOTE => {
+                let (group, incarnation, note) = record::decode(body).ok_or(WireError::Malformed)?;
+                arrivals.push(Arrival::Note(group, incarnation, note));
+            }
+            _ => {}
+        }
+        bundle = rest;
+    }
+    Ok(())
+}

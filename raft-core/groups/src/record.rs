@@ -1,0 +1,58 @@
+//! Records, in files and on links: a kind (1 byte, never 0), a length (4 bytes, little-endian), and a body.
+
+use alloc::vec::Vec;
+
+use postcard::ser_flavors::Flavor;
+use serde::{Deserialize, Serialize};
+
+pub(crate) const HEADER_BYTES: usize = 5;
+
+/// Appends a record with the body that `write` appends.
+pub(crate) fn push(out: &mut Vec<u8>, kind: u8, write: impl FnOnce(&mut Vec<u8>)) {
+    let start = out.len();
+    out.extend_from_slice(&[kind, 0, 0, 0, 0]);
+    write(out);
+    let length = u32::try_from(out.len() - start - HEADER_BYTES).expect("the options bound each record");
+    out[start + 1..start + HEADER_BYTES].copy_from_slice(&length.to_le_bytes());
+}
+
+/// The kind and the body of the first record, and the bytes after it.
+pub(crate) fn split(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+    let ([kind, length @ ..], rest) = bytes.split_first_chunk::<HEADER_BYTES>()?;
+    let (body, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+    Some((*kind, body, rest))
+}
+
+/// Appends a value in postcard.
+pub(crate) fn encode<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) {
+    postcard::serialize_with_flavor(value, End(out)).expect("the types have only shapes that postcard knows");
+}
+
+/// The value that is all of these bytes.
+pub(crate) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Option<T> {
+    postcard::take_from_bytes(bytes).ok().filter(|(_, rest)| rest.is_empty()).map(|(value, _)| value)
+}
+
+struct End<'a>(&'a mut Vec<u8>);
+
+impl Flavor for End<'_> {
+    type Output = ();
+
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        match *bytes {
+            [byte] => self.0.push(byte),
+            _ => self.0.extend_from_slice(bytes),
+        }
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,72 @@
+//! Something that only a few groups may do at a time, in the order in which they ask.
+
+use alloc::collections::{BTreeMap, VecDeque};
+
+use raft_core::{Instant, Span};
+
+use crate::action::GroupId;
+
+#[derive(Debug)]
+pub(crate) struct Turns {
+    most: usize,
+    /// A group loses its turn if it does not ask again for so long.
+    lasts: Span,
+    /// Each with the time at which it last asked.
+    holders: BTreeMap<GroupId, Instant>,
+    waiting: BTreeMap<GroupId, Instant>,
+    line: VecDeque<GroupId>,
+}
+
+impl Turns {
+    pub(crate) fn new(most: usize, lasts: Span) -> Turns {
+        Turns { most, lasts, holders: BTreeMap::new(), waiting: BTreeMap::new(), line: VecDeque::new() }
+    }
+
+    /// Whether it is the group's turn now.
+    pub(crate) fn try_take(&mut self, now: Instant, group: GroupId) -> bool {
+        let may =
+            self.holders.contains_key(&group) || (self.holders.len() < self.most && self.line.is_empty());
+        if may {
+            self.holders.insert(group, now);
+        }
+        may
+    }
+
+    /// The same, but otherwise the group waits in line.
+    pub(crate) fn take(&mut self, now: Instant, group: GroupId) -> bool {
+        let may = self.try_take(now, group);
+        if !may && self.waiting.insert(group, now).is_none() {
+            self.line.push_back(group);
+        }
+        may
+    }
+
+    /// Ends the group's turn, if it has one that `is_over`.
+    #[inline]
+    pub(crate) fn end_if(&mut self, group: GroupId, is_over: impl FnOnce() -> bool) {
+        if !self.holders.is_empty() && is_over() {
+            self.holders.remove(&group);
+        }
+    }
+
+    /// The group keeps its turn until that is ended.
+    pub(crate) fn keep(&mut self, group: GroupId) {
+        self.holders.insert(group, Instant(u64::MAX));
+    }
+
+    pub(crate) fn expire(&mut self, now: Instant) {
+        self.holders.retain(|_, asked| now.since(*asked) < self.lasts);
+    }
+
+    /// A group whose turn has come.
+    pub(crate) fn poll(&mut self, now: Instant) -> Option<GroupId> {
+        let group = if self.holders.len() < self.most { self.line.pop_front()? } else { return None };
+        self.waiting.remove(&group);
+        self.holders.insert(group, now);
+        Some(group)
+    }
+
+    pub(crate) fn has_line(&self) -> bool {
+        !self.line.is_empty()
+    }
+}

@@ -1,0 +1,105 @@
+//! A core at a host of many groups. That host tells it which nodes are *present*, and passes on no message of another one. So a group falls
+//! quiet without its absent members. Presence decides only who is awake, and never what is safe.
+
+use alloc::sync::Arc;
+
+use super::progress::{Mode, Progress};
+use super::role::Role;
+use super::{Node, Raft};
+use crate::types::{Instant, Member, NodeId};
+
+#[doc(hidden)]
+impl Raft {
+    /// Whether a quiet node has something to do, if these other nodes are present: it has lost its leader, or a member is back that has
+    /// missed something. Without a majority, nothing can be done.
+    #[must_use]
+    pub fn must_wake(&self, present: &[NodeId]) -> bool {
+        let node = &self.node;
+        let is_there = |member: Member| present.contains(&member.id);
+        let has_work = match &self.role {
+            Role::Leader(leader) => {
+                let lags =
+                    |peer: &Progress| peer.matched < node.commit || Some(peer.quiet) < leader.quiet_from;
+                leader.peers.iter().any(|(member, peer)| is_there(*member) && lags(peer))
+            }
+            Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => {
+                !self.leader().is_some_and(is_there)
+            }
+        };
+        let must_ask = |member: &Member| is_there(*member) && node.configuration().names(*member);
+        (has_work || node.unrecalled().iter().any(must_ask)) && node.has_majority(present)
+    }
+
+    pub(crate) fn handle_presence(&mut self, now: Instant, present: &Arc<[NodeId]>) {
+        self.node.advance(now);
+        self.node.present = Some(Arc::clone(present));
+        if self.must_wake(present) {
+            self.rouse(false);
+        }
+        if let Some(leader) = self.leader().filter(|leader| self.node.does_without(*leader)) {
+            self.handle_leader_gone(now, leader);
+        }
+    }
+
+    pub(crate) fn begin_at(&mut self, now: Instant) {
+        self.node.reading = now;
+    }
+
+    pub(crate) fn knows_presence(&self, present: &Arc<[NodeId]>) -> bool {
+        self.node.present.as_ref().is_some_and(|known| Arc::ptr_eq(known, present))
+    }
+
+    /// Whether this node is no member. One that has lost a part of its log can't tell.
+    #[must_use]
+    pub fn is_outside(&self) -> bool {
+        self.node.is_outside() && !self.node.hard_state.abstaining
+    }
+
+    /// Whether any configuration of the log names this node.
+    #[must_use]
+    pub fn was_member(&self) -> bool {
+        self.node.configurations.names(self.node.identity.member)
+    }
+
+    /// Whether this node leads, and could hand over to a voter at once.
+    #[must_use]
+    pub fn can_hand_over_to(&self, voter: Member) -> bool {
+        let (Role::Leader(leader), node) = (&self.role, &self.node) else { return false };
+        leader.change.is_none()
+            && leader.handover.is_none()
+            && leader.peer(voter).is_some_and(|peer| peer.matched >= node.commit.max(leader.term_start))
+            && leader.is_heard(node, voter)
+            && leader.is_fit(node, voter)
+    }
+
+    #[must_use]
+    pub fn is_sending_snapshot(&self) -> bool {
+        let gets_one = |peer: &Progress| matches!(peer.mode, Mode::Snapshot(_));
+        matches!(&self.role, Role::Leader(leader) if leader.receivers().any(gets_one))
+    }
+
+    #[must_use]
+    pub fn is_receiving_snapshot(&self) -> bool {
+        self.is_receiving()
+    }
+
+    /// Keeps only the entries in memory that can't be read back. A leader needs its uncommitted ones.
+    pub(crate) fn evict_all(&mut self) {
+        let durable = self.node.durability.log_durable();
+        self.node.log.evict(if self.is_leader() { durable.min(self.node.commit) } else { durable }, 0);
+        self.node.log.shrink_to_fit();
+    }
+}
+
+impl Node {
+    /// Whether a member is absent, and a majority is not.
+    pub(super) fn does_without(&self, member: Member) -> bool {
+        let does = |present: &[NodeId]| !present.contains(&member.id) && self.has_majority(present);
+        member != self.identity.member && self.present.as_deref().is_some_and(does)
+    }
+
+    fn has_majority(&self, present: &[NodeId]) -> bool {
+        self.configuration()
+            .is_quorum(|member| member == self.identity.member || present.contains(&member.id))
+    }
+}

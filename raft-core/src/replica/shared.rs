@@ -1,0 +1,113 @@
+//! A detached replica at a host of many groups, which takes its writes, and bounds its memory and its snapshots. No part of the API.
+
+use alloc::sync::Arc;
+
+use super::clients::encode_command;
+use super::snapshots::Form;
+use super::tickets::Waiting;
+use super::{LoadOutcome, Replica, SessionRequest, StateMachine, Ticket, Work};
+use crate::error::{Limit, Refused};
+use crate::heard::Knowledge;
+use crate::journal::SharedWrite;
+use crate::load::{LoadRequest, Loaded};
+use crate::types::{Instant, NodeId};
+
+#[doc(hidden)]
+impl<S: StateMachine> Replica<S> {
+    /// The replica was made on another thread. Its timers run from this reading on.
+    pub fn begin_at(&mut self, now: Instant) {
+        self.reading = now;
+        self.raft.begin_at(now);
+    }
+
+    /// These other nodes are present. The same list again has no effect.
+    pub fn handle_presence(&mut self, now: Instant, present: &Arc<[NodeId]>) {
+        if !self.raft.knows_presence(present) {
+            self.advance(now);
+            self.raft.handle_presence(now, present);
+        }
+    }
+
+    #[must_use]
+    pub fn has_write(&self) -> bool {
+        self.journal.has_write()
+    }
+
+    /// The next write for a batch, which may have entries of this replica already. `handle_batch_done` ends all that were taken.
+    pub fn take_write(&mut self, follows_entries: bool) -> Option<SharedWrite> {
+        self.journal.take_write(follows_entries)
+    }
+
+    /// As of the writes that were taken.
+    #[must_use]
+    pub fn knowledge(&self) -> &Knowledge {
+        self.journal.knowledge()
+    }
+
+    /// A durable write has made a snapshot's file needless.
+    pub fn remove_snapshot(&mut self, serial: u64) {
+        self.journal.remove_snapshot(serial);
+    }
+
+    pub fn handle_read_back(&mut self, now: Instant, request: LoadRequest, loaded: Loaded) {
+        self.handle_loaded(now, LoadOutcome { request, loaded });
+    }
+
+    /// Proposes a command, if `has_room` takes its length.
+    pub fn propose_if(
+        &mut self,
+        now: Instant,
+        request: Option<SessionRequest>,
+        command: &S::Command,
+        has_room: impl FnOnce(u64) -> bool,
+    ) -> Ticket {
+        let body = encode_command::<S>(command).and_then(|body| {
+            // One that is too long is refused as such.
+            let goes_on =
+                body.len() as u64 > self.config.raft.command_bytes_max || has_room(body.len() as u64);
+            if goes_on { Ok(body) } else { Err(Refused::Busy(Limit::UncommittedBytes)) }
+        });
+        self.propose_encoded(now, request, body, false)
+    }
+
+    #[must_use]
+    pub fn wants_snapshot(&self) -> bool {
+        self.startable_snapshot().is_some()
+    }
+
+    /// From the order to freeze the state until the file is written.
+    #[must_use]
+    pub fn is_taking_snapshot(&self) -> bool {
+        self.snapshotting.is_some()
+    }
+
+    pub fn poll_work_without_snapshot(&mut self) -> Option<Work<S>> {
+        let before = self.put_off.replace(Form::Any);
+        let work = self.poll_work();
+        self.put_off = before;
+        work
+    }
+
+    /// Bytes of entries, forwarded commands and pieces of snapshots in memory.
+    #[must_use]
+    pub fn held_bytes(&self) -> u64 {
+        let memory = self.raft.memory();
+        let mut bytes = memory.total() - memory.unsynced.min(memory.log)
+            + self.backlog.as_ref().map_or(0, |backlog| backlog.bytes);
+        for (_, waiting) in self.tickets.iter().take_while(|_| !self.raft.is_leader()) {
+            if let Waiting::Forwarded(forwarded) = waiting {
+                bytes += forwarded.command.len() as u64;
+            }
+        }
+        bytes
+    }
+
+    /// Frees the cache and all spare capacity.
+    pub fn shrink_to_fit(&mut self) {
+        self.raft.evict_all();
+        self.journal.shrink_to_fit();
+        self.tickets.shrink_to_fit();
+        self.out.shrink_to_fit();
+        self.backlog.iter_mut().for_each(|backlog| backlog.shrink_to_fit());
+    }
+}

@@ -1,0 +1,6 @@
+//! What raft-groups needs to run many replicas on one log and one link. It is no part of the API.
+//!
+//! The replica has further methods for it, in `replica/shared.rs`.
+
+pub use crate::journal::{SharedStart, SharedWrite, snapshot_serial};
+pub use crate::wire::shared::{SharedLink, append_envelope};

@@ -1,0 +1,80 @@
+//! A link between two nodes that carries the messages of many groups, as plain bytes.
+
+use alloc::vec::Vec;
+
+use super::datagram::{self, CHECKSUM_BYTES, Datagram, PREFIX_BYTES};
+use super::link::{Delivery, Lane, Link, LinkFigures, Packet};
+use super::{WireError, canonical};
+use crate::message::Envelope;
+use crate::types::Instant;
+
+/// Its times never go back.
+#[derive(Clone, Debug)]
+pub struct SharedLink {
+    link: Link,
+    datagram_bytes_max: usize,
+}
+
+impl SharedLink {
+    /// Each one delivers its messages in order.
+    pub const LANES: usize = 3;
+
+    /// `id` is a random number. Each direction holds at most `bytes_max`.
+    #[must_use]
+    pub fn new(id: u64, datagram_bytes_max: usize, message_bytes_max: usize, bytes_max: usize) -> SharedLink {
+        SharedLink { link: Link::new(id, bytes_max, message_bytes_max), datagram_bytes_max }
+    }
+
+    /// Sends in a lane, unless the link is down or full. A short message without a lane leaves at once, and is not repaired.
+    pub fn send(&mut self, lane: Option<usize>, bytes: Vec<u8>) {
+        let in_lane = |lane: usize| Delivery::InLane([Lane::Entries, Lane::Snapshot, Lane::Others][lane]);
+        if lane.is_none() || self.link.is_up() {
+            let room = self.datagram_bytes_max - PREFIX_BYTES - CHECKSUM_BYTES;
+            self.link.outgoing().push(bytes, lane.map_or(Delivery::Urgent, in_lane), None, room);
+        }
+    }
+
+    /// Gives `arrived` the messages that the datagram completes.
+    ///
+    /// # Errors
+    /// It is no packet, or has a part of a message that is longer than `message_bytes_max`.
+    pub fn handle_datagram(
+        &mut self,
+        now: Instant,
+        datagram: &[u8],
+        message_bytes_max: usize,
+        arrived: &mut dyn FnMut(&[u8]),
+    ) -> Result<(), WireError> {
+        let Datagram::Packet(packet) = datagram::parse(datagram)? else { return Err(WireError::Malformed) };
+        let packet = Packet::parse(packet).ok_or(WireError::Malformed)?;
+        self.link.handle_packet(now, &packet, arrived);
+        if packet.longest > message_bytes_max { Err(WireError::TooLarge) } else { Ok(()) }
+    }
+
+    /// Replaces `out` by the next datagram. Returns false if none is due.
+    pub fn poll_datagram(&mut self, now: Instant, out: &mut Vec<u8>) -> bool {
+        datagram::start_packet(out);
+        let is_due = self.link.poll_packet(now, out, self.datagram_bytes_max - CHECKSUM_BYTES);
+        if is_due {
+            datagram::seal(out);
+        }
+        is_due
+    }
+
+    /// When to poll again.
+    #[must_use]
+    pub fn next_tick(&self) -> Option<Instant> {
+        self.link.next_tick()
+    }
+
+    /// What the link has measured.
+    #[must_use]
+    pub fn figures(&self) -> LinkFigures {
+        self.link.figures()
+    }
+}
+
+/// Appends what [`from_bytes`](super::from_bytes) reads.
+pub fn append_envelope(envelope: &Envelope, out: &mut Vec<u8>) {
+    assert!(canonical::append(envelope, out, usize::MAX), "a vector grows");
+}
