@@ -324,6 +324,11 @@ impl Log {
         self.manifest.segments.extract_if(..closed, is_dead).map(|segment| segment.number).collect()
     }
 
+    /// Frees the spare capacity of a group's index.
+    pub fn shrink_to_fit(&mut self, slot: Slot) {
+        self.streams.get_mut(&slot).expect("the slot has a row").extents.shrink_to_fit();
+    }
+
     /// Bytes of the runs that the logs of all groups need.
     #[must_use]
     pub fn live_bytes(&self) -> u64 {

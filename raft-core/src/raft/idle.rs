@@ -92,7 +92,7 @@ impl Node {
         is_idle
     }
 
-    fn shrink_to_fit(&mut self) {
+    pub(super) fn shrink_to_fit(&mut self) {
         self.log.shrink_to_fit();
         self.durability.shrink_to_fit();
         self.proposals.shrink_to_fit();

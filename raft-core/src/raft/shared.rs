@@ -87,7 +87,7 @@ impl Raft {
     pub(crate) fn evict_all(&mut self) {
         let durable = self.node.durability.log_durable();
         self.node.log.evict(if self.is_leader() { durable.min(self.node.commit) } else { durable }, 0);
-        self.node.log.shrink_to_fit();
+        self.node.shrink_to_fit();
     }
 }
 

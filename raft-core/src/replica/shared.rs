@@ -12,6 +12,10 @@ use crate::journal::SharedWrite;
 use crate::load::{LoadRequest, Loaded};
 use crate::types::{Instant, NodeId};
 
+/// A leader that is short of memory remembers so many forwards of each peer. Each one takes about so many bytes.
+const DECISIONS_KEPT: usize = 64;
+const DECISION_BYTES: u64 = 64;
+
 #[doc(hidden)]
 impl<S: StateMachine> Replica<S> {
     /// The replica was made on another thread. Its timers run from this reading on.
@@ -94,6 +98,7 @@ impl<S: StateMachine> Replica<S> {
         let memory = self.raft.memory();
         let mut bytes = memory.total() - memory.unsynced.min(memory.log)
             + self.backlog.as_ref().map_or(0, |backlog| backlog.bytes);
+        bytes += DECISION_BYTES * self.dedup.excess(DECISIONS_KEPT) as u64;
         for (_, waiting) in self.tickets.iter().take_while(|_| !self.raft.is_leader()) {
             if let Waiting::Forwarded(forwarded) = waiting {
                 bytes += forwarded.command.len() as u64;
@@ -102,9 +107,17 @@ impl<S: StateMachine> Replica<S> {
         bytes
     }
 
+    /// Call it after each message. A quiet leader forgets the forwards, so a follower stays awake until its own have ended.
+    pub fn stay_awake_for_requests(&mut self) {
+        if self.raft.is_quiet() && self.tickets.iter().next().is_some() {
+            self.wake(self.reading);
+        }
+    }
+
     /// Frees the cache and all spare capacity.
     pub fn shrink_to_fit(&mut self) {
         self.raft.evict_all();
+        self.dedup.forget(if self.raft.is_quiet() { 0 } else { DECISIONS_KEPT });
         self.journal.shrink_to_fit();
         self.tickets.shrink_to_fit();
         self.out.shrink_to_fit();

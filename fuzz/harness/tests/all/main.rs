@@ -5,3 +5,4 @@ mod fuzz_bytes;
 mod fuzz_regressions;
 mod length;
 mod link;
+mod shared_log;

@@ -193,6 +193,9 @@ impl<S: StateMachine> Group<S> {
             replica.shrink_to_fit();
         }
         let raft = replica.raft();
+        if raft.is_quiet() {
+            node.log.shrink_to_fit(self.slot);
+        }
         let is_led = || {
             raft.is_leader() || raft.leader().is_some_and(|leader| node.peers.present.contains(&leader.id))
         };

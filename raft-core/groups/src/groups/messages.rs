@@ -75,6 +75,7 @@ impl<S: StateMachine> Group<S> {
         if let Err(violation) = running.replica.handle_message(node.now, envelope) {
             node.tell(id, Event::Violation(Box::new(violation)));
         }
+        running.replica.stay_awake_for_requests();
     }
 
     /// A message without room is lost, and its sender repeats it.

@@ -112,6 +112,24 @@ impl ForwardDedup {
         }
     }
 
+    /// How many decisions there are beyond so many for each peer.
+    #[cfg(feature = "groups")]
+    pub(in crate::replica) fn excess(&self, kept: usize) -> usize {
+        self.peers.values().map(|peer| peer.decisions.len().saturating_sub(kept)).sum()
+    }
+
+    /// Moves each window past all but the newest decisions.
+    #[cfg(feature = "groups")]
+    pub(in crate::replica) fn forget(&mut self, kept: usize) {
+        for peer in self.peers.values_mut() {
+            if let Some(floor) = peer.decisions.keys().nth_back(kept).and_then(|number| number.checked_add(1))
+            {
+                let rest = if kept == 0 { BTreeMap::new() } else { peer.decisions.split_off(&floor) };
+                (peer.floor, peer.decisions) = (floor, rest);
+            }
+        }
+    }
+
     /// For a member in this term.
     pub(in crate::replica) fn check_invariants(&self, term: Term) -> Checked {
         check(

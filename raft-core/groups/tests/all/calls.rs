@@ -1,0 +1,145 @@
+//! Moves, removals, limits and damage, one story each.
+
+use raft_core::replica::Outcome;
+use raft_core::{ClusterId, Limit, NodeId, Refused};
+use raft_groups::{Event, GroupError, GroupId, Options, Stop};
+
+use crate::cluster::{Cluster, MS};
+
+pub(crate) fn small() -> Options {
+    let mut options = Options::default();
+    (options.segment_bytes, options.batch_bytes_max) = (16 << 10, 2 << 10);
+    (options.replica.snapshot_after_bytes, options.replica.raft.trailing_entries) = (8 << 10, 1);
+    options
+}
+
+fn damaged(cluster: &Cluster, at: usize) -> Vec<GroupId> {
+    cluster.machines[at]
+        .events
+        .iter()
+        .filter(|(_, event)| matches!(event, Event::Damaged(_)))
+        .map(|(id, _)| *id)
+        .collect()
+}
+
+/// Changes a byte in a sector of the log that has nothing but this letter.
+fn rot(cluster: &mut Cluster, at: usize, letter: u8) {
+    let mut sectors = cluster.machines[at].disk.files.values_mut().flat_map(|file| file.chunks_mut(512));
+    sectors.find(|sector| sector[18..].iter().all(|byte| *byte == letter)).expect("there is one")[100] ^= 1;
+}
+
+#[test]
+fn a_group_moves_and_leaves_nothing_behind() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.commit(0, &[id], &"x".repeat(9_000));
+    assert_eq!(cluster.call(0, |groups, now| groups.remove(now, id)), Err(GroupError::StillMember(id)));
+    cluster
+        .call(3, |groups, now| groups.join(now, id, 0).and_then(|()| groups.enter(now, id, Some(NodeId(0)))))
+        .unwrap();
+    cluster.until(&|cluster| cluster.machines[0].events.contains(&(id, Event::Left)));
+    cluster.until(&|cluster| cluster.machines[3].events.contains(&(id, Event::Entered)));
+    let has_snapshot =
+        |cluster: &Cluster| cluster.machines[0].disk.files.keys().any(|name| name.contains("snapshot"));
+    assert!(has_snapshot(&cluster));
+    cluster.call(0, |groups, now| groups.remove(now, id)).unwrap();
+    assert_eq!(cluster.call(0, |groups, now| groups.query(now, id, ())), Err(GroupError::Removing(id)));
+    cluster.rest();
+    assert!(!has_snapshot(&cluster));
+    cluster.start(0);
+    assert_eq!(cluster.commit(3, &[id], "")[0].0, 9_000);
+    assert_eq!(cluster.call(0, |groups, now| groups.query(now, id, ())), Err(GroupError::Unknown(id)));
+}
+
+#[test]
+fn a_replica_that_was_removed_by_force_is_missed_and_replaced() {
+    let mut cluster = Cluster::new(3, small());
+    let id = cluster.found(1)[0];
+    let old = cluster.call(2, |groups, _| groups.seats().next().unwrap().member);
+    cluster.call(2, |groups, now| groups.force_remove(now, id)).unwrap();
+    cluster.commit(0, &[id], "abc");
+    cluster.until(&|cluster| cluster.machines[0].events.contains(&(id, Event::Missing(old))));
+    cluster
+        .call(2, |groups, now| groups.join(now, id, 0).and_then(|()| groups.enter(now, id, None)))
+        .unwrap();
+    cluster.rest();
+    assert_eq!(cluster.commit(2, &[id], "")[0].0, 3);
+    assert!(cluster.running().all(|groups| !groups.replica(id).unwrap().raft().configuration().names(old)));
+}
+
+#[test]
+fn a_call_beyond_a_limit_is_refused_and_harms_no_other_group() {
+    let mut options = Options::default();
+    (options.groups_max, options.memory_bytes_max) = (12, 8 << 20);
+    let mut cluster = Cluster::new(3, options);
+    let ids = cluster.found(12);
+    let stranger = ClusterId(1);
+    cluster.call(0, |groups, now| {
+        assert_eq!(groups.found(now, 0), Err(GroupError::TooManyGroups(12)));
+        assert_eq!(groups.join(now, ids[0], 0), Err(GroupError::Exists(ids[0])));
+        assert_eq!(groups.open_session(now, stranger), Err(GroupError::Unknown(stranger)));
+        groups.propose(now, ids[1], None, &"x".repeat(2 << 20)).unwrap();
+        ids[1..].iter().for_each(|id| _ = groups.propose(now, *id, None, &"x".repeat(900 << 10)).unwrap());
+        assert!(groups.figures().memory_bytes <= 2 << 20);
+    });
+    let ticket = cluster.call(0, |groups, now| groups.propose(now, ids[0], None, &"x".into())).unwrap();
+    cluster.rest();
+    let replies = &cluster.machines[0].replies;
+    assert_eq!(replies[&(ids[0], ticket)], Outcome::Done(1));
+    assert_eq!(
+        replies
+            .values()
+            .filter(|it| **it == Outcome::Refused(Refused::Busy(Limit::UncommittedBytes)))
+            .count(),
+        9
+    );
+    assert_eq!(
+        replies.values().filter(|it| matches!(it, Outcome::Refused(Refused::TooLarge { .. }))).count(),
+        1
+    );
+}
+
+#[test]
+fn a_damaged_sector_hits_one_group_at_a_start_or_when_its_segment_is_collected() {
+    for restarts in [true, false] {
+        let mut cluster = Cluster::new(3, small());
+        let ids = cluster.found(20);
+        cluster.commit(0, &ids[..1], &"a".repeat(1_000));
+        rot(&mut cluster, 0, b'a');
+        if restarts {
+            cluster.start(0);
+        }
+        // Each segment gets an entry of a group that takes no snapshot.
+        for round in 0..60 {
+            cluster.commit(1, &ids[1..2], &"b".repeat(7_000));
+            cluster.commit(1, &ids[2 + round % 18..][..1], &"c".repeat(300));
+        }
+        cluster.rest();
+        let figures = cluster.call(0, |groups, _| groups.figures());
+        assert!(
+            figures.log_bytes <= 2 * figures.live_bytes + 6 * cluster.options.segment_bytes,
+            "{figures:?}"
+        );
+        assert_eq!(damaged(&cluster, 0), ids[..1]);
+        assert!(!cluster.call(0, |groups, _| groups.replica(ids[0]).unwrap().status().abstaining));
+        assert_eq!(cluster.commit(0, &ids[..1], "")[0].0, 1_000);
+    }
+}
+
+#[test]
+fn a_damaged_sole_voter_stays_down_alone_and_keeps_its_data() {
+    let mut cluster = Cluster::new(1, small());
+    let ids = [0, 1].map(|tag| cluster.call(0, |groups, now| groups.found(now, tag)).unwrap());
+    cluster.commit(0, &ids[..1], &"a".repeat(1_000));
+    cluster.rest();
+    let copy = cluster.machines[0].disk.files.clone();
+    rot(&mut cluster, 0, b'a');
+    cluster.start(0);
+    cluster.commit(0, &ids[1..], "b");
+    let stopped = GroupError::Stopped(ids[0], Stop::SoleVoterDamaged.into());
+    assert_eq!(cluster.call(0, |groups, now| groups.query(now, ids[0], ())), Err(stopped));
+    cluster.pass(1_000 * MS);
+    cluster.machines[0].disk.files.extend(copy.into_iter().filter(|(name, _)| name.starts_with("log-")));
+    cluster.start(0);
+    assert_eq!(cluster.commit(0, &ids[..1], "")[0].0, 1_000);
+}

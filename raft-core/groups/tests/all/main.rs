@@ -1,0 +1,6 @@
+//! Nodes of many groups in virtual time. `raft-sim/groups` has the faults, and `fuzz/harness` the crashes of the log.
+
+mod calls;
+mod cluster;
+mod scale;
+mod stored;
