@@ -13,7 +13,7 @@ use crate::contact::{Contact, Peer};
 
 /// Names a call of a client or of the operator. Each one ends in one action, unless the host gives it up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Call(pub(crate) u64);
+pub struct Call(pub u64);
 
 /// Work for the host. Each action may be performed the moment it is seen.
 #[must_use]

@@ -24,7 +24,8 @@ const PAUSE_MAX: Span = Span::from_millis(200);
 pub struct ClientId(pub u64);
 
 /// What clients send their tries to.
-pub(crate) trait Server {
+#[doc(hidden)]
+pub trait Server {
     fn open_session(&mut self) -> Ticket;
     fn close_session(&mut self, session: SessionId) -> Ticket;
     fn propose(&mut self, request: SessionRequest, command: &AnyCommand) -> Result<Ticket, Refused>;
@@ -32,14 +33,16 @@ pub(crate) trait Server {
 }
 
 /// What a call asks for.
-pub(crate) enum Ask {
+#[doc(hidden)]
+pub enum Ask {
     Command(ClientId, AnyCommand),
     Query(AnyQuery),
 }
 
 /// All clients of a node.
 #[derive(Default)]
-pub(crate) struct Clients {
+#[doc(hidden)]
+pub struct Clients {
     clients: BTreeMap<ClientId, Client>,
     calls: BTreeMap<Call, Tries>,
     tickets: BTreeMap<Ticket, Purpose>,
@@ -84,7 +87,7 @@ struct Tries {
 }
 
 impl Clients {
-    pub(crate) fn begin(&mut self, now: Instant, call: Call, ask: Ask, limit: Span, server: &mut dyn Server) {
+    pub fn begin(&mut self, now: Instant, call: Call, ask: Ask, limit: Span, server: &mut dyn Server) {
         let deadline = now.plus(limit);
         let tries = Tries {
             ask,
@@ -102,7 +105,7 @@ impl Clients {
     }
 
     /// Nobody uses a client any more, nor waits for its calls.
-    pub(crate) fn close(&mut self, client: ClientId, server: &mut dyn Server) {
+    pub fn close(&mut self, client: ClientId, server: &mut dyn Server) {
         if let Some(Client::Open(session)) = self.clients.remove(&client) {
             self.tickets.insert(server.close_session(session.id), Purpose::Close);
         }
@@ -142,20 +145,20 @@ impl Clients {
         }
     }
 
-    pub(crate) fn is_idle(&self) -> bool {
+    pub fn is_idle(&self) -> bool {
         self.calls.is_empty()
     }
 
     /// Gives a call up without an end.
-    pub(crate) fn take_back(&mut self, call: Call) -> Option<Ask> {
+    pub fn take_back(&mut self, call: Call) -> Option<Ask> {
         self.remove(call).map(|tries| tries.ask)
     }
 
-    pub(crate) fn has(&self, ticket: Ticket) -> bool {
+    pub fn has(&self, ticket: Ticket) -> bool {
         self.tickets.contains_key(&ticket)
     }
 
-    pub(crate) fn handle_reply(
+    pub fn handle_reply(
         &mut self,
         now: Instant,
         ticket: Ticket,
@@ -244,7 +247,7 @@ impl Clients {
     }
 
     /// There is a new leader, so what the tries have met tells nothing of the next one.
-    pub(crate) fn end_pauses(&mut self, now: Instant) {
+    pub fn end_pauses(&mut self, now: Instant) {
         for (call, tries) in &mut self.calls {
             tries.pause = PAUSE_MIN;
             if (now..tries.deadline).contains(&tries.wakes_at) {
@@ -282,7 +285,7 @@ impl Clients {
     }
 
     /// Tries again after a pause, and ends the calls whose time is over or for which nobody waits.
-    pub(crate) fn tick(&mut self, now: Instant, is_awaited: &dyn Fn(Call) -> bool, server: &mut dyn Server) {
+    pub fn tick(&mut self, now: Instant, is_awaited: &dyn Fn(Call) -> bool, server: &mut dyn Server) {
         while let Some(&(_, call)) = self.timers.first().filter(|(at, _)| *at <= now) {
             if self.calls[&call].deadline <= now || !is_awaited(call) {
                 self.fail(call);
@@ -293,12 +296,12 @@ impl Clients {
         }
     }
 
-    pub(crate) fn next_tick(&self) -> Option<Instant> {
+    pub fn next_tick(&self) -> Option<Instant> {
         self.timers.first().map(|(at, _)| *at)
     }
 
     /// The node stops, and ends all calls.
-    pub(crate) fn stop(&mut self) {
+    pub fn stop(&mut self) {
         while let Some(mut first) = self.calls.first_entry() {
             first.get_mut().refused = Refused::Stopped;
             let call = *first.key();
@@ -306,7 +309,7 @@ impl Clients {
         }
     }
 
-    pub(crate) fn poll_ended(&mut self) -> Option<Action> {
+    pub fn poll_ended(&mut self) -> Option<Action> {
         self.ended.pop_front()
     }
 }

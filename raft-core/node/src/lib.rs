@@ -32,13 +32,14 @@ mod watchdog;
 
 pub use action::{Action, Call, Notice, Unanswered, Unchanged, outcome_name};
 pub use amendment::{Amendment, Unamended};
-pub use clients::ClientId;
+pub use clients::{Ask, ClientId, Clients, Server};
 pub use config::{COMMAND_BYTES_MAX, Config, Limits, SEGMENT_BYTES, patience};
 pub use contact::{Contact, Peer, ReadKey, Record};
 pub use feed::{Fed, FeedJob, Page, Unfed};
 pub use node::{Bound, Node, Read, Readings, Received};
 pub use room::{Space, has_room_for_snapshot, room_to_grow};
 pub use sequence::Sequence;
+pub use watchdog::Watchdog;
 
 use raft_core::{Instant, Span};
 

@@ -11,7 +11,8 @@ const LOOK_EVERY_MIN: Span = Span::from_millis(10);
 
 /// Watches all disk threads by one rule: an operation that takes too long is worth a warning, and then stops the node.
 #[derive(Debug)]
-pub(crate) struct Watchdog {
+#[doc(hidden)]
+pub struct Watchdog {
     warn_after: Span,
     stop_after: Span,
     look_every: Span,
@@ -21,7 +22,7 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    pub(crate) fn new(limits: &Limits) -> Watchdog {
+    pub fn new(limits: &Limits) -> Watchdog {
         Watchdog {
             warn_after: limits.warn_after.max(Span(1)),
             look_every: limits.warn_after.max(LOOK_EVERY_MIN),
@@ -32,7 +33,7 @@ impl Watchdog {
     }
 
     /// Checks the operations that are under way. Returns whether one of them hangs.
-    pub(crate) fn look(
+    pub fn look(
         &mut self,
         now: Instant,
         operations: &[Option<u64>],
@@ -57,7 +58,7 @@ impl Watchdog {
     }
 
     /// The latest time of the next check.
-    pub(crate) fn next_look(&self) -> Instant {
+    pub fn next_look(&self) -> Instant {
         self.looked.plus(self.look_every)
     }
 }

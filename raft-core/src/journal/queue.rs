@@ -227,7 +227,7 @@ impl Journal {
     /// The current snapshot.
     #[must_use]
     pub fn snapshot(&self) -> Option<&SnapshotMeta> {
-        self.snapshots.complete.get(&self.base.file)
+        self.snapshots.complete.get(&self.base.file).map(|snapshot| &**snapshot)
     }
 
     /// How many snapshots wait for the end of a batch, which names them and removes those before them.
@@ -254,7 +254,7 @@ impl Journal {
     /// snapshot becomes current.
     pub fn handle_snapshot_written(&mut self, written: &WrittenSnapshot) {
         self.snapshots.planned = None;
-        self.snapshots.complete.insert(written.serial, written.snapshot.clone());
+        self.snapshots.complete.insert(written.serial, written.snapshot.clone().into());
     }
 
     /// A plan was carried out, but the snapshot is not needed any more: its file is removed.

@@ -492,7 +492,7 @@ fn log_files(found: &Found, position: &Position, incoming: Option<Incoming>) -> 
     let last_serial = serials(names).max().unwrap_or(0).max(reading.log.highest_named());
     let mut snapshots = SnapshotFiles::new(last_serial, incoming);
     if let Some((file, snapshot)) = snapshot {
-        snapshots.complete.insert(*file, snapshot.clone());
+        snapshots.complete.insert(*file, snapshot.clone().into());
     }
     LogFiles { segments: live, index, base: base(found), snapshots }
 }

@@ -1,5 +1,6 @@
 //! The journal's record of the snapshot files in its directory.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::mem;
@@ -18,12 +19,12 @@ use crate::write::Identity;
 pub(super) struct SnapshotFiles {
     /// The highest serial in use.
     pub(super) last_serial: u64,
-    /// Complete snapshots, by serial.
-    pub(super) complete: BTreeMap<u64, SnapshotMeta>,
+    /// Complete snapshots, by serial. Boxed, since a node of the tree has room for eleven.
+    pub(super) complete: BTreeMap<u64, Box<SnapshotMeta>>,
     /// The serial that a [`SnapshotPlan`] is writing.
     pub(super) planned: Option<u64>,
     /// The incoming snapshot.
-    incoming: Option<Incoming>,
+    incoming: Option<Box<Incoming>>,
     /// Pieces have arrived since the last job.
     has_news: bool,
     /// Operations of the next job, before it syncs those pieces.
@@ -44,7 +45,7 @@ struct UnderWay {
 impl SnapshotFiles {
     /// The files of a directory whose highest serial is `last_serial`.
     pub(super) fn new(last_serial: u64, incoming: Option<Incoming>) -> SnapshotFiles {
-        SnapshotFiles { last_serial, incoming, ..SnapshotFiles::default() }
+        SnapshotFiles { last_serial, incoming: incoming.map(Box::new), ..SnapshotFiles::default() }
     }
 
     pub(super) fn next_serial(&mut self) -> u64 {
@@ -60,7 +61,7 @@ impl SnapshotFiles {
                 self.remove(unfinished.serial);
             }
             let serial = self.next_serial();
-            self.incoming = Some(Incoming::new(identity, serial, chunk, &mut self.ops));
+            self.incoming = Some(Incoming::new(identity, serial, chunk, &mut self.ops).into());
         }
         let incoming = self.incoming.as_mut().expect("it was begun");
         incoming.push(chunk.offset, &chunk.bytes, &mut self.ops);
@@ -138,7 +139,7 @@ impl SnapshotFiles {
                 received.through == whole.snapshot.length,
                 "a snapshot is complete once all of it is synced"
             );
-            self.complete.insert(serial, whole.snapshot);
+            self.complete.insert(serial, whole.snapshot.into());
         }
         Some(received)
     }

@@ -6,6 +6,7 @@ use alloc::sync::Arc;
 use super::progress::{Mode, Progress};
 use super::role::Role;
 use super::{Node, Raft};
+use crate::config::Config;
 use crate::types::{Instant, Member, NodeId};
 
 #[doc(hidden)]
@@ -41,8 +42,9 @@ impl Raft {
         }
     }
 
-    pub(crate) fn begin_at(&mut self, now: Instant) {
-        self.node.reading = now;
+    pub(crate) fn begin_at(&mut self, now: Instant, config: &Arc<Config>) {
+        assert!(self.node.config == *config, "it was made with these settings");
+        (self.node.reading, self.node.config) = (now, Arc::clone(config));
     }
 
     pub(crate) fn knows_presence(&self, present: &Arc<[NodeId]>) -> bool {

@@ -292,7 +292,7 @@ where
     }
 }
 
-fn erase_outcome<S>(outcome: Outcome<S::Response, S::Answer>) -> Outcome<AnyResponse, AnyAnswer>
+pub fn erase_outcome<S>(outcome: Outcome<S::Response, S::Answer>) -> Outcome<AnyResponse, AnyAnswer>
 where
     S: StateMachine<Response: Send, Answer: Send> + 'static,
 {
@@ -332,6 +332,11 @@ impl AnyCommand {
     #[must_use]
     pub fn new<S: StateMachine<Command: Send> + 'static>(command: S::Command) -> AnyCommand {
         AnyCommand { value: Value::new(command), encode: |value| encode_command::<S>(value.content()) }
+    }
+
+    #[must_use]
+    pub fn content<C: 'static>(&self) -> &C {
+        self.value.content()
     }
 
     pub(super) fn encode(&self) -> Result<Vec<u8>, Refused> {
@@ -385,6 +390,11 @@ impl AnyQuery {
     #[must_use]
     pub fn new<S: StateMachine<Query: Send> + 'static>(query: S::Query) -> AnyQuery {
         AnyQuery(Value::new(query))
+    }
+
+    #[must_use]
+    pub fn open<Q: 'static>(self) -> Q {
+        self.0.open()
     }
 }
 

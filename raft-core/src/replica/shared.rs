@@ -6,6 +6,7 @@ use super::clients::encode_command;
 use super::snapshots::Form;
 use super::tickets::Waiting;
 use super::{LoadOutcome, Replica, SessionRequest, StateMachine, Ticket, Work};
+use crate::config::Config;
 use crate::error::{Limit, Refused};
 use crate::heard::Knowledge;
 use crate::journal::SharedWrite;
@@ -18,10 +19,10 @@ const DECISION_BYTES: u64 = 64;
 
 #[doc(hidden)]
 impl<S: StateMachine> Replica<S> {
-    /// The replica was made on another thread. Its timers run from this reading on.
-    pub fn begin_at(&mut self, now: Instant) {
+    /// The replica was made on another thread. Its timers run from this reading on, and it shares its settings.
+    pub fn begin_at(&mut self, now: Instant, config: &Arc<Config>) {
         self.reading = now;
-        self.raft.begin_at(now);
+        self.raft.begin_at(now, config);
     }
 
     /// These other nodes are present. The same list again has no effect.

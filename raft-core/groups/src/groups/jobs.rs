@@ -102,7 +102,7 @@ impl<S: StateMachine> Group<S> {
                 self.handle_loaded(node, *request, &reading)
             }
             (Phase::Starting, Done::Started(mut replica, applier)) => {
-                replica.begin_at(now);
+                replica.begin_at(now, &node.config);
                 self.phase = Phase::Running(Running::new(replica, applier));
                 if let Some(tapped) = &mut node.tapped {
                     tapped.extend(node.log.start(self.slot).map(|start| Tapped::Started(Box::new(start))));

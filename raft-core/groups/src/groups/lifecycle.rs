@@ -90,7 +90,10 @@ impl<S: StateMachine> Groups<S> {
     pub fn remove(&mut self, now: Instant, group: GroupId) -> Result<(), GroupError> {
         match self.call(now, group, |replica, _| replica.raft().is_outside()) {
             Ok(true) | Err(GroupError::Removing(_)) => self.force_remove(now, group),
-            Ok(false) => Err(GroupError::StillMember(group)),
+            // A quiet replica may have missed its removal. It finds that out when it wakes.
+            Ok(false) => self
+                .call(now, group, |replica, now| replica.wake(now))
+                .and(Err(GroupError::StillMember(group))),
             Err(error) => Err(error),
         }
     }

@@ -1,11 +1,12 @@
 //! What all groups of a node share. The methods of a group take it as a parameter.
 
 use alloc::collections::{BinaryHeap, VecDeque};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use raft_core::replica::StateMachine;
-use raft_core::{Instant, NodeId, Span};
+use raft_core::{Config, Instant, NodeId, Span};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::writes::Writes;
@@ -25,6 +26,8 @@ const TURN_TIMEOUTS: u64 = 3;
 pub(super) struct Node<S: StateMachine> {
     pub(super) id: NodeId,
     pub(super) options: Options,
+    /// A part of them, which all cores share.
+    pub(super) config: Arc<Config>,
     /// The host's last reading of its clock, and a time that never goes back.
     pub(super) reading: Instant,
     pub(super) now: Instant,
@@ -56,6 +59,7 @@ impl<S: StateMachine> Node<S> {
         let turn = Span(TURN_TIMEOUTS * options.replica.raft.election_timeout.0);
         Node {
             id,
+            config: Arc::new(options.replica.raft.clone()),
             reading: now,
             now,
             dice: Dice { seed: xxh3_64_with_seed(&id.0.to_le_bytes(), seed), drawn: 0 },

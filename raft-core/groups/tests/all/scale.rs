@@ -7,8 +7,8 @@ use crate::cluster::{Cluster, MS, time_of_batch};
 
 const TIMEOUT: u64 = 300 * MS;
 
-/// The buffers of a node, for any number of groups.
-const NODE_BYTES: u64 = 1 << 20;
+/// The buffers of a node, which count for little among 10,000 groups.
+const NODE_BYTES: u64 = 512 << 10;
 
 fn is_full() -> bool {
     std::env::var("RAFT_TESTS").is_ok_and(|form| form == "full")
@@ -44,7 +44,7 @@ fn kill(cluster: &mut Cluster, at: usize) -> u64 {
 
 #[test]
 fn long_quiet_groups_cost_nothing_and_outlive_a_node() {
-    let count = if is_full() { 10_000 } else { 600 };
+    let count = if is_full() { 10_000 } else { 300 };
     let (mut cluster, ids) = used_groups(count);
     assert_silent(&mut cluster);
 
@@ -91,11 +91,15 @@ fn long_quiet_groups_cost_nothing_and_outlive_a_node() {
     assert!(first <= 20 && asked <= 4 * TIMEOUT);
     assert_silent(&mut cluster);
     assert!(cluster.commit(1, &ids, "").iter().all(|(sum, _)| *sum == 3));
+    // The entries that stay behind the snapshots are commands.
+    for some in ids.chunks(1_000) {
+        cluster.commit(2, &some.repeat(16), "");
+    }
     ids.iter().for_each(|id| cluster.call(2, |groups, now| groups.take_snapshot(now, *id)).unwrap());
     cluster.rest();
     let with_snapshot = kill(&mut cluster, 2) / count as u64;
     println!("with a snapshot each: {with_snapshot} bytes a replica");
-    assert!(bytes.max(with_snapshot) <= 8_000 + NODE_BYTES / count as u64);
+    assert!(bytes.max(with_snapshot) <= 8_000 + if is_full() { 0 } else { NODE_BYTES / count as u64 });
 }
 
 #[test]

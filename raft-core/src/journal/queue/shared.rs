@@ -77,7 +77,7 @@ impl SharedStart {
         let mut files = LogFiles { snapshots: SnapshotFiles::new(last_serial, None), ..LogFiles::default() };
         if let Some((serial, snapshot)) = &snapshot {
             check_snapshot(Home::new(identity, *serial), snapshot, directory)?;
-            files.snapshots.complete.insert(*serial, snapshot.clone());
+            files.snapshots.complete.insert(*serial, snapshot.clone().into());
             files.base = Base { file: *serial, last: snapshot.last, through: base };
         }
         let newest =
