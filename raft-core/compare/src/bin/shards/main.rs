@@ -1,4 +1,5 @@
 //! raft-groups beside raft-rs 0.7 on raft-engine 0.4.2: many groups on three nodes, on real files. The README has the method.
+#![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "a host has clocks and threads")]
 
 mod clients;
 mod cluster;

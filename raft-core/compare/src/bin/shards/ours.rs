@@ -1,6 +1,7 @@
 //! A host of raft-groups.
 
 mod files;
+mod forming;
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -13,7 +14,7 @@ use bytes::Bytes;
 use raft_compare::tally::{Command, Tally};
 use raft_core::journal::Batch;
 use raft_core::replica::Outcome;
-use raft_core::{Incarnation, Instant, Member, NodeId, Span, Target};
+use raft_core::{Incarnation, Instant, Member, NodeId, Span};
 use raft_groups::{Action, Event, GroupError, GroupId, Groups, Host, Job, JobKind, Options, Recovery};
 
 use self::files::Files;
@@ -30,6 +31,11 @@ pub struct Ours {
     numbers: HashMap<GroupId, usize>,
     files: Files,
     start: time::Instant,
+    /// How far the clock was set ahead while the groups were formed.
+    skipped: Duration,
+    /// The last round with a datagram to send.
+    active: time::Instant,
+    is_writing: bool,
     /// What the last inspection of each replica has seen.
     states: Vec<Tally>,
     inspector: Sender<(usize, Tally)>,
@@ -55,37 +61,25 @@ impl Node for Ours {
         groups.set_peers(Instant(0), &Vec::from_iter((0..NODES).map(node_id)));
         let ((ids, numbers), (inspector, inspected)) = (Default::default(), channel());
         let (start, states) = (time::Instant::now(), vec![Tally::default(); count]);
-        let mut node = Ours { groups, ids, numbers, files, start, states, inspector, inspected };
+        let mut node = Ours {
+            groups,
+            ids,
+            numbers,
+            files,
+            start,
+            skipped: Duration::ZERO,
+            active: start,
+            is_writing: false,
+            states,
+            inspector,
+            inspected,
+        };
         node.index_groups();
         Ok(node)
     }
 
     fn form(cluster: &mut Cluster<Ours>) -> Result {
-        for group in 0..cluster.groups {
-            let founder = &mut cluster.hosts[group % NODES].node;
-            let id = founder.groups.found(founder.now(), group as u64)?;
-            for host in cluster.hosts.iter_mut().filter(|host| host.number != group % NODES) {
-                host.node.groups.join(host.node.now(), id, group as u64)?;
-            }
-        }
-        cluster.hosts.iter_mut().for_each(|host| host.node.index_groups());
-        let mut targets = vec![Target::default(); cluster.groups];
-        for seat in cluster.hosts.iter().flat_map(|host| host.node.groups.seats()) {
-            targets[seat.tag as usize].voters.insert(seat.member);
-        }
-        cluster.run_each("starting", |host, group| {
-            let Ours { groups, ids, .. } = &host.node;
-            Ok(groups.present().len() == NODES - 1 && groups.replica(ids[group]).is_ok())
-        })?;
-        cluster.run_each("adding voters", |host, group| {
-            let (node, is_founder) = (&mut host.node, host.number == group % NODES);
-            Ok(!is_founder
-                || node.groups.change_membership(node.now(), node.ids[group], targets[group].clone()).is_ok())
-        })?;
-        cluster.run_each("waiting for three voters", |host, group| {
-            let members = host.node.groups.replica(host.node.ids[group])?.raft().configuration();
-            Ok(!members.is_joint() && members.voters == targets[group].voters)
-        })
+        forming::form(cluster)
     }
 
     fn disk(&self) -> Files {
@@ -102,7 +96,10 @@ impl Node for Ours {
 
     fn handle_done(&mut self, work: Work, _: &mut Outbox) -> Result {
         match work {
-            Work::Batch(_) => self.groups.handle_batch_done(self.now()),
+            Work::Batch(_) => {
+                self.is_writing = false;
+                self.groups.handle_batch_done(self.now());
+            }
             Work::Job(job) => self.groups.handle_job(self.now(), job),
         }
         Ok(())
@@ -122,7 +119,7 @@ impl Node for Ours {
         self.groups.tick(now);
         while let Some(action) = self.groups.poll_action() {
             match action {
-                Action::Disk(batch) => out.write = Some(Work::Batch(batch)),
+                Action::Disk(batch) => (out.write, self.is_writing) = (Some(Work::Batch(batch)), true),
                 Action::Job(job) if job.kind() == JobKind::Files || job.group().is_none() => {
                     out.background.push(Work::Job(job));
                 }
@@ -149,8 +146,9 @@ impl Node for Ours {
                 _ => {}
             }
         }
-        let now = self.now();
+        let (now, reading) = (self.now(), time::Instant::now());
         while let Some((to, datagram)) = self.groups.poll_transmit(now) {
+            self.active = reading;
             out.outbox.push(to.0 as usize - 1, |out| out.extend_from_slice(datagram));
         }
         Ok(Duration::from_micros(self.groups.next_tick().since(self.now()).0))
@@ -175,7 +173,7 @@ impl Node for Ours {
 
 impl Ours {
     fn now(&self) -> Instant {
-        Instant(self.start.elapsed().as_micros() as u64)
+        Instant((self.start.elapsed() + self.skipped).as_micros() as u64)
     }
 
     /// The tag of a group is its number.
@@ -198,6 +196,7 @@ pub fn options(settings: &Settings) -> Options {
     let raft = &mut options.replica.raft;
     raft.heartbeat_interval = Span(HEARTBEAT.as_micros() as u64);
     raft.election_timeout = Span((HEARTBEAT * ELECTION_HEARTBEATS).as_micros() as u64);
+    raft.cache_bytes_max = settings.cache_bytes.unwrap_or(raft.cache_bytes_max);
     raft.commit_notices = settings.commit_notices;
     options
 }

@@ -12,8 +12,10 @@ use crate::cluster::{Cluster, Node};
 use crate::meter::Meter;
 use crate::settings::{NODES, Settings};
 
-/// Commands of each group before the measurement. The restart has only these, so that the faster side has no longer log.
-const WARM_UP: u64 = 4;
+/// The restart has so many commands of each group, so that the faster side has no longer log.
+const FIRST_COMMANDS: u64 = 4;
+/// Buffers and congestion windows grow in this time.
+const WARM_UP: Duration = Duration::from_millis(400);
 
 type Figures = Vec<(&'static str, f64)>;
 
@@ -21,9 +23,12 @@ pub fn measure<N: Node>(settings: &Settings, groups: usize, path: &Path) -> Resu
     let (live, copy) = (path.join("live"), path.join("copy"));
     let mut cluster = Cluster::<N>::open(settings, groups, &live)?;
     N::form(&mut cluster)?;
-    load(&mut cluster, WARM_UP, Duration::MAX)?;
-    let earlier = check_replicas(&mut cluster)?;
+    load(&mut cluster, FIRST_COMMANDS, Duration::MAX)?;
+    check_replicas(&mut cluster)?;
     copy_nodes(&live, &copy)?;
+    let formed = Meter::read()?;
+    load(&mut cluster, u64::MAX, WARM_UP)?;
+    let earlier: u64 = cluster.hosts.iter().flat_map(|host| &host.clients.replies).sum();
 
     let start = Meter::read()?;
     load(&mut cluster, u64::MAX, settings.duration)?;
@@ -39,7 +44,7 @@ pub fn measure<N: Node>(settings: &Settings, groups: usize, path: &Path) -> Resu
         ("B written a command, each node", (end.written_bytes - start.written_bytes) as f64 / copies),
         ("B sent a command", (end.sent_bytes - start.sent_bytes) as f64 / commands),
         ("loads from the disk", (end.loads - start.loads) as f64),
-        ("memory before the load, MiB", start.resident_kib as f64 / 1024.0),
+        ("memory before the load, MiB", formed.resident_kib as f64 / 1024.0),
         ("memory at the peak, MiB", end.resident_kib_max as f64 / 1024.0),
     ];
     figures.extend(restart::<N>(settings, groups, &copy)?);
@@ -91,7 +96,9 @@ fn restart<N: Node>(settings: &Settings, groups: usize, path: &Path) -> Result<F
     let mut cluster = Cluster::<N>::open(settings, groups, path)?;
     let opened = start.time.elapsed();
     // A commit index is saved with the next entry. So the last command needs an election, which would only measure a timer.
-    cluster.run_each("replaying", |host, group| Ok(host.node.poll_state(group)?.commands >= WARM_UP - 1))?;
+    cluster.run_each("replaying", |host, group| {
+        Ok(host.node.poll_state(group)?.commands >= FIRST_COMMANDS - 1)
+    })?;
     let end = Meter::read()?;
     Ok(vec![
         ("restart: logs open, ms", opened.as_secs_f64() * 1e3),

@@ -12,7 +12,7 @@ pub const HEARTBEAT: Duration = Duration::from_millis(500);
 pub const ELECTION_HEARTBEATS: u32 = 10;
 
 const USAGE: &str = "usage: shards [--groups 1,100,1000,10000] [--pairs 5] [--seconds 2] [--directory PATH]
-    [--only raft-groups|raft-rs] [--inline] [--commit-notices] [--prefill MIB] [--datagram BYTES]";
+    [--only raft-groups|raft-rs] [--inline] [--commit-notices] [--prefill MIB] [--datagram BYTES] [--cache BYTES]";
 
 /// The README explains each option.
 pub struct Settings {
@@ -25,6 +25,7 @@ pub struct Settings {
     pub commit_notices: bool,
     pub prefill_mib: Option<u64>,
     pub datagram_bytes: Option<usize>,
+    pub cache_bytes: Option<u64>,
 }
 
 impl Settings {
@@ -41,6 +42,7 @@ impl Settings {
             commit_notices: false,
             prefill_mib: None,
             datagram_bytes: None,
+            cache_bytes: None,
         };
         let mut arguments = arguments.iter();
         while let Some(option) = arguments.next() {
@@ -63,6 +65,7 @@ impl Settings {
                 "--commit-notices" => settings.commit_notices = true,
                 "--prefill" => settings.prefill_mib = Some(number(value()?, 16..=512)? as u64),
                 "--datagram" => settings.datagram_bytes = Some(number(value()?, 128..=65_000)?),
+                "--cache" => settings.cache_bytes = Some(number(value()?, 0..=1 << 24)? as u64),
                 _ => return Err(format!("{option} is no option\n{USAGE}").into()),
             }
         }

@@ -1,0 +1,62 @@
+//! Founds the groups and adds their voters. That waits for some election timeouts, so the clocks skip ahead while all nodes are idle.
+
+use std::time::{Duration, Instant};
+
+use raft_core::Target;
+
+use super::Ours;
+use crate::Result;
+use crate::cluster::Cluster;
+use crate::settings::{HEARTBEAT, NODES};
+
+/// Longer than a link delays an acknowledgement, so that no measured round trip includes a skip.
+const IDLE_AFTER: Duration = Duration::from_millis(15);
+const FORMING_MAX: Duration = Duration::from_secs(90);
+
+pub fn form(cluster: &mut Cluster<Ours>) -> Result {
+    for group in 0..cluster.groups {
+        let founder = &mut cluster.hosts[group % NODES].node;
+        let id = founder.groups.found(founder.now(), group as u64)?;
+        for host in cluster.hosts.iter_mut().filter(|host| host.number != group % NODES) {
+            host.node.groups.join(host.node.now(), id, group as u64)?;
+        }
+    }
+    cluster.hosts.iter_mut().for_each(|host| host.node.index_groups());
+    let mut targets = vec![Target::default(); cluster.groups];
+    for seat in cluster.hosts.iter().flat_map(|host| host.node.groups.seats()) {
+        targets[seat.tag as usize].voters.insert(seat.member);
+    }
+    cluster.run_each("starting", |host, group| {
+        let Ours { groups, ids, .. } = &host.node;
+        Ok(groups.present().len() == NODES - 1 && groups.replica(ids[group]).is_ok())
+    })?;
+
+    let (start, mut unasked) = (Instant::now(), Vec::from_iter(0..cluster.groups));
+    while start.elapsed() < FORMING_MAX {
+        unasked.retain(|group| {
+            let node = &mut cluster.hosts[group % NODES].node;
+            node.groups.change_membership(node.now(), node.ids[*group], targets[*group].clone()).is_err()
+        });
+        cluster.hosts.iter_mut().for_each(|host| host.node.active = Instant::now());
+        let end = Instant::now() + HEARTBEAT;
+        cluster.run("adding voters", |host| Ok(is_idle(&host.node) || end < Instant::now()))?;
+        if cluster.hosts.iter().all(|host| has_voters(&host.node, &targets)) {
+            return Ok(());
+        }
+        if cluster.hosts.iter().all(|host| is_idle(&host.node)) {
+            cluster.hosts.iter_mut().for_each(|host| host.node.skipped += 2 * HEARTBEAT);
+        }
+    }
+    Err(format!("some groups lack voters after {FORMING_MAX:?}; use fewer groups or an idle machine").into())
+}
+
+fn is_idle(node: &Ours) -> bool {
+    !node.is_writing && node.active.elapsed() >= IDLE_AFTER
+}
+
+fn has_voters(node: &Ours, targets: &[Target]) -> bool {
+    node.ids.iter().zip(targets).all(|(id, target)| {
+        let members = node.groups.replica(*id).map(|replica| replica.raft().configuration());
+        members.is_ok_and(|members| !members.is_joint() && members.voters == target.voters)
+    })
+}
