@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use raft_core::replica::erased::AnyImage;
 use raft_core::replica::{Backup, SessionId, StateMachine};
 use raft_core::snapshot::Sink;
 use raft_core::{LogId, Refused};
@@ -88,7 +87,9 @@ impl<S: StateMachine> Node<S> {
     }
 }
 
-enum Place {
+#[doc(hidden)]
+#[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
+pub enum Place {
     File(PathBuf),
     Stream(Box<dyn Write + Send>),
 }
@@ -104,17 +105,27 @@ fn back_up(node: &Handle, place: Place, consistency: Consistency) -> Boxed<'_, R
         let backup = node.backup().await.map_err(|Stopped| BackupError::Stopped)?;
         let backup =
             backup.ok_or_else(|| BackupError::State(String::from("this node waits for a copy of it")))?;
-        let caller = Arc::new(());
-        let waits = Arc::downgrade(&caller);
-        let writing = tokio::task::spawn_blocking(move || {
-            let write = |out: &mut dyn Write| write(&backup, taken_at, out, &waits);
-            match place {
-                Place::File(path) => write_file(&path, &write),
-                Place::Stream(mut out) => write(&mut out),
-            }
-        });
-        writing.await.unwrap_or_else(|error| Err(BackupError::State(error.to_string())))
+        save(backup, taken_at, place).await
     })
+}
+
+/// Writes a frozen state on a thread that may block. Dropping the future gives that up.
+#[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
+pub async fn save<I: Send + 'static>(
+    backup: Backup<I>,
+    taken_at: Duration,
+    place: Place,
+) -> Result<LogId, BackupError> {
+    let caller = Arc::new(());
+    let waits = Arc::downgrade(&caller);
+    let writing = tokio::task::spawn_blocking(move || {
+        let write = |out: &mut dyn Write| write(&backup, taken_at, out, &waits);
+        match place {
+            Place::File(path) => write_file(&path, &write),
+            Place::Stream(mut out) => write(&mut out),
+        }
+    });
+    writing.await.unwrap_or_else(|error| Err(BackupError::State(error.to_string())))
 }
 
 /// Waits until this node has applied an entry that is later than the call, and changes nothing.
@@ -145,8 +156,8 @@ async fn apply_known_entries(node: &Handle) {
     let _ = status.wait_for(|now| now.raft.applied >= through || now.stopped.is_some()).await;
 }
 
-fn write(
-    backup: &Backup<AnyImage>,
+fn write<I>(
+    backup: &Backup<I>,
     taken_at: Duration,
     out: &mut dyn Write,
     caller: &Weak<()>,

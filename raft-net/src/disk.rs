@@ -22,6 +22,8 @@ use tokio::sync::mpsc as answers;
 
 pub(crate) use activity::Activity;
 pub use faults::Faults;
+#[cfg(feature = "groups")]
+pub use files::shared::Files;
 pub(crate) use files::{Closer, DataFiles, DataReader};
 pub(crate) use jobs::{JobDone, Jobs, PageReply};
 

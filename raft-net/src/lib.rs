@@ -85,6 +85,9 @@ pub mod node;
 mod recording;
 pub mod secure;
 mod sequence;
+#[cfg(feature = "groups")]
+#[doc(hidden)]
+pub mod shared;
 pub mod status;
 pub mod transport;
 pub mod udp;

@@ -1,5 +1,8 @@
 //! The files of a data directory. This module performs the journal's operations as system calls.
 
+#[cfg(feature = "groups")]
+pub(super) mod shared;
+
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
@@ -38,6 +41,8 @@ pub(crate) struct DataFiles {
     activity: Activity,
     faults: Faults,
     shared: Arc<Shared>,
+    #[cfg(feature = "groups")]
+    remover: Option<removal::Remover>,
 }
 
 #[derive(Debug)]
@@ -65,7 +70,17 @@ impl DataFiles {
         let inventory = Inventory::take(&path)?;
         let shared = Arc::new(Shared { closed: AtomicBool::new(false), inventory, _lock: lock });
         let activity = Activity::new("raft-journal");
-        Ok(DataFiles { path, directory, open: BTreeMap::new(), writes_zeros: true, activity, faults, shared })
+        Ok(DataFiles {
+            path,
+            directory,
+            open: BTreeMap::new(),
+            writes_zeros: true,
+            activity,
+            faults,
+            shared,
+            #[cfg(feature = "groups")]
+            remover: None,
+        })
     }
 
     /// The same directory for another thread that writes snapshots.
@@ -78,6 +93,8 @@ impl DataFiles {
             activity: Activity::new(name),
             faults: self.faults.clone(),
             shared: Arc::clone(&self.shared),
+            #[cfg(feature = "groups")]
+            remover: self.remover.clone(),
         })
     }
 
@@ -178,7 +195,12 @@ impl DataFiles {
             DiskOp::Remove { file } => {
                 let path = self.path_of(file)?;
                 self.shared.inventory.note_removing(file);
-                removal::remove(&path, self.open.remove(file).map(|open| open.file))
+                let opened = self.open.remove(file).map(|open| open.file);
+                #[cfg(feature = "groups")]
+                if let Some(remover) = &self.remover {
+                    return remover.remove(&path, opened);
+                }
+                removal::remove(&path, opened)
             }
             DiskOp::SyncDirectory => self.directory.sync_all(),
         }

@@ -11,12 +11,45 @@ const STEP_BYTES: u64 = 16 << 20;
 
 /// Removes the name at once. A new thread frees the room, which a file keeps while it is open.
 pub(super) fn remove(path: &Path, opened: Option<File>) -> io::Result<()> {
-    let opened = opened.or_else(|| File::options().write(true).open(path).ok());
-    fs::remove_file(path)?;
+    let opened = unlink(path, opened)?;
     // If no thread can be started, the file is closed here.
     let _ =
         thread::Builder::new().name(String::from("raft-remove")).spawn(move || opened.as_ref().map(shrink));
     Ok(())
+}
+
+/// One thread that frees the room of all files of a directory. It ends with the last clone.
+#[cfg(feature = "groups")]
+#[derive(Clone, Debug)]
+pub(super) struct Remover(std::sync::mpsc::SyncSender<File>);
+
+#[cfg(feature = "groups")]
+impl Remover {
+    /// So many files wait for the thread. A further one is closed at once.
+    const WAITING_MAX: usize = 16;
+
+    pub(super) fn start() -> io::Result<Remover> {
+        let (sender, files) = std::sync::mpsc::sync_channel(Remover::WAITING_MAX);
+        let free = move || files.iter().for_each(|file| _ = shrink(&file));
+        thread::Builder::new().name(String::from("groups-remove")).spawn(free)?;
+        Ok(Remover(sender))
+    }
+
+    /// As [`remove`], but the file may be missing.
+    pub(super) fn remove(&self, path: &Path, opened: Option<File>) -> io::Result<()> {
+        match unlink(path, opened) {
+            Ok(Some(file)) => _ = self.0.try_send(file),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            Ok(None) | Err(_) => {}
+        }
+        Ok(())
+    }
+}
+
+fn unlink(path: &Path, opened: Option<File>) -> io::Result<Option<File>> {
+    let opened = opened.or_else(|| File::options().write(true).open(path).ok());
+    fs::remove_file(path)?;
+    Ok(opened)
 }
 
 /// Whether a file has no name left. It may be shrinking then, so its end says nothing.

@@ -63,6 +63,14 @@ impl Inbox {
         self.iter_with_boots().map(|(from, _, payload)| (from, payload))
     }
 
+    /// Takes the payloads out for which `keeps` says no. It serves raft-net-groups, and is no part of the API.
+    #[cfg(feature = "groups")]
+    #[doc(hidden)]
+    pub fn retain(&mut self, keeps: &mut dyn FnMut(Member, &[u8]) -> bool) {
+        self.payloads.retain(|(from, _, place)| keeps(*from, &self.bytes[place.clone()]));
+        self.bytes.truncate(self.payloads.last().map_or(0, |(_, _, place)| place.end));
+    }
+
     /// With a boot, the node also drops a message that names another boot.
     pub(crate) fn push_of_boot(&mut self, from: Member, boot: Option<Boot>, payload: &[u8]) {
         let start = self.bytes.len();

@@ -1,0 +1,233 @@
+//! The event loop: the one thread that owns the groups.
+//!
+//! ```text
+//! wait for an input -> take the others that are there -> tick -> perform the actions -> send -> (again)
+//! ```
+//!
+//! All inputs of a round share one batch and few datagrams.
+
+mod callers;
+mod waiters;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::Duration;
+
+use raft_core::{Instant, Span};
+use raft_groups::{Action, Event, GroupId, Groups};
+use raft_net::StopReason;
+use raft_node::Watchdog;
+use tokio::sync::{Semaphore, broadcast};
+
+pub(crate) use self::callers::{Caller, Callers, check_member};
+pub(crate) use self::waiters::{Awaited, Waiters};
+use crate::config::{GroupsConfig, duration, span};
+use crate::input::Input;
+use crate::node::NodeFigures;
+use crate::states::Machine;
+use crate::threads::Threads;
+use crate::transport::{Datagrams, News, Outlet};
+
+/// The most inputs of a round.
+const INPUTS_MAX: usize = 4_096;
+/// How long a node waits for its threads when one of them is known to hang.
+const LAST_WAIT: Duration = Duration::from_secs(1);
+
+pub(crate) struct Engine<S: Machine> {
+    pub(crate) groups: Groups<S>,
+    pub(crate) callers: Callers,
+    pub(crate) waiters: Waiters,
+    /// Only its counters are kept up to date.
+    pub(crate) counted: NodeFigures,
+    clock: Box<dyn Fn() -> Instant + Send>,
+    ends: Ends<S>,
+    threads: Threads<S>,
+    /// Batches and jobs on other threads.
+    under_way: usize,
+    watchdog: Watchdog,
+    election_timeout: Span,
+    stop_after: Duration,
+    /// It takes no datagram and no tick any more.
+    is_closing: bool,
+    reason: Option<StopReason>,
+}
+
+/// What connects the event loop with the handles and the root.
+pub(crate) struct Ends<S: Machine> {
+    pub(crate) inputs: Receiver<Input<S>>,
+    /// The room for requests.
+    pub(crate) room: Arc<Semaphore>,
+    pub(crate) events: broadcast::Sender<(GroupId, Event)>,
+    pub(crate) outlet: Outlet,
+}
+
+impl<S: Machine> Engine<S> {
+    /// The time of the groups must be 0.
+    pub(crate) fn new(
+        config: &GroupsConfig,
+        groups: Groups<S>,
+        threads: Threads<S>,
+        ends: Ends<S>,
+    ) -> Engine<S> {
+        Engine {
+            groups,
+            callers: Callers::default(),
+            waiters: Waiters::default(),
+            counted: NodeFigures::default(),
+            clock: raft_net::shared::clock(),
+            ends,
+            threads,
+            under_way: 0,
+            watchdog: Watchdog::new(&raft_net::shared::limits(&config.disk)),
+            election_timeout: config.options.replica.raft.election_timeout,
+            stop_after: config.disk.stop_after,
+            is_closing: false,
+            reason: None,
+        }
+    }
+
+    /// Each call reads the clock: a lease must not be judged by the time at which a round began.
+    pub(crate) fn now(&self) -> Instant {
+        (self.clock)()
+    }
+
+    /// Returns when the node has stopped, and its directory and its stores are free.
+    pub(crate) fn run(mut self) -> StopReason {
+        let served = catch_unwind(AssertUnwindSafe(|| self.serve()));
+        let reason = served.ok().and(self.reason.take()).unwrap_or(StopReason::Broken);
+        tracing::info!(%reason, "the groups stop");
+        let hangs = matches!(reason, StopReason::DiskStalled(_)) || (self.is_closing && self.under_way > 0);
+        let Engine { groups, callers, waiters, ends, threads, stop_after, .. } = self;
+        ends.room.close();
+        let ended = threads.close();
+        callers.stop();
+        drop((waiters, ends, groups));
+        if ended.recv_timeout(if hangs { LAST_WAIT } else { stop_after }) == Err(RecvTimeoutError::Timeout) {
+            tracing::warn!("a state machine or the disk hangs; its files stay in use until it returns");
+        }
+        reason
+    }
+
+    fn serve(&mut self) {
+        self.run_until(Span(u64::MAX), |engine| engine.reason.is_some());
+        self.ends.room.close();
+        self.run_until(self.election_timeout, |engine| engine.callers.is_idle());
+        self.is_closing = !self.groups.has_failed();
+        self.run_until(self.election_timeout, |engine| engine.under_way == 0);
+        for group in self.groups.seats().map(|seat| seat.group).collect::<Vec<_>>() {
+            // A replica that does not run has nothing to sync.
+            let _ = self.groups.inspect(self.now(), group, move |applier| {
+                if let Err(error) = applier.sync() {
+                    tracing::warn!(%group, %error, "a store has failed; the next start applies the log again");
+                }
+            });
+        }
+        self.run_until(span(self.stop_after), |engine| engine.under_way == 0);
+    }
+
+    /// Runs rounds until something holds, the time is over or the disk has failed.
+    fn run_until(&mut self, limit: Span, is_done: fn(&Engine<S>) -> bool) {
+        let deadline = self.now().plus(limit);
+        loop {
+            self.end_round();
+            if is_done(self) || self.groups.has_failed() || self.now() >= deadline {
+                return;
+            }
+            let ticks = self.callers.next_tick().into_iter().chain([self.groups.next_tick()]);
+            let wake = ticks
+                .filter(|_| !self.is_closing)
+                .fold(deadline.min(self.watchdog.next_look()), Instant::min);
+            let mut first = self.ends.inputs.recv_timeout(duration(wake.since(self.now()))).ok();
+            for _ in 0..INPUTS_MAX {
+                let Some(input) = first.take().or_else(|| self.ends.inputs.try_recv().ok()) else { break };
+                self.handle_input(input);
+            }
+        }
+    }
+
+    fn handle_input(&mut self, input: Input<S>) {
+        let now = self.now();
+        match input {
+            Input::Request(request, _permit) => request(self),
+            Input::Network(_) if self.is_closing => {}
+            Input::Network(News::Peers(nodes)) => self.groups.set_peers(now, &nodes),
+            Input::Network(News::Arrived(datagrams)) => {
+                for (from, datagram) in datagrams.iter() {
+                    self.counted.datagrams_dropped +=
+                        u64::from(self.groups.handle_datagram(now, from, datagram).is_err());
+                }
+            }
+            Input::BatchDone { syncs } => {
+                self.under_way -= 1;
+                self.counted.batches += 1;
+                self.counted.syncs += syncs;
+                self.groups.handle_batch_done(now);
+            }
+            Input::JobDone(job) => {
+                self.under_way -= 1;
+                self.groups.handle_job(now, job);
+            }
+            Input::DiskFailed(what) => self.fail(StopReason::DiskFailed(what)),
+            Input::Stop(reason) => _ = self.reason.get_or_insert(reason),
+        }
+    }
+
+    fn fail(&mut self, reason: StopReason) {
+        if !self.groups.has_failed() {
+            self.reason = Some(reason);
+            self.groups.handle_disk_failed(self.now());
+        }
+    }
+
+    fn end_round(&mut self) {
+        let now = self.now();
+        let mut warn =
+            |_, lasts: Span| tracing::warn!(ms = lasts.0 / 1_000, "the disk of the groups is slow");
+        if self.watchdog.next_look() <= now && self.watchdog.look(now, &self.threads.operations(), &mut warn)
+        {
+            self.fail(StopReason::DiskStalled(self.stop_after));
+        }
+        if self.is_closing {
+            self.groups.seal();
+        } else {
+            self.groups.tick(now);
+            self.callers.tick(&mut self.groups, now);
+        }
+        self.perform_actions();
+        self.threads.end_round();
+        let (now, mut datagrams) = (self.now(), Datagrams::default());
+        while let Some((to, datagram)) = self.groups.poll_transmit(now) {
+            datagrams.push(to, datagram);
+        }
+        self.counted.datagrams_dropped += self.ends.outlet.send(datagrams);
+    }
+
+    pub(crate) fn perform_actions(&mut self) {
+        while let Some(action) = self.groups.poll_action() {
+            let now = self.now();
+            match action {
+                Action::Disk(batch) => {
+                    self.under_way += 1;
+                    self.threads.perform(batch);
+                }
+                Action::Job(job) => match self.threads.run(job) {
+                    Some(job) => self.groups.handle_job(self.now(), job),
+                    None => self.under_way += 1,
+                },
+                Action::Reply(group, ticket, outcome) => {
+                    self.callers.handle_reply(&mut self.groups, now, group, ticket, outcome)
+                }
+                Action::Event(group, event) => {
+                    crate::events::log(group, &event);
+                    if matches!(&event, Event::RoleChanged(change) if change.leader.is_some()) {
+                        self.callers.end_pauses(&mut self.groups, now, group);
+                    }
+                    self.waiters.handle_event(group, &event);
+                    let _ = self.ends.events.send((group, event));
+                }
+                _ => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Errors. Each text says what failed, and what to do about it.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use raft_core::Refused;
+use raft_groups::{GroupError, GroupId, OpenError};
+
+/// Why a node did not start.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum StartError {
+    /// As for a node of one group: a setting, a directory, the transport or the system.
+    Node(raft_net::StartError),
+    /// The log of the groups in this directory can't be recovered.
+    Log(PathBuf, OpenError),
+}
+
+impl StartError {
+    pub(crate) fn system(what: String) -> StartError {
+        StartError::Node(raft_net::StartError::System(what))
+    }
+}
+
+impl fmt::Display for StartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            StartError::Node(error) => error.fmt(f),
+            StartError::Log(directory, error) => write!(f, "{}: {error}", directory.display()),
+        }
+    }
+}
+
+impl std::error::Error for StartError {}
+
+/// Why a call failed. A command is never applied after any of these but [`UnknownOutcome`](CallError::UnknownOutcome).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CallError {
+    /// The replica is unknown, removed or stopped, or the node is at a limit. Never [`GroupError::Refused`].
+    Group(GroupError),
+    /// The replica has refused, or the time is over.
+    Refused(Refused),
+    /// This node's replica is no member of the group any more.
+    Left(GroupId),
+    /// **The call may or may not take effect, now or later.**
+    UnknownOutcome,
+    /// The session has expired. An earlier try of the command may have been applied.
+    Expired,
+    /// The replica is no voter yet, and goes on asking until it is removed or its node stops.
+    NotEntered(GroupId),
+    /// The node still leads so many groups, and goes on handing them over.
+    NotDrained(usize),
+    /// The node has stopped.
+    Stopped,
+}
+
+impl From<GroupError> for CallError {
+    fn from(error: GroupError) -> CallError {
+        if let GroupError::Refused(refused) = error {
+            CallError::Refused(refused)
+        } else {
+            CallError::Group(error)
+        }
+    }
+}
+
+impl fmt::Display for CallError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            CallError::Group(error) => error.fmt(f),
+            CallError::Refused(refused) => write!(f, "nothing happened: {refused}"),
+            CallError::Left(group) => {
+                write!(f, "this node has left the group {group}; ask one of its members")
+            }
+            CallError::UnknownOutcome => f.write_str(
+                "unknown: the call may or may not take effect, now or later; read before making it again",
+            ),
+            CallError::Expired => raft_net::ProposeError::Expired.fmt(f),
+            CallError::NotEntered(group) => write!(
+                f,
+                "this node is no voter of the group {group} yet; check the id, that most of its voters run, and that this node is in the root cluster"
+            ),
+            CallError::NotDrained(leaders) => write!(
+                f,
+                "this node still leads {leaders} groups; each needs another voter that runs, has caught up and is not drained"
+            ),
+            CallError::Stopped => f.write_str("the node has stopped; ask another one"),
+        }
+    }
+}
+
+impl std::error::Error for CallError {}
+
+/// Why there is no backup of a group.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum BackupError {
+    /// The replica does not run, or could not learn that its state is the latest.
+    Call(CallError),
+    /// The state can't be read, or the backup can't be written.
+    Write(raft_net::BackupError),
+}
+
+impl fmt::Display for BackupError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            BackupError::Call(error) => write!(f, "no backup: {error}"),
+            BackupError::Write(error) => error.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for BackupError {}

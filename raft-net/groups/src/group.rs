@@ -1,0 +1,308 @@
+//! The handle of one group at one node.
+
+use std::fmt;
+use std::io::Write;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_core::replica::erased::{AnyQuery, Erased};
+use raft_core::replica::store::StoreError;
+use raft_core::replica::{Applier, Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
+use raft_core::{
+    ChangeId, ChangeOutcome, Configuration, Instant, LogId, MembershipRefused, NodeId, Refused, Status,
+    Target,
+};
+use raft_groups::{Event, GroupError, GroupId, Groups, Stop};
+use raft_net::Consistency;
+use raft_net::shared::{Place, save, since_1970};
+use raft_node::Ask;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use crate::client::Client;
+use crate::config::span;
+use crate::engine::{Awaited, Caller, check_member};
+use crate::error::{BackupError, CallError};
+use crate::handle::{Effect, Handle, repeat};
+use crate::input::Reply;
+use crate::states::Machine;
+
+/// The event loop ends a client's call when its time is over. If it stands still, the caller gives up so much later.
+const GRACE: Duration = Duration::from_millis(100);
+
+/// A handle of one group at one node. Any member takes commands and queries. Clones are cheap.
+///
+/// Each call fails with a [`CallError`]; with [`CallError::Group`] if the node's replica is unknown, removed or stopped.
+pub struct Group<S: Machine> {
+    pub(crate) handle: Arc<Handle<S>>,
+    id: GroupId,
+    timeout: Duration,
+}
+
+/// The status of one replica.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct GroupStatus {
+    /// Role, term, leader and log; at a leader also the progress of its peers.
+    pub raft: Status,
+    /// The members, as its latest configuration says, committed or not.
+    pub configuration: Configuration,
+    /// It sends no heartbeats, and has no timer.
+    pub is_quiet: bool,
+    /// It was a member, and is none any more.
+    pub has_left: bool,
+}
+
+impl<S: Machine> Group<S> {
+    pub(crate) fn new(handle: Arc<Handle<S>>, id: GroupId) -> Group<S> {
+        Group { timeout: handle.patience(), handle, id }
+    }
+
+    /// The name of the group on all nodes.
+    #[must_use]
+    pub fn id(&self) -> GroupId {
+        self.id
+    }
+
+    /// The same handle, whose commands and queries take at most so long, as those of its new clients do. The default is ten election
+    /// timeouts, or ten seconds if that is longer.
+    #[must_use]
+    pub fn with_timeout(self, timeout: Duration) -> Group<S> {
+        Group { timeout, ..self }
+    }
+
+    /// A new client, which applies each command once and tries again by itself.
+    #[must_use]
+    pub fn client(&self) -> Client<S> {
+        Client::new(self.clone())
+    }
+
+    /// One try to apply a command. After [`CallError::UnknownOutcome`] it may still be applied.
+    pub async fn propose(&self, command: S::Command) -> Result<S::Response, CallError> {
+        self.apply(None, command).await
+    }
+
+    /// One try to apply a command of a session. It is applied at most once, however often and at whichever members it is tried.
+    pub async fn propose_in(
+        &self,
+        request: SessionRequest,
+        command: S::Command,
+    ) -> Result<S::Response, CallError> {
+        self.apply(Some(request), command).await
+    }
+
+    async fn apply(
+        &self,
+        request: Option<SessionRequest>,
+        command: S::Command,
+    ) -> Result<S::Response, CallError> {
+        let outcome =
+            self.try_once(move |groups, now, id| groups.propose(now, id, request, &command)).await?;
+        if let Outcome::Done(response) = outcome { Ok(response.open()) } else { Err(error_of(outcome)) }
+    }
+
+    /// One try to open a session. After an error it is safe to open another one.
+    pub async fn open_session(&self) -> Result<SessionId, CallError> {
+        let outcome = self.try_once(Groups::open_session).await?;
+        if let Outcome::Opened(session) = outcome { Ok(session) } else { Err(error_of(outcome)) }
+    }
+
+    /// One try to close a session. One that is not closed expires some day.
+    pub async fn close_session(&self, session: SessionId) -> Result<(), CallError> {
+        let outcome = self.try_once(move |groups, now, id| groups.close_session(now, id, session)).await?;
+        if let Outcome::Closed = outcome { Ok(()) } else { Err(error_of(outcome)) }
+    }
+
+    /// Sends a query, until it is answered or the time is over. A stale one wakes no quiet group.
+    pub async fn query(&self, query: S::Query, consistency: Consistency) -> Result<S::Answer, CallError> {
+        match consistency {
+            Consistency::Linearizable => {
+                let ask = Ask::Query(AnyQuery::new::<S>(query));
+                Ok(self.call_as_client(ask, Effect::None, Caller::Query).await?.open())
+            }
+            Consistency::Stale => self.inspect(move |applier| applier.query(query)).await,
+        }
+    }
+
+    /// The status of this node's replica. It wakes no quiet group.
+    pub async fn status(&self) -> Result<GroupStatus, CallError> {
+        let id = self.id;
+        let status = self.handle.call(Effect::None, move |engine| {
+            let (replica, has_left) = (engine.groups.replica(id)?, check_member(&engine.groups, id).is_err());
+            let (configuration, is_quiet) =
+                (replica.raft().configuration().clone(), replica.raft().is_quiet());
+            Ok(GroupStatus { raft: replica.status(), configuration, is_quiet, has_left })
+        });
+        status.await
+    }
+
+    /// Changes the members, if this node leads, and waits for the end of the change. `edit` makes the wanted members from the present ones.
+    /// Newcomers come from [`GroupNode::join`](crate::GroupNode::join), and need no address.
+    ///
+    /// A leader that is new or was quiet has not heard its voters yet. So the call is tried again for an election timeout.
+    pub async fn change_membership(
+        &self,
+        edit: impl Fn(&Configuration) -> Target + Send + Sync + 'static,
+    ) -> Result<ChangeOutcome, CallError> {
+        let (id, edit) = (self.id, Arc::new(edit));
+        let change = || {
+            let edit = Arc::clone(&edit);
+            self.handle.await_event(Duration::MAX, move |groups, now| {
+                let target = edit(groups.replica(id)?.raft().configuration());
+                Ok((id, Awaited::Change(groups.change_membership(now, id, target)?)))
+            })
+        };
+        let may_pass = |error: &CallError| {
+            matches!(
+                error,
+                CallError::Refused(Refused::Membership(
+                    MembershipRefused::NoQuorum | MembershipRefused::NotReady
+                ))
+            )
+        };
+        let (_, event) = repeat(self.handle.election_timeouts(1), may_pass, change).await?;
+        if let Event::ChangeEnded(_, outcome) = event { Ok(outcome) } else { Err(CallError::UnknownOutcome) }
+    }
+
+    /// Gives up the [change](Group::change_membership) under way, as long as its newcomers catch up.
+    pub async fn cancel_change(&self) -> Result<(), CallError> {
+        let id = self.id;
+        let cancelled = self.handle.call(Effect::Possible, move |engine| {
+            // No change has the number 0, so the replica refuses that.
+            engine.groups.cancel_change(engine.now(), id, engine.waiters.change(id).unwrap_or(ChangeId(0)))
+        });
+        cancelled.await
+    }
+
+    /// Begins to hand over to a voter, or to the best one, if this node leads. [Balancing](crate::Options::balances_leaders) may undo it.
+    pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<(), CallError> {
+        let id = self.id;
+        self.handle
+            .call(Effect::Possible, move |engine| engine.groups.transfer_leadership(engine.now(), id, to))
+            .await
+    }
+
+    /// Starts this node's replica again from the disk, with a new state machine: for one that has stopped.
+    pub async fn restart(&self) -> Result<(), CallError> {
+        let id = self.id;
+        self.handle
+            .await_event(self.timeout, move |groups, now| {
+                groups.restart(now, id).map(|()| (id, Awaited::Started))
+            })
+            .await
+            .map(drop)
+    }
+
+    /// As [`Node::back_up`](raft_net::Node::back_up). [`directory::restore`](raft_net::directory::restore) makes a single cluster of it.
+    pub async fn back_up(
+        &self,
+        file: impl AsRef<Path>,
+        consistency: Consistency,
+    ) -> Result<LogId, BackupError> {
+        self.save(Place::File(file.as_ref().to_path_buf()), consistency).await
+    }
+
+    /// As [`Node::back_up_to`](raft_net::Node::back_up_to).
+    pub async fn back_up_to(
+        &self,
+        out: impl Write + Send + 'static,
+        consistency: Consistency,
+    ) -> Result<LogId, BackupError> {
+        self.save(Place::Stream(Box::new(out)), consistency).await
+    }
+
+    async fn save(&self, place: Place, consistency: Consistency) -> Result<LogId, BackupError> {
+        let taken_at = since_1970();
+        self.catch_up(consistency).await.map_err(BackupError::Call)?;
+        let backup = self.inspect(Applier::backup).await.map_err(BackupError::Call)?;
+        save(backup, taken_at, place).await.map_err(BackupError::Write)
+    }
+
+    /// Waits until the state has an entry that is later than the call, or all that this node knows to be committed.
+    async fn catch_up(&self, consistency: Consistency) -> Result<(), CallError> {
+        let may_pass = |error: &CallError| matches!(error, CallError::Refused(_) | CallError::UnknownOutcome);
+        if consistency == Consistency::Linearizable {
+            // No session has this id.
+            return repeat(self.timeout, may_pass, || self.close_session(SessionId(0))).await;
+        }
+        let known = repeat(self.timeout, may_pass, || self.status()).await?.raft;
+        let check = || async {
+            let is_applied = self.status().await?.raft.applied >= known.commit.min(known.durable);
+            is_applied.then_some(()).ok_or(CallError::Refused(Refused::TimedOut))
+        };
+        repeat(self.timeout, may_pass, check).await
+    }
+
+    fn try_once(
+        &self,
+        call: impl FnOnce(&mut Groups<S>, Instant, GroupId) -> Result<Ticket, GroupError> + Send + 'static,
+    ) -> impl Future<Output = Result<OutcomeOf<Erased>, CallError>> + Send {
+        let id = self.id;
+        self.handle.ask(self.timeout, Effect::Possible, move |engine, reply| {
+            let now = engine.now();
+            match check_member(&engine.groups, id).and_then(|()| Ok(call(&mut engine.groups, now, id)?)) {
+                Ok(ticket) => engine.callers.await_ticket(id, ticket, reply),
+                Err(error) => _ = reply.send(Err(error)),
+            }
+        })
+    }
+
+    pub(crate) fn call_as_client<T: Send + 'static>(
+        &self,
+        ask: Ask,
+        effect: Effect,
+        caller: fn(Reply<T>) -> Caller,
+    ) -> impl Future<Output = Result<T, CallError>> + Send {
+        let (id, began, limit) = (self.id, std::time::Instant::now(), self.timeout);
+        self.handle.ask(limit.saturating_add(GRACE), effect, move |engine, reply| {
+            let (now, left) = (engine.now(), span(limit.saturating_sub(began.elapsed())));
+            engine.callers.begin(&mut engine.groups, now, id, (ask, caller(reply)), left);
+        })
+    }
+
+    /// Calls `read` between two batches of commands.
+    async fn inspect<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&mut Applier<S>) -> Result<T, StoreError> + Clone + Send + 'static,
+    ) -> Result<T, CallError> {
+        let id = self.id;
+        let inspect = move || {
+            let (read, (reply, answer)) = (read.clone(), oneshot::channel());
+            let asked = self.handle.call(Effect::None, move |engine| {
+                engine.groups.inspect(engine.now(), id, |applier| _ = reply.send(read(applier)))
+            });
+            async move {
+                asked.await?;
+                // Without an answer the replica has ended. The next try finds out why.
+                let result = answer.await.map_err(|_| GroupError::Starting(id))?;
+                Ok(result.map_err(|error| GroupError::Stopped(id, Box::new(Stop::Replica(error.into()))))?)
+            }
+        };
+        let answered = timeout(self.timeout, repeat(self.timeout, |_| false, inspect)).await;
+        answered.unwrap_or(Err(CallError::Refused(Refused::TimedOut)))
+    }
+}
+
+fn error_of(outcome: OutcomeOf<Erased>) -> CallError {
+    match outcome {
+        Outcome::Refused(refused) => CallError::Refused(refused),
+        Outcome::Lost => CallError::Refused(Refused::LeaderChanged),
+        Outcome::Expired => CallError::Expired,
+        Outcome::Unknown | Outcome::Done(_) | Outcome::Opened(_) | Outcome::Closed | Outcome::Answer(..) => {
+            CallError::UnknownOutcome
+        }
+    }
+}
+
+impl<S: Machine> Clone for Group<S> {
+    fn clone(&self) -> Group<S> {
+        Group { handle: Arc::clone(&self.handle), ..*self }
+    }
+}
+
+impl<S: Machine> fmt::Debug for Group<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Group").field("id", &self.id).field("timeout", &self.timeout).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,142 @@
+//! What all handles of a node share: the way to its event loop.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::mpsc::Sender;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use raft_core::Refused;
+use raft_groups::{Event, GroupError, GroupId, Groups};
+use raft_net::StopReason;
+use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::time::{sleep, timeout};
+
+use crate::config::duration;
+use crate::engine::{Awaited, Engine};
+use crate::error::CallError;
+use crate::events::Events;
+use crate::input::{Input, Reply, Request};
+use crate::states::Machine;
+
+/// Between two tries of a call that is no client's.
+pub(crate) const PAUSE: Duration = Duration::from_millis(20);
+
+pub(crate) struct Handle<S: Machine> {
+    pub(crate) inputs: Sender<Input<S>>,
+    /// The room for requests. It is closed when the node stops.
+    pub(crate) room: Arc<Semaphore>,
+    /// The turns to found and to enter groups. Those groups are awake, and so cost heartbeats.
+    pub(crate) turns: Semaphore,
+    /// The reader from the start on, and whether it was given out.
+    pub(crate) events: Mutex<(Events, bool)>,
+    pub(crate) stopped: watch::Receiver<Option<StopReason>>,
+    pub(crate) last_client: AtomicU64,
+    pub(crate) raft: raft_core::Config,
+}
+
+/// What a request that gets no answer may have done.
+#[derive(Clone, Copy)]
+pub(crate) enum Effect {
+    None,
+    Possible,
+}
+
+impl<S: Machine> Handle<S> {
+    /// The default time of a call.
+    pub(crate) fn patience(&self) -> Duration {
+        duration(raft_node::patience(self.raft.election_timeout))
+    }
+
+    pub(crate) fn election_timeouts(&self, count: u32) -> Duration {
+        duration(self.raft.election_timeout).saturating_mul(count)
+    }
+
+    /// Has the event loop call `request`, and waits for the reply.
+    pub(crate) fn ask<T: Send + 'static>(
+        &self,
+        limit: Duration,
+        effect: Effect,
+        request: impl FnOnce(&mut Engine<S>, Reply<T>) + Send + 'static,
+    ) -> impl Future<Output = Result<T, CallError>> + Send {
+        let (reply, answer) = oneshot::channel();
+        self.exchange(limit, effect, Box::new(|engine| request(engine, reply)), answer)
+    }
+
+    async fn exchange<T>(
+        &self,
+        limit: Duration,
+        effect: Effect,
+        request: Request<S>,
+        answer: oneshot::Receiver<Result<T, CallError>>,
+    ) -> Result<T, CallError> {
+        let began = Instant::now();
+        self.send(limit, request).await?;
+        match (timeout(limit.saturating_sub(began.elapsed()), answer).await, effect) {
+            (Ok(Ok(result)), _) => result,
+            (_, Effect::Possible) => Err(CallError::UnknownOutcome),
+            (Ok(Err(_)), Effect::None) => Err(CallError::Stopped),
+            (Err(_), Effect::None) => Err(CallError::Refused(Refused::TimedOut)),
+        }
+    }
+
+    async fn send(&self, limit: Duration, request: Request<S>) -> Result<(), CallError> {
+        let permit = timeout(limit, Arc::clone(&self.room).acquire_owned()).await;
+        let permit =
+            permit.map_err(|_| CallError::Refused(Refused::TimedOut))?.map_err(|_| CallError::Stopped)?;
+        self.inputs.send(Input::Request(request, Some(permit))).map_err(|_| CallError::Stopped)
+    }
+
+    /// A call that the event loop answers at once.
+    pub(crate) fn call<T: Send + 'static>(
+        &self,
+        effect: Effect,
+        call: impl FnOnce(&mut Engine<S>) -> Result<T, GroupError> + Send + 'static,
+    ) -> impl Future<Output = Result<T, CallError>> + Send {
+        self.ask(self.patience(), effect, |engine, reply| {
+            _ = reply.send(call(engine).map_err(CallError::from))
+        })
+    }
+
+    /// A call that ends with an event.
+    pub(crate) fn await_event(
+        &self,
+        limit: Duration,
+        begin: impl FnOnce(&mut Groups<S>, raft_core::Instant) -> Result<(GroupId, Awaited), GroupError>
+        + Send
+        + 'static,
+    ) -> impl Future<Output = Result<(GroupId, Event), CallError>> + Send {
+        self.ask(limit, Effect::Possible, |engine, reply| {
+            // An event from before the call must not end it.
+            engine.perform_actions();
+            let now = engine.now();
+            match begin(&mut engine.groups, now) {
+                Ok((group, awaited)) => engine.waiters.insert(group, awaited, reply),
+                Err(error) => _ = reply.send(Err(error.into())),
+            }
+        })
+    }
+}
+
+impl<S: Machine> Drop for Handle<S> {
+    fn drop(&mut self) {
+        let _ = self.inputs.send(Input::Stop(StopReason::Shutdown));
+    }
+}
+
+/// Makes a call again while its replica starts or its error may pass, until the time is over.
+pub(crate) async fn repeat<T, F: Future<Output = Result<T, CallError>>>(
+    limit: Duration,
+    may_pass: fn(&CallError) -> bool,
+    mut call: impl FnMut() -> F,
+) -> Result<T, CallError> {
+    let began = Instant::now();
+    loop {
+        match call().await {
+            Err(error) if began.elapsed() >= limit => return Err(error),
+            Err(CallError::Group(GroupError::Starting(_))) => {}
+            Err(error) if may_pass(&error) => {}
+            result => return result,
+        }
+        sleep(PAUSE).await;
+    }
+}

@@ -1,0 +1,26 @@
+//! All that the event loop waits for. It comes in one queue, in which each kind has a bound of its own.
+
+use raft_groups::Job;
+use raft_net::StopReason;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+
+use crate::engine::Engine;
+use crate::error::CallError;
+use crate::states::Machine;
+use crate::transport::News;
+
+pub(crate) type Reply<T> = oneshot::Sender<Result<T, CallError>>;
+pub(crate) type Request<S> = Box<dyn FnOnce(&mut Engine<S>) + Send>;
+
+pub(crate) enum Input<S: Machine> {
+    /// Only the end of a client has no permit.
+    Request(Request<S>, Option<OwnedSemaphorePermit>),
+    Network(News),
+    BatchDone {
+        syncs: u64,
+    },
+    JobDone(Job<S>),
+    DiskFailed(String),
+    /// For a reason that has left the disk of the groups intact.
+    Stop(StopReason),
+}

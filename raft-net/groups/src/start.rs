@@ -1,0 +1,113 @@
+//! Starts the root and the groups, and makes each stop with the other.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::mpsc::{self, Sender};
+use std::sync::{Arc, Mutex};
+
+use raft_core::{Instant, Member};
+use raft_groups::Recovery;
+use raft_net::shared::Files;
+use raft_net::transport::Transport;
+use raft_net::{Node, StopReason};
+use tokio::sync::{Semaphore, broadcast, oneshot, watch};
+
+use crate::config::GroupsConfig;
+use crate::engine::{Ends, Engine};
+use crate::error::StartError;
+use crate::events::{EVENTS_MAX, Events};
+use crate::handle::Handle;
+use crate::input::Input;
+use crate::states::{Machine, States};
+use crate::threads::{Threads, spawn};
+use crate::transport::share;
+
+pub(crate) async fn start<S: Machine, R: Machine>(
+    mut config: GroupsConfig,
+    root: R,
+    states: Arc<dyn States<S>>,
+    transport: impl Transport,
+) -> Result<(Handle<S>, Node<R>), StartError> {
+    config.validate().map_err(|error| StartError::Node(raft_net::StartError::Config(error)))?;
+    let (sender, inputs) = mpsc::channel();
+    let news = sender.clone();
+    let (transport, outlet) = share(transport, Box::new(move |it| _ = news.send(Input::Network(it))));
+    let root = Node::start_on(config.root.clone(), root, transport).await.map_err(StartError::Node)?;
+    config.options.datagram_bytes_max = outlet.datagram_bytes_max();
+
+    let ((events, first), (publish, stopped)) = (broadcast::channel(EVENTS_MAX), watch::channel(None));
+    // If this future is dropped, the handle stops what was started.
+    let handle = Handle {
+        inputs: sender.clone(),
+        room: Arc::new(Semaphore::new(config.root.requests_max.min(Semaphore::MAX_PERMITS))),
+        turns: Semaphore::new(config.options.wakes_max.min(Semaphore::MAX_PERMITS)),
+        events: Mutex::new((Events(first), false)),
+        stopped,
+        last_client: AtomicU64::new(0),
+        raft: config.options.replica.raft.clone(),
+    };
+    let (ends, owner) =
+        (Ends { inputs, room: Arc::clone(&handle.room), events, outlet }, root.status().raft.member);
+    let launched = tokio::task::spawn_blocking(move || launch(&config, owner, &states, &sender, ends)).await;
+    match launched.unwrap_or_else(|error| Err(StartError::system(format!("recovery died: {error}")))) {
+        Ok(ended) => {
+            tokio::spawn(supervise(root.clone(), handle.inputs.clone(), ended, publish));
+            Ok((handle, root))
+        }
+        Err(error) => {
+            root.shutdown().await;
+            Err(error)
+        }
+    }
+}
+
+/// Recovers the log, and starts all threads. The channel gets the reason of their end.
+fn launch<S: Machine>(
+    config: &GroupsConfig,
+    owner: Member,
+    states: &Arc<dyn States<S>>,
+    inputs: &Sender<Input<S>>,
+    ends: Ends<S>,
+) -> Result<oneshot::Receiver<StopReason>, StartError> {
+    let _span = tracing::info_span!("groups", node = owner.id.0).entered();
+    let (files, recovery) = recover(config, owner)?;
+    let seed = getrandom::u64()
+        .map_err(|error| StartError::system(format!("the system has no random numbers: {error}")))?;
+    let no_thread = |error| {
+        StartError::system(format!("no thread for the groups: {error}; raise the limits of the process"))
+    };
+    let threads = Threads::start(config, files, states, inputs).map_err(no_thread)?;
+    let engine = Engine::new(config, recovery.finish(Instant(0), seed), threads, ends);
+    let (end, ended) = oneshot::channel();
+    spawn("groups-loop", Box::new(move || _ = end.send(engine.run()))).map_err(no_thread)?;
+    Ok(ended)
+}
+
+fn recover(config: &GroupsConfig, owner: Member) -> Result<(Files, Recovery), StartError> {
+    let mut files = Files::open(&config.directory, config.disk.faults.clone())
+        .map_err(|error| StartError::Node(error.into()))?;
+    let recovery = Recovery::start(config.options.clone(), owner, &files)
+        .map_err(|error| StartError::Log(config.directory.clone(), error))?;
+    for (file, offset) in recovery.damage() {
+        tracing::warn!(file, offset, "the log of the groups is damaged; check the disk");
+    }
+    let performed = recovery.ops().iter().try_for_each(|op| files.perform(op));
+    performed.map_err(|what| StartError::system(format!("{what}; mend the disk, and start again")))?;
+    Ok((files, recovery))
+}
+
+async fn supervise<S: Machine, R: Machine>(
+    root: Node<R>,
+    inputs: Sender<Input<S>>,
+    mut ended: oneshot::Receiver<StopReason>,
+    publish: watch::Sender<Option<StopReason>>,
+) {
+    let reason = tokio::select! {
+        reason = &mut ended => reason,
+        reason = root.stopped() => {
+            let _ = inputs.send(Input::Stop(reason));
+            ended.await
+        }
+    };
+    root.shutdown().await;
+    publish.send_replace(Some(reason.unwrap_or(StopReason::Broken)));
+}

@@ -1,0 +1,130 @@
+//! States in redb, which run on the threads of the pool.
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
+
+use raft_net::NodeId;
+use raft_net::raft_redb::redb::{ReadTransaction, ReadableTable, TableDefinition, WriteTransaction};
+use raft_net::raft_redb::{Now, OnDisk, Redb, RedbMachine, StateTable, StoreError};
+use raft_net_groups::{CallError, GroupError, Seat, States};
+use raft_net_support::nodes::Cluster;
+use raft_net_support::waiting::{eventually, until};
+
+use crate::site::{at, config, launch};
+
+const SUM: TableDefinition<u64, u64> = TableDefinition::new("sum");
+
+/// What the test shares with the machines of a node.
+#[derive(Default)]
+struct Switches {
+    applied: AtomicU64,
+    /// The amounts at which a machine panics, and waits.
+    panics_at: AtomicU64,
+    waits_at: AtomicU64,
+}
+
+struct Sum(Arc<Switches>);
+
+impl RedbMachine for Sum {
+    type Command = u64;
+    type Response = u64;
+    type Query = ();
+    type Answer = u64;
+    const TABLES: &[&dyn StateTable] = &[&SUM];
+
+    fn apply(&self, state: &WriteTransaction, _: Now, amount: u64) -> Result<u64, StoreError> {
+        self.0.applied.fetch_add(1, SeqCst);
+        assert!(self.0.panics_at.load(SeqCst) != amount, "a poisoned amount");
+        eventually("it may go on", || (self.0.waits_at.load(SeqCst) != amount).then_some(()));
+        let mut table = state.open_table(SUM)?;
+        let sum = table.get(0)?.map_or(0, |sum| sum.value()) + amount;
+        table.insert(0, sum)?;
+        Ok(sum)
+    }
+
+    fn query(&self, state: &ReadTransaction, (): ()) -> Result<u64, StoreError> {
+        Ok(state.open_table(SUM)?.get(0)?.map_or(0, |sum| sum.value()))
+    }
+}
+
+#[derive(Clone)]
+struct Stores(PathBuf, Arc<Switches>);
+
+impl Stores {
+    fn new(cluster: &Cluster) -> Stores {
+        Stores(cluster.root.path().into(), Arc::default())
+    }
+
+    fn path(&self, seat: &Seat) -> PathBuf {
+        self.0.join(format!("{:x}-{:x}.redb", seat.group.0, seat.member.incarnation.0))
+    }
+}
+
+impl States<OnDisk<Redb<Sum>>> for Stores {
+    fn open(&self, seat: &Seat) -> Result<OnDisk<Redb<Sum>>, StoreError> {
+        Redb::open_with_cache(self.path(seat), 1 << 20, Sum(Arc::clone(&self.1))).map(OnDisk)
+    }
+
+    fn remove(&self, seat: &Seat) -> Result<(), StoreError> {
+        if fs::exists(self.path(seat))? {
+            fs::remove_file(self.path(seat))?;
+        }
+        Ok(File::open(&self.0)?.sync_all()?)
+    }
+}
+
+#[tokio::test]
+async fn a_store_moves_to_another_node_and_applies_nothing_again_after_a_shutdown() {
+    let cluster = Cluster::initialised(2);
+    let stores = Stores::new(&cluster);
+    let start = async |id| launch(&cluster, config(&cluster, id), stores.clone()).await.unwrap().0;
+    let (old, new) = (start(1).await, start(2).await);
+    let id = old.found(0).await.unwrap().id();
+    let (client, mut sum) = (at(&old, id).client(), 0);
+    while old.group(id).status().await.unwrap().raft.log_start.0 < 10 {
+        sum = client.propose(1).await.unwrap();
+        assert!(sum < 10_000, "the log is never cut");
+    }
+    let file = stores.path(&old.list().await.unwrap()[0]);
+    new.enter(id, 0, Some(NodeId(1))).await.unwrap();
+    assert!(file.exists());
+    old.remove(id).await.unwrap();
+    assert!(!file.exists());
+
+    assert_eq!(at(&new, id).client().propose(2).await, Ok(sum + 2));
+    new.shutdown().await;
+    stores.1.applied.store(0, SeqCst);
+    assert_eq!(at(&start(2).await, id).client().query(()).await, Ok(sum + 2));
+    assert_eq!(stores.1.applied.load(SeqCst), 0);
+}
+
+#[tokio::test]
+async fn a_machine_that_hangs_or_panics_leaves_the_other_groups_and_the_pool_at_work() {
+    let cluster = Cluster::initialised(1);
+    let (stores, mut config) = (Stores::new(&cluster), config(&cluster, 1));
+    config.apply_threads = 2;
+    let (node, _) = launch(&cluster, config, stores.clone()).await.unwrap();
+    let found = async || at(&node, node.found(0).await.unwrap().id());
+    let (stuck, ill, well) = tokio::join!(found(), found(), found());
+    stores.1.waits_at.store(10, SeqCst);
+    stores.1.panics_at.store(20, SeqCst);
+
+    let client = stuck.client();
+    let waiting = tokio::spawn(async move { client.propose(10).await });
+    until("it hangs", async || stores.1.applied.load(SeqCst) == 1).await;
+    let hurried = stuck.with_timeout(Duration::from_millis(100)).client();
+    assert!(matches!(hurried.query(()).await, Err(CallError::Refused(_))));
+    assert_eq!(ill.client().propose(20).await, Err(CallError::UnknownOutcome));
+    assert!(matches!(ill.status().await, Err(CallError::Group(GroupError::Stopped(..)))));
+    assert_eq!(well.client().propose(1).await, Ok(1));
+
+    stores.1.panics_at.store(0, SeqCst);
+    ill.restart().await.unwrap();
+    assert_eq!(ill.client().query(()).await, Ok(20));
+    assert!(!waiting.is_finished());
+    stores.1.waits_at.store(0, SeqCst);
+    assert_eq!(waiting.await.unwrap(), Ok(10));
+}

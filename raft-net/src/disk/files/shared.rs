@@ -1,0 +1,104 @@
+//! The directory of a log that many groups share. Any thread of a pool may write any of its files.
+
+use std::fs::DirBuilder;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+
+use raft_core::journal::{Directory, DiskOp, ReadFailed};
+
+use super::{DataFiles, DataReader};
+use crate::disk::inventory::check_same;
+use crate::disk::{Faults, lock, perform_one, removal};
+use crate::error::{DirectoryError, failed};
+
+/// One thread's access to the directory. That is locked until all writers are dropped.
+#[derive(Debug)]
+pub struct Files {
+    reader: DataReader,
+    writer: Option<DataFiles>,
+}
+
+impl Files {
+    /// Creates the directory if it is missing, and locks it.
+    pub fn open(path: &Path, faults: Faults) -> Result<Files, DirectoryError> {
+        let made = match DirBuilder::new().mode(0o700).create(path) {
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
+            Ok(()) | Err(_) => crate::directory::sync_parent(path),
+        };
+        made.map_err(|error| failed(path, "create", error))?;
+        let unopened = |error| failed(path, "open", error);
+        let mut writer = DataFiles::new(path.to_path_buf(), lock::take(path)?, faults).map_err(unopened)?;
+        writer.remover = Some(removal::Remover::start().map_err(unopened)?);
+        let reader =
+            DataReader { path: path.to_path_buf(), hidden: &[lock::NAME], activity: writer.activity() };
+        Ok(Files { reader, writer: Some(writer) })
+    }
+
+    /// For a thread that only reads. It does not keep the lock.
+    pub fn for_reader(&self, name: &'static str) -> Files {
+        Files { reader: self.reader.for_another_thread(name), writer: None }
+    }
+
+    /// For a thread that writes snapshots.
+    pub fn for_writer(&self, name: &'static str) -> io::Result<Files> {
+        let writer = self.writer.as_ref().ok_or(ErrorKind::PermissionDenied)?.for_another_thread(name)?;
+        Ok(Files {
+            reader: DataReader { activity: writer.activity(), ..self.reader.clone() },
+            writer: Some(writer),
+        })
+    }
+
+    /// Performs one operation. A file to remove may be missing. After the first failure, no thread performs another one.
+    pub fn perform(&mut self, op: &DiskOp) -> Result<(), String> {
+        perform_one(self.writer.as_mut().ok_or("a thread that only reads was given a write")?, op)
+    }
+
+    /// Syncs and closes all open files. The next write may be on another thread, whose handle would not learn of a failure of this one.
+    pub fn release(&mut self) -> Result<(), String> {
+        let Some(writer) = &mut self.writer else { return Ok(()) };
+        writer.close_synced();
+        while let Some(file) = writer.open.keys().next().cloned() {
+            perform_one(writer, &DiskOp::Sync { file })?;
+            writer.close_synced();
+        }
+        Ok(())
+    }
+
+    /// Fails like an operation if the directory or an open file was taken away. The loss of another file is damage to some groups only.
+    pub fn check_present(&self) -> Result<(), String> {
+        let Some(DataFiles { path, directory, open, activity, shared, .. }) = &self.writer else {
+            return Ok(());
+        };
+        let checked = activity.during(|| {
+            check_same(path, directory)?;
+            open.iter().try_for_each(|(name, open)| check_same(&path.join(name), &open.file))
+        });
+        checked
+            .inspect_err(|_| shared.closed.store(true, Ordering::SeqCst))
+            .map_err(|error| error.to_string())
+    }
+
+    /// A function that tells the number of this thread's operation under way.
+    pub fn watch(&self) -> Box<dyn Fn() -> Option<u64> + Send> {
+        let activity = self.reader.activity();
+        Box::new(move || activity.under_way())
+    }
+
+    /// A function that ends the writing of all threads.
+    pub fn closer(&self) -> Box<dyn Fn() + Send> {
+        let closer = self.writer.as_ref().map(DataFiles::closer);
+        Box::new(move || closer.iter().for_each(super::Closer::close))
+    }
+}
+
+impl Directory for Files {
+    fn names(&self) -> Result<Vec<String>, ReadFailed> {
+        self.reader.names()
+    }
+
+    fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+        self.reader.bytes(file, offset, bytes)
+    }
+}
