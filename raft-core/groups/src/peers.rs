@@ -47,6 +47,8 @@ pub(crate) enum Note {
     Missing,
     /// It wants to be a voter, in place of the member on this node.
     Enter(Option<NodeId>),
+    /// It has found no leader since its start, or has led and ended. A quiet group would not notice.
+    Leaderless,
 }
 
 #[derive(Debug)]
@@ -160,6 +162,10 @@ impl Peers {
 
     pub(crate) fn send_note(&mut self, to: NodeId, group: GroupId, own: Incarnation, note: Note) {
         self.push(to, CONTROL, NOTE, &|out| record::encode(&(group, own, note), out));
+    }
+
+    pub(crate) fn send_note_to_all(&mut self, group: GroupId, own: Incarnation, note: Note) {
+        Arc::clone(&self.present).iter().for_each(|to| self.send_note(*to, group, own, note));
     }
 
     fn push(&mut self, to: NodeId, lane: usize, kind: u8, write: &dyn Fn(&mut Vec<u8>)) {

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use raft_core::replica::{ActionOf, Applier, LoadJob, Replica, ReplicaAction, StateMachine};
-use raft_core::{Instant, Wanted};
+use raft_core::{Instant, LoadRequest, Wanted};
 
 use super::lifecycle::Phase;
 use super::moves::Moves;
@@ -35,8 +35,8 @@ pub(super) struct Group<S: StateMachine> {
     /// It is in the line for a batch.
     pub(super) is_writer: bool,
     is_ready: bool,
-    is_leader: bool,
-    timer: Option<Instant>,
+    pub(super) is_leader: bool,
+    pub(super) timer: Option<Instant>,
 }
 
 pub(super) struct Running<S: StateMachine> {
@@ -48,6 +48,10 @@ pub(super) struct Running<S: StateMachine> {
     was_inspected: bool,
     /// Pieces of its snapshot that wait for the turn to send.
     chunks: Vec<LoadJob>,
+    /// Reads of entries that wait for the end of its turn, or for memory.
+    pub(super) loads: Vec<LoadRequest>,
+    /// It has used its turn to read beyond the room. The turn ends when those entries are applied.
+    pub(super) has_loaded: bool,
 }
 
 impl<S: StateMachine> Running<S> {
@@ -58,6 +62,8 @@ impl<S: StateMachine> Running<S> {
             inspections: Vec::new(),
             was_inspected: false,
             chunks: Vec::new(),
+            loads: Vec::new(),
+            has_loaded: false,
         }
     }
 
@@ -144,6 +150,7 @@ impl<S: StateMachine> Group<S> {
         self.is_ready = false;
         let Some(running) = self.phase.running() else { return self.go_on(node) };
         running.replica.handle_presence(node.now, &node.peers.present);
+        self.try_request(node.now);
         for _ in 0..TURN_ACTIONS_MAX {
             match self.phase.running().and_then(|running| running.replica.poll_action()) {
                 Some(action) => self.perform(node, action),
@@ -169,9 +176,9 @@ impl<S: StateMachine> Group<S> {
                 self.begin_job(node, Task::Snapshot(Box::new(job)));
             }
             ReplicaAction::Load(job) => match (&job.request().wanted, self.phase.running()) {
-                (Wanted::Entries { .. }, _) => self.load(node, job.request().clone()),
+                (Wanted::Entries { .. }, Some(running)) => running.loads.push(job.request().clone()),
                 (Wanted::Chunk { .. }, Some(running)) => running.chunks.push(job),
-                (Wanted::Chunk { .. }, None) => {}
+                (_, None) => {}
             },
             ReplicaAction::Disk(_) | ReplicaAction::RestoreSnapshot(_) => {
                 unreachable!("a detached replica on a shared log has no such action")
@@ -186,6 +193,12 @@ impl<S: StateMachine> Group<S> {
             return self.handle_stop(node, reason);
         }
         let task = running.poll_task(|| node.writing.take(now, id));
+        let (loads, is_idle) = (mem::take(&mut running.loads), running.applier.is_some());
+        node.loading.end_if(id, || {
+            self.loading == 0
+                && ((is_idle && mem::take(&mut running.has_loaded))
+                    || (loads.is_empty() && !running.has_loaded))
+        });
         let may_send = !running.chunks.is_empty() && node.sending.take(now, id);
         let chunks = if may_send { mem::take(&mut running.chunks) } else { Vec::new() };
         let replica = &mut running.replica;
@@ -215,6 +228,7 @@ impl<S: StateMachine> Group<S> {
             node.set_timer(id, &mut self.timer, at);
         }
         self.count(node);
+        loads.into_iter().for_each(|request| self.load(node, request));
         task.into_iter().for_each(|task| self.begin_job(node, task));
         chunks.into_iter().for_each(|job| self.begin_job(node, Task::LoadChunk(Box::new(job))));
     }

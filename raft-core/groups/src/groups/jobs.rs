@@ -54,11 +54,13 @@ impl<S: StateMachine> Groups<S> {
             group.files.extend(is_created.then_some(serial));
         }
         group.touch(node);
-        group.handle_done(node, done);
-        if bytes > 0 {
-            group.loading -= bytes;
-            group.count(node);
+        if bytes == 0 {
+            return group.handle_done(node, done);
         }
+        group.loading -= bytes;
+        group.count(node);
+        group.handle_done(node, done);
+        group.count(node);
     }
 
     fn find_damage(&mut self, reading: &Reading) {
@@ -103,6 +105,7 @@ impl<S: StateMachine> Group<S> {
             }
             (Phase::Starting, Done::Started(mut replica, applier)) => {
                 replica.begin_at(now, &node.config);
+                self.moves.begin_search(now, node.timeout());
                 self.phase = Phase::Running(Running::new(replica, applier));
                 if let Some(tapped) = &mut node.tapped {
                     tapped.extend(node.log.start(self.slot).map(|start| Tapped::Started(Box::new(start))));
@@ -124,24 +127,37 @@ impl<S: StateMachine> Group<S> {
         }
     }
 
-    /// Reads entries back: one run at least, and otherwise as many as the node has room for.
+    /// Reads as many entries back as the node has room for. Without room for one run, the groups take turns, and none reads ahead of a busy
+    /// state machine.
     pub(super) fn load(&mut self, node: &mut Node<S>, request: LoadRequest) {
-        let Wanted::Entries { from, through, term_starts, bytes_max } = &request.wanted else { return };
-        let room = node.memory.room(Use::Replication, self.held).min(*bytes_max);
+        let (Wanted::Entries { from, through, term_starts, bytes_max }, Some(running)) =
+            (&request.wanted, self.phase.running())
+        else {
+            return;
+        };
+        let room = node.memory.room(Use::Replication, self.held);
         let first = term_starts.first().map(|start| LogId { term: start.term, index: *from });
-        match (
-            first.and_then(|first| node.log.plan_load(self.slot, first, *through, room)),
-            self.phase.running(),
-        ) {
-            (Some(reading), _) => self.begin_job(node, Task::Read(Some(Box::new(request)), reading)),
-            (None, Some(running)) => running.replica.handle_read_back(node.now, request, Loaded::Gone),
-            (None, None) => {}
+        let Some(reading) =
+            first.and_then(|first| node.log.plan_load(self.slot, first, *through, room.min(*bytes_max)))
+        else {
+            running.replica.handle_read_back(node.now, request, Loaded::Gone);
+            return self.touch(node);
+        };
+        let is_needed = running.applier.is_some() || *from <= running.replica.applied();
+        if reading.bytes() <= room || (is_needed && node.loading.take(node.now, self.seat.group)) {
+            running.has_loaded |= reading.bytes() > room;
+            self.begin_job(node, Task::Read(Some(Box::new(request)), reading));
+            self.count(node);
+        } else {
+            running.loads.push(request);
+            node.set_timer(self.seat.group, &mut self.timer, node.now.plus(node.timeout()));
         }
     }
 
     fn handle_loaded(&mut self, node: &mut Node<S>, request: LoadRequest, reading: &Reading) {
         let Wanted::Entries { from, through, bytes_max, .. } = request.wanted else { return };
-        let entries = reading.entries(from, through, bytes_max);
+        let room = node.memory.room(Use::Replication, self.held);
+        let entries = reading.entries(from, through, bytes_max.min(room));
         if let Some((file, what)) = &reading.refused {
             self.stop(node, Stop::Failed(format!("{file} can't be read: {what}")));
         } else if entries.is_empty() {

@@ -18,6 +18,7 @@ use super::node::Node;
 use crate::action::{Action, Event, GroupId, Seat, Tapped};
 use crate::error::{GroupError, Stop};
 use crate::job::{Start, Task};
+use crate::peers::Note;
 
 pub(super) enum Phase<S: StateMachine> {
     /// For its row to be durable, for the jobs of its last start, and for its turn.
@@ -199,6 +200,9 @@ impl<S: StateMachine> Group<S> {
                 self.perform(node, action);
             }
             node.tap(|| Tapped::Ended(self.seat.group));
+        }
+        if self.is_leader {
+            node.peers.send_note_to_all(self.seat.group, self.seat.member.incarnation, Note::Leaderless);
         }
         self.moves.forget_change();
         self.count(node);

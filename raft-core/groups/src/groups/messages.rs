@@ -6,7 +6,7 @@ use core::mem;
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::StateMachine;
 use raft_core::wire::WireError;
-use raft_core::{Entry, Instant, Member, NodeId};
+use raft_core::{Entry, Instant, Member, NodeId, Span};
 
 use super::Groups;
 use super::group::Group;
@@ -14,6 +14,10 @@ use super::node::Node;
 use crate::action::{Event, Tapped};
 use crate::memory::Use;
 use crate::peers::{Arrival, Note};
+
+/// A node that is cut off, or returns, sees the others go or come one by one within so many heartbeat intervals. Meanwhile it may have a
+/// majority without the leader, in each of its groups.
+const SETTLE_HEARTBEATS: u64 = 2;
 
 impl<S: StateMachine> Groups<S> {
     /// Takes a datagram. The transport has proof of its sender.
@@ -51,15 +55,25 @@ impl<S: StateMachine> Groups<S> {
         result
     }
 
-    /// Groups that are awake learn of a change at once. Quiet ones wait for a turn if it concerns them, and else for their next event.
+    /// Groups that are awake learn of a change at once. Quiet ones learn of it at their next event, or, if it concerns them once it has
+    /// settled, at their turn.
     pub(super) fn review_presence(&mut self) {
         let node = &mut self.node;
-        if !node.peers.review() {
+        let (has_changed, settles) = (node.peers.review(), &mut self.upkeep.presence_settles);
+        if has_changed {
+            settles.get_or_insert(
+                node.now.plus(Span(SETTLE_HEARTBEATS * node.options.replica.raft.heartbeat_interval.0)),
+            );
+        }
+        let has_settled = settles.take_if(|at| *at <= node.now).is_some();
+        if !has_changed && !has_settled {
             return;
         }
         for (id, group) in &mut self.groups {
             let Some(raft) = group.replica().map(|replica| replica.raft()) else { continue };
-            if !raft.is_quiet() || (raft.must_wake(&node.peers.present) && node.waking.take(node.now, *id)) {
+            if !raft.is_quiet()
+                || (has_settled && raft.must_wake(&node.peers.present) && node.waking.take(node.now, *id))
+            {
                 group.touch(node);
             }
         }

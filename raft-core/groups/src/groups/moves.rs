@@ -1,7 +1,10 @@
 //! Replicas that enter and leave their groups. A newcomer asks the leader, wherever that is, until it sees itself as a voter.
 
 use raft_core::replica::StateMachine;
-use raft_core::{ChangeId, Configuration, Instant, Member, MemberSet, NodeId, Raft, Span, Target};
+use raft_core::{
+    ChangeId, Configuration, Instant, Member, MemberSet, MembershipRefused, NodeId, Raft, Refused, Span,
+    Target,
+};
 
 use super::Groups;
 use super::group::Group;
@@ -12,10 +15,16 @@ use crate::peers::Note;
 
 /// The wait between two requests doubles from a heartbeat interval to so many election timeouts.
 const ASK_TIMEOUTS_MAX: u64 = 2;
+/// The same for the search for a leader, from the first number to the second.
+const SEARCH_TIMEOUTS: [u64; 2] = [3, 48];
 
 #[derive(Default)]
 pub(super) struct Moves {
     wish: Option<Wish>,
+    /// Until it has a leader: when it tells all nodes so, and the wait before. Damage may have taken all that it knew of the members.
+    search: Option<(Instant, Span)>,
+    /// At a leader: a request that it tries until this time. A quiet leader takes no voter away before the others have answered.
+    request: Option<(Member, Option<NodeId>, Instant)>,
     /// At a leader: the last change that it has begun for a newcomer.
     change: Option<(Member, ChangeId)>,
     /// When a missing member was last reported.
@@ -57,10 +66,15 @@ impl<S: StateMachine> Groups<S> {
 
 impl Moves {
     pub(super) fn forget_change(&mut self) {
-        self.change = None;
+        (self.change, self.request) = (None, None);
     }
 
-    /// Tells the host what has become of the replica. Returns when it asks to enter again.
+    pub(super) fn begin_search(&mut self, now: Instant, timeout: Span) {
+        let wait = Span(SEARCH_TIMEOUTS[0] * timeout.0);
+        self.search = Some((now.plus(wait), wait));
+    }
+
+    /// Tells the host what has become of the replica. Returns when it sends its next note.
     pub(super) fn advance<S: StateMachine>(&mut self, node: &mut Node<S>, raft: &Raft) -> Option<Instant> {
         let (id, me) = (raft.identity().cluster, raft.identity().member);
         self.was_member = self.was_member || raft.was_member();
@@ -75,7 +89,13 @@ impl Moves {
         if !core::mem::replace(&mut self.has_left, has_left) && has_left {
             node.tell(id, Event::Left);
         }
-        self.wish.as_ref().map(|wish| wish.ask_at)
+        self.search.take_if(|_| has_left || raft.leader().is_some());
+        if let Some((at, wait)) = self.search.as_mut().filter(|(at, _)| *at <= node.now) {
+            *wait = Span((2 * wait.0).min(SEARCH_TIMEOUTS[1] * node.timeout().0));
+            *at = node.now.plus(*wait);
+            node.peers.send_note_to_all(id, me.incarnation, Note::Leaderless);
+        }
+        self.wish.iter().map(|wish| wish.ask_at).chain(self.search.map(|(at, _)| at)).min()
     }
 }
 
@@ -85,10 +105,25 @@ impl<S: StateMachine> Group<S> {
         wish.ask_at = node.now.plus(wish.wait);
         wish.wait = Span((2 * wish.wait.0).min(ASK_TIMEOUTS_MAX * node.timeout().0));
         let (me, note) = (self.seat.member, Note::Enter(wish.instead_of));
-        for peer in node.peers.present.clone().iter() {
-            node.peers.send_note(*peer, self.seat.group, me.incarnation, note);
-        }
+        node.peers.send_note_to_all(self.seat.group, me.incarnation, note);
         self.handle_note(node, me, note);
+    }
+
+    /// After a refusal, the newcomer asks again.
+    pub(super) fn try_request(&mut self, now: Instant) {
+        let (Some(request @ (from, instead_of, until)), Some(running)) =
+            (self.moves.request.take(), self.phase.running())
+        else {
+            return;
+        };
+        let Some(target) = target(running.replica.raft().configuration(), from, instead_of) else { return };
+        match running.replica.change_membership(now, target) {
+            Ok(change) => self.moves.change = Some((from, change)),
+            Err(Refused::Membership(MembershipRefused::NoQuorum)) if now < until => {
+                self.moves.request = Some(request)
+            }
+            Err(_) => {}
+        }
     }
 
     pub(super) fn handle_note(&mut self, node: &mut Node<S>, from: Member, note: Note) {
@@ -97,7 +132,9 @@ impl<S: StateMachine> Group<S> {
         let (replica, moves) = (&mut running.replica, &mut self.moves);
         match note {
             Note::Enter(instead_of) => {
-                let Some(target) = target(replica.raft().configuration(), from, instead_of) else { return };
+                if target(replica.raft().configuration(), from, instead_of).is_none() {
+                    return;
+                }
                 // A newcomer whose node has gone must not hold up the next one.
                 if let Some((_, change)) = moves
                     .change
@@ -105,10 +142,11 @@ impl<S: StateMachine> Group<S> {
                 {
                     let _ = replica.cancel_change(now, change);
                 }
-                // After a refusal, the newcomer asks again.
-                moves.change =
-                    replica.change_membership(now, target).ok().map(|change| (from, change)).or(moves.change);
+                moves.request = Some((from, instead_of, now.plus(node.timeout())));
+                self.try_request(now);
             }
+            Note::Leaderless if replica.raft().configuration().names(from) => replica.wake(now),
+            Note::Leaderless => {}
             Note::Missing => {
                 if let Some((_, change)) = moves.change.filter(|(member, _)| *member == from) {
                     let _ = replica.cancel_change(now, change);

@@ -42,6 +42,8 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) ready: VecDeque<GroupId>,
     timers: BinaryHeap<Reverse<(Instant, GroupId)>>,
     pub(super) waking: Turns,
+    /// For a read of entries that the memory has no room for.
+    pub(super) loading: Turns,
     /// For snapshots.
     pub(super) writing: Turns,
     pub(super) sending: Turns,
@@ -71,6 +73,7 @@ impl<S: StateMachine> Node<S> {
             ready: VecDeque::new(),
             timers: BinaryHeap::new(),
             waking: Turns::new(options.wakes_max, turn),
+            loading: Turns::new(1, options.replica.raft.election_timeout),
             writing: Turns::new(options.copies_max, turn),
             sending: Turns::new(options.copies_max, turn),
             receiving: Turns::new(options.copies_max, turn),
@@ -130,12 +133,12 @@ impl<S: StateMachine> Node<S> {
 
     /// Groups with an event go before those that have waited for a turn.
     pub(super) fn poll_ready(&mut self) -> Option<GroupId> {
-        let turns = [&mut self.waking, &mut self.writing, &mut self.sending];
+        let turns = [&mut self.waking, &mut self.writing, &mut self.sending, &mut self.loading];
         self.ready.pop_front().or_else(|| turns.into_iter().find_map(|turns| turns.poll(self.now)))
     }
 
-    pub(super) fn turns(&mut self) -> [&mut Turns; 4] {
-        [&mut self.waking, &mut self.writing, &mut self.sending, &mut self.receiving]
+    pub(super) fn turns(&mut self) -> [&mut Turns; 5] {
+        [&mut self.waking, &mut self.writing, &mut self.sending, &mut self.receiving, &mut self.loading]
     }
 
     pub(super) fn end_turns(&mut self, group: GroupId) {

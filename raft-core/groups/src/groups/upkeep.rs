@@ -25,6 +25,8 @@ pub(super) struct Upkeep {
     /// The next round of the rarer work, and how many there were.
     round_due: Instant,
     rounds: u64,
+    /// When quiet groups learn that other nodes are present.
+    pub(super) presence_settles: Option<Instant>,
     /// The disk has refused a read. The next round tries again.
     pub(super) is_collection_put_off: bool,
     is_draining: bool,
@@ -38,6 +40,7 @@ impl Upkeep {
             due: now,
             round_due: now,
             rounds: 0,
+            presence_settles: None,
             is_collection_put_off: false,
             is_draining: false,
             balanced: ClusterId(0),

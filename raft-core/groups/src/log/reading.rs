@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use raft_core::journal::{Directory, ReadFailed};
-use raft_core::{Entry, Index, LogId, Member};
+use raft_core::{Entry, Index, LogId, Member, Payload};
 
 use super::Log;
 use super::frames::{CONTENT, Frames, bytes_of};
@@ -38,10 +38,10 @@ impl Reading {
         Reading { owner, runs, refused: None }
     }
 
-    /// The length of the records.
+    /// The memory that the entries of the records take.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.runs.iter().map(|run| u64::from(run.extent.place.bytes)).sum()
+        self.runs.iter().map(|run| memory_of(&run.extent)).sum()
     }
 
     /// Reads them.
@@ -99,11 +99,12 @@ impl Log {
             self.streams.get(&slot).filter(|stream| first != stream.row.base && stream.holds(first))?;
         let (mut runs, mut bytes) = (Vec::new(), 0);
         for extent in stream.from(first.index).take(RUNS_MAX) {
+            bytes += memory_of(extent);
             let is_durable = self.under_way.is_none_or(|batch| extent.place < batch);
-            if !is_durable || extent.run.previous.index >= through || bytes > bytes_max {
+            if !is_durable || extent.run.previous.index >= through || (bytes > bytes_max && !runs.is_empty())
+            {
                 break;
             }
-            bytes += u64::from(extent.place.bytes);
             runs.push(ReadRun { slot, extent: *extent, body: None });
         }
         (!runs.is_empty()).then(|| Reading::new(self.manifest.owner, runs))
@@ -130,4 +131,10 @@ impl Log {
         hit.iter().for_each(|(slot, ..)| self.rebuild(*slot));
         hit
     }
+}
+
+/// A short entry takes several times the bytes of its payload.
+fn memory_of(Extent { run, place }: &Extent) -> u64 {
+    let empty = Entry { term: run.last.term, index: run.last.index, payload: Payload::Noop };
+    u64::from(place.bytes) + (run.last.index.0 - run.previous.index.0) * empty.size()
 }
