@@ -15,6 +15,8 @@ mod history;
 #[cfg(feature = "outside")]
 mod hosted;
 mod hunt;
+#[cfg(feature = "groups")]
+mod in_groups;
 mod kit;
 #[cfg(feature = "outside")]
 mod lasting;
@@ -51,6 +53,8 @@ use raft_sim_world::workload::{AnswerOf, AskOf};
 
 pub use clients::{Clients, Drawn, Mixed, Operation};
 pub use hunt::Hunt;
+#[cfg(feature = "groups")]
+pub use in_groups::{GroupsFailure, InGroups};
 #[cfg(feature = "outside")]
 pub use lasting::{Hardship, Lasting, LastingFailure};
 pub use summary::Summary;

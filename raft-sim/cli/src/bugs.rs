@@ -44,6 +44,9 @@ pub(crate) struct BugsArguments {
     /// Look for them with `cargo outside` [default names: the bugs that only it can catch]
     #[arg(long, conflicts_with_all = ["explore", "shrink", "table"])]
     outside: bool,
+    /// Take the bugs of many groups, and look for them with `cargo groups`
+    #[arg(long, conflicts_with_all = ["explore", "shrink", "table", "outside"])]
+    groups: bool,
     /// Make a failing run of each bug small, for so long at most: 90s, 10m
     #[arg(long, value_parser = parse_duration, value_name = "TIME")]
     shrink: Option<Duration>,
@@ -56,16 +59,18 @@ pub(crate) struct BugsArguments {
 }
 
 pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
-    let mut bugs = read_catalogue(&source_root()?.join("raft-sim/bugs"), &arguments.names)?;
+    let folder = if arguments.groups { "raft-sim/groups/bugs" } else { "raft-sim/bugs" };
+    let mut bugs = read_catalogue(&source_root()?.join(folder), &arguments.names)?;
     if arguments.list {
         for bug in &bugs {
             out!("{}  {}  [{}]", bug.name, bug.title, bug.expected.join(", "));
         }
         return Ok(EXIT_OK);
     }
+    let needs_outside = |bug: &Bug| !arguments.groups && outside::is_needed_for(bug);
     if arguments.names.is_empty() {
-        bugs.retain(|bug| outside::is_needed_for(bug) == arguments.outside);
-    } else if let Some(bug) = bugs.iter().find(|bug| outside::is_needed_for(bug) && !arguments.outside) {
+        bugs.retain(|bug| needs_outside(bug) == arguments.outside);
+    } else if let Some(bug) = bugs.iter().find(|bug| needs_outside(bug) && !arguments.outside) {
         return Err(format!("{} needs faults that last; add --outside", bug.name));
     }
     let table = arguments.table.as_deref().map(Table::at).transpose()?;
@@ -83,10 +88,12 @@ pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
     let mut workspace = Workspace::new("bugs")?;
     if arguments.outside {
         workspace.package = "raft-sim-outside";
+    } else if arguments.groups {
+        workspace.package = "raft-sim-groups";
     }
     let changes = bugs.iter().map(|bug| bug.change(&workspace)).collect::<Result<Vec<_>, String>>()?;
     let build = workspace.build(&changes)?;
-    let all_good = if arguments.outside {
+    let all_good = if arguments.outside || arguments.groups {
         outside::hunt_all(build, &bugs)?
     } else if arguments.explore && arguments.shrink.is_none() {
         explore_all(build, &bugs)?

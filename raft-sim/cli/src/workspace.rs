@@ -32,7 +32,8 @@ const SOURCES: [&str; 10] = [
     ".cargo",
 ];
 /// The files that get the selector of the switches.
-const CRATE_ROOTS: [&str; 2] = ["raft-core/src/lib.rs", "raft-core/node/src/lib.rs"];
+const CRATE_ROOTS: [&str; 3] =
+    ["raft-core/src/lib.rs", "raft-core/groups/src/lib.rs", "raft-core/node/src/lib.rs"];
 
 /// A change of the source: the new texts of files, by their paths from the root.
 pub(super) type Change = BTreeMap<String, String>;

@@ -38,6 +38,9 @@ mod reads;
 mod sealed;
 mod sessions;
 mod set_back;
+#[cfg(feature = "groups")]
+#[doc(hidden)]
+pub mod shared;
 mod snapshot;
 mod syncs;
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use raft_sim_outside::whole_node::start;
 use raft_sim_outside::{KNOWN_DEFECTS, Plan, Report, known_defect, run, run_seeds, shrink};
+use raft_sim_world::seeds::range;
 
 /// Runs the whole node under faults that last, and demands that a healthy majority serves.
 ///
@@ -58,12 +59,6 @@ enum Command {
 /// Prints a line. If the reader has closed the output, as `head` does, this is no error.
 macro_rules! out {
     ($($text:tt)*) => { _ = writeln!(std::io::stdout(), $($text)*) };
-}
-
-fn range(text: &str) -> Result<Range<u64>, String> {
-    let ends = text.split_once("..").and_then(|(start, end)| Some(start.parse().ok()?..end.parse().ok()?));
-    ends.filter(|range| !range.is_empty())
-        .ok_or_else(|| "give a range like 0..100, whose end is above its start".into())
 }
 
 fn plan(text: &str) -> Result<Plan, String> {

@@ -7,7 +7,12 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 103] = [
+const ORACLES: [&str; 108] = [
+    "copies",
+    "log-length",
+    "needless-waking",
+    "only-the-hit",
+    "removed",
     "damaged-start",
     "void-message",
     "fail-stop",
@@ -155,7 +160,8 @@ struct Patch {
 }
 
 fn catalogue() -> Vec<Patch> {
-    let paths = files(&root().join("raft-sim/bugs"), "patch");
+    let paths =
+        ["raft-sim/bugs", "raft-sim/groups/bugs"].map(|folder| files(&root().join(folder), "patch")).concat();
     assert!(paths.len() >= 20, "the catalogue has lost patches: {}", paths.len());
     let read = |path: &PathBuf| {
         let text = fs::read_to_string(path).expect("the patch can be read");
@@ -188,9 +194,10 @@ fn every_patch_fits_the_source() {
             let path = patch.modified().and_then(|path| path.strip_prefix("b/"));
             let path = path.unwrap_or_else(|| panic!("{name}: a diff without +++ b/..."));
             // Into the core, or into a host that misbehaves; an oracle that is patched away proves nothing.
-            let is_code = ["raft-core/src/", "raft-core/node/src/", "raft-sim/world/src/"]
-                .iter()
-                .any(|it| path.starts_with(it));
+            let is_code =
+                ["raft-core/src/", "raft-core/groups/src/", "raft-core/node/src/", "raft-sim/world/src/"]
+                    .iter()
+                    .any(|it| path.starts_with(it));
             assert!(is_code && !path.contains("/oracle"), "{name} patches {path}");
             let text = fs::read_to_string(root().join(path))
                 .unwrap_or_else(|error| panic!("{name}: {path} is gone ({error}); make the patch anew"));
@@ -242,7 +249,16 @@ fn every_expected_oracle_exists() {
 /// The list above is the source's own.
 #[test]
 fn the_list_of_oracles_is_that_of_the_source() {
-    let sources = ["src", "cli/src", "explore/src", "inspect/src", "oracles/src", "outside/src", "world/src"];
+    let sources = [
+        "src",
+        "cli/src",
+        "explore/src",
+        "groups/src",
+        "inspect/src",
+        "oracles/src",
+        "outside/src",
+        "world/src",
+    ];
     let sources = sources.iter().flat_map(|source| files(&root().join("raft-sim").join(source), "rs"));
     let mut text = String::new();
     for path in sources.filter(|path| !path.ends_with("tests.rs")) {

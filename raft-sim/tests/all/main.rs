@@ -15,6 +15,7 @@ mod faults;
 mod fleet;
 mod host;
 mod house;
+mod in_groups;
 mod leases;
 mod length;
 mod long_commands;

@@ -244,3 +244,11 @@ fn long_a_failure_of_a_store_is_shrunk_and_shown() {
     println!("{message}");
     assert!(message.contains("must be stored atomically") && message.contains(".html"), "{message}");
 }
+
+#[test]
+fn long_only_a_careful_store_passes_in_groups() {
+    check(Flaw::None).seeds(0..short_or_full(1, 20)).in_groups().run();
+    if short_or_full(false, true) {
+        assert!(check(Flaw::NoSync).seeds(0..40).in_groups().first_failure().is_some());
+    }
+}

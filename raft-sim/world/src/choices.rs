@@ -286,7 +286,8 @@ impl<'a> Draw<'a> {
     }
 
     /// The same, at a virtual time.
-    pub(crate) fn at(self, now: u64) -> Draw<'a> {
+    #[doc(hidden)]
+    pub fn at(self, now: u64) -> Draw<'a> {
         Draw { now, ..self }
     }
 

@@ -262,7 +262,8 @@ impl VirtualDisk {
     }
 
     /// A synced file keeps only so many sectors. Returns whether it exists.
-    pub(crate) fn cut_short(&mut self, name: &str, sectors: u64) -> bool {
+    #[doc(hidden)]
+    pub fn cut_short(&mut self, name: &str, sectors: u64) -> bool {
         let Ok(file) = self.file_mut(name) else { return false };
         Arc::make_mut(&mut file.medium).truncate(sectors as usize * SECTOR);
         file.cache = Arc::clone(&file.medium);
@@ -270,7 +271,8 @@ impl VirtualDisk {
     }
 
     /// Only so many bytes of a file's first unsynced sector reach the medium. Returns whether that is neither the old nor the new sector.
-    pub(crate) fn tear(&mut self, name: &str, bytes: usize) -> bool {
+    #[doc(hidden)]
+    pub fn tear(&mut self, name: &str, bytes: usize) -> bool {
         let Ok(file) = self.file_mut(name) else { return false };
         let Some(sector) = file.dirty.first().copied() else { return false };
         let (start, end) = (sector as usize * SECTOR, (sector as usize + 1) * SECTOR);

@@ -191,7 +191,7 @@ pub(crate) fn record(env: &mut Env, node: usize, op: &DiskOp, failed: bool) {
 }
 
 /// Whether an operation makes something durable.
-pub(crate) fn is_sync(op: &DiskOp) -> bool {
+pub fn is_sync(op: &DiskOp) -> bool {
     match op {
         DiskOp::Sync { .. } | DiskOp::SyncDirectory => true,
         DiskOp::Create { .. } | DiskOp::Write { .. } | DiskOp::Remove { .. } => false,
@@ -209,7 +209,7 @@ pub(crate) fn bytes_of(disk: &VirtualDisk, op: &DiskOp) -> u64 {
 }
 
 /// An operation in words.
-pub(crate) fn describe(op: &DiskOp) -> String {
+pub fn describe(op: &DiskOp) -> String {
     match op {
         DiskOp::Create { file, bytes } => format!("create {file} of {bytes}"),
         DiskOp::Write { file, offset, bytes } => format!("write {file} {offset}+{}", bytes.len()),

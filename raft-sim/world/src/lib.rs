@@ -10,9 +10,11 @@ mod clients;
 mod cluster;
 mod compat;
 pub mod counts;
-mod dice;
+#[doc(hidden)]
+pub mod dice;
 pub mod disk;
-mod disk_ops;
+#[doc(hidden)]
+pub mod disk_ops;
 mod env;
 mod erased;
 #[doc(hidden)]
@@ -30,6 +32,8 @@ mod replicas;
 mod rules;
 pub mod run;
 pub mod schedule;
+#[doc(hidden)]
+pub mod seeds;
 mod steps;
 pub mod store;
 pub mod subject;

@@ -1,4 +1,4 @@
-//! Looks for planted bugs in the world of lasting faults. Its seeds cost more, so each bug gets one hunt.
+//! Looks for planted bugs in the world of lasting faults, or in that of many groups. Each bug gets one hunt.
 
 use super::catalogue::Bug;
 use super::simulator::check_ended;

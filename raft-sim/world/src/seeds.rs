@@ -1,18 +1,29 @@
 //! Runs seeds on all processors.
 
+use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::sync::{Mutex, mpsc};
 
 /// Gives the result of each seed to `take`, as they end. Once that returns false, no further seed is begun.
-#[allow(clippy::disallowed_methods, reason = "each run has one thread")]
 pub fn run_seeds<T: Send>(
+    seeds: Range<u64>,
+    run: &(dyn Fn(u64) -> T + Sync),
+    take: &mut dyn FnMut(u64, T) -> bool,
+) {
+    run_seeds_on(None, seeds, run, take);
+}
+
+/// The same on so many threads.
+#[allow(clippy::disallowed_methods, reason = "each run has one thread")]
+pub fn run_seeds_on<T: Send>(
+    jobs: Option<NonZeroUsize>,
     seeds: Range<u64>,
     run: &(dyn Fn(u64) -> T + Sync),
     take: &mut dyn FnMut(u64, T) -> bool,
 ) {
     let (left, (sender, results)) = (Mutex::new(seeds), mpsc::channel());
     std::thread::scope(|scope| {
-        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
+        for _ in 0..jobs.or(std::thread::available_parallelism().ok()).map_or(1, usize::from) {
             let (left, sender) = (&left, sender.clone());
             scope.spawn(move || {
                 while let Some(seed) = left.lock().ok().and_then(|mut left| left.next()) {
@@ -27,4 +38,11 @@ pub fn run_seeds<T: Send>(
             }
         }
     });
+}
+
+/// A range as a command line has it.
+pub fn range(text: &str) -> Result<Range<u64>, String> {
+    let ends = text.split_once("..").and_then(|(start, end)| Some(start.parse().ok()?..end.parse().ok()?));
+    ends.filter(|range| !range.is_empty())
+        .ok_or_else(|| "give a range like 0..100, whose end is above its start".into())
 }

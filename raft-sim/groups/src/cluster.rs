@@ -1,0 +1,334 @@
+//! The machines, and a host for the `Groups` of each. It tells the judge all that happens.
+
+mod disk;
+mod jobs;
+mod lifecycle;
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Weak;
+
+use raft_core::Instant;
+use raft_core::journal::DiskOp;
+use raft_core::replica::{Outcome, OutcomeOf, Replica, Ticket};
+use raft_groups::{Action, Groups, Job, JobKind, Recovery};
+
+pub(crate) use self::disk::{Disk, Fuse, Mishap, Work};
+use crate::env::Env;
+use crate::hosted::{Hosted, State};
+use crate::judge::{Judge, Phase, id_of};
+use crate::plan::{Plan, TIMEOUT};
+use crate::service::{Ended, Service};
+
+/// One round of polls has no more actions, and one run no more events.
+const ACTIONS_MAX: u32 = 100_000;
+const EVENTS_MAX: u64 = 5_000_000;
+/// The bounds are checked after one event in so many, and the invariants, which take longer, after fewer.
+const BOUNDS_EVERY: u64 = 8;
+const INVARIANTS_EVERY: u64 = 128;
+
+pub(crate) struct Cluster<'a> {
+    pub(crate) plan: &'a Plan,
+    pub(crate) env: Env,
+    pub(crate) judge: Judge,
+    pub(crate) machines: Vec<Machine>,
+    pub(crate) service: &'a mut dyn Service,
+    /// The requests that have ended, for the load.
+    pub(crate) replies: Vec<(u64, Ended)>,
+    pub(crate) is_resting: bool,
+    /// By time and number: the node, and what happens there.
+    queue: BTreeMap<(u64, u64), (usize, Event)>,
+    events: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct Machine {
+    pub(crate) disk: Disk,
+    pub(crate) process: Option<Process>,
+    recovery: Option<Recovery>,
+    /// Each with the time at which it ends.
+    pub(crate) troubles: Vec<(Trouble, u64)>,
+    /// How many processes it has had.
+    pub(crate) starts: u64,
+    /// What is left of the batch or the recovery under way, and whether that writes the table.
+    ops: VecDeque<DiskOp>,
+    has_table: bool,
+    /// What waits for a trouble to end.
+    parked: Vec<Event>,
+}
+
+pub(crate) struct Process {
+    pub(crate) groups: Groups<Hosted>,
+    /// Its clock is ahead by so much.
+    offset: u64,
+    /// When it ticks and polls next.
+    due: u64,
+    /// By group.
+    states: BTreeMap<usize, Weak<RefCell<dyn State>>>,
+}
+
+/// A fault of a machine that lasts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Trouble {
+    Down,
+    Paused,
+    HungDisk,
+    SlowDisk,
+    /// Its datagrams are lost, doubled and late.
+    BadLinks,
+    /// Nothing passes to or from the nodes with these bits.
+    Cut {
+        to: u8,
+        from: u8,
+    },
+    /// The state machine of this group does not return, panics, or has a wrong digest.
+    Stuck(usize),
+    Panics(usize),
+    Diverges(usize),
+}
+
+enum Event {
+    Start,
+    Datagram(usize, Vec<u8>),
+    /// The operations up to the next sync end.
+    Disk,
+    Run(Job<Hosted>, u64),
+    Ran(Job<Hosted>),
+}
+
+impl Machine {
+    pub(crate) fn has(&self, trouble: Trouble) -> bool {
+        self.troubles.iter().any(|(it, _)| *it == trouble)
+    }
+
+    /// Whether it runs, and nothing but the troubles of other groups is wrong with it.
+    pub(crate) fn is_fit_for(&self, group: usize) -> bool {
+        let is_of_another = |trouble| matches!(trouble, Trouble::Stuck(of) | Trouble::Panics(of) | Trouble::Diverges(of) if of != group);
+        self.process.is_some() && self.troubles.iter().all(|(trouble, _)| is_of_another(*trouble))
+    }
+
+    pub(crate) fn takes_calls(&self) -> bool {
+        self.process.is_some() && !self.has(Trouble::Paused)
+    }
+
+    pub(crate) fn is_between_batches(&self) -> bool {
+        self.process.is_some() && self.ops.is_empty() && !self.disk.has_failed
+    }
+
+    fn cuts(&self, is_it: impl Fn(u8, u8) -> bool) -> bool {
+        self.troubles
+            .iter()
+            .any(|(trouble, _)| matches!(*trouble, Trouble::Cut { to, from } if is_it(to, from)))
+    }
+}
+
+impl<'a> Cluster<'a> {
+    pub(crate) fn new(plan: &'a Plan, env: Env, service: &'a mut dyn Service) -> Cluster<'a> {
+        let (judge, machines) =
+            (Judge::new(plan.nodes), (0..plan.nodes).map(|_| Machine::default()).collect());
+        let (replies, is_resting, queue, events) = Default::default();
+        let mut cluster = Cluster { plan, env, judge, machines, service, replies, is_resting, queue, events };
+        (0..plan.nodes).for_each(|node| cluster.schedule(node, TIMEOUT / 3, Event::Start));
+        cluster
+    }
+
+    /// Something happens within so many microseconds.
+    fn schedule(&mut self, node: usize, within: u64, event: Event) {
+        self.events += 1;
+        let at = self.env.now + 1 + within / 4 + self.env.dice.below(within - within / 4);
+        self.queue.insert((at, self.events), (node, event));
+    }
+
+    /// Handles the next event, unless there is none before this time.
+    pub(crate) fn step(&mut self, before: u64) -> bool {
+        let awake = self.machines.iter().enumerate().filter(|(_, machine)| machine.takes_calls());
+        let tick = awake.filter_map(|(node, machine)| Some((machine.process.as_ref()?.due, node))).min();
+        let tick = tick.filter(|(due, _)| *due < before);
+        if let Some(first) =
+            self.queue.first_entry().filter(|first| first.key().0 < tick.map_or(before, |(due, _)| due))
+        {
+            let ((at, _), (node, event)) = first.remove_entry();
+            self.env.now = at;
+            self.handle(node, event);
+        } else if let Some((due, node)) = tick {
+            self.env.now = self.env.now.max(due);
+            self.poll(node);
+        } else {
+            self.env.now = before;
+            return false;
+        }
+        true
+    }
+
+    fn handle(&mut self, node: usize, event: Event) {
+        let machine = &mut self.machines[node];
+        let hindrance = match &event {
+            Event::Start => Trouble::Down,
+            Event::Run(job, _) if job.kind() == JobKind::Apply => {
+                Trouble::Stuck(job.group().map_or(0, |id| self.judge.numbers[&id]))
+            }
+            Event::Disk | Event::Run(..) => Trouble::HungDisk,
+            Event::Datagram(..) | Event::Ran(_) => Trouble::Paused,
+        };
+        if machine.has(Trouble::Paused) {
+            self.env.count("fault: an event waits for a paused process");
+            return machine.parked.push(event);
+        } else if machine.has(hindrance) {
+            self.env.count(if hindrance == Trouble::Down {
+                "fault: a node stays down"
+            } else if hindrance == Trouble::HungDisk {
+                "fault: an operation waits for a hung disk"
+            } else {
+                "fault: a state machine is stuck"
+            });
+            return machine.parked.push(event);
+        }
+        match event {
+            Event::Start => self.start(node),
+            Event::Datagram(from, bytes) => {
+                if let Some(Err(error)) =
+                    self.call(node, |groups, now| groups.handle_datagram(now, id_of(from), &bytes))
+                {
+                    self.env.breach("intact-datagram", node, format_args!("refuses a datagram: {error}"));
+                }
+            }
+            Event::Disk => self.work_on_disk(node),
+            Event::Run(job, since) => self.run_job(node, job, since),
+            Event::Ran(job) => _ = self.call(node, |groups, now| groups.handle_job(now, job)),
+        }
+    }
+
+    /// Ends the troubles that are due by this time.
+    pub(crate) fn heal(&mut self, due: u64) {
+        for node in 0..self.machines.len() {
+            let ended: Vec<_> =
+                self.machines[node].troubles.extract_if(.., |(_, until)| *until <= due).collect();
+            for (trouble, _) in ended {
+                self.env.tell(format_args!("n{} is rid of {trouble:?}", node + 1));
+                std::mem::take(&mut self.machines[node].parked)
+                    .into_iter()
+                    .for_each(|event| self.schedule(node, 0, event));
+            }
+        }
+    }
+
+    /// Calls a node, if it runs. Further events may come before it polls.
+    pub(crate) fn call<T>(
+        &mut self,
+        node: usize,
+        call: impl FnOnce(&mut Groups<Hosted>, Instant) -> T,
+    ) -> Option<T> {
+        let (machine, now) = (&mut self.machines[node], self.env.now);
+        let process = if machine.takes_calls() { machine.process.as_mut()? } else { return None };
+        let result = call(&mut process.groups, Instant(now + process.offset));
+        process.due = process.due.min(now + self.env.dice.pick(&[0, 100, 500]));
+        process.groups.tap().iter().for_each(|tapped| self.judge.tapped(&mut self.env, node, tapped));
+        Some(result)
+    }
+
+    pub(crate) fn replica(&self, node: usize, group: usize) -> Option<&Replica<Hosted>> {
+        self.machines[node].process.as_ref()?.groups.replica(self.judge.groups[group].id).ok()
+    }
+
+    /// The fit node that leads a group in the newest term.
+    pub(crate) fn leader(&self, group: usize) -> Option<usize> {
+        let fit = (0..self.machines.len()).filter(|node| self.machines[*node].is_fit_for(group));
+        let leaders = fit.filter_map(|node| {
+            Some((self.replica(node, group).filter(|it| it.raft().is_leader())?.raft().term(), node))
+        });
+        leaders.max().map(|(_, node)| node)
+    }
+
+    pub(crate) fn has_majority(&self, group: usize) -> bool {
+        self.judge.groups[group].has_majority(&|node| self.machines[node].is_fit_for(group))
+    }
+
+    fn poll(&mut self, node: usize) {
+        self.events += 1;
+        self.call(node, |groups, now| (groups.next_tick() <= now).then(|| groups.tick(now)));
+        for actions in 0.. {
+            if actions == ACTIONS_MAX || self.events > EVENTS_MAX {
+                return self.env.breach("busy-loop", node, format_args!("has work without end"));
+            }
+            let Some(action) = self.call(node, |groups, _| groups.poll_action()).flatten() else { break };
+            self.perform(node, action);
+        }
+        self.judge.polled(&mut self.env, node);
+        let Some(mut process) = self.machines[node].process.take() else { return };
+        while let Some((to, bytes)) = process.groups.poll_transmit(Instant(self.env.now + process.offset)) {
+            self.send(node, to.0 as usize - 1, bytes);
+        }
+        process.due = process.groups.next_tick().0.saturating_sub(process.offset).max(self.env.now + 1);
+        if self.events.is_multiple_of(BOUNDS_EVERY) {
+            self.judge.check_node(&mut self.env, node, &process.groups, &self.plan.options);
+        }
+        if self.events.is_multiple_of(INVARIANTS_EVERY)
+            && let Err(rule) = process.groups.check_invariants()
+        {
+            self.env.breach("core", node, format_args!("breaks an invariant: {rule}"));
+        }
+        if self.machines[node].process.insert(process).groups.has_failed() {
+            self.crash(node, Mishap::Error);
+        }
+    }
+
+    fn perform(&mut self, node: usize, action: Action<Hosted>) {
+        match action {
+            Action::Disk(batch) => self.begin_on_disk(node, batch.ops),
+            Action::Job(job) => self.schedule(node, self.time_of(node, &job), Event::Run(job, self.env.now)),
+            Action::Reply(id, ticket, outcome) => self.reply(node, self.judge.numbers[&id], ticket, outcome),
+            Action::Event(id, event) => {
+                self.judge.event(&mut self.env, node, self.judge.numbers[&id], &event)
+            }
+            _ => {}
+        }
+    }
+
+    fn reply(&mut self, node: usize, number: usize, ticket: Ticket, outcome: OutcomeOf<Hosted>) {
+        let (group, env) = (&mut self.judge.groups[number], &mut self.env);
+        let Some((id, phase)) =
+            group.seats[node].as_mut().and_then(|seat| Some((seat.tickets.remove(&ticket)?, seat.phase)))
+        else {
+            return env.breach(
+                "tickets",
+                node,
+                format_args!("ends {ticket:?} of g{number}, which is not open"),
+            );
+        };
+        env.detail(|| format!("n{} g{number} ends request {id}: {outcome:?}", node + 1));
+        if let (Outcome::Answer(_, basis), Phase::Running) = (&outcome, phase) {
+            group.ask(env, |oracles| oracles.read_answered(node, ticket, *basis));
+        }
+        group.oracles.read_ended(node, ticket);
+        let how = match outcome {
+            Outcome::Done(response) => Ended::Response(response),
+            Outcome::Answer(answer, _) => Ended::Answer(answer),
+            Outcome::Lost | Outcome::Refused(_) => Ended::Refused,
+            Outcome::Unknown | Outcome::Expired | Outcome::Opened(_) | Outcome::Closed => Ended::Unknown,
+        };
+        self.replies.push((id, how));
+    }
+
+    fn send(&mut self, from: usize, to: usize, bytes: &[u8]) {
+        self.env.hash(bytes);
+        let (sender, receiver, mut delay) = (&self.machines[from], &self.machines[to], self.plan.delay);
+        if sender.cuts(|cut, _| cut >> to & 1 == 1) || receiver.cuts(|_, cut| cut >> from & 1 == 1) {
+            return self.env.count("fault: a datagram meets a cut");
+        }
+        if sender.has(Trouble::BadLinks) || receiver.has(Trouble::BadLinks) {
+            match self.env.dice.below(10) {
+                0 | 1 => return self.env.count("fault: a datagram is lost"),
+                2 => {
+                    self.env.count("fault: a datagram is doubled");
+                    self.schedule(to, 3 * TIMEOUT, Event::Datagram(from, bytes.to_vec()));
+                }
+                3 => {
+                    self.env.count("fault: a datagram is late");
+                    delay = 1_000 * self.env.dice.octaves(10);
+                }
+                _ => {}
+            }
+        }
+        self.schedule(to, delay, Event::Datagram(from, bytes.to_vec()));
+    }
+}

@@ -1,0 +1,97 @@
+//! A virtual disk at whose operations a process may end.
+
+use raft_core::journal::DiskOp;
+use raft_sim_world::disk::{SECTOR, VirtualDisk};
+use raft_sim_world::disk_ops::{describe, perform};
+
+use crate::env::Env;
+
+#[derive(Default)]
+pub(crate) struct Disk {
+    pub(crate) files: VirtualDisk,
+    /// How many directories the machine had before.
+    pub(crate) number: u64,
+    pub(crate) fuse: Option<Fuse>,
+    /// The next job that reads gets an error.
+    pub(crate) refuses_read: bool,
+    /// A fault has taken a file, or its end, under this process.
+    pub(crate) has_lost_file: bool,
+    /// An operation of this process has failed, and so do all later ones.
+    pub(super) has_failed: bool,
+}
+
+/// A mishap that strikes after so many operations of one kind of work.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Fuse {
+    pub(crate) work: Work,
+    pub(crate) after: u64,
+    pub(crate) mishap: Mishap,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Work {
+    Batch,
+    Job,
+    Recovery,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mishap {
+    Kill,
+    PowerLoss,
+    Error,
+}
+
+impl Disk {
+    pub(super) fn perform(
+        &mut self,
+        env: &mut Env,
+        node: usize,
+        work: Work,
+        op: &DiskOp,
+    ) -> Result<(), Mishap> {
+        env.detail(|| format!("n{} {}", node + 1, describe(op)));
+        if self.has_failed {
+            return Err(Mishap::Error);
+        }
+        if let Some(fuse) = self.fuse.take_if(|fuse| fuse.work == work && fuse.after == 0) {
+            self.interrupt(env, node, fuse, op);
+            return Err(fuse.mishap);
+        }
+        self.fuse.iter_mut().for_each(|fuse| fuse.after -= u64::from(fuse.work == work));
+        if let DiskOp::Write { bytes, .. } = op {
+            env.hash(bytes);
+        }
+        self.has_failed = perform(&mut self.files, op).is_err() && !matches!(op, DiskOp::Remove { .. });
+        if self.has_failed && !self.has_lost_file {
+            env.breach("disk-operation", node, format_args!("can't {}", describe(op)));
+        }
+        if self.has_failed { Err(Mishap::Error) } else { Ok(()) }
+    }
+
+    /// The operation has a part of its effect.
+    fn interrupt(&mut self, env: &mut Env, node: usize, fuse: Fuse, op: &DiskOp) {
+        self.has_failed = true;
+        env.note(
+            node,
+            match fuse.work {
+                Work::Batch => "fault: a batch is interrupted",
+                Work::Job => "fault: a job is interrupted",
+                Work::Recovery => "fault: a recovery is interrupted",
+            },
+        );
+        if let DiskOp::Write { file, offset, bytes } = op {
+            _ = self.files.write_prefix(
+                file,
+                *offset,
+                bytes,
+                env.dice.below((bytes.len() / SECTOR) as u64 + 1),
+            );
+        } else if let (DiskOp::Sync { file }, Mishap::Error) = (op, fuse.mishap) {
+            env.note(node, "fault: a sync fails");
+            _ = self.files.fail_sync(file, &mut || env.dice.one_in(2));
+        } else if env.dice.one_in(3) {
+            _ = perform(&mut self.files, op);
+        }
+    }
+}

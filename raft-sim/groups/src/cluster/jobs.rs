@@ -1,0 +1,151 @@
+//! Runs a job in one step, between the syncs of the batches. It comes back later.
+
+use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::rc::{Rc, Weak};
+
+use raft_core::journal::{Directory, DiskOp, ReadFailed};
+use raft_core::replica::store::StoreError;
+use raft_groups::{Host, Job, JobKind, Seat};
+
+use super::{Cluster, Event, Mishap, Trouble, Work};
+use crate::hosted::{Hosted, Planned, VISIT, Visit};
+use crate::judge::Phase;
+use crate::plan::TIMEOUT;
+
+struct Hand<'a, 'c> {
+    cluster: &'a mut Cluster<'c>,
+    node: usize,
+    is_hurried: bool,
+    has_refused: Cell<bool>,
+    mishap: Option<Mishap>,
+}
+
+impl Cluster<'_> {
+    pub(super) fn time_of(&self, node: usize, job: &Job<Hosted>) -> u64 {
+        if job.kind() == JobKind::Apply { 200 } else { self.sync_time(node) }
+    }
+
+    pub(super) fn run_job(&mut self, node: usize, mut job: Job<Hosted>, since: u64) {
+        let (machine, group) = (&self.machines[node], job.group().map(|id| self.judge.numbers[&id]));
+        let has = |trouble: fn(usize) -> Trouble| group.is_some_and(|group| machine.has(trouble(group)));
+        VISIT.set(Visit {
+            state: group
+                .and_then(|group| machine.process.as_ref()?.states.get(&group))
+                .and_then(Weak::upgrade),
+            panics: has(Trouble::Panics),
+            difference: u64::from(has(Trouble::Diverges)) << node,
+            is_resting: self.is_resting,
+            ..Visit::default()
+        });
+        let mut hand = Hand {
+            is_hurried: self.env.dice.one_in(8),
+            cluster: self,
+            node,
+            has_refused: Cell::new(false),
+            mishap: None,
+        };
+        let panic = catch_unwind(AssertUnwindSafe(|| job.run(&mut hand))).err();
+        let (mishap, has_refused, mut visit) = (hand.mishap, hand.has_refused.get(), VISIT.take());
+        let may_stop = has_refused || panic.is_some();
+        if let Some(panic) = panic {
+            if !panic.is::<Planned>() {
+                resume_unwind(panic);
+            }
+            self.env.note(node, "fault: a state machine panics");
+            job.fail("the state machine has panicked");
+        }
+        if has_refused {
+            self.env.note(node, "fault: a read is refused");
+            self.machines[node].disk.refuses_read = false;
+        }
+        // A group whose state machine is stuck has lost its turn, so that others get one.
+        visit.image.take_if(|_| self.env.now > since + TIMEOUT);
+        match group {
+            Some(group) => self.visited(node, group, visit, may_stop),
+            None => self.env.count("seen: a segment is collected"),
+        }
+        match mishap {
+            Some(Mishap::Error) | None => self.schedule(node, self.time_of(node, &job), Event::Ran(job)),
+            Some(mishap) => self.crash(node, mishap),
+        }
+    }
+
+    fn visited(&mut self, node: usize, number: usize, visit: Visit, may_stop: bool) {
+        let (group, env) = (&mut self.judge.groups[number], &mut self.env);
+        if visit.difference != 0 && !std::mem::replace(&mut group.diverges, true) {
+            env.count("fault: a state diverges");
+        }
+        if let Some(seat) = &mut group.seats[node] {
+            seat.may_stop |= may_stop;
+            seat.image = visit.image.filter(|_| seat.phase == Phase::Running).or(seat.image.take());
+        }
+        // A restored state is dropped if the end of its snapshot turns out to be damaged.
+        let is_kept = visit.state.as_ref().is_some_and(|state| Rc::strong_count(state) > 1);
+        for (index, command) in visit.steps.into_iter().filter(|(_, command)| is_kept || command.is_some()) {
+            group.stepped(env, node, index, command);
+        }
+        if let (Some(state), Some(process), true) = (visit.state, &mut self.machines[node].process, is_kept) {
+            process.states.insert(number, Rc::downgrade(&state));
+            if let Err(failure) = self.service.worked(number, node, state.borrow_mut().as_any()) {
+                group.fail(env, failure);
+            }
+        }
+    }
+}
+
+impl Hand<'_, '_> {
+    fn check_closed(&mut self, seat: &Seat) {
+        if VISIT.with_borrow(|visit| visit.state.is_some()) {
+            self.cluster.env.breach(
+                "store-calls",
+                self.node,
+                format_args!("opens or removes the store of g{} while it is open", seat.tag),
+            );
+        }
+    }
+}
+
+impl Directory for Hand<'_, '_> {
+    fn names(&self) -> Result<Vec<String>, ReadFailed> {
+        Directory::names(&self.cluster.machines[self.node].disk.files)
+    }
+
+    fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+        let disk = &self.cluster.machines[self.node].disk;
+        self.has_refused.set(disk.refuses_read);
+        if disk.refuses_read {
+            Err(ReadFailed::Failed("I/O error".into()))
+        } else {
+            Directory::read(&disk.files, file, offset, bytes)
+        }
+    }
+}
+
+impl Host<Hosted> for Hand<'_, '_> {
+    fn perform(&mut self, op: &DiskOp) -> Result<(), String> {
+        let done =
+            self.cluster.machines[self.node].disk.perform(&mut self.cluster.env, self.node, Work::Job, op);
+        self.mishap = self.mishap.or(done.err());
+        done.map_err(|_| "the disk has failed".into())
+    }
+
+    fn open_state(&mut self, seat: &Seat) -> Result<Hosted, StoreError> {
+        self.check_closed(seat);
+        self.cluster.judge.groups[seat.tag as usize].opened(self.node);
+        let hosted = self.cluster.service.open(seat.tag as usize, seat.member);
+        VISIT.with_borrow_mut(|visit| visit.state = Some(Rc::clone(&hosted.state)));
+        Ok(hosted)
+    }
+
+    fn remove_state(&mut self, seat: &Seat) -> Result<(), StoreError> {
+        self.check_closed(seat);
+        self.cluster.service.remove(seat.member);
+        self.cluster.judge.seats_at(self.node).for_each(|it| it.has_store &= it.member != seat.member);
+        Ok(())
+    }
+
+    fn is_time_up(&self) -> bool {
+        self.is_hurried
+    }
+}

@@ -1,0 +1,122 @@
+//! How a process starts, writes its batches, and ends.
+
+use std::collections::BTreeMap;
+
+use raft_core::journal::DiskOp;
+use raft_core::{Incarnation, Instant, Member};
+use raft_groups::{Groups, OpenError, Recovery};
+use raft_sim_world::disk::{SECTOR, VirtualDisk};
+use raft_sim_world::disk_ops::is_sync;
+
+use super::{Cluster, Event, Mishap, Process, Trouble, Work};
+use crate::judge::id_of;
+use crate::plan::TIMEOUT;
+use crate::service::Ended;
+
+impl Cluster<'_> {
+    pub(super) fn start(&mut self, node: usize) {
+        let machine = &mut self.machines[node];
+        (machine.disk.has_failed, machine.disk.has_lost_file) = (false, false);
+        let owner = Member { id: id_of(node), incarnation: Incarnation(machine.disk.number) };
+        match Recovery::start(self.plan.options.clone(), owner, &machine.disk.files) {
+            Ok(recovery) => {
+                let ops = machine.recovery.insert(recovery).ops().to_vec();
+                self.begin_on_disk(node, ops);
+            }
+            Err(OpenError::TableLost { .. }) if self.judge.disks[node].hit_tables == [true; 2] => {
+                self.env.note(node, "fault: both tables are lost, and the disk is replaced");
+                (machine.disk.files, machine.disk.number) = (VirtualDisk::default(), machine.disk.number + 1);
+                self.judge.replaced(&mut self.env, node, None);
+                self.schedule(node, TIMEOUT, Event::Start);
+            }
+            Err(error) => self.env.breach("recovery-refused", node, format_args!("does not start: {error}")),
+        }
+    }
+
+    pub(super) fn sync_time(&self, node: usize) -> u64 {
+        if self.machines[node].has(Trouble::SlowDisk) { TIMEOUT / 2 } else { self.plan.sync }
+    }
+
+    pub(super) fn begin_on_disk(&mut self, node: usize, ops: Vec<DiskOp>) {
+        let machine = &mut self.machines[node];
+        assert!(machine.ops.is_empty(), "one batch is under way at a time");
+        if machine.has(Trouble::SlowDisk) {
+            self.env.count("fault: a batch is slow");
+        }
+        machine.has_table =
+            ops.iter().any(|op| matches!(op, DiskOp::Write { file, .. } if file.starts_with("table-")));
+        machine.ops = ops.into();
+        self.schedule(node, self.sync_time(node), Event::Disk);
+    }
+
+    pub(super) fn work_on_disk(&mut self, node: usize) {
+        let machine = &mut self.machines[node];
+        let work = if machine.recovery.is_some() { Work::Recovery } else { Work::Batch };
+        while let Some(op) = machine.ops.pop_front() {
+            match machine.disk.perform(&mut self.env, node, work, &op) {
+                Ok(()) if is_sync(&op) && !machine.ops.is_empty() => {
+                    return self.schedule(node, self.sync_time(node), Event::Disk);
+                }
+                Ok(()) => {}
+                Err(Mishap::Error) if work == Work::Batch => {
+                    return self.call(node, Groups::handle_disk_failed).unwrap_or(());
+                }
+                Err(mishap) => return self.crash(node, mishap),
+            }
+        }
+        let Some(recovery) = machine.recovery.take() else {
+            self.judge.batch_done(&mut self.env, node, &machine.disk.files, machine.has_table);
+            return self.call(node, Groups::handle_batch_done).unwrap_or(());
+        };
+        self.env.note(node, "seen: a node has recovered");
+        self.judge.recovered(&mut self.env, node, &machine.disk.files);
+        let (due, offset) = (self.env.now, self.env.dice.octaves(40));
+        let groups = recovery.finish(Instant(due + offset), self.env.dice.roll());
+        machine.process = Some(Process { groups, offset, due, states: BTreeMap::new() });
+        machine.starts += 1;
+        let nodes: Vec<_> = (0..self.plan.nodes).map(id_of).collect();
+        self.call(node, |groups, now| groups.set_peers(now, &nodes));
+    }
+
+    /// Ends the process, if there is one. The next one starts soon.
+    pub(crate) fn crash(&mut self, node: usize, mishap: Mishap) {
+        self.env.note(
+            node,
+            match mishap {
+                Mishap::Kill => "fault: a process is killed",
+                Mishap::PowerLoss => "fault: the power fails",
+                Mishap::Error => "fault: a process ends with a failed disk",
+            },
+        );
+        let machine = &mut self.machines[node];
+        (machine.process, machine.recovery, machine.ops, machine.parked) = Default::default();
+        self.queue.retain(|_, (at, event)| *at != node || matches!(event, Event::Datagram(..)));
+        self.judge.groups.iter_mut().for_each(|group| group.ended(node));
+        for seat in self.judge.seats_at(node) {
+            self.replies
+                .extend(std::mem::take(&mut seat.tickets).into_values().map(|id| (id, Ended::Unknown)));
+        }
+        if mishap == Mishap::PowerLoss {
+            self.lose_power(node);
+        }
+        let within = self.env.dice.pick(&[TIMEOUT / 30, TIMEOUT, 3 * TIMEOUT]);
+        self.schedule(node, within, Event::Start);
+    }
+
+    fn lose_power(&mut self, node: usize) {
+        let (files, env) = (&mut self.machines[node].disk.files, &mut self.env);
+        let dirty = files.names().filter(|file| files.unsynced_bytes(file) > 0).last();
+        let dirty = dirty.map(|file| (file.to_owned(), files.read(file).unwrap_or_default().to_vec()));
+        let torn =
+            dirty.filter(|(file, _)| env.dice.one_in(3) && files.tear(file, env.dice.place(SECTOR / 4)));
+        let odds = env.dice.pick(&[1, 2, 8]);
+        let loss = files.power_loss(&mut || !env.dice.one_in(odds));
+        if loss.sectors + loss.names > 0 {
+            env.note(node, "fault: unsynced sectors or names are lost");
+        }
+        if let Some((file, written)) = torn {
+            env.note(node, "fault: a sector is torn");
+            self.judge.damaged(env, node, &file, &written, files.read(&file), false);
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Draws the faults. Each run has some kinds of them, at a pace of its own.
+
+mod damage;
+
+use raft_sim_world::disk::VirtualDisk;
+
+use crate::cluster::{Cluster, Fuse, Mishap, Trouble, Work};
+use crate::judge::DiskRecord;
+use crate::plan::TIMEOUT;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Crash,
+    Fuse,
+    Blackout,
+    Machine,
+    Links,
+    State,
+    RefusedRead,
+    DamageAtRest,
+    Damage,
+    Rollback,
+}
+
+/// Each kind is on in one run of so many. One that is here twice strikes more often.
+const KINDS: [(Kind, u64); 13] = [
+    (Kind::Crash, 2),
+    (Kind::Fuse, 1),
+    (Kind::Fuse, 2),
+    (Kind::Blackout, 6),
+    (Kind::Machine, 2),
+    (Kind::Links, 2),
+    (Kind::Links, 2),
+    (Kind::State, 2),
+    (Kind::RefusedRead, 4),
+    (Kind::DamageAtRest, 2),
+    (Kind::DamageAtRest, 4),
+    (Kind::Damage, 3),
+    (Kind::Rollback, 5),
+];
+
+pub(crate) struct Faults {
+    kinds: Vec<Kind>,
+    /// One round in so many has a fault.
+    pace: u64,
+    /// Most damage is at this node, so that most groups keep a majority.
+    frail: usize,
+    /// What waits for a moment without a batch at its node: the judge must have read all that it changes.
+    waiting: Option<(Kind, usize)>,
+    /// A copy of the frail node's disk, with its number.
+    copy: Option<(VirtualDisk, u64, DiskRecord)>,
+}
+
+impl Faults {
+    pub(crate) fn new(cluster: &mut Cluster<'_>) -> Faults {
+        let dice = &mut cluster.env.dice;
+        let kinds = KINDS.into_iter().filter(|(_, runs)| dice.one_in(*runs)).map(|(kind, _)| kind).collect();
+        Faults {
+            kinds,
+            pace: dice.pick(&[4, 8, 16]),
+            frail: dice.place(cluster.plan.nodes),
+            waiting: None,
+            copy: None,
+        }
+    }
+
+    pub(crate) fn round(&mut self, cluster: &mut Cluster<'_>) {
+        match self.waiting.take_if(|(_, node)| cluster.machines[*node].is_between_batches()) {
+            Some((Kind::Rollback, node)) => {
+                let disk = &cluster.machines[node].disk;
+                self.copy = Some((disk.files.clone(), disk.number, cluster.judge.disks[node].clone()));
+            }
+            Some((_, node)) => damage::strike(cluster, node),
+            None => {}
+        }
+        let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes);
+        if !dice.one_in(self.pace) {
+            return;
+        }
+        let (node, until) = (dice.place(nodes), cluster.env.now + dice.octaves(6) * TIMEOUT / 6);
+        let (frail, end) =
+            (if dice.one_in(8) { node } else { self.frail }, dice.pick(&[Mishap::Kill, Mishap::PowerLoss]));
+        match dice.pick(&self.kinds) {
+            Kind::Crash => cluster.crash(node, end),
+            Kind::Fuse => {
+                let work = dice.pick(&[Work::Batch, Work::Batch, Work::Job, Work::Recovery]);
+                let mishap = dice.pick(&[end, Mishap::PowerLoss, Mishap::Error]);
+                cluster.machines[node].disk.fuse = Some(Fuse { work, after: dice.below(16), mishap });
+                if work == Work::Recovery {
+                    cluster.crash(node, end);
+                }
+            }
+            Kind::Blackout => (0..nodes).for_each(|node| cluster.crash(node, Mishap::PowerLoss)),
+            kind @ (Kind::Machine | Kind::Links | Kind::State) => draw_trouble(cluster, kind, node, until),
+            Kind::RefusedRead => cluster.machines[node].disk.refuses_read = true,
+            Kind::DamageAtRest => {
+                cluster.crash(frail, Mishap::PowerLoss);
+                damage::strike(cluster, frail);
+            }
+            Kind::Damage => self.waiting = Some((Kind::Damage, frail)),
+            Kind::Rollback => self.roll_back(cluster),
+        }
+    }
+
+    fn roll_back(&mut self, cluster: &mut Cluster<'_>) {
+        let node = self.frail;
+        let Some((files, number, record)) = self.copy.take() else {
+            return self.waiting = Some((Kind::Rollback, node));
+        };
+        cluster.crash(node, Mishap::Kill);
+        cluster.env.note(node, "fault: a disk is rolled back");
+        let disk = &mut cluster.machines[node].disk;
+        (disk.files, disk.number) = (files, number);
+        cluster.judge.replaced(&mut cluster.env, node, Some(record));
+    }
+}
+
+/// Ends all faults.
+pub(crate) fn heal(cluster: &mut Cluster<'_>) {
+    cluster.heal(u64::MAX);
+    cluster
+        .machines
+        .iter_mut()
+        .for_each(|machine| (machine.disk.fuse, machine.disk.refuses_read) = (None, false));
+}
+
+/// Until the next healing, one node has a fault, and some groups are stuck on all nodes.
+pub(crate) fn begin_lasting(cluster: &mut Cluster<'_>) {
+    let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes);
+    let (kind, node) = (dice.pick(&[Kind::Machine, Kind::Links, Kind::State]), dice.place(nodes));
+    draw_trouble(cluster, kind, node, u64::MAX);
+    for group in 0..cluster.judge.groups.len() {
+        if cluster.env.dice.one_in(6) {
+            (0..nodes).for_each(|node| afflict(cluster, node, Trouble::Stuck(group), u64::MAX));
+        }
+    }
+}
+
+fn draw_trouble(cluster: &mut Cluster<'_>, kind: Kind, node: usize, until: u64) {
+    let dice = &mut cluster.env.dice;
+    let (some, group) =
+        (if dice.one_in(2) { u8::MAX } else { dice.roll() as u8 }, dice.place(cluster.judge.groups.len()));
+    let trouble = dice.pick(&if kind == Kind::Machine {
+        [Trouble::Down, Trouble::Paused, Trouble::HungDisk, Trouble::SlowDisk]
+    } else if kind == Kind::Links {
+        [
+            Trouble::BadLinks,
+            Trouble::Cut { to: some, from: some },
+            Trouble::Cut { to: some, from: 0 },
+            Trouble::Cut { to: 0, from: some },
+        ]
+    } else {
+        [Trouble::Stuck(group), Trouble::Stuck(group), Trouble::Panics(group), Trouble::Diverges(group)]
+    });
+    afflict(cluster, node, trouble, until);
+}
+
+pub(crate) fn afflict(cluster: &mut Cluster<'_>, node: usize, trouble: Trouble, until: u64) {
+    cluster.env.tell(format_args!("n{} has {trouble:?}", node + 1));
+    cluster.machines[node].troubles.push((trouble, until));
+    if trouble == Trouble::Down {
+        cluster.crash(node, Mishap::Kill);
+    }
+}

@@ -1,0 +1,88 @@
+//! Changes bytes that were durable.
+
+use raft_sim_world::disk::SECTOR;
+
+use crate::cluster::Cluster;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Damage {
+    Bit,
+    Zeros,
+    Misplaced,
+    Lost,
+    Short,
+}
+
+pub(super) fn strike(cluster: &mut Cluster<'_>, node: usize) {
+    use Damage::{Bit, Lost, Misplaced, Short, Zeros};
+    let (machine, dice) = (&cluster.machines[node], &mut cluster.env.dice);
+    let kind = dice.pick(&["log-", "log-", "log-", "log-", "group-", "table-"]);
+    let files: Vec<&str> = machine.disk.files.names().filter(|file| file.starts_with(kind)).collect();
+    // The end of the log has the most ways to go wrong.
+    let is_at_end = dice.one_in(2);
+    let Some(file) =
+        files.iter().rev().nth(if is_at_end && kind == "log-" { 0 } else { dice.place(files.len()) })
+    else {
+        return;
+    };
+    let (file, bytes) = (file.to_string(), machine.disk.files.read(file).unwrap_or_default());
+    let Some(last) = bytes.chunks(SECTOR).rposition(|sector| sector != [0; SECTOR]) else { return };
+    let first = last - dice.place(if is_at_end { last.min(5) } else { last } + 1);
+    let sectors = first..(first + dice.pick(&[1, 1, 2, 4])).min(last + 1);
+    let damage = dice.pick(&[Bit, Bit, Bit, Bit, Zeros, Misplaced, Lost, Short]);
+    let is_at_rest = machine.process.is_none();
+    if kind == "table-" && is_at_rest && dice.one_in(6) {
+        ['a', 'b'].into_iter().for_each(|copy| {
+            change(cluster, node, &format!("{}{copy}", &file[..file.len() - 1]), Bit, sectors.clone())
+        });
+    } else {
+        change(cluster, node, &file, damage, sectors);
+    }
+}
+
+fn change(
+    cluster: &mut Cluster<'_>,
+    node: usize,
+    file: &str,
+    damage: Damage,
+    sectors: std::ops::Range<usize>,
+) {
+    let (machine, env) = (&mut cluster.machines[node], &mut cluster.env);
+    let files = &mut machine.disk.files;
+    let Some(before) = files.read(file).map(<[u8]>::to_vec) else { return };
+    let mut rot = |change: &mut dyn FnMut(&mut [u8])| {
+        sectors.clone().for_each(|sector| _ = files.rot(file, sector as u64, change))
+    };
+    let what = match damage {
+        Damage::Bit => {
+            rot(&mut |bytes| bytes[env.dice.place(SECTOR)] ^= 1 << env.dice.below(8));
+            "fault: a bit flips"
+        }
+        Damage::Zeros => {
+            rot(&mut |bytes| bytes.fill(0));
+            "fault: a sector is zeroed"
+        }
+        Damage::Misplaced => {
+            rot(&mut |bytes| bytes.copy_from_slice(&before[..SECTOR]));
+            "fault: a sector has the bytes of another"
+        }
+        Damage::Lost => {
+            machine.disk.has_lost_file |= files.lose(file);
+            "fault: a file is lost"
+        }
+        Damage::Short => {
+            machine.disk.has_lost_file |= files.cut_short(file, sectors.start as u64);
+            "fault: a file is cut short"
+        }
+    };
+    if files.read(file) != Some(&before) {
+        env.count(what);
+        env.count(if machine.process.is_some() {
+            "fault: damage under a running node"
+        } else {
+            "fault: damage at rest"
+        });
+        env.tell(format_args!("n{} {what}: {file}, sectors {sectors:?}", node + 1));
+        cluster.judge.damaged(env, node, file, &before, files.read(file), true);
+    }
+}

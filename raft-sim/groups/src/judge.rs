@@ -1,0 +1,344 @@
+//! The rules of safety. Each group has oracles of its own, and a record of each of its replicas.
+
+mod bounds;
+mod disks;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Weak;
+
+use raft_core::message::{Envelope, Message};
+use raft_core::replica::{StopReason, Ticket};
+use raft_core::{Configuration, FeatureLevel, Incarnation, Index, Member, NodeId, Severity, Violation};
+use raft_groups::{Event, GroupId, Stop, Tapped};
+use raft_sim_oracles::failure::{Failure, FailureKind};
+use raft_sim_oracles::oracle::{self, Oracles};
+
+pub(crate) use self::disks::DiskRecord;
+use crate::env::Env;
+use crate::hosted::Frozen;
+
+pub(crate) struct Judge {
+    pub(crate) groups: Vec<GroupRecord>,
+    pub(crate) numbers: BTreeMap<GroupId, usize>,
+    /// By node.
+    pub(crate) disks: Vec<DiskRecord>,
+}
+
+pub(crate) struct GroupRecord {
+    pub(crate) id: GroupId,
+    number: usize,
+    pub(crate) oracles: Oracles,
+    /// By node.
+    pub(crate) seats: Vec<Option<SeatRecord>>,
+    /// A fault has made a digest wrong.
+    pub(crate) diverges: bool,
+    /// A member has broken a promise, and could not know it.
+    exemption: Option<&'static str>,
+    /// A rule has failed after that. The group is judged no more.
+    pub(crate) is_void: bool,
+}
+
+/// What is known of one replica.
+pub(crate) struct SeatRecord {
+    pub(crate) member: Member,
+    pub(crate) phase: Phase,
+    /// When it has last sent something.
+    pub(crate) spoke: u64,
+    /// It has started once, so it must survive.
+    is_durable: bool,
+    pub(crate) abstains: bool,
+    /// When damage has last hit it, unless a later recovery has dealt with that.
+    hit: Option<u64>,
+    /// Its disk was rolled back behind a promise, and no witness has told it yet.
+    is_unaware: bool,
+    /// Another group has found a rollback.
+    must_abstain: bool,
+    /// A fault has struck its state machine or one of its reads.
+    pub(crate) may_stop: bool,
+    pub(crate) has_store: bool,
+    /// Its store has opened at this index.
+    opened_at: Index,
+    /// The number of the request behind each open ticket.
+    pub(crate) tickets: BTreeMap<Ticket, u64>,
+    pub(crate) image: Option<Weak<Frozen>>,
+    /// When it has last taken a piece of a snapshot, and sent one.
+    chunks: [Option<u64>; 2],
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Waiting,
+    Running,
+    Stopped,
+    Removing,
+}
+
+impl Judge {
+    pub(crate) fn new(nodes: usize) -> Judge {
+        Judge { groups: Vec::new(), numbers: BTreeMap::new(), disks: vec![DiskRecord::default(); nodes] }
+    }
+
+    /// A node has founded or joined a group.
+    pub(crate) fn created(&mut self, env: &mut Env, node: usize, id: GroupId, member: Member) {
+        let number = *self.numbers.entry(id).or_insert(self.groups.len());
+        if number == self.groups.len() {
+            let founding =
+                Configuration { feature_level: FeatureLevel::LATEST, ..Configuration::of_voters([member]) };
+            let nobody = vec![Member { id: NodeId(0), incarnation: Incarnation(0) }; self.disks.len()];
+            let (oracles, seats) = (Oracles::new(&founding, &nobody), nobody.iter().map(|_| None).collect());
+            self.groups.push(GroupRecord {
+                id,
+                number,
+                oracles,
+                seats,
+                diverges: false,
+                exemption: None,
+                is_void: false,
+            });
+        }
+        if self.disks[node].gone.contains(&member) {
+            env.breach("removed", node, format_args!("has {member} of g{number} again, which was removed"));
+        }
+        self.groups[number].seat(node, member).hit = self.disks[node].all_hit;
+    }
+
+    pub(crate) fn seats_at(&mut self, node: usize) -> impl Iterator<Item = &mut SeatRecord> {
+        self.groups.iter_mut().filter_map(move |group| group.seats[node].as_mut())
+    }
+
+    pub(crate) fn tapped(&mut self, env: &mut Env, node: usize, tapped: &Tapped) {
+        match tapped {
+            Tapped::Started(start) => self.started(env, node, start),
+            Tapped::Ended(id) => self.groups[self.numbers[id]].ended(node),
+            Tapped::Sent(envelope) => self.groups[self.numbers[&envelope.cluster]].sent(env, node, envelope),
+            Tapped::Delivered(envelope) => {
+                let group = &mut self.groups[self.numbers[&envelope.cluster]];
+                env.detail(|| {
+                    format!(
+                        "n{} g{} takes {} of {}",
+                        node + 1,
+                        group.number,
+                        envelope.message.name(),
+                        envelope.from.id
+                    )
+                });
+                group.oracles.delivered(node, envelope);
+                if let (Message::SnapshotChunk(_), Some(seat)) = (&envelope.message, &mut group.seats[node]) {
+                    seat.chunks[0] = Some(env.now);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn event(&mut self, env: &mut Env, node: usize, number: usize, event: &Event) {
+        let (group, disk) = (&mut self.groups[number], &mut self.disks[node]);
+        env.tell(format_args!("n{} g{number} {}", node + 1, Words(event)));
+        let Some(seat) = &mut group.seats[node] else { return };
+        let is_hit = seat.hit.is_some() || disk.was_rolled_back;
+        if let Event::Damaged(what) = event {
+            env.count("seen: a replica reports damage");
+            let has_witness = what.starts_with("the directory was rolled back");
+            seat.is_unaware &= !has_witness;
+            group.demand(env, is_hit, "only-the-hit", node, || {
+                format!("reports damage, and none has hit it: {what}")
+            });
+            if has_witness {
+                self.rollback_found(env, node);
+            }
+        } else if let Event::Stopped(why) = event {
+            env.count("seen: a replica stops");
+            let has_cause = match **why {
+                Stop::Replica(StopReason::Differs { .. }) => group.diverges,
+                Stop::Replica(StopReason::Contradicted { .. }) => false,
+                _ => seat.may_stop || is_hit,
+            };
+            seat.phase = if seat.phase == Phase::Removing { seat.phase } else { Phase::Stopped };
+            group.demand(env, has_cause, "stopped", node, || format!("stops without a fault: {why}"));
+        } else if let Event::Violation(violation) = event {
+            let is_planned = group.diverges && matches!(**violation, Violation::StatesDiffer { .. });
+            let is_harmless = is_planned || violation.severity() != Severity::SafetyBroken;
+            group.demand(env, is_harmless, "violation", node, || violation.to_string());
+        } else if *event == Event::Removed {
+            env.count("seen: a replica is removed");
+            disk.gone.insert(seat.member);
+            let is_clean = seat.phase == Phase::Removing && !seat.has_store;
+            group.seats[node] = None;
+            group.demand(env, is_clean, "removed", node, || "is removed unasked, or leaves its store".into());
+        }
+    }
+
+    /// A node has no further action.
+    pub(crate) fn polled(&mut self, env: &mut Env, node: usize) {
+        if self.seats_at(node).any(|seat| seat.phase != Phase::Running && !seat.tickets.is_empty()) {
+            env.breach("tickets", node, format_args!("has ended a replica, and not its requests"));
+        }
+    }
+}
+
+impl GroupRecord {
+    fn seat(&mut self, node: usize, member: Member) -> &mut SeatRecord {
+        self.oracles.replaced(node, member);
+        self.seats[node].take_if(|seat| seat.member != member);
+        self.seats[node].get_or_insert(SeatRecord {
+            member,
+            phase: Phase::Waiting,
+            spoke: 0,
+            is_durable: false,
+            abstains: false,
+            hit: None,
+            is_unaware: false,
+            must_abstain: false,
+            may_stop: false,
+            has_store: false,
+            opened_at: Index(0),
+            tickets: BTreeMap::new(),
+            image: None,
+            chunks: [None; 2],
+        })
+    }
+
+    /// The record of a member, unless that is gone.
+    pub(crate) fn seat_of(&self, member: Member) -> Option<&SeatRecord> {
+        self.seats[node_of(member)]
+            .as_ref()
+            .filter(|seat| seat.member == member && seat.phase != Phase::Removing)
+    }
+
+    /// The members of all configurations that may still decide something.
+    pub(crate) fn members(&self) -> BTreeSet<Member> {
+        self.oracles.live_configurations().flat_map(Configuration::members).collect()
+    }
+
+    /// Whether each of those has a majority of voters that can vote, on nodes that are fit.
+    pub(crate) fn has_majority(&self, is_fit: &dyn Fn(usize) -> bool) -> bool {
+        let votes = |member| {
+            self.seat_of(member).is_some_and(|seat| !seat.abstains && seat.phase != Phase::Stopped)
+                && is_fit(node_of(member))
+        };
+        !self.is_void && self.oracles.live_configurations().all(|members| oracle::is_quorum(members, votes))
+    }
+
+    pub(crate) fn why_without_majority(&self) -> &'static str {
+        let exists = |member| self.seat_of(member).is_some();
+        if self.oracles.live_configurations().all(|members| oracle::is_quorum(members, exists)) {
+            "exempt: a group with too many damaged voters, from progress"
+        } else {
+            "exempt: a group with too many removed voters, from progress"
+        }
+    }
+
+    pub(crate) fn ended(&mut self, node: usize) {
+        self.oracles.crashed(node);
+        if let Some(seat) = self.seats[node].as_mut().filter(|seat| seat.phase == Phase::Running) {
+            (seat.phase, seat.image, seat.chunks) = (Phase::Waiting, None, [None; 2]);
+        }
+    }
+
+    fn sent(&mut self, env: &mut Env, node: usize, envelope: &Envelope) {
+        let Envelope { to, message, .. } = envelope;
+        env.detail(|| format!("n{} g{} to {}: {message:?}", node + 1, self.number, to.id));
+        let Some(seat) = self.seats[node].as_mut().filter(|seat| seat.member == envelope.from) else {
+            return self.demand(env, false, "removed", node, || format!("sends as {}", envelope.from));
+        };
+        seat.spoke = env.now;
+        // An empty piece only asks what the receiver has.
+        if matches!(message, Message::SnapshotChunk(chunk) if !chunk.bytes.is_empty()) {
+            env.count("seen: a piece of a snapshot is sent");
+            seat.chunks[1] = Some(env.now);
+        }
+        if seat.is_unaware && !matches!(message, Message::Recall(_) | Message::RecallAnswer(_)) {
+            self.exemption = Some(disks::UNNOTICED_ROLLBACK);
+        }
+        if seat.must_abstain && matches!(message, Message::AppendAcknowledgement(_) | Message::RequestVote(_))
+        {
+            env.breach(
+                "set-back",
+                node,
+                format_args!("knows of a rollback, and g{} does not abstain", self.number),
+            );
+        }
+        if let Message::SnapshotChunk(chunk) = message {
+            self.ask(env, |oracles| oracles.claims_commit(node, chunk.snapshot.last.index));
+        }
+        self.ask(env, |oracles| oracles.sent(node, envelope));
+    }
+
+    /// A state machine has applied a command with this hash, or its state was replaced.
+    pub(crate) fn stepped(&mut self, env: &mut Env, node: usize, index: Index, command: Option<u64>) {
+        match (command, &mut self.seats[node]) {
+            (Some(command), _) => self.ask(env, |oracles| oracles.applied(node, index, command)),
+            (None, seat) => {
+                seat.iter_mut().for_each(|seat| seat.opened_at = index);
+                self.oracles.has_state(node, index);
+            }
+        }
+    }
+
+    /// A replica gets a new state machine.
+    pub(crate) fn opened(&mut self, node: usize) {
+        self.seats[node].iter_mut().for_each(|seat| (seat.has_store, seat.opened_at) = (true, Index(0)));
+    }
+
+    pub(crate) fn ask(
+        &mut self,
+        env: &mut Env,
+        rule: impl FnOnce(&mut Oracles) -> Result<(), oracle::Failure>,
+    ) {
+        if !self.is_void
+            && let Err(failure) = rule(&mut self.oracles)
+        {
+            self.fail(env, failure.into());
+        }
+    }
+
+    pub(crate) fn demand(
+        &mut self,
+        env: &mut Env,
+        holds: bool,
+        rule: &str,
+        node: usize,
+        what: impl FnOnce() -> String,
+    ) {
+        if !holds {
+            self.fail(env, Failure::new(FailureKind::Invariant, rule, format!("n{} {}", node + 1, what())));
+        }
+    }
+
+    pub(crate) fn fail(&mut self, env: &mut Env, failure: Failure) {
+        let what = format!("g{}: {}", self.number, failure.what);
+        match self.exemption {
+            None => env.fail(Failure { what, ..failure }),
+            Some(exemption) if !std::mem::replace(&mut self.is_void, true) => {
+                env.count(exemption);
+                env.tell(format_args!("{exemption}: {what}"));
+            }
+            Some(_) => {}
+        }
+    }
+}
+
+pub(crate) fn node_of(member: Member) -> usize {
+    member.id.0 as usize - 1
+}
+
+pub(crate) fn id_of(node: usize) -> NodeId {
+    NodeId(node as u64 + 1)
+}
+
+struct Words<'a>(&'a Event);
+
+impl std::fmt::Display for Words<'_> {
+    #[allow(clippy::wildcard_enum_match_arm, reason = "the others read well as they are")]
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.0 {
+            Event::Started(member) => write!(f, "starts as {member}"),
+            Event::RoleChanged(change) => {
+                write!(f, "is {:?} in {}", change.role, change.term)?;
+                change.leader.map_or(Ok(()), |leader| write!(f, ", led by {}", leader.id))
+            }
+            Event::Missing(member) => write!(f, "hears that {member} is missing"),
+            Event::Stopped(why) => write!(f, "stops: {why}"),
+            other => write!(f, "{other:?}"),
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! The bounds of a node as a whole: memory, copies and files.
+
+use raft_groups::{Groups, Options};
+use raft_sim_world::disk::VirtualDisk;
+
+use super::Judge;
+use crate::env::Env;
+use crate::hosted::Hosted;
+use crate::medium::number_in;
+use crate::plan::TIMEOUT;
+
+/// The log has at most twice its live bytes, and so many segments more.
+const SPARE_SEGMENTS: u64 = 6;
+
+impl Judge {
+    /// What holds between any two calls.
+    pub(crate) fn check_node(
+        &mut self,
+        env: &mut Env,
+        node: usize,
+        groups: &Groups<Hosted>,
+        options: &Options,
+    ) {
+        let (mut bytes, mut copies) = (0, [0; 3]);
+        for group in &mut self.groups {
+            let (Some(seat), Ok(replica)) = (&group.seats[node], groups.replica(group.id)) else { continue };
+            let (raft, [takes, sends]) =
+                (replica.raft(), seat.chunks.map(|at| at.is_some_and(|at| env.now < at + TIMEOUT / 10)));
+            bytes += replica.held_bytes();
+            copies[0] += usize::from(seat.image.as_ref().is_some_and(|image| image.strong_count() > 0));
+            copies[1] += usize::from(takes && raft.is_receiving_snapshot());
+            copies[2] += usize::from(sends && raft.is_sending_snapshot());
+            if raft.is_leader() && raft.configuration().members().nth(1).is_none() {
+                group.ask(env, |oracles| oracles.claims_commit(node, raft.standing().commit));
+            }
+        }
+        if bytes > options.memory_bytes_max {
+            env.breach(
+                "memory",
+                node,
+                format_args!("holds {bytes} bytes, and may hold {}", options.memory_bytes_max),
+            );
+        }
+        if bytes > options.memory_bytes_max / 4 {
+            env.count("seen: a node has no room for commands");
+        }
+        for (copies, does) in copies.into_iter().zip(["writes", "receives", "sends"]) {
+            if copies > options.copies_max {
+                env.breach("copies", node, format_args!("{does} {copies} snapshots at a time"));
+            }
+        }
+    }
+
+    /// What holds once a node has come to rest.
+    pub(crate) fn check_files(&self, env: &mut Env, node: usize, disk: &VirtualDisk, options: &Options) {
+        let medium = &self.disks[node].medium;
+        let segments = disk.names().filter(|file| file.starts_with("log-"));
+        let (bytes, live) = (
+            segments.filter_map(|file| disk.read(file)).map(|bytes| bytes.len() as u64).sum::<u64>(),
+            medium.live_bytes(),
+        );
+        if bytes > 2 * live + SPARE_SEGMENTS * options.segment_bytes {
+            env.breach(
+                "log-length",
+                node,
+                format_args!(
+                    "has {bytes} bytes in segments of {}, and {live} are live",
+                    options.segment_bytes
+                ),
+            );
+        }
+        let is_gone = |slot| medium.rows.get(&slot).is_none_or(|row| row.is_removed);
+        if let Some(file) = disk.names().find(|file| number_in(file, "group-").is_some_and(is_gone)) {
+            env.breach("removed", node, format_args!("still has {file}"));
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! The rules about what is durable: at each batch, at each start, and after damage.
+
+use std::collections::BTreeSet;
+
+use raft_core::Member;
+use raft_core::journal::View;
+use raft_core::journal::read::{snapshot, snapshot_name};
+use raft_core::shared::SharedStart;
+use raft_sim_world::disk::{SECTOR, VirtualDisk};
+
+use super::{Judge, Phase};
+use crate::env::Env;
+use crate::medium::{Medium, Row};
+
+pub(super) const UNNOTICED_ROLLBACK: &str = "exempt: a group after an unnoticed rollback";
+const SILENT_LOSS: &str = "exempt: a group after a loss without a trace";
+
+#[derive(Clone, Default)]
+pub(crate) struct DiskRecord {
+    pub(crate) medium: Medium,
+    /// The replicas that were removed.
+    pub(super) gone: BTreeSet<Member>,
+    /// A witness may come at any later time, and then all groups abstain.
+    pub(super) was_rolled_back: bool,
+    /// The copies of the table that damage has hit since the last recovery.
+    pub(crate) hit_tables: [bool; 2],
+    /// One of them has lost a sector, and looks as if that was never written.
+    has_blank_table: bool,
+    /// When the tail has lost heads of which nobody knows the groups. Until the next recovery, new replicas are among them.
+    pub(super) all_hit: Option<u64>,
+    /// The replicas that the last recovery has found, unless a rollback was found since.
+    trusted: BTreeSet<Member>,
+    recovered: u64,
+    /// When a batch has last ended.
+    pub(crate) wrote: u64,
+}
+
+impl Judge {
+    /// A batch has ended. Its table counts before its segment.
+    pub(crate) fn batch_done(&mut self, env: &mut Env, node: usize, disk: &VirtualDisk, has_table: bool) {
+        self.disks[node].wrote = env.now;
+        if has_table {
+            for slot in self.disks[node].medium.follow_table(disk) {
+                self.check_snapshot(env, node, slot, disk);
+                self.synced(env, node, slot);
+            }
+        }
+        for slot in self.disks[node].medium.follow_log(disk) {
+            self.synced(env, node, slot);
+        }
+    }
+
+    fn synced(&mut self, env: &mut Env, node: usize, slot: u64) {
+        let DiskRecord { medium, gone, .. } = &mut self.disks[node];
+        let row = &medium.rows[&slot];
+        let group = &mut self.groups[row.group];
+        gone.extend(row.is_removed.then_some(row.identity.member));
+        let Some(seat) = group.seats[node].as_mut().filter(|seat| seat.member == row.identity.member) else {
+            return;
+        };
+        if seat.phase == Phase::Running {
+            if seat.abstains && !row.state.abstaining {
+                env.count("seen: a replica is repaired");
+            }
+            group.ask(env, |oracles| medium.show(slot, |medium| oracles.shared_synced(node, medium)));
+        }
+        self.check_abstention(env, node, slot);
+    }
+
+    fn check_abstention(&mut self, env: &mut Env, node: usize, slot: u64) {
+        let disk = &self.disks[node];
+        let Row { group, state, .. } = disk.medium.rows[&slot];
+        let Some(seat) = &mut self.groups[group].seats[node] else { return };
+        let may = std::mem::replace(&mut seat.abstains, state.abstaining)
+            || seat.hit.is_some()
+            || disk.was_rolled_back;
+        seat.must_abstain &= !state.abstaining;
+        self.groups[group].demand(env, may || !state.abstaining, "only-the-hit", node, || {
+            "abstains, and no damage has hit it".into()
+        });
+    }
+
+    /// A row names only a snapshot that is durable.
+    fn check_snapshot(&mut self, env: &mut Env, node: usize, slot: u64, disk: &VirtualDisk) {
+        let row = &self.disks[node].medium.rows[&slot];
+        let group = &mut self.groups[row.group];
+        let is_intact = group.seat_of(row.identity.member).is_some_and(|seat| seat.hit.is_none());
+        let Some((serial, named)) = row.snapshot.as_ref().filter(|_| is_intact) else { return };
+        let name = snapshot_name(*serial);
+        let view: View<'_> = disk
+            .durable(&format!("group-{slot:020}-{name}"))
+            .map(|bytes| (&*name, bytes))
+            .into_iter()
+            .collect();
+        let is_durable = snapshot(&view, row.identity, *serial).is_ok_and(|found| found == *named);
+        group.demand(env, is_durable, "snapshot", node, || {
+            format!("rests on a snapshot of {} that is not durable", named.last)
+        });
+    }
+
+    /// A recovery has ended.
+    pub(crate) fn recovered(&mut self, env: &mut Env, node: usize, disk: &VirtualDisk) {
+        let (record, medium) = (&self.disks[node], Medium::read(disk));
+        if record.hit_tables == [true; 2] && (record.has_blank_table || medium.rows.is_empty()) {
+            env.note(node, "fault: both tables may have lost their end without a trace");
+            self.replaced(env, node, Some(DiskRecord { medium: medium.clone(), ..DiskRecord::default() }));
+        }
+        let record = &mut self.disks[node];
+        (record.has_blank_table, record.all_hit) = (false, None);
+        (record.medium, record.recovered, record.hit_tables) = (medium, env.now, [false; 2]);
+        record.trusted = record.medium.rows.values().map(|row| row.identity.member).collect();
+        if let Some(row) = record
+            .medium
+            .rows
+            .values()
+            .find(|row| !row.is_removed && record.gone.contains(&row.identity.member))
+        {
+            env.breach(
+                "removed",
+                node,
+                format_args!("has its replica of g{} again, which was removed", row.group),
+            );
+        }
+        let mut kept = Vec::new();
+        for group in &mut self.groups {
+            let Some(seat) = &mut group.seats[node] else { continue };
+            let row = record.medium.find(seat.member);
+            if let Some((slot, _)) = row.filter(|(_, row)| !row.is_removed) {
+                (seat.phase, seat.must_abstain) = (Phase::Waiting, false);
+                kept.push(slot);
+            } else if (seat.is_durable && seat.phase != Phase::Removing) || (row.is_none() && seat.has_store)
+            {
+                env.breach(
+                    "removed",
+                    node,
+                    format_args!("has no row of g{}: unasked, or before its store is gone", group.number),
+                );
+            } else if row.is_none() {
+                group.seats[node] = None;
+            }
+        }
+        kept.into_iter().for_each(|slot| self.check_abstention(env, node, slot));
+    }
+
+    pub(super) fn started(&mut self, env: &mut Env, node: usize, start: &SharedStart) {
+        let (group, disk) = (&mut self.groups[self.numbers[&start.identity.cluster]], &self.disks[node]);
+        let seat = group.seats[node].as_mut().filter(|seat| seat.member == start.identity.member);
+        let (Some(seat), Some((slot, _))) = (seat, disk.medium.find(start.identity.member)) else {
+            return env.breach(
+                "removed",
+                node,
+                format_args!("starts a replica of g{} without a durable row", group.number),
+            );
+        };
+        let (is_hit, opened_at) = (seat.hit.is_some(), seat.opened_at);
+        (seat.phase, seat.is_durable) = (Phase::Running, true);
+        seat.hit.take_if(|hit| *hit < disk.recovered);
+        group.ask(env, |oracles| {
+            disk.medium.show(slot, |medium| oracles.shared_started(node, start, medium, is_hit))
+        });
+        group.oracles.has_state(node, opened_at);
+    }
+
+    /// A fault has changed the bytes of a file.
+    pub(crate) fn damaged(
+        &mut self,
+        env: &mut Env,
+        node: usize,
+        file: &str,
+        before: &[u8],
+        after: Option<&[u8]>,
+        was_synced: bool,
+    ) {
+        let disk = &mut self.disks[node];
+        disk.hit_tables[usize::from(file.ends_with('b'))] |= file.starts_with("table-");
+        let mut sectors = before.chunks(SECTOR).zip(after.unwrap_or_default().chunks(SECTOR));
+        disk.has_blank_table |= was_synced
+            && file.starts_with("table-")
+            && sectors.any(|(old, new)| old != new && new == [0; SECTOR]);
+        let harm = disk.medium.harm(file, before, after);
+        disk.all_hit = harm.hits_all.then_some(env.now).or(disk.all_hit);
+        for group in &mut self.groups {
+            let Some(seat) = &mut group.seats[node] else { continue };
+            let slot = disk.medium.find(seat.member).map_or(0, |(slot, _)| slot);
+            if harm.hits_all || harm.hit.contains(&slot) || harm.traceless.contains(&slot) {
+                env.tell(format_args!("n{} g{} is hit", node + 1, group.number));
+                env.count("judged: a replica that damage has hit");
+                seat.hit = Some(env.now);
+            } else {
+                env.count("judged: a replica that damage has missed");
+            }
+            if was_synced && harm.traceless.contains(&slot) {
+                // To a witness, that is a rollback.
+                (group.exemption, disk.was_rolled_back) = (Some(SILENT_LOSS), true);
+            }
+        }
+    }
+
+    /// A node that is down has an earlier disk again, or an empty one.
+    pub(crate) fn replaced(&mut self, env: &mut Env, node: usize, earlier: Option<DiskRecord>) {
+        let earlier = DiskRecord { was_rolled_back: earlier.is_some(), ..earlier.unwrap_or_default() };
+        let later = std::mem::replace(&mut self.disks[node], earlier);
+        for group in &mut self.groups {
+            let was_unaware = group.seats[node].take().is_some_and(|seat| seat.is_unaware);
+            let mut rows = self.disks[node].medium.rows.values();
+            let Some(row) = rows.find(|row| row.group == group.number && !row.is_removed) else { continue };
+            let promises = |row: &Row| (row.state, row.last, row.is_removed);
+            let seat = group.seat(node, row.identity.member);
+            seat.hit = Some(env.now);
+            seat.is_unaware = was_unaware
+                || later.medium.find(seat.member).is_none_or(|(_, newest)| promises(newest) != promises(row));
+            if seat.is_unaware && !row.knowledge.has_other_voters {
+                group.exemption = Some(UNNOTICED_ROLLBACK);
+            }
+            group.oracles.set_back(node);
+        }
+    }
+
+    pub(super) fn rollback_found(&mut self, env: &mut Env, node: usize) {
+        env.count("seen: a rollback is found");
+        let disk = &mut self.disks[node];
+        for seat in self.groups.iter_mut().filter_map(|group| group.seats[node].as_mut()) {
+            let has_others =
+                disk.medium.find(seat.member).is_some_and(|(_, row)| row.knowledge.has_other_voters);
+            seat.must_abstain |= disk.trusted.remove(&seat.member) && has_others && !seat.abstains;
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! The built-in service: each group is one register. A third of them are in stores.
+
+use std::any::Any;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use raft_check::kv::{Answer, KvHistory, KvModel, Operation};
+use raft_check::{Budget, OperationId, ProcessId, Verdict};
+use raft_core::replica::StateMachine;
+use raft_core::replica::store::{DiskMachine, Mark, OnDisk, StoreError, Stored};
+use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
+use raft_core::{Index, Member};
+use raft_sim_oracles::failure::{Failure, FailureKind};
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::hosted::Hosted;
+use crate::service::{Ended, Request, Service, Wish};
+
+/// Snapshots have up to so many bytes, and so several sectors and chunks.
+const BALLAST_BYTES_MAX: u64 = 3_000;
+
+#[derive(Default)]
+pub(crate) struct Keys {
+    seed: u64,
+    histories: BTreeMap<usize, KvHistory>,
+    open: BTreeMap<u64, OperationId>,
+    stores: BTreeMap<Member, Rc<RefCell<(Register, Stored)>>>,
+    /// By group and last command.
+    chains: BTreeMap<(usize, Index), u64>,
+}
+
+impl Keys {
+    pub(crate) fn new(seed: u64) -> Keys {
+        Keys { seed, ..Keys::default() }
+    }
+}
+
+impl Service for Keys {
+    fn open(&mut self, group: usize, member: Member) -> Hosted {
+        if group as u64 % 3 != self.seed % 3 {
+            return Hosted::new(Register::default());
+        }
+        let synced = Rc::clone(self.stores.entry(member).or_default());
+        let (register, stored) = synced.borrow().clone();
+        Hosted::new(OnDisk(Durable { register, stored, synced }))
+    }
+
+    fn remove(&mut self, member: Member) {
+        self.stores.remove(&member);
+    }
+
+    fn ask(&mut self, _: u64, group: usize, id: u64, wish: Wish) -> Option<Request> {
+        let (operation, request) = match wish {
+            Wish::Write => {
+                (Operation::put("x", id.to_string()), Request::Command(postcard::to_allocvec(&id).ok()?))
+            }
+            Wish::Read => (Operation::get("x"), Request::Query(Rc::new(()))),
+        };
+        let invoked = self.histories.entry(group).or_default().invoke_next(ProcessId(id), operation);
+        self.open.insert(id, invoked.expect("each request has a process"));
+        Some(request)
+    }
+
+    fn end(&mut self, _: u64, group: usize, id: u64, how: Ended) {
+        let (history, operation) = (
+            self.histories.entry(group).or_default(),
+            self.open.remove(&id).expect("each request ends once"),
+        );
+        let noted = match how {
+            Ended::Response(_) => history.ok_next(operation, Answer::done()),
+            Ended::Answer(answer) => {
+                let value = answer.downcast::<Option<u64>>().expect("a register has answered");
+                history.ok_next(operation, Answer::got(value.map(|value| value.to_string()).as_deref()))
+            }
+            Ended::Refused => history.fail(operation),
+            Ended::Unknown => history.unknown(operation),
+        };
+        noted.expect("it was open");
+    }
+
+    fn worked(&mut self, group: usize, node: usize, state: &mut dyn Any) -> Result<(), Failure> {
+        let stored = || state.downcast_ref::<OnDisk<Durable>>().map(|store| &store.0.register);
+        let Register { last, chain, .. } =
+            *state.downcast_ref().or_else(stored).expect("this service has made it");
+        if *self.chains.entry((group, last)).or_insert(chain) == chain {
+            return Ok(());
+        }
+        let what = format!("n{} has another state after {last} than a replica had before", node + 1);
+        Err(Failure::new(FailureKind::Invariant, "state-digest", what))
+    }
+
+    fn verdict(&mut self, group: usize) -> Result<(), Failure> {
+        let history = self.histories.entry(group).or_default();
+        let (kind, what) = match raft_check::check(KvModel::new(), history, Budget::default()).verdict {
+            Verdict::Linearizable { .. } => return Ok(()),
+            Verdict::Violation(counterexample) => (FailureKind::Linearizability, counterexample.to_string()),
+            Verdict::Unknown { .. } => (FailureKind::Undecided, "the history is too hard".into()),
+        };
+        Err(Failure::new(kind, "linearizability", what))
+    }
+}
+
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+struct Register {
+    value: Option<u64>,
+    last: Index,
+    /// A hash of all values so far.
+    chain: u64,
+}
+
+impl StateMachine for Register {
+    type Command = u64;
+    type Response = ();
+    type Query = ();
+    type Answer = Option<u64>;
+    type Image = Register;
+
+    fn apply(&mut self, last: Index, value: u64) {
+        *self =
+            Register { value: Some(value), last, chain: xxh3_64_with_seed(&value.to_le_bytes(), self.chain) };
+    }
+
+    fn query(&self, (): ()) -> Option<u64> {
+        self.value
+    }
+
+    fn freeze(&self) -> Register {
+        *self
+    }
+
+    fn write(image: &Register, out: &mut dyn Sink) {
+        write_value(&(image, "x".repeat((image.chain % BALLAST_BYTES_MAX) as usize)), out);
+    }
+
+    fn restore(input: &mut dyn Source) -> Result<Register, SourceError> {
+        read_value(input).map(|(register, _): (Register, String)| register)
+    }
+
+    fn digest(&self) -> Option<u64> {
+        Some(self.chain)
+    }
+}
+
+struct Durable {
+    register: Register,
+    stored: Stored,
+    synced: Rc<RefCell<(Register, Stored)>>,
+}
+
+impl DiskMachine for Durable {
+    type Command = u64;
+    type Response = ();
+    type Query = ();
+    type Answer = Option<u64>;
+    type View = Register;
+
+    fn open(&mut self) -> Result<Stored, StoreError> {
+        Ok(self.stored.clone())
+    }
+
+    fn apply(&mut self, index: Index, value: u64) -> Result<(), StoreError> {
+        self.register.apply(index, value);
+        Ok(())
+    }
+
+    fn commit(&mut self, mark: &Mark) -> Result<(), StoreError> {
+        self.stored.add(mark);
+        Ok(())
+    }
+
+    fn sync(&mut self) -> Result<(), StoreError> {
+        self.synced.replace((self.register, self.stored.clone()));
+        Ok(())
+    }
+
+    fn query(&self, (): ()) -> Result<Option<u64>, StoreError> {
+        Ok(self.register.value)
+    }
+
+    fn freeze(&self) -> Result<Register, StoreError> {
+        Ok(self.register)
+    }
+
+    fn write(view: &Register, out: &mut dyn Sink) -> Result<(), StoreError> {
+        Register::write(view, out);
+        Ok(())
+    }
+
+    fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError> {
+        (self.register, self.stored) = (Register::restore(input)?, Stored::default());
+        self.commit(mark)?;
+        self.sync()
+    }
+
+    fn digest(&self) -> Option<u64> {
+        self.register.digest()
+    }
+}

@@ -1,0 +1,166 @@
+//! The clients of all groups, and the rule `availability`: a group with a healthy majority does what its clients keep asking for.
+
+use std::collections::BTreeMap;
+
+use raft_sim_oracles::failure::{Failure, FailureKind};
+
+use crate::cluster::Cluster;
+use crate::judge::node_of;
+use crate::plan::{PADDING_BYTES_MAX, TIMEOUT};
+use crate::service::{Ended, Request, Wish};
+
+/// A healthy majority serves within so many election timeouts.
+const AVAILABILITY_TIMEOUTS: u64 = 20;
+
+#[derive(Default)]
+pub(crate) struct Load {
+    /// By group.
+    demands: Vec<Option<Demand>>,
+    /// By request: its group, its kind, and its time.
+    open: BTreeMap<u64, (usize, Wish, u64)>,
+    requests: u64,
+    pub(crate) is_flood_due: bool,
+}
+
+/// An operation that is tried at the healthy members until it is done.
+#[derive(Clone, Copy)]
+struct Demand {
+    wish: Wish,
+    began: u64,
+    /// The group has had a healthy majority since then.
+    since: u64,
+    again: u64,
+}
+
+impl Load {
+    /// Of every eight groups one is busy, three are light, and the others are idle. Now and then all are flooded.
+    pub(crate) fn offer(&mut self, cluster: &mut Cluster<'_>) {
+        let is_flood = std::mem::take(&mut self.is_flood_due) || cluster.env.dice.one_in(200);
+        for group in 0..cluster.judge.groups.len() {
+            let dice = &mut cluster.env.dice;
+            let (rounds, most) = if is_flood {
+                (1, 16)
+            } else {
+                [(2, 4), (150, 1), (10, 1), (150, 1), (10, 2), (150, 1), (20, 1), (150, 1)][group % 8]
+            };
+            if !dice.one_in(rounds) {
+                continue;
+            }
+            let (any, is_at_leader, count) =
+                (dice.place(cluster.plan.nodes), dice.one_in(2), 1 + dice.below(most));
+            let node = cluster.leader(group).filter(|_| is_at_leader).unwrap_or(any);
+            self.demand(cluster, group, Wish::Write);
+            for _ in 0..count {
+                let dice = &mut cluster.env.dice;
+                let padding = if is_flood || dice.one_in(4) { dice.below(PADDING_BYTES_MAX) } else { 0 };
+                let wish = dice.pick(&[Wish::Write, Wish::Write, Wish::Read]);
+                self.ask(cluster, group, node, wish, padding);
+            }
+        }
+    }
+
+    pub(crate) fn demand(&mut self, cluster: &Cluster<'_>, group: usize, wish: Wish) {
+        let now = cluster.env.now;
+        self.demands.resize(cluster.judge.groups.len(), None);
+        self.demands[group].get_or_insert(Demand { wish, began: now, since: now, again: now + TIMEOUT / 3 });
+    }
+
+    /// Whether a demand from this time or before is still to be met.
+    pub(crate) fn owes(&self, cluster: &Cluster<'_>, time: u64) -> bool {
+        self.demands
+            .iter()
+            .enumerate()
+            .any(|(group, demand)| demand.is_some_and(|it| it.began <= time) && cluster.has_majority(group))
+    }
+
+    pub(crate) fn forget_demands(&mut self) {
+        self.demands.fill(None);
+    }
+
+    /// Repeats what is demanded, and judges the wait.
+    pub(crate) fn insist(&mut self, cluster: &mut Cluster<'_>) {
+        let now = cluster.env.now;
+        for group in 0..self.demands.len() {
+            let Some(mut demand) = self.demands[group] else { continue };
+            if !cluster.has_majority(group) {
+                demand.since = now;
+            } else if now > demand.since + AVAILABILITY_TIMEOUTS * TIMEOUT {
+                let what = format!(
+                    "it has had a healthy majority since {} ms, and no {:?} is done",
+                    demand.since / 1_000,
+                    demand.wish
+                );
+                cluster.judge.groups[group]
+                    .fail(&mut cluster.env, Failure::new(FailureKind::Liveness, "availability", what));
+            } else if demand.again <= now {
+                let members = cluster.judge.groups[group].members().into_iter().map(node_of);
+                let fit: Vec<usize> =
+                    members.filter(|node| cluster.machines[*node].is_fit_for(group)).collect();
+                let node = cluster.env.dice.pick(&fit);
+                demand.again = now + TIMEOUT / 2;
+                if !self.ask(cluster, group, node, demand.wish, 0) {
+                    self.demands[group] = None;
+                    continue;
+                }
+            }
+            self.demands[group] = Some(demand);
+        }
+    }
+
+    /// Returns false if all clients of the group are busy.
+    pub(crate) fn ask(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        group: usize,
+        node: usize,
+        wish: Wish,
+        padding: u64,
+    ) -> bool {
+        self.requests += 1;
+        let (number, id, now) = (self.requests, cluster.judge.groups[group].id, cluster.env.now);
+        let Some(request) = cluster.service.ask(now, group, number, wish) else { return false };
+        cluster.env.detail(|| format!("n{} g{group} gets request {number}: {wish:?}", node + 1));
+        let is_query = matches!(request, Request::Query(_));
+        let ticket = cluster.call(node, |groups, now| match request {
+            Request::Command(mut bytes) => {
+                bytes.resize(bytes.len() + padding as usize, b'.');
+                groups.propose(now, id, None, &bytes.into())
+            }
+            Request::Query(query) => groups.query(now, id, query),
+        });
+        let (Some(Ok(ticket)), record) = (ticket, &mut cluster.judge.groups[group]) else {
+            cluster.service.end(now, group, number, Ended::Refused);
+            return true;
+        };
+        self.open.insert(number, (group, wish, now));
+        let is_new =
+            record.seats[node].as_mut().is_some_and(|seat| seat.tickets.insert(ticket, number).is_none());
+        record.demand(&mut cluster.env, is_new, "tickets", node, || {
+            format!("gives {ticket:?} twice, or without a replica")
+        });
+        if is_query {
+            record.oracles.read_asked(node, ticket);
+        }
+        true
+    }
+
+    pub(crate) fn take_replies(&mut self, cluster: &mut Cluster<'_>) {
+        for (number, how) in cluster.replies.drain(..) {
+            let (group, wish, asked) = self.open.remove(&number).expect("each ticket has a request");
+            cluster.env.count(match how {
+                Ended::Response(_) | Ended::Answer(_) => "requests: done",
+                Ended::Refused => "requests: refused",
+                Ended::Unknown => "requests: unknown",
+            });
+            let meets = |demand: &mut Demand| {
+                demand.wish == wish
+                    && demand.began <= asked
+                    && matches!(how, Ended::Response(_) | Ended::Answer(_))
+            };
+            if self.demands.get_mut(group).and_then(|demand| demand.take_if(meets)).is_some() {
+                cluster.env.count("judged: a demand is met");
+            }
+            cluster.service.end(cluster.env.now, group, number, how);
+        }
+    }
+}

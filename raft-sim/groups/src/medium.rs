@@ -1,0 +1,236 @@
+//! What a directory has durably, read from its bytes.
+//!
+//! Architecture Invariant: this reader shares no code and no type with raft-groups.
+
+mod sectors;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft_core::snapshot::SnapshotMeta;
+use raft_core::{Boot, Entry, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Member};
+use raft_sim_oracles::oracle::shared::OnMedium;
+use raft_sim_world::disk::{SECTOR, VirtualDisk};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use xxhash_rust::xxh3::xxh3_64;
+
+use self::sectors::{File, RECORD_HEADER, Record};
+
+const MANIFEST: u8 = 2;
+const ROW: u8 = 3;
+const HEAD: u8 = 4;
+const RUN: u8 = 5;
+const SLOTS: u8 = 6;
+
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) identity: Identity,
+    /// The operator gives the number of the group as its tag.
+    pub(crate) group: usize,
+    _founded_at: Option<FeatureLevel>,
+    pub(crate) is_removed: bool,
+    boot: Boot,
+    pub(crate) state: HardState,
+    pub(crate) snapshot: Option<(u64, SnapshotMeta)>,
+    base: LogId,
+    pub(crate) last: LogId,
+    pub(crate) knowledge: Knowledge,
+}
+
+#[derive(Clone, Deserialize)]
+struct Manifest {
+    owner: Member,
+    _last_slot: u64,
+    _last_segment: u64,
+    /// The number of each, its sectors, and those whose heads the table has.
+    segments: Vec<(u64, usize, usize)>,
+    is_open: bool,
+}
+
+#[derive(Clone)]
+struct Kept {
+    entry: Entry,
+    previous: LogId,
+    /// The entry before its run, and the length of that record.
+    run: (LogId, usize),
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Medium {
+    /// By slot.
+    pub(crate) rows: BTreeMap<u64, Row>,
+    manifest: Option<Manifest>,
+    entries: BTreeMap<(u64, LogId), Kept>,
+    /// How far the table and the log are read: the number of a file, and a sector.
+    table: (u64, usize),
+    log: (u64, usize),
+}
+
+/// The slots to which damage matters.
+#[derive(Default)]
+pub(crate) struct Harm {
+    pub(crate) hit: BTreeSet<u64>,
+    /// Nothing says whose heads are lost.
+    pub(crate) hits_all: bool,
+    /// They have lost a head, and the file looks as if that was never synced.
+    pub(crate) traceless: BTreeSet<u64>,
+}
+
+impl Medium {
+    /// Reads a directory whose recovery has ended.
+    pub(crate) fn read(disk: &VirtualDisk) -> Medium {
+        let mut medium = Medium::default();
+        medium.follow_table(disk);
+        for (number, _, used) in medium.manifest.clone().into_iter().flat_map(|it| it.segments) {
+            let records = medium.segment(number, disk.durable(&segment_name(number))).records();
+            for record in records.iter().filter(|record| record.kind == RUN && record.sector < used) {
+                medium.take(record);
+            }
+        }
+        medium
+    }
+
+    /// Reads what the table has gained. Returns the slots that have changed.
+    pub(crate) fn follow_table(&mut self, disk: &VirtualDisk) -> Vec<u64> {
+        let newest = disk.durable_names().last().and_then(|name| number_in(name, "table-")).unwrap_or(0);
+        if newest != self.table.0 {
+            (self.table, self.rows) = ((newest, 0), BTreeMap::new());
+        }
+        let copies = ['a', 'b'].map(|copy| disk.durable(&format!("table-{newest:020}-{copy}")));
+        let records;
+        (records, self.table.1) = File(copies, newest).stretch(self.table.1);
+        records.iter().filter_map(|record| self.take(record)).collect()
+    }
+
+    /// The same for the open segment.
+    pub(crate) fn follow_log(&mut self, disk: &VirtualDisk) -> Vec<u64> {
+        let open = self.manifest.as_ref().filter(|it| it.is_open).and_then(|it| it.segments.last());
+        let Some(&(number, ..)) = open else { return Vec::new() };
+        let start = if self.log.0 == number { self.log.1 } else { 0 };
+        let (records, end) = self.segment(number, disk.durable(&segment_name(number))).stretch(start);
+        self.log = (number, end);
+        records.iter().filter_map(|record| self.take(record)).collect()
+    }
+
+    fn segment<'a>(&self, number: u64, bytes: Option<&'a [u8]>) -> File<'a> {
+        let words = self.manifest.as_ref().map(|it| [it.owner.id.0, it.owner.incarnation.0, number]);
+        File([bytes, None], xxh3_64(words.unwrap_or_default().map(u64::to_le_bytes).as_flattened()))
+    }
+
+    /// Returns the slot whose row has changed.
+    fn take(&mut self, record: &Record) -> Option<u64> {
+        let body = &mut &record.body[..];
+        match record.kind {
+            MANIFEST => self.manifest = Some(next(body)),
+            ROW => {
+                let (slot, row): (u64, Option<Row>) = next(body);
+                self.rows.remove(&slot);
+                self.rows.insert(slot, row?);
+                return Some(slot);
+            }
+            HEAD => {
+                let slot = next(body);
+                let row = self.rows.get_mut(&slot)?;
+                (row.last, row.knowledge) = next(body);
+                return Some(slot);
+            }
+            RUN => {
+                let (slot, mut previous, last): (u64, LogId, LogId) = next(body);
+                let run = (previous, RECORD_HEADER + record.body.len());
+                for index in (previous.index.0 + 1..=last.index.0).map(Index) {
+                    let entry = Entry { term: last.term, index, payload: next(body) };
+                    let previous = std::mem::replace(&mut previous, entry.id());
+                    self.entries.insert((slot, entry.id()), Kept { entry, previous, run });
+                }
+            }
+            _ => {}
+        }
+        None
+    }
+
+    pub(crate) fn find(&self, member: Member) -> Option<(u64, &Row)> {
+        self.rows.iter().find(|(_, row)| row.identity.member == member).map(|(slot, row)| (*slot, row))
+    }
+
+    /// Shows a slot to the oracles.
+    pub(crate) fn show<T>(&self, slot: u64, look: impl FnOnce(&OnMedium<'_>) -> T) -> T {
+        let Row { boot, state, ref snapshot, base, last, .. } = self.rows[&slot];
+        let entry = &|id| self.entries.get(&(slot, id)).map(|kept| (kept.entry.clone(), kept.previous));
+        look(&OnMedium { boot, state, snapshot: snapshot.as_ref().map(|(_, meta)| meta), base, last, entry })
+    }
+
+    /// The length of the runs that lead back from the heads. Of a log with a gap, all that is left counts.
+    pub(crate) fn live_bytes(&self) -> u64 {
+        let mut runs = BTreeSet::new();
+        for (slot, row) in &self.rows {
+            let mut at = row.last;
+            while let Some(kept) = self.entries.get(&(*slot, at)).filter(|_| at.index > row.base.index) {
+                runs.insert((slot, kept.run));
+                at = kept.previous;
+            }
+            if at != row.base {
+                runs.extend(
+                    self.entries
+                        .range((*slot, row.base)..(*slot, at.max(row.base)))
+                        .map(|(_, kept)| (slot, kept.run)),
+                );
+            }
+        }
+        runs.iter().map(|(_, (_, bytes))| *bytes as u64).sum()
+    }
+
+    /// Whom it hits that a file had some bytes, and now has others.
+    pub(crate) fn harm(&self, file: &str, before: &[u8], after: Option<&[u8]>) -> Harm {
+        let mut harm = Harm { hit: number_in(file, "group-").into_iter().collect(), ..Harm::default() };
+        let (Some(number), Some(manifest)) = (number_in(file, "log-"), &self.manifest) else { return harm };
+        // The table has no heads from this sector on.
+        let tail = match manifest.segments.last() {
+            Some((last, _, used)) if *last == number && manifest.is_open => *used,
+            Some((last, ..)) if *last >= number => usize::MAX,
+            Some(_) | None => 0,
+        };
+        let (old, new) =
+            (self.segment(number, Some(before)).records(), self.segment(number, after).records());
+        let is_blank = |sector: usize| {
+            after.and_then(|bytes| bytes.chunks(SECTOR).nth(sector)).is_some_and(|it| it == [0; SECTOR])
+        };
+        let mut hits_all = tail != usize::MAX && after.is_none_or(|after| after.len() < before.len());
+        for record in &old {
+            let (body, is_lost, is_in_tail) =
+                (&mut &record.body[..], !new.contains(record), record.sector >= tail);
+            let looks_torn = || {
+                record.batch.clone().any(is_blank)
+                    && new.last().is_none_or(|last| last.sector < record.batch.end)
+            };
+            match record.kind {
+                RUN if is_lost => {
+                    let (slot, _, last): (u64, LogId, LogId) = next(body);
+                    harm.hit
+                        .extend(self.rows.get(&slot).filter(|row| row.base.index < last.index).map(|_| slot));
+                }
+                HEAD if is_in_tail && looks_torn() => _ = harm.traceless.insert(next(body)),
+                HEAD if is_in_tail && is_lost => _ = harm.hit.insert(next(body)),
+                SLOTS if is_in_tail => {
+                    hits_all |= !new.iter().any(|it| it.kind == SLOTS && it.batch == record.batch)
+                }
+                _ => {}
+            }
+        }
+        Harm { hits_all, ..harm }
+    }
+}
+
+fn next<T: DeserializeOwned>(bytes: &mut &[u8]) -> T {
+    let value;
+    (value, *bytes) = postcard::take_from_bytes(bytes).expect("an intact record has the documented format");
+    value
+}
+
+fn segment_name(number: u64) -> String {
+    format!("log-{number:020}")
+}
+
+/// The number in the name of a file of this kind.
+pub(crate) fn number_in(file: &str, kind: &str) -> Option<u64> {
+    file.strip_prefix(kind)?.get(..20)?.parse().ok()
+}

@@ -1,0 +1,66 @@
+//! The records in the sectors of a table or a segment, as `docs/formats.md` describes them.
+
+use std::ops::Range;
+
+use raft_sim_world::disk::SECTOR;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+const HEADER: usize = 18;
+const CONTENT: usize = SECTOR - HEADER;
+pub(super) const RECORD_HEADER: usize = 5;
+
+/// A record whose sectors are all intact.
+#[derive(PartialEq, Eq)]
+pub(super) struct Record {
+    /// The sector in which it begins.
+    pub(super) sector: usize,
+    pub(super) batch: Range<usize>,
+    pub(super) kind: u8,
+    pub(super) body: Vec<u8>,
+}
+
+/// The copies of a file, and the seed of their checksums.
+pub(super) struct File<'a>(pub(super) [Option<&'a [u8]>; 2], pub(super) u64);
+
+impl File<'_> {
+    fn sector(&self, number: usize) -> Option<&[u8]> {
+        let place = xxh3_64_with_seed(&(number as u32).to_le_bytes(), self.1);
+        let mut copies =
+            self.0.iter().filter_map(|copy| (*copy)?.get(number * SECTOR..(number + 1) * SECTOR));
+        copies.find(|bytes| bytes[..8] == (xxh3_64(&bytes[8..]) ^ place).to_le_bytes())
+    }
+
+    /// The records from a sector on, up to the first one that is not intact; and the number of that one.
+    pub(super) fn stretch(&self, start: usize) -> (Vec<Record>, usize) {
+        let sectors: Vec<&[u8]> = (start..).map_while(|number| self.sector(number)).collect();
+        let content = sectors.iter().map(|sector| &sector[HEADER..]).collect::<Vec<_>>().concat();
+        let mut records = Vec::new();
+        for (place, sector) in sectors.iter().enumerate() {
+            let mut at = place * CONTENT + number(&sector[16..18]);
+            while at < (place + 1) * CONTENT
+                && let Some([kind @ 1..=u8::MAX, length @ ..]) = content.get(at..at + RECORD_HEADER)
+                && let Some(body) = content[at + RECORD_HEADER..].get(..number(length))
+            {
+                let batch = number(&sector[8..12])..number(&sector[12..16]);
+                records.push(Record { sector: start + place, batch, kind: *kind, body: body.to_vec() });
+                at += RECORD_HEADER + body.len();
+            }
+        }
+        (records, start + sectors.len())
+    }
+
+    /// All records, also behind damage.
+    pub(super) fn records(&self) -> Vec<Record> {
+        let (mut all, mut next) = (Vec::new(), 0);
+        while next * SECTOR < self.0[0].map_or(0, <[u8]>::len) {
+            let (records, end) = self.stretch(next);
+            all.extend(records);
+            next = end + 1;
+        }
+        all
+    }
+}
+
+fn number(little_endian: &[u8]) -> usize {
+    little_endian.iter().rfold(0, |sum, byte| sum << 8 | usize::from(*byte))
+}

@@ -1,0 +1,196 @@
+//! Wants each group on some nodes, changes its mind, and works towards that with the public calls. It sees all nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft_core::{Member, Target};
+use raft_groups::GroupId;
+
+use crate::cluster::Cluster;
+use crate::judge::{Phase, id_of, node_of};
+
+/// A replica that stops more often is replaced.
+const RESTARTS_MAX: u32 = 3;
+
+#[derive(Default)]
+pub(crate) struct Operator {
+    /// By group: its nodes.
+    wanted: Vec<BTreeSet<usize>>,
+    /// The start of its node in which a replica was asked to enter.
+    asked: BTreeMap<Member, u64>,
+    restarts: BTreeMap<Member, u32>,
+}
+
+impl Operator {
+    /// Founds the groups that are missing, and perhaps begins something new.
+    pub(crate) fn meddle(&mut self, cluster: &mut Cluster<'_>) {
+        for _ in self.wanted.iter().filter(|nodes| !nodes.is_empty()).count()..cluster.plan.groups {
+            let dice = &mut cluster.env.dice;
+            let (node, size) = (dice.place(cluster.plan.nodes), dice.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 3, 5]));
+            self.found(cluster, node, size);
+        }
+        let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes);
+        if self.wanted.is_empty() || !dice.one_in(5) {
+            return;
+        }
+        let (group, node, other, choice) =
+            (dice.place(self.wanted.len()), dice.place(nodes), dice.place(nodes), dice.below(20));
+        let (id, may_move) =
+            (cluster.judge.groups[group].id, dice.one_in(8) || self.is_placed(cluster, group));
+        let wanted = &mut self.wanted[group];
+        let (is_done, what) = match choice {
+            _ if wanted.is_empty() => return,
+            0..8 if may_move && !wanted.contains(&node) => {
+                let what =
+                    if wanted.remove(&other) { "operator: moves a group" } else { "operator: grows a group" };
+                (wanted.insert(node), what)
+            }
+            0..2 if may_move && wanted.len() > 1 => (wanted.remove(&node), "operator: shrinks a group"),
+            8..11 if may_move && wanted.len() > 2 => {
+                (remove(cluster, group, node), "operator: replaces a replica")
+            }
+            11 => (!std::mem::take(wanted).is_empty(), "operator: deletes a group"),
+            12 if may_move && other == node => {
+                wanted.iter().skip(1).for_each(|node| _ = remove(cluster, group, *node));
+                (wanted.len() > 1, "operator: leaves a group without a majority")
+            }
+            13..16 => return restart(cluster, group, node),
+            16 => (
+                cluster.call(node, |groups, _| groups.drain(other % 2 == 0)).is_some(),
+                "operator: begins or ends a drain",
+            ),
+            17 => (
+                cluster.call(node, |groups, now| groups.transfer_leadership(now, id, None)) == Some(Ok(())),
+                "operator: asks for a handover",
+            ),
+            _ => (
+                cluster.call(node, |groups, now| groups.take_snapshot(now, id)) == Some(Ok(())),
+                "operator: asks for a snapshot",
+            ),
+        };
+        if is_done {
+            note(cluster, group, node, what);
+        }
+    }
+
+    /// Founds a group that is to have so many replicas.
+    pub(crate) fn found(&mut self, cluster: &mut Cluster<'_>, node: usize, size: usize) {
+        let (nodes, group) = (cluster.plan.nodes, self.wanted.len());
+        if let Some(Ok(id)) = cluster.call(node, |groups, now| groups.found(now, group as u64)) {
+            self.wanted.push((node..node + size).map(|node| node % nodes).collect());
+            created(cluster, node, id);
+            note(cluster, group, node, "operator: founds a group");
+        }
+    }
+
+    /// Whether just the wanted nodes have replicas, and those are the voters.
+    pub(crate) fn is_placed(&self, cluster: &Cluster<'_>, group: usize) -> bool {
+        let (record, wanted) = (&cluster.judge.groups[group], &self.wanted[group]);
+        let members = || record.seats.iter().flatten().map(|seat| seat.member);
+        members().map(node_of).eq(wanted.iter().copied())
+            && record
+                .oracles
+                .live_configurations()
+                .all(|it| !it.is_joint() && it.learners.is_empty() && it.voters.iter().eq(members()))
+    }
+
+    pub(crate) fn round(&mut self, cluster: &mut Cluster<'_>) {
+        for group in 0..self.wanted.len() {
+            let record = &cluster.judge.groups[group];
+            if record.is_void || record.seats.iter().all(Option::is_none) {
+                self.wanted[group].clear();
+            }
+            (0..cluster.plan.nodes).for_each(|node| self.mend(cluster, group, node));
+            if !self.is_placed(cluster, group) {
+                self.place(cluster, group);
+            }
+        }
+    }
+
+    fn mend(&mut self, cluster: &mut Cluster<'_>, group: usize, node: usize) {
+        let record = &cluster.judge.groups[group];
+        let Some(seat) = record.seats[node].as_ref().filter(|seat| seat.phase == Phase::Stopped) else {
+            return;
+        };
+        let restarts = self.restarts.entry(seat.member).or_default();
+        if *restarts < RESTARTS_MAX && cluster.machines[node].is_fit_for(group) {
+            *restarts += 1;
+            restart(cluster, group, node);
+        } else if *restarts == RESTARTS_MAX && cluster.has_majority(group) {
+            remove(cluster, group, node);
+        }
+    }
+
+    fn place(&mut self, cluster: &mut Cluster<'_>, group: usize) {
+        let (record, wanted) = (&cluster.judge.groups[group], &self.wanted[group]);
+        let (id, members, has_majority) = (record.id, record.members(), record.has_majority(&|_| true));
+        let instead_of = members.iter().map(|member| node_of(*member)).find(|node| !wanted.contains(node));
+        let mut target = Target::default();
+        for node in 0..cluster.plan.nodes {
+            let (record, start) = (&cluster.judge.groups[group], cluster.machines[node].starts);
+            match (record.seats[node].as_ref().map(|seat| seat.member), wanted.contains(&node)) {
+                (None, true) if has_majority => {
+                    if cluster.call(node, |groups, now| groups.join(now, id, group as u64)) == Some(Ok(())) {
+                        created(cluster, node, id);
+                        note(cluster, group, node, "operator: joins a group");
+                    }
+                }
+                (Some(member), true)
+                    if record.oracles.live_configurations().all(|it| it.voters.contains(member)) =>
+                {
+                    target.voters.insert(member);
+                    self.asked.remove(&member);
+                }
+                (Some(member), true) if self.asked.get(&member) != Some(&start) => {
+                    if cluster.call(node, |groups, now| groups.enter(now, id, instead_of.map(id_of)))
+                        == Some(Ok(()))
+                    {
+                        self.asked.insert(member, start);
+                        note(cluster, group, node, "operator: lets a replica enter");
+                    }
+                }
+                (Some(member), false) if wanted.is_empty() || !members.contains(&member) => {
+                    _ = remove(cluster, group, node)
+                }
+                (Some(_) | None, _) => {}
+            }
+        }
+        if let Some(leader) =
+            cluster.leader(group).filter(|_| instead_of.is_some() && target.voters.len() == wanted.len())
+            && let Some(Ok(_)) = cluster.call(leader, |groups, now| groups.change_membership(now, id, target))
+        {
+            note(cluster, group, leader, "operator: changes the members");
+        }
+    }
+}
+
+fn note(cluster: &mut Cluster<'_>, group: usize, node: usize, what: &'static str) {
+    cluster.env.count(what);
+    cluster.env.tell(format_args!("n{} g{group} {what}", node + 1));
+}
+
+fn created(cluster: &mut Cluster<'_>, node: usize, id: GroupId) {
+    let seat = cluster.call(node, |groups, _| groups.seats().find(|seat| seat.group == id)).flatten();
+    cluster.judge.created(&mut cluster.env, node, id, seat.expect("a new replica has a seat").member);
+}
+
+fn restart(cluster: &mut Cluster<'_>, group: usize, node: usize) {
+    let id = cluster.judge.groups[group].id;
+    if cluster.call(node, |groups, now| groups.restart(now, id)) == Some(Ok(())) {
+        cluster.judge.groups[group].seats[node].iter_mut().for_each(|seat| seat.phase = Phase::Waiting);
+        note(cluster, group, node, "operator: restarts a replica");
+    }
+}
+
+/// A replica may never learn that it is no member, and then needs force.
+fn remove(cluster: &mut Cluster<'_>, group: usize, node: usize) -> bool {
+    let record = &cluster.judge.groups[group];
+    let id = record.id;
+    let is_done = record.seats[node].as_ref().is_some_and(|seat| seat.phase != Phase::Removing)
+        && cluster.call(node, |groups, now| groups.remove(now, id).or_else(|_| groups.force_remove(now, id)))
+            == Some(Ok(()));
+    if is_done {
+        cluster.judge.groups[group].seats[node].iter_mut().for_each(|seat| seat.phase = Phase::Removing);
+        note(cluster, group, node, "operator: removes a replica");
+    }
+    is_done
+}

@@ -1,0 +1,112 @@
+//! What a cluster without load must come to. Each function names what is still missing.
+
+use crate::cluster::Cluster;
+use crate::judge::{Phase, node_of};
+use crate::operator::Operator;
+use crate::plan::TIMEOUT;
+
+/// Silence counts after so many election timeouts: more than lie between two seals.
+const SILENT_TIMEOUTS: u64 = 3;
+
+pub(crate) struct Lack {
+    pub(crate) rule: &'static str,
+    pub(crate) group: Option<usize>,
+    pub(crate) what: &'static str,
+    pub(crate) node: Option<usize>,
+}
+
+fn need(
+    holds: bool,
+    rule: &'static str,
+    group: Option<usize>,
+    node: Option<usize>,
+    what: &'static str,
+) -> Result<(), Lack> {
+    if holds { Ok(()) } else { Err(Lack { rule, group, what, node }) }
+}
+
+/// The groups with a healthy majority.
+pub(crate) fn viable(cluster: &Cluster<'_>) -> Vec<usize> {
+    (0..cluster.judge.groups.len()).filter(|group| cluster.has_majority(*group)).collect()
+}
+
+pub(crate) fn running(cluster: &Cluster<'_>) -> Result<(), Lack> {
+    let mut machines = cluster.machines.iter().enumerate();
+    machines.try_for_each(|(node, it)| {
+        need(it.process.is_some() || !it.troubles.is_empty(), "repair", None, Some(node), "does not run")
+    })
+}
+
+pub(crate) fn led(cluster: &Cluster<'_>) -> Result<(), Lack> {
+    viable(cluster).into_iter().try_for_each(|group| {
+        need(cluster.leader(group).is_some(), "succession", Some(group), None, "has no healthy leader")
+    })
+}
+
+/// Each healthy replica of those groups is repaired, has applied all, and is quiet; and no healthy node writes.
+pub(crate) fn at_rest(cluster: &Cluster<'_>) -> Result<(), Lack> {
+    let is_long_ago = |time: u64| time + SILENT_TIMEOUTS * TIMEOUT <= cluster.env.now;
+    running(cluster).and_then(|()| led(cluster))?;
+    for (group, record) in cluster.judge.groups.iter().enumerate() {
+        let is_viable = cluster.has_majority(group);
+        for (node, seat) in
+            record.seats.iter().enumerate().filter(|(node, _)| cluster.machines[*node].troubles.is_empty())
+        {
+            let (Some(seat), replica) = (seat, cluster.replica(node, group)) else { continue };
+            let need = |holds, rule, what| need(holds, rule, Some(group), Some(node), what);
+            need(seat.tickets.is_empty(), "tickets", "does not end a request")?;
+            need(seat.phase != Phase::Removing, "removed", "is not removed")?;
+            need(seat.phase != Phase::Waiting, "repair", "does not start")?;
+            if is_viable {
+                need(!seat.abstains, "repair", "still abstains")?;
+                need(
+                    replica.is_some_and(|it| it.applied() >= record.oracles.committed()),
+                    "catching-up",
+                    "lacks committed entries",
+                )?;
+                need(
+                    replica.is_some_and(|it| it.raft().is_quiet()) && is_long_ago(seat.spoke),
+                    "quiet",
+                    "does not stay quiet",
+                )?;
+            }
+        }
+    }
+    let mut sound = (0..cluster.plan.nodes).filter(|node| cluster.machines[*node].troubles.is_empty());
+    sound.try_for_each(|node| {
+        need(is_long_ago(cluster.judge.disks[node].wrote), "quiet", None, Some(node), "still writes")
+    })
+}
+
+pub(crate) fn placed(cluster: &Cluster<'_>, operator: &Operator) -> Result<(), Lack> {
+    let mut groups = viable(cluster).into_iter();
+    groups.try_for_each(|group| {
+        need(
+            operator.is_placed(cluster, group),
+            "moves",
+            Some(group),
+            None,
+            "does not get the members that the operator wants",
+        )
+    })
+}
+
+/// No handover to another voter would spread the leaders better, or drain a node further.
+pub(crate) fn spread(cluster: &Cluster<'_>, drained: Option<usize>) -> Result<(), Lack> {
+    let leaders: Vec<_> = (0..cluster.judge.groups.len()).map(|group| cluster.leader(group)).collect();
+    let count = |node| leaders.iter().filter(|leader| **leader == Some(node)).count();
+    for group in viable(cluster) {
+        let Some(leader) = leaders[group] else { continue };
+        for other in cluster.judge.groups[group]
+            .members()
+            .into_iter()
+            .map(node_of)
+            .filter(|node| Some(*node) != drained)
+        {
+            let is_even = !cluster.plan.options.balances_leaders || count(leader) <= count(other) + 1;
+            need(Some(leader) != drained, "drain", Some(group), Some(leader), "still leads")?;
+            need(is_even, "spread", Some(group), Some(leader), "leads two groups more than another voter")?;
+        }
+    }
+    Ok(())
+}

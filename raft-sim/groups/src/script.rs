@@ -1,0 +1,296 @@
+//! The stages of a run.
+
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use raft_core::{Index, Term};
+use raft_sim_oracles::failure::{Failure, FailureKind, panic_message};
+
+use crate::cluster::{Cluster, Mishap, Trouble};
+use crate::env::{Env, Report};
+use crate::faults::{self, Faults};
+use crate::load::Load;
+use crate::operator::Operator;
+use crate::plan::{Plan, TIMEOUT};
+use crate::progress::{self, Lack};
+use crate::service::{Service, Wish};
+
+/// Clients, operator and faults act about so often.
+const ROUND: u64 = TIMEOUT / 6;
+/// In election timeouts: a cluster comes to rest; a group without requests gets a leader, and so long again for each `wakes_max` groups.
+const REST_TIMEOUTS: u64 = 120;
+const SUCCESSION_TIMEOUTS: u64 = 16;
+const TURN_TIMEOUTS: u64 = 3;
+
+/// Runs a plan. The story has all messages and disk operations of the `detailed` microseconds; without them there is no story.
+pub fn run(plan: &Plan, service: &mut dyn Service, detailed: Option<Range<u64>>) -> Report {
+    let env = Env { now: 0, dice: plan.dice, report: Report::default(), detailed };
+    let mut run = Run {
+        cluster: Cluster::new(plan, env, service),
+        load: Load::default(),
+        operator: Operator::default(),
+    };
+    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run.all_stages())) {
+        run.cluster.env.fail(Failure::new(FailureKind::Panic, "panic", panic_message(panic.as_ref())));
+    }
+    if run.cluster.env.detailed.is_some() {
+        run.tell_end();
+    }
+    Report { ended: run.cluster.env.now, ..run.cluster.env.report }
+}
+
+/// The boot, the term, and the ends of the log and of the snapshot, of each replica of a group.
+type Standing = Vec<(u64, Term, Index, Index)>;
+
+/// Its methods return None once a rule is broken.
+struct Run<'a> {
+    cluster: Cluster<'a>,
+    load: Load,
+    operator: Operator,
+}
+
+impl Run<'_> {
+    fn all_stages(&mut self) -> Option<()> {
+        self.storm()?;
+        self.lasting()?;
+        self.stage("all is healed, and the load ends");
+        faults::heal(&mut self.cluster);
+        self.cluster.is_resting = true;
+        self.drain(None)?;
+        let victim = self.cluster.env.dice.place(self.cluster.plan.nodes);
+        let (all, deaf) =
+            (Trouble::Cut { to: u8::MAX, from: u8::MAX }, Trouble::Cut { to: 0, from: u8::MAX });
+        match self.cluster.env.dice.pick(&[
+            None,
+            Some(Trouble::Down),
+            Some(Trouble::HungDisk),
+            Some(all),
+            Some(deaf),
+        ]) {
+            Some(trouble) => self.outage(victim, trouble)?,
+            None => self.drain(Some(victim))?,
+        }
+        self.close()
+    }
+
+    fn storm(&mut self) -> Option<()> {
+        let mut faults = Faults::new(&mut self.cluster);
+        let first = self.cluster.env.dice.pick(&[0, 3 * TIMEOUT, 3 * TIMEOUT]);
+        while self.cluster.env.now < self.cluster.plan.storm {
+            if self.cluster.env.now >= first {
+                faults.round(&mut self.cluster);
+            }
+            self.busy_round()?;
+        }
+        Some(())
+    }
+
+    fn lasting(&mut self) -> Option<()> {
+        self.stage("the faults end, but for some that last");
+        faults::heal(&mut self.cluster);
+        faults::begin_lasting(&mut self.cluster);
+        self.load.is_flood_due = self.cluster.env.dice.one_in(4);
+        (0..self.cluster.env.dice.octaves(6)).try_for_each(|_| self.busy_round())?;
+        self.serve(Wish::Write, Run::busy_round)
+    }
+
+    /// Drains one node or none, and waits for rest.
+    fn drain(&mut self, drained: Option<usize>) -> Option<()> {
+        (0..self.cluster.plan.nodes)
+            .for_each(|node| _ = self.cluster.call(node, |groups, _| groups.drain(Some(node) == drained)));
+        drained.into_iter().for_each(|node| self.cluster.env.note(node, "judged: a drain"));
+        self.load.forget_demands();
+        self.wait(REST_TIMEOUTS, &|run| {
+            progress::led(&run.cluster)?;
+            progress::placed(&run.cluster, &run.operator)?;
+            progress::at_rest(&run.cluster)?;
+            progress::spread(&run.cluster, drained)
+        })?;
+        let Cluster { plan, env, judge, machines, .. } = &mut self.cluster;
+        (0..plan.nodes)
+            .for_each(|node| judge.check_files(env, node, &machines[node].disk.files, &plan.options));
+        Some(())
+    }
+
+    /// A node of a quiet cluster fails, and returns.
+    fn outage(&mut self, victim: usize, trouble: Trouble) -> Option<()> {
+        self.stage("a node of the quiet cluster fails");
+        let groups = progress::viable(&self.cluster);
+        let failed = self.cluster.env.now;
+        let mut before: Vec<_> = groups.iter().map(|group| (*group, self.standing(*group))).collect();
+        let led: Vec<usize> =
+            groups.iter().copied().filter(|group| self.cluster.leader(*group) == Some(victim)).collect();
+        faults::afflict(&mut self.cluster, victim, trouble, u64::MAX);
+        // Only a write shows that a disk hangs.
+        if trouble == Trouble::HungDisk {
+            self.operator.found(&mut self.cluster, victim, 0);
+        }
+        // Some clients have not noticed the failure.
+        for _ in 0..self.cluster.env.dice.pick(&[0, 1, 30]) {
+            for group in led.iter().step_by(2) {
+                let wish = if group % 3 == 0 { Wish::Write } else { Wish::Read };
+                self.load.ask(&mut self.cluster, *group, victim, wish, 0);
+            }
+            self.round()?;
+        }
+        let turns = (groups.len() / self.cluster.plan.options.wakes_max) as u64;
+        self.wait(SUCCESSION_TIMEOUTS + TURN_TIMEOUTS * turns, &|run| progress::led(&run.cluster))?;
+        let served = progress::viable(&self.cluster);
+        led.iter()
+            .filter(|group| served.contains(group))
+            .for_each(|_| self.cluster.env.count("judged: a quiet group has lost its leader"));
+        served.iter().step_by(3).for_each(|group| self.load.demand(&self.cluster, *group, Wish::Write));
+        let asked = self.cluster.env.now;
+        while self.load.owes(&self.cluster, asked) || self.cluster.env.now < asked + 2 * TIMEOUT {
+            self.round()?;
+        }
+        self.wait(REST_TIMEOUTS, &|run| progress::at_rest(&run.cluster))?;
+        // Balancing may have tried a handover, and then the node has missed a round of heartbeats.
+        let has_balanced = |group: usize| {
+            let leader = self
+                .cluster
+                .leader(group)
+                .and_then(|node| self.cluster.judge.groups[group].seats[node].as_ref());
+            self.cluster.plan.options.balances_leaders && leader.is_some_and(|seat| seat.spoke > failed)
+        };
+        before.retain(|(group, _)| {
+            !led.contains(group) && !served.iter().step_by(3).any(|it| it == group) && !has_balanced(*group)
+        });
+        self.come_back(victim, before)
+    }
+
+    /// `untouched` has the groups that were asked nothing, as they were before the node failed.
+    fn come_back(&mut self, victim: usize, untouched: Vec<(usize, Standing)>) -> Option<()> {
+        self.stage("it returns");
+        let returned = self.cluster.env.now;
+        faults::heal(&mut self.cluster);
+        self.pass(3 * TIMEOUT)?;
+        self.drain(None)?;
+        for (group, before) in untouched {
+            // A replica that starts again asks the others what they have heard of it.
+            if before == self.standing(group) {
+                let (record, env) = (&mut self.cluster.judge.groups[group], &mut self.cluster.env);
+                env.count("judged: a group that a return must not wake");
+                let sleeps = record.seats.iter().flatten().all(|seat| seat.spoke < returned);
+                record.demand(env, sleeps, "needless-waking", victim, || {
+                    "has missed nothing, and its return wakes the group".into()
+                });
+            }
+        }
+        Some(())
+    }
+
+    fn standing(&self, group: usize) -> Standing {
+        let rafts = (0..self.cluster.plan.nodes)
+            .filter_map(|node| self.cluster.replica(node, group))
+            .map(|replica| replica.raft());
+        rafts
+            .map(|raft| (raft.boot().0, raft.term(), raft.standing().last.index, raft.snapshot_last().index))
+            .collect()
+    }
+
+    fn close(&mut self) -> Option<()> {
+        self.stage("all nodes lose their power, and each group is read");
+        (0..self.cluster.plan.nodes).for_each(|node| self.cluster.crash(node, Mishap::PowerLoss));
+        self.wait(REST_TIMEOUTS, &|run| progress::running(&run.cluster))?;
+        self.serve(Wish::Read, Run::round)?;
+        let Cluster { env, judge, service, .. } = &mut self.cluster;
+        for (number, group) in judge.groups.iter_mut().enumerate() {
+            group.ask(env, |oracles| oracles.survey());
+            service.verdict(number).unwrap_or_else(|failure| group.fail(env, failure));
+            if group.has_majority(&|_| true) {
+                env.count("judged: a group that serves at the end");
+            } else if group.seats.iter().any(Option::is_some) {
+                env.count(group.why_without_majority());
+            }
+        }
+        Some(())
+    }
+
+    /// Demands an operation of each group. The rule `availability` bounds the wait.
+    fn serve(&mut self, wish: Wish, round: fn(&mut Self) -> Option<()>) -> Option<()> {
+        let began = self.cluster.env.now;
+        (0..self.cluster.judge.groups.len()).for_each(|group| self.load.demand(&self.cluster, group, wish));
+        while self.load.owes(&self.cluster, began) {
+            round(self)?;
+        }
+        Some(())
+    }
+
+    fn wait(&mut self, timeouts: u64, goal: &dyn Fn(&Self) -> Result<(), Lack>) -> Option<()> {
+        let mut began = self.cluster.env.now;
+        while let Err(Lack { rule, group, what, node }) = goal(self) {
+            let Cluster { env, judge, .. } = &mut self.cluster;
+            if env.now > began + timeouts * TIMEOUT {
+                let who = node.map_or("it".into(), |node| format!("n{}", node + 1));
+                let failure = Failure::new(
+                    FailureKind::Liveness,
+                    rule,
+                    format!("{who} {what} after {timeouts} election timeouts"),
+                );
+                match group.filter(|group| !judge.groups[*group].is_void) {
+                    Some(group) => judge.groups[group].fail(env, failure),
+                    None => env.fail(failure),
+                }
+                began = env.now;
+            }
+            self.round()?;
+            self.round()?;
+        }
+        Some(())
+    }
+
+    fn busy_round(&mut self) -> Option<()> {
+        self.load.offer(&mut self.cluster);
+        // So the operator and the faults meet requests at each stage of their way.
+        let time = self.cluster.env.dice.octaves(15);
+        self.pass(time)?;
+        self.operator.meddle(&mut self.cluster);
+        self.round()
+    }
+
+    fn round(&mut self) -> Option<()> {
+        self.cluster.heal(self.cluster.env.now);
+        self.operator.round(&mut self.cluster);
+        self.load.insist(&mut self.cluster);
+        let time = self.cluster.env.dice.below(2 * ROUND);
+        self.pass(time)
+    }
+
+    fn pass(&mut self, time: u64) -> Option<()> {
+        let end = self.cluster.env.now + time;
+        while self.cluster.env.report.failure.is_none() {
+            self.load.take_replies(&mut self.cluster);
+            if !self.cluster.step(end) {
+                return Some(());
+            }
+        }
+        None
+    }
+
+    fn stage(&mut self, what: &str) {
+        self.cluster.env.tell(format_args!("--- {what}"));
+    }
+
+    fn tell_end(&mut self) {
+        self.stage("the end");
+        let Cluster { env, judge, machines, .. } = &mut self.cluster;
+        for (number, group) in judge.groups.iter().enumerate() {
+            for replica in machines.iter().filter_map(|it| it.process.as_ref()?.groups.replica(group.id).ok())
+            {
+                let (raft, applied, held) = (replica.raft(), replica.applied(), replica.held_bytes());
+                let raft_core::Standing { member, role, term, last, commit, abstaining, .. } =
+                    raft.standing();
+                let members: Vec<String> =
+                    raft.configuration().members().map(|member| member.to_string()).collect();
+                let marks = [
+                    (raft.is_quiet(), ", quiet"),
+                    (abstaining, ", abstains"),
+                    (raft.configuration().is_joint(), ", joint"),
+                ];
+                let marks: String = marks.into_iter().filter_map(|(is, word)| is.then_some(word)).collect();
+                env.tell(format_args!("{member} g{number} {role:?} in {term}{marks}; last {last}, commit {commit}, applied {applied}; {held} bytes; members {}", members.join(" ")));
+            }
+        }
+    }
+}
