@@ -27,7 +27,9 @@ fn main() -> ExitCode {
     let result = Settings::parse(&arguments).and_then(|settings| {
         settings.groups.iter().try_for_each(|groups| match &settings.only {
             Some(side) => run_here(&settings, side, *groups),
-            None => compare(&arguments, settings.pairs, *groups),
+            None => {
+                compare(&arguments, settings.pairs.unwrap_or(if *groups > 1_000 { 3 } else { 5 }), *groups)
+            }
         })
     });
     result.inspect_err(|error| eprintln!("error: {error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)

@@ -196,6 +196,9 @@ pub fn options(settings: &Settings) -> Options {
     let raft = &mut options.replica.raft;
     raft.heartbeat_interval = Span(HEARTBEAT.as_micros() as u64);
     raft.election_timeout = Span((HEARTBEAT * ELECTION_HEARTBEATS).as_micros() as u64);
+    // raft-rs repeats a message only after a heartbeat.
+    (raft.retransmit_min, raft.retransmit_after) = (raft.heartbeat_interval, raft.heartbeat_interval);
+    raft.recall_timeout = raft.election_timeout;
     raft.cache_bytes_max = settings.cache_bytes.unwrap_or(raft.cache_bytes_max);
     raft.commit_notices = settings.commit_notices;
     options

@@ -73,8 +73,7 @@ impl Node for Peer {
     fn open(settings: &Settings, number: usize, count: usize, path: &Path) -> Result<Peer> {
         let (ours, logger) = (crate::ours::options(settings), Logger::root(Discard, o!()));
         let engine = Arc::new(files::open(path, ours.log_bytes_max, settings.prefill_mib)?);
-        let start = |group| {
-            let store = Store::open(Arc::clone(&engine), group as u64)?;
+        let start = |store: Store| {
             let config = Config {
                 id: number as u64 + 1,
                 applied: store.applied,
@@ -90,7 +89,7 @@ impl Node for Peer {
             Ok(Group { raw: RawNode::new(&config, store, &logger)?, is_touched: true, batch: 0 })
         };
         Ok(Peer {
-            groups: (0..count).map(start).collect::<Result<_>>()?,
+            groups: Store::open_all(&engine, count)?.into_iter().map(start).collect::<Result<_>>()?,
             engine,
             touched: (0..count).collect(),
             batch: LogBatch::default(),

@@ -17,7 +17,7 @@ const USAGE: &str = "usage: shards [--groups 1,100,1000,10000] [--pairs 5] [--se
 /// The README explains each option.
 pub struct Settings {
     pub groups: Vec<usize>,
-    pub pairs: usize,
+    pub pairs: Option<usize>,
     pub duration: Duration,
     pub directory: PathBuf,
     pub only: Option<String>,
@@ -33,7 +33,7 @@ impl Settings {
     pub fn parse(arguments: &[String]) -> Result<Settings> {
         let mut settings = Settings {
             groups: vec![1, 100, 1_000, 10_000],
-            pairs: 5,
+            pairs: None,
             duration: Duration::from_secs(2),
             // The directory for temporary files is often in memory, where a sync does nothing.
             directory: std::env::current_exe()?.with_file_name(""),
@@ -57,7 +57,7 @@ impl Settings {
                     settings.groups =
                         value()?.split(',').map(|text| number(text, 1..=65_536)).collect::<Result<_>>()?;
                 }
-                "--pairs" => settings.pairs = number(value()?, 1..=99)?,
+                "--pairs" => settings.pairs = Some(number(value()?, 1..=99)?),
                 "--seconds" => settings.duration = Duration::from_secs(number(value()?, 1..=600)? as u64),
                 "--directory" => settings.directory = value()?.into(),
                 "--only" => settings.only = Some(value()?.clone()),

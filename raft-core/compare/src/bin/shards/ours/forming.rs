@@ -11,6 +11,8 @@ use crate::settings::{HEARTBEAT, NODES};
 
 /// Longer than a link delays an acknowledgement, so that no measured round trip includes a skip.
 const IDLE_AFTER: Duration = Duration::from_millis(15);
+/// So many changes are under way at a time.
+const CHANGES_MAX: usize = 1_000;
 const FORMING_MAX: Duration = Duration::from_secs(90);
 
 pub fn form(cluster: &mut Cluster<Ours>) -> Result {
@@ -31,20 +33,30 @@ pub fn form(cluster: &mut Cluster<Ours>) -> Result {
         Ok(groups.present().len() == NODES - 1 && groups.replica(ids[group]).is_ok())
     })?;
 
-    let (start, mut unasked) = (Instant::now(), Vec::from_iter(0..cluster.groups));
+    let (start, mut unasked, mut changing) = (Instant::now(), Vec::from_iter(0..cluster.groups), Vec::new());
     while start.elapsed() < FORMING_MAX {
         unasked.retain(|group| {
             let node = &mut cluster.hosts[group % NODES].node;
-            node.groups.change_membership(node.now(), node.ids[*group], targets[*group].clone()).is_err()
+            let begins = changing.len() < CHANGES_MAX
+                && node
+                    .groups
+                    .change_membership(node.now(), node.ids[*group], targets[*group].clone())
+                    .is_ok();
+            changing.extend(begins.then_some(*group));
+            !begins
         });
-        cluster.hosts.iter_mut().for_each(|host| host.node.active = Instant::now());
-        let end = Instant::now() + HEARTBEAT;
-        cluster.run("adding voters", |host| Ok(is_idle(&host.node) || end < Instant::now()))?;
-        if cluster.hosts.iter().all(|host| has_voters(&host.node, &targets)) {
+        let step = Instant::now();
+        cluster.hosts.iter_mut().for_each(|host| host.node.active = step);
+        cluster.run("adding voters", |host| Ok(is_idle(&host.node) || step.elapsed() > HEARTBEAT))?;
+        changing.retain(|group| {
+            !cluster.hosts.iter().all(|host| has_voters(&host.node, *group, &targets[*group]))
+        });
+        if unasked.is_empty() && changing.is_empty() {
             return Ok(());
         }
-        if cluster.hosts.iter().all(|host| is_idle(&host.node)) {
-            cluster.hosts.iter_mut().for_each(|host| host.node.skipped += 2 * HEARTBEAT);
+        // Only after a whole step without a datagram is none on its way.
+        if cluster.hosts.iter().all(|host| is_idle(&host.node) && host.node.active == step) {
+            cluster.hosts.iter_mut().for_each(|host| host.node.skipped += 3 * HEARTBEAT);
         }
     }
     Err(format!("some groups lack voters after {FORMING_MAX:?}; use fewer groups or an idle machine").into())
@@ -54,9 +66,7 @@ fn is_idle(node: &Ours) -> bool {
     !node.is_writing && node.active.elapsed() >= IDLE_AFTER
 }
 
-fn has_voters(node: &Ours, targets: &[Target]) -> bool {
-    node.ids.iter().zip(targets).all(|(id, target)| {
-        let members = node.groups.replica(*id).map(|replica| replica.raft().configuration());
-        members.is_ok_and(|members| !members.is_joint() && members.voters == target.voters)
-    })
+fn has_voters(node: &Ours, group: usize, target: &Target) -> bool {
+    let members = node.groups.replica(node.ids[group]).map(|replica| replica.raft().configuration());
+    members.is_ok_and(|members| !members.is_joint() && members.voters == target.voters)
 }

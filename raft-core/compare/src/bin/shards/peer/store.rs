@@ -11,6 +11,7 @@ use raft_engine::{Command, LogBatch, MessageExt};
 
 use super::files::Engine;
 use crate::Result;
+use crate::clients::led_by;
 use crate::meter::LOADS;
 use crate::settings::NODES;
 
@@ -38,10 +39,25 @@ struct EntryId {
 }
 
 impl Store {
-    pub fn open(engine: Arc<Engine>, group: u64) -> Result<Store> {
+    /// Reads all logs into the caches. For each entry the engine reads its whole batch, and keeps only the last batch. So this goes
+    /// index by index and leader by leader, which is about the order of the file.
+    pub fn open_all(engine: &Arc<Engine>, groups: usize) -> Result<Vec<Store>> {
+        let mut stores: Vec<Store> =
+            (0..groups as u64).map(|group| Store::open(Arc::clone(engine), group)).collect::<Result<_>>()?;
+        let mut unread: VecDeque<usize> = (0..NODES).flat_map(|node| led_by(node, groups)).collect();
+        while let Some(group) = unread.pop_front() {
+            if let Some(entry) = engine.get_entry::<Store>(group as u64, stores[group].last() + 1)? {
+                stores[group].cache.push_back(entry);
+                unread.push_back(group);
+            }
+        }
+        Ok(stores)
+    }
+
+    fn open(engine: Arc<Engine>, group: u64) -> Result<Store> {
         let snapshot = engine.get(group, SNAPSHOT).map(|bytes| postcard::from_bytes(&bytes)).transpose()?;
         let (base, applied, state) = snapshot.unwrap_or_default();
-        let mut store = Store {
+        Ok(Store {
             engine,
             group,
             base,
@@ -50,11 +66,7 @@ impl Store {
             state,
             applied,
             applied_bytes: 0,
-        };
-        if let Some(index) = store.engine.last_index(group) {
-            store.evicted = EntryId { index, term: store.load(index, index + 1)?[0].term };
-        }
-        Ok(store)
+        })
     }
 
     pub fn stage(&mut self, entries: Vec<Entry>, hard_state: &HardState, batch: &mut LogBatch) -> Result {
