@@ -51,6 +51,13 @@ pub fn form(cluster: &mut Cluster<Ours>) -> Result {
         changing.retain(|group| {
             !cluster.hosts.iter().all(|host| has_voters(&host.node, *group, &targets[*group]))
         });
+        for group in changing.iter().copied() {
+            let node = &mut cluster.hosts[group % NODES].node;
+            if !has_voters(node, group, &targets[group]) {
+                // This is refused, unless the last change has timed out.
+                let _ = node.groups.change_membership(node.now(), node.ids[group], targets[group].clone());
+            }
+        }
         if unasked.is_empty() && changing.is_empty() {
             return Ok(());
         }
@@ -59,11 +66,16 @@ pub fn form(cluster: &mut Cluster<Ours>) -> Result {
             cluster.hosts.iter_mut().for_each(|host| host.node.skipped += 3 * HEARTBEAT);
         }
     }
-    Err(format!("some groups lack voters after {FORMING_MAX:?}; use fewer groups or an idle machine").into())
+    let (left, first) = (unasked.len() + changing.len(), &cluster.hosts[0].node.groups);
+    let state = (first.figures(), Vec::from_iter(first.links()));
+    Err(format!("{left} groups lack voters after {FORMING_MAX:?}; use an idle machine. Node 0: {state:?}")
+        .into())
 }
 
 fn is_idle(node: &Ours) -> bool {
-    !node.is_writing && node.active.elapsed() >= IDLE_AFTER
+    !node.is_writing
+        && node.active.elapsed() >= IDLE_AFTER
+        && node.groups.links().all(|(_, link)| link.queue_bytes == 0)
 }
 
 fn has_voters(node: &Ours, group: usize, target: &Target) -> bool {
