@@ -4,13 +4,14 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::mem;
 
+use raft_core::message::{Envelope, Message};
 use raft_core::replica::{ActionOf, Applier, LoadJob, Replica, ReplicaAction, StateMachine};
 use raft_core::{Instant, LoadRequest, Wanted};
 
 use super::lifecycle::Phase;
 use super::moves::Moves;
 use super::node::Node;
-use crate::action::{Action, Event, Seat, Tapped};
+use crate::action::{Action, Event, Seat};
 use crate::job::{Inspection, Job, Task};
 use crate::log::Slot;
 use crate::memory::Use;
@@ -48,6 +49,8 @@ pub(super) struct Running<S: StateMachine> {
     was_inspected: bool,
     /// Pieces of its snapshot that wait for the turn to send.
     chunks: Vec<LoadJob>,
+    /// The same for those that were read in an earlier turn.
+    late_chunks: Vec<Envelope>,
     /// Reads of entries that wait for the end of its turn, or for memory.
     pub(super) loads: Vec<LoadRequest>,
     /// It has used its turn to read beyond the room. The turn ends when those entries are applied.
@@ -62,6 +65,7 @@ impl<S: StateMachine> Running<S> {
             inspections: Vec::new(),
             was_inspected: false,
             chunks: Vec::new(),
+            late_chunks: Vec::new(),
             loads: Vec::new(),
             has_loaded: false,
         }
@@ -163,10 +167,14 @@ impl<S: StateMachine> Group<S> {
     pub(super) fn perform(&mut self, node: &mut Node<S>, action: ActionOf<S>) {
         let id = self.seat.group;
         match action {
-            ReplicaAction::Send(envelope) => {
-                node.peers.send(&envelope);
-                node.tap(|| Tapped::Sent(envelope));
-            }
+            ReplicaAction::Send(envelope) => match (&envelope.message, self.phase.running()) {
+                (Message::SnapshotChunk(chunk), Some(running))
+                    if !chunk.bytes.is_empty() && !node.sending.take(node.now, id) =>
+                {
+                    running.late_chunks.push(envelope)
+                }
+                _ => node.send(envelope),
+            },
             ReplicaAction::Reply(ticket, outcome) => node.out.push_back(Action::Reply(id, ticket, outcome)),
             ReplicaAction::RoleChanged(change) => node.tell(id, Event::RoleChanged(change)),
             ReplicaAction::ChangeEnded(change, outcome) => node.tell(id, Event::ChangeEnded(change, outcome)),
@@ -199,7 +207,10 @@ impl<S: StateMachine> Group<S> {
                 && ((is_idle && mem::take(&mut running.has_loaded))
                     || (loads.is_empty() && !running.has_loaded))
         });
-        let may_send = !running.chunks.is_empty() && node.sending.take(now, id);
+        let may_send = running.chunks.len() + running.late_chunks.len() > 0 && node.sending.take(now, id);
+        if may_send {
+            mem::take(&mut running.late_chunks).into_iter().for_each(|envelope| node.send(envelope));
+        }
         let chunks = if may_send { mem::take(&mut running.chunks) } else { Vec::new() };
         let replica = &mut running.replica;
         if replica.raft().is_quiet() || node.memory.common(Use::Cache) == 0 {

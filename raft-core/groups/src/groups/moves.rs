@@ -45,6 +45,8 @@ impl<S: StateMachine> Groups<S> {
     ///
     /// So a group moves by [`join`](Groups::join) and `enter` at the new node, and [`remove`](Groups::remove) at the old one.
     ///
+    /// The replica judges by its own log. One that has not learnt of its removal yet may say `Entered`, and then [`Event::Left`]: call it again.
+    ///
     /// # Errors
     /// The replica is unknown, removed or stopped. It may be starting.
     pub fn enter(

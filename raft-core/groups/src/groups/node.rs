@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use raft_core::message::Envelope;
 use raft_core::replica::StateMachine;
 use raft_core::{Config, Instant, NodeId, Span};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -101,6 +102,11 @@ impl<S: StateMachine> Node<S> {
 
     pub(super) fn tell(&mut self, group: GroupId, event: Event) {
         self.out.push_back(Action::Event(group, event));
+    }
+
+    pub(super) fn send(&mut self, envelope: Envelope) {
+        self.peers.send(&envelope);
+        self.tap(|| Tapped::Sent(envelope));
     }
 
     pub(super) fn tap(&mut self, what: impl FnOnce() -> Tapped) {
