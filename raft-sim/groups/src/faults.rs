@@ -4,6 +4,7 @@ mod damage;
 
 use raft_sim_world::disk::VirtualDisk;
 
+pub(crate) use self::damage::uncover;
 use crate::cluster::{Cluster, Fuse, Mishap, Trouble, Work};
 use crate::judge::DiskRecord;
 use crate::plan::TIMEOUT;

@@ -44,6 +44,8 @@ pub(crate) struct SeatRecord {
     pub(crate) phase: Phase,
     /// When it has last sent something.
     pub(crate) spoke: u64,
+    /// How often it has said that it has entered.
+    pub(crate) entered: u64,
     /// It has started once, so it must survive.
     is_durable: bool,
     pub(crate) abstains: bool,
@@ -158,6 +160,13 @@ impl Judge {
             let is_planned = group.diverges && matches!(**violation, Violation::StatesDiffer { .. });
             let is_harmless = is_planned || violation.severity() != Severity::SafetyBroken;
             group.demand(env, is_harmless, "violation", node, || violation.to_string());
+        } else if *event == Event::Entered {
+            seat.entered += 1;
+            if !group.is_void
+                && !group.oracles.live_configurations().any(|members| members.is_voter(seat.member))
+            {
+                env.count("known defect: a replica says that it has entered after its removal");
+            }
         } else if *event == Event::Removed {
             env.count("seen: a replica is removed");
             disk.gone.insert(seat.member);
@@ -183,6 +192,7 @@ impl GroupRecord {
             member,
             phase: Phase::Waiting,
             spoke: 0,
+            entered: 0,
             is_durable: false,
             abstains: false,
             hit: None,

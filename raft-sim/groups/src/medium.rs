@@ -53,6 +53,8 @@ struct Kept {
     previous: LogId,
     /// The entry before its run, and the length of that record.
     run: (LogId, usize),
+    /// The segment and the sector of that record.
+    place: (u64, usize),
 }
 
 #[derive(Clone, Default)]
@@ -82,6 +84,7 @@ impl Medium {
         let mut medium = Medium::default();
         medium.follow_table(disk);
         for (number, _, used) in medium.manifest.clone().into_iter().flat_map(|it| it.segments) {
+            medium.log = (number, used);
             let records = medium.segment(number, disk.durable(&segment_name(number))).records();
             for record in records.iter().filter(|record| record.kind == RUN && record.sector < used) {
                 medium.take(record);
@@ -140,7 +143,10 @@ impl Medium {
                 for index in (previous.index.0 + 1..=last.index.0).map(Index) {
                     let entry = Entry { term: last.term, index, payload: next(body) };
                     let previous = std::mem::replace(&mut previous, entry.id());
-                    self.entries.insert((slot, entry.id()), Kept { entry, previous, run });
+                    self.entries.insert(
+                        (slot, entry.id()),
+                        Kept { entry, previous, run, place: (self.log.0, record.sector) },
+                    );
                 }
             }
             _ => {}
@@ -177,6 +183,21 @@ impl Medium {
             }
         }
         runs.iter().map(|(_, (_, bytes))| *bytes as u64).sum()
+    }
+
+    /// The files and sectors of the entries that have replaced others, and that no snapshot covers.
+    pub(crate) fn replacements(&self) -> Vec<(String, usize)> {
+        let mut taken = BTreeSet::new();
+        let is_needed = |slot, id: &LogId| {
+            self.rows
+                .get(slot)
+                .is_some_and(|row| row.snapshot.as_ref().is_none_or(|(_, meta)| meta.last < *id))
+        };
+        let later = self
+            .entries
+            .iter()
+            .filter(|((slot, id), kept)| !taken.insert((*slot, kept.previous)) && is_needed(slot, id));
+        later.map(|(_, kept)| (segment_name(kept.place.0), kept.place.1)).collect()
     }
 
     /// Whom it hits that a file had some bytes, and now has others.

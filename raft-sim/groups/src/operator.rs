@@ -15,8 +15,8 @@ const RESTARTS_MAX: u32 = 3;
 pub(crate) struct Operator {
     /// By group: its nodes.
     wanted: Vec<BTreeSet<usize>>,
-    /// The start of its node in which a replica was asked to enter.
-    asked: BTreeMap<Member, u64>,
+    /// When a replica was asked to enter: the starts of its node, and its entries so far. One more of either ends that wish.
+    asked: BTreeMap<Member, (u64, u64)>,
     restarts: BTreeMap<Member, u32>,
 }
 
@@ -126,7 +126,9 @@ impl Operator {
         let instead_of = members.iter().map(|member| node_of(*member)).find(|node| !wanted.contains(node));
         let mut target = Target::default();
         for node in 0..cluster.plan.nodes {
-            let (record, start) = (&cluster.judge.groups[group], cluster.machines[node].starts);
+            let record = &cluster.judge.groups[group];
+            let start =
+                (cluster.machines[node].starts, record.seats[node].as_ref().map_or(0, |seat| seat.entered));
             match (record.seats[node].as_ref().map(|seat| seat.member), wanted.contains(&node)) {
                 (None, true) if has_majority => {
                     if cluster.call(node, |groups, now| groups.join(now, id, group as u64)) == Some(Ok(())) {
@@ -137,8 +139,7 @@ impl Operator {
                 (Some(member), true)
                     if record.oracles.live_configurations().all(|it| it.voters.contains(member)) =>
                 {
-                    target.voters.insert(member);
-                    self.asked.remove(&member);
+                    _ = target.voters.insert(member)
                 }
                 (Some(member), true) if self.asked.get(&member) != Some(&start) => {
                     if cluster.call(node, |groups, now| groups.enter(now, id, instead_of.map(id_of)))

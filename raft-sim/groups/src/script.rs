@@ -192,6 +192,7 @@ impl Run<'_> {
     fn close(&mut self) -> Option<()> {
         self.stage("all nodes lose their power, and each group is read");
         (0..self.cluster.plan.nodes).for_each(|node| self.cluster.crash(node, Mishap::PowerLoss));
+        faults::uncover(&mut self.cluster);
         self.wait(REST_TIMEOUTS, &|run| progress::running(&run.cluster))?;
         self.serve(Wish::Read, Run::round)?;
         let Cluster { env, judge, service, .. } = &mut self.cluster;

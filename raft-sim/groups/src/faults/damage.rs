@@ -40,6 +40,18 @@ pub(super) fn strike(cluster: &mut Cluster<'_>, node: usize) {
     }
 }
 
+/// Damages an entry that has replaced another one, if there is any. A recovery may then find the other one.
+pub(crate) fn uncover(cluster: &mut Cluster<'_>) {
+    let disks = cluster.judge.disks.iter().enumerate();
+    let places: Vec<_> = disks
+        .flat_map(|(node, disk)| disk.medium.replacements().into_iter().map(move |place| (node, place)))
+        .collect();
+    if let Some((node, (file, sector))) = places.get(cluster.env.dice.place(places.len())) {
+        cluster.env.count("fault: damage to an entry that has replaced another");
+        change(cluster, *node, file, Damage::Bit, *sector..sector + 1);
+    }
+}
+
 fn change(
     cluster: &mut Cluster<'_>,
     node: usize,
