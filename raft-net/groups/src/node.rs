@@ -117,6 +117,8 @@ impl<S: Machine> GroupNode<S> {
     /// Makes this node a voter of a group, in place of the member on the node `instead_of`, and returns when that is committed. It makes a
     /// replica if there is none, so the call can be repeated. To end a move, [`remove`](GroupNode::remove) the replica at the other node.
     ///
+    /// A replica that has left, and has not learnt that yet, takes itself for a voter. So remove it before its group moves back.
+    ///
     /// # Errors
     /// [`CallError::NotEntered`] if the replica knows no leader after the default time of a call, or after `catch_up_timeout`. Or as
     /// [`join`](GroupNode::join).
