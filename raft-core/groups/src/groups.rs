@@ -2,6 +2,7 @@
 
 mod calls;
 mod group;
+mod inbox;
 mod jobs;
 mod lifecycle;
 mod messages;

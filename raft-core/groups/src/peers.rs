@@ -35,6 +35,8 @@ const LINK_BYTES: usize = 32 << 20;
 pub(crate) struct Ping {
     /// Its disk works, and it hears the receiver.
     pub(crate) is_well: bool,
+    /// It has more for the receiver than their link carries in a third of an election timeout.
+    pub(crate) is_congested: bool,
     pub(crate) takes_leaders: bool,
     /// How many groups it leads.
     pub(crate) leaders: u64,
@@ -82,6 +84,8 @@ pub(crate) struct Peers {
     /// The peer that is polled first.
     turn: usize,
     pub(crate) messages_sent: u64,
+    /// As of the last ping: the link to a present node is, in either direction.
+    pub(crate) is_congested: bool,
 }
 
 impl Peers {
@@ -96,6 +100,7 @@ impl Peers {
             datagram: Vec::new(),
             turn: 0,
             messages_sent: 0,
+            is_congested: false,
         }
     }
 
@@ -114,10 +119,14 @@ impl Peers {
 
     /// Pings all peers, and forgets those that are silent.
     pub(crate) fn ping(&mut self, now: Instant, own: Ping) {
-        self.own = own;
+        (self.own, self.is_congested) = (own, false);
         for peer in &mut self.peers {
             peer.heard.take_if(|heard| now.since(*heard) >= self.timeout);
-            peer.ping(own);
+            let LinkFigures { queue_bytes, window_bytes, round_trip, .. } = peer.link.figures();
+            let is_congested =
+                queue_bytes.saturating_sub(window_bytes) * round_trip.0 / window_bytes > self.timeout.0 / 3;
+            self.is_congested |= peer.is_present && (is_congested || peer.said.is_congested);
+            peer.ping(Ping { is_congested, ..own });
         }
     }
 

@@ -22,6 +22,10 @@ impl Turns {
         Turns { most, lasts, holders: BTreeMap::new(), waiting: BTreeMap::new(), line: VecDeque::new() }
     }
 
+    pub(crate) fn is_held_by(&self, group: GroupId) -> bool {
+        self.holders.contains_key(&group)
+    }
+
     /// Whether it is the group's turn now.
     pub(crate) fn try_take(&mut self, now: Instant, group: GroupId) -> bool {
         let may =
@@ -52,6 +56,12 @@ impl Turns {
     /// The group keeps its turn until that is ended.
     pub(crate) fn keep(&mut self, group: GroupId) {
         self.holders.insert(group, Instant(u64::MAX));
+    }
+
+    /// Halves the number of turns, or lets it grow back.
+    pub(crate) fn adapt(&mut self, is_congested: bool, most: usize) {
+        self.most = if is_congested { self.most / 2 } else { self.most.saturating_add(1 + self.most / 8) }
+            .clamp(1, most);
     }
 
     pub(crate) fn expire(&mut self, now: Instant) {

@@ -128,6 +128,8 @@ impl<S: StateMachine> Groups<S> {
     ) -> Result<(&mut Group<S>, &mut Node<S>), GroupError> {
         self.node.advance(now);
         self.node.check_disk()?;
-        Ok((self.groups.get_mut(&group).ok_or(GroupError::Unknown(group))?, &mut self.node))
+        let group = self.groups.get_mut(&group).ok_or(GroupError::Unknown(group))?;
+        group.inbox.note_request(&self.node);
+        Ok((group, &mut self.node))
     }
 }

@@ -8,6 +8,7 @@ use raft_core::message::{Envelope, Message};
 use raft_core::replica::{ActionOf, Applier, LoadJob, Replica, ReplicaAction, StateMachine};
 use raft_core::{Instant, LoadRequest, Wanted};
 
+use super::inbox::Inbox;
 use super::lifecycle::Phase;
 use super::moves::Moves;
 use super::node::Node;
@@ -36,6 +37,8 @@ pub(super) struct Group<S: StateMachine> {
     /// It is in the line for a batch.
     pub(super) is_writer: bool,
     is_ready: bool,
+    /// Its events wait for its turn: among thousands of replicas, most time goes to fetching one into the cache.
+    pub(super) inbox: Inbox,
     pub(super) is_leader: bool,
     pub(super) timer: Option<Instant>,
 }
@@ -109,6 +112,7 @@ impl<S: StateMachine> Group<S> {
             is_ready,
             is_leader,
             timer,
+            inbox: Inbox::default(),
         }
     }
 
@@ -119,7 +123,7 @@ impl<S: StateMachine> Group<S> {
     /// The group gets a turn.
     pub(super) fn touch(&mut self, node: &mut Node<S>) {
         if !mem::replace(&mut self.is_ready, true) {
-            node.ready.push_back(self.seat.group);
+            node.push_ready(self.seat.group);
         }
     }
 
@@ -135,11 +139,9 @@ impl<S: StateMachine> Group<S> {
     }
 
     pub(super) fn handle_timer(&mut self, node: &mut Node<S>, at: Instant) {
-        if self.timer.take_if(|set| *set == at).is_some()
-            && let Some(running) = self.wake(node)
-        {
-            running.replica.tick(node.now);
-            self.ask_to_enter(node);
+        if self.timer.take_if(|set| *set == at).is_some() {
+            self.inbox.is_tick_due = true;
+            self.touch(node);
         }
     }
 
@@ -154,6 +156,7 @@ impl<S: StateMachine> Group<S> {
         self.is_ready = false;
         let Some(running) = self.phase.running() else { return self.go_on(node) };
         running.replica.handle_presence(node.now, &node.peers.present);
+        self.take_events(node);
         self.try_request(node.now);
         for _ in 0..TURN_ACTIONS_MAX {
             match self.phase.running().and_then(|running| running.replica.poll_action()) {
@@ -219,6 +222,7 @@ impl<S: StateMachine> Group<S> {
         let raft = replica.raft();
         if raft.is_quiet() {
             node.log.shrink_to_fit(self.slot);
+            self.inbox.envelopes.shrink_to_fit();
         }
         let is_led = || {
             raft.is_leader() || raft.leader().is_some_and(|leader| node.peers.present.contains(&leader.id))
@@ -228,6 +232,8 @@ impl<S: StateMachine> Group<S> {
                 || (is_led() && replica.applied() == raft.standing().last.index)
                 || raft.is_outside()
         });
+        // Until it is quiet, its heartbeats are a part of the load.
+        node.electing.end_if(id, || raft.is_quiet() || raft.is_outside());
         node.writing.end_if(id, || !replica.is_taking_snapshot() && !replica.wants_snapshot());
         node.sending.end_if(id, || !raft.is_sending_snapshot());
         node.receiving.end_if(id, || !raft.is_receiving_snapshot());
@@ -235,7 +241,9 @@ impl<S: StateMachine> Group<S> {
             node.writes.line.push_back(id);
         }
         let asks_again = self.moves.advance(node, raft);
-        if let Some(at) = replica.next_tick().into_iter().chain(asks_again).min() {
+        if let Some(at) =
+            replica.next_tick().into_iter().chain(asks_again).min().filter(|_| !self.inbox.is_tick_due)
+        {
             node.set_timer(id, &mut self.timer, at);
         }
         self.count(node);
@@ -248,7 +256,7 @@ impl<S: StateMachine> Group<S> {
     pub(super) fn count(&mut self, node: &mut Node<S>) {
         let (held, leads) =
             self.replica().map_or((0, false), |replica| (replica.held_bytes(), replica.raft().is_leader()));
-        node.memory.count(&mut self.held, held + self.loading);
+        node.memory.count(&mut self.held, held + self.loading + self.inbox.bytes);
         node.leaders =
             node.leaders + usize::from(leads) - usize::from(mem::replace(&mut self.is_leader, leads));
     }

@@ -14,6 +14,7 @@ use raft_core::{ClusterId, Epoch, FeatureLevel, Identity, Incarnation, Instant, 
 
 use super::Groups;
 use super::group::{Group, Running};
+use super::inbox::Inbox;
 use super::node::Node;
 use crate::action::{Action, Event, GroupId, Seat, Tapped};
 use crate::error::{GroupError, Stop};
@@ -78,6 +79,7 @@ impl<S: StateMachine> Groups<S> {
         let member = Member { id: node.id, incarnation: Incarnation(node.dice.draw()) };
         let slot = node.log.create(Identity { cluster: id, epoch: Epoch(0), member }, tag, founded_at);
         let mut group = Group::new(Seat { group: id, member, tag }, slot, Phase::Waiting { is_urgent: true });
+        group.inbox.note_request(node);
         group.await_row(node);
         self.groups.insert(id, Box::new(group));
         node.memory.groups = self.groups.len();
@@ -205,6 +207,7 @@ impl<S: StateMachine> Group<S> {
             node.peers.send_note_to_all(self.seat.group, self.seat.member.incarnation, Note::Leaderless);
         }
         self.moves.forget_change();
+        self.inbox = Inbox::default();
         self.count(node);
         node.end_turns(self.seat.group);
     }

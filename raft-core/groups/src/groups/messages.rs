@@ -1,6 +1,5 @@
 //! What arrives from other nodes, and what follows when one goes or comes.
 
-use alloc::boxed::Box;
 use core::mem;
 
 use raft_core::message::{Envelope, Message};
@@ -11,7 +10,7 @@ use raft_core::{Entry, Instant, Member, NodeId, Span};
 use super::Groups;
 use super::group::Group;
 use super::node::Node;
-use crate::action::{Event, Tapped};
+
 use crate::memory::Use;
 use crate::peers::{Arrival, Note};
 
@@ -82,14 +81,14 @@ impl<S: StateMachine> Groups<S> {
 
 impl<S: StateMachine> Group<S> {
     fn handle_envelope(&mut self, node: &mut Node<S>, envelope: Envelope) {
-        let (id, has_room) =
-            (self.seat.group, self.replica().is_some() && self.has_room(node, &envelope.message));
-        let Some(running) = self.wake(node).filter(|_| has_room) else { return };
-        node.tap(|| Tapped::Delivered(envelope.clone()));
-        if let Err(violation) = running.replica.handle_message(node.now, envelope) {
-            node.tell(id, Event::Violation(Box::new(violation)));
+        let before = self.held;
+        if self.replica().is_none() {
+            self.wake(node);
+        } else if self.has_room(node, &envelope.message) {
+            self.inbox.bytes += self.held - before;
+            self.inbox.envelopes.push(envelope);
+            self.touch(node);
         }
-        running.replica.stay_awake_for_requests();
     }
 
     /// A message without room is lost, and its sender repeats it.

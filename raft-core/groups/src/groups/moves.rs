@@ -78,6 +78,10 @@ impl Moves {
 
     /// Tells the host what has become of the replica. Returns when it sends its next note.
     pub(super) fn advance<S: StateMachine>(&mut self, node: &mut Node<S>, raft: &Raft) -> Option<Instant> {
+        // A leader that has removed itself steps down.
+        if raft.is_leader() && self.was_member && self.wish.is_none() && self.search.is_none() {
+            return None;
+        }
         let (id, me) = (raft.identity().cluster, raft.identity().member);
         self.was_member = self.was_member || raft.was_member();
         let is_met = |wish: &mut Wish| {

@@ -24,6 +24,9 @@ const TICKS_A_HEARTBEAT: u64 = 10;
 /// A group that finds no leader, or a transfer that stands still, loses its turn after so many election timeouts.
 const TURN_TIMEOUTS: u64 = 3;
 
+/// A group may follow itself so often: with the result of a quick job, and with the next command of its client.
+const STREAK_MAX: u8 = 2;
+
 pub(super) struct Node<S: StateMachine> {
     pub(super) id: NodeId,
     pub(super) options: Options,
@@ -40,9 +43,13 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) arrivals: Vec<Arrival>,
     pub(super) memory: Memory,
     /// The groups that may have something to do.
-    pub(super) ready: VecDeque<GroupId>,
+    ready: VecDeque<GroupId>,
+    /// The group of the last turn, and how often in a row it has gone first again.
+    streak: (Option<GroupId>, u8),
     timers: BinaryHeap<Reverse<(Instant, GroupId)>>,
     pub(super) waking: Turns,
+    /// For the timers of a group without a leader.
+    pub(super) electing: Turns,
     /// For a read of entries that the memory has no room for.
     pub(super) loading: Turns,
     /// For snapshots.
@@ -72,8 +79,10 @@ impl<S: StateMachine> Node<S> {
             arrivals: Vec::new(),
             memory: Memory { bytes_max: options.memory_bytes_max, bytes: 0, groups: 0 },
             ready: VecDeque::new(),
+            streak: (None, 0),
             timers: BinaryHeap::new(),
             waking: Turns::new(options.wakes_max, turn),
+            electing: Turns::new(options.wakes_max, turn),
             loading: Turns::new(1, options.replica.raft.election_timeout),
             writing: Turns::new(options.copies_max, turn),
             sending: Turns::new(options.copies_max, turn),
@@ -137,14 +146,37 @@ impl<S: StateMachine> Node<S> {
         self.timers.pop().map(|Reverse(timer)| timer)
     }
 
-    /// Groups with an event go before those that have waited for a turn.
-    pub(super) fn poll_ready(&mut self) -> Option<GroupId> {
-        let turns = [&mut self.waking, &mut self.writing, &mut self.sending, &mut self.loading];
-        self.ready.pop_front().or_else(|| turns.into_iter().find_map(|turns| turns.poll(self.now)))
+    /// The group of the last turn goes first, while it is in the processor's cache.
+    pub(super) fn push_ready(&mut self, group: GroupId) {
+        if self.streak.0 == Some(group) && self.streak.1 < STREAK_MAX {
+            self.streak.1 += 1;
+            self.ready.push_front(group);
+        } else {
+            self.ready.push_back(group);
+        }
     }
 
-    pub(super) fn turns(&mut self) -> [&mut Turns; 5] {
-        [&mut self.waking, &mut self.writing, &mut self.sending, &mut self.receiving, &mut self.loading]
+    /// Groups with an event go before those that have waited for a turn.
+    pub(super) fn poll_ready(&mut self) -> Option<GroupId> {
+        let turns =
+            [&mut self.waking, &mut self.electing, &mut self.writing, &mut self.sending, &mut self.loading];
+        let next =
+            self.ready.pop_front().or_else(|| turns.into_iter().find_map(|turns| turns.poll(self.now)));
+        if next != self.streak.0 {
+            self.streak = (next, 0);
+        }
+        next
+    }
+
+    pub(super) fn turns(&mut self) -> [&mut Turns; 6] {
+        [
+            &mut self.waking,
+            &mut self.electing,
+            &mut self.writing,
+            &mut self.sending,
+            &mut self.receiving,
+            &mut self.loading,
+        ]
     }
 
     pub(super) fn end_turns(&mut self, group: GroupId) {

@@ -68,6 +68,9 @@ impl<S: StateMachine> Groups<S> {
         if upkeep.round_due <= now {
             (upkeep.round_due, upkeep.is_collection_put_off) = (now.plus(self.node.timeout()), false);
             upkeep.rounds += 1;
+            for turns in [&mut self.node.waking, &mut self.node.electing] {
+                turns.adapt(self.node.peers.is_congested, self.node.options.wakes_max);
+            }
             if upkeep.rounds.is_multiple_of(SEAL_TIMEOUTS) {
                 self.seal();
             }
@@ -82,7 +85,10 @@ impl<S: StateMachine> Groups<S> {
         let is_stalled = node.log.is_writing()
             && node.now.since(node.writes.began) >= Span(STALL_TIMEOUTS * node.timeout().0);
         let takes_leaders = !self.upkeep.is_draining && !node.waking.has_line();
-        node.peers.ping(node.now, Ping { is_well: !is_stalled, takes_leaders, leaders: node.leaders as u64 });
+        node.peers.ping(
+            node.now,
+            Ping { is_well: !is_stalled, is_congested: false, takes_leaders, leaders: node.leaders as u64 },
+        );
         self.review_presence();
     }
 

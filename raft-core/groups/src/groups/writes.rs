@@ -50,14 +50,14 @@ impl<S: StateMachine> Groups<S> {
     /// If there is no such batch.
     pub fn handle_batch_done(&mut self, now: Instant) {
         let node = &mut self.node;
-        let now = node.advance(now);
+        node.advance(now);
         node.log.handle_batch_done();
         for (id, outdated) in mem::take(&mut node.writes.under_way) {
             let group = self.groups.get_mut(&id).expect("a group stays until its batch is done");
             group.pending -= 1;
             group.touch(node);
             if let Some(running) = group.phase.running() {
-                running.replica.handle_batch_done(now);
+                group.inbox.is_batch_done = true;
                 outdated.into_iter().for_each(|serial| running.replica.remove_snapshot(serial));
             }
         }

@@ -96,6 +96,8 @@ pub(crate) struct Machine {
     pub(crate) groups: Option<Groups<Sum>>,
     pub(crate) disk: Disk,
     pub(crate) is_cut_off: bool,
+    /// Its line takes so many more microseconds for a byte.
+    pub(crate) slowness: u64,
     pub(crate) events: Vec<(GroupId, Event)>,
     pub(crate) replies: BTreeMap<(GroupId, Ticket), OutcomeOf<Sum>>,
     batch: Option<(u64, Batch)>,
@@ -269,7 +271,11 @@ impl Machine {
         }
         while let Some((to, datagram)) = groups.poll_transmit(now) {
             let free = self.sent.back().map_or(0, |(at, ..)| *at).max(now.0 + 250);
-            self.sent.push_back((free + (datagram.len() as u64).div_ceil(125), to, datagram.to_vec()));
+            self.sent.push_back((
+                free + (datagram.len() as u64 * (1 + 125 * self.slowness)).div_ceil(125),
+                to,
+                datagram.to_vec(),
+            ));
         }
     }
 }

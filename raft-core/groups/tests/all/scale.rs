@@ -152,3 +152,20 @@ fn long_a_light_group_is_quick_beside_one_that_saturates_its_node() {
     println!("beside {rate} MB/s: p99 {p99} µs; a full batch takes {batch} µs");
     assert!(refused > 0 && rate > 30 && p99 <= 4 * batch);
 }
+
+#[test]
+fn more_groups_wake_than_the_network_carries_and_all_come_to_rest() {
+    let mut cluster = Cluster::new(3, Options::default());
+    let ids = cluster.found(300);
+    // 50 kB a second carry the heartbeats of 35 groups.
+    cluster.machines.iter_mut().for_each(|machine| machine.slowness = 20);
+    for _ in 0..5 {
+        ids.iter().for_each(|id| _ = cluster.call(0, |groups, now| groups.query(now, *id, ())).unwrap());
+        cluster.pass(500 * MS);
+    }
+    assert!(cluster.leaders().iter().sum::<usize>() < 200, "the load has cost leaders");
+    let began = cluster.now;
+    cluster.rest();
+    println!("at rest {} ms after an overload", cluster.now.since(began).0 / MS);
+    assert_eq!(cluster.leaders().iter().sum::<usize>(), 300);
+}
