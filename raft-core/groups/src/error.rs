@@ -146,7 +146,7 @@ impl fmt::Display for Stop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Stop::Replica(reason) => reason.fmt(f),
-            Stop::SoleVoterDamaged => f.write_str("its data is damaged, and no other voter has it; put back a missing file and restart the node, or remove the group"),
+            Stop::SoleVoterDamaged => f.write_str("its data is damaged, and no other voter has it; put back an intact copy of the file and restart the node, or remove the group"),
             Stop::Failed(what) => write!(f, "{what}; mend that and restart the group, or remove this replica"),
         }
     }

@@ -64,14 +64,14 @@ pub struct Log {
     under_way: Option<Place>,
     /// Segments that no durable log needs.
     dead: Vec<u64>,
-    /// Segments without a file, which stay in the manifest.
-    missing: Vec<u64>,
+    /// Damaged or missing segments. They stay while a group has a loss that nobody can repair, since the file may be put back.
+    kept: Vec<u64>,
     collection: Collection,
 }
 
 impl Log {
     fn new(manifest: Manifest, table: Table, segment_bytes: u64, batch_bytes_max: u64) -> Log {
-        let (streams, unsaved, draft, heads, dead, missing, collection) = Default::default();
+        let (streams, unsaved, draft, heads, dead, kept, collection) = Default::default();
         let (segment_sectors, batch_bytes_max) =
             ((segment_bytes / SECTOR_BYTES) as u32, batch_bytes_max as usize);
         Log {
@@ -87,7 +87,7 @@ impl Log {
             heads,
             under_way: None,
             dead,
-            missing,
+            kept,
             collection,
         }
     }
@@ -160,6 +160,17 @@ impl Log {
     pub fn forget(&mut self, slot: Slot) {
         assert!(self.change(slot, Unsaved::Row).0.row.is_removed, "only a removed replica is forgotten");
         self.streams.remove(&slot);
+        self.review_kept();
+    }
+
+    fn review_kept(&mut self) {
+        let is_unrepaired = |stream: &Stream| {
+            stream.is_lost
+                || (stream.row.hard_state.abstaining && !stream.row.head.knowledge.has_other_voters)
+        };
+        if !self.kept.is_empty() && !self.streams.values().any(|stream| is_unrepaired(stream)) {
+            self.kept.clear();
+        }
     }
 
     fn change(&mut self, slot: Slot, what: Unsaved) -> (&mut Stream, &mut Manifest) {
@@ -320,7 +331,7 @@ impl Log {
     /// What has freed them is durable, or is in the same batch of the table that drops them.
     fn take_dead_segments(&mut self) -> Vec<u64> {
         let closed = self.manifest.closed().len();
-        let is_dead = |segment: &mut Segment| segment.live == 0 && !self.missing.contains(&segment.number);
+        let is_dead = |segment: &mut Segment| segment.live == 0 && !self.kept.contains(&segment.number);
         self.manifest.segments.extract_if(..closed, is_dead).map(|segment| segment.number).collect()
     }
 

@@ -41,7 +41,8 @@ impl Default for Options {
             apply_bytes_max: 256 << 10,
             cache_bytes_max: 16 << 10,
             pinned_bytes_max: 16 << 20,
-            trailing_entries: 16,
+            // No snapshot frees these, and they would add up beyond `log_bytes_max`.
+            trailing_entries: 0,
             reads_max: 4_096,
             proposals_max: 4_096,
             ..Config::default()

@@ -34,6 +34,8 @@ pub(super) struct Group<S: StateMachine> {
     pub(super) moves: Moves,
     /// It was there when the node started, and nothing has shown a rollback since.
     pub(super) is_from_disk: bool,
+    /// Its last restore has stopped it.
+    pub(super) has_failed_restore: bool,
     /// It is in the line for a batch.
     pub(super) is_writer: bool,
     is_ready: bool,
@@ -112,6 +114,7 @@ impl<S: StateMachine> Group<S> {
             is_ready,
             is_leader,
             timer,
+            has_failed_restore: false,
             inbox: Inbox::default(),
         }
     }

@@ -12,7 +12,7 @@ use super::lifecycle::Phase;
 use super::node::Node;
 use crate::action::{Action, Event, Tapped};
 use crate::error::Stop;
-use crate::job::{Done, Job, Parts, Task};
+use crate::job::{Done, Job, JobKind, Parts, Task};
 use crate::log::Reading;
 use crate::memory::Use;
 
@@ -23,6 +23,7 @@ impl<S: StateMachine> Groups<S> {
     /// If it is of another node, or of an earlier start of this one.
     pub fn handle_job(&mut self, now: Instant, job: Job<S>) {
         self.node.advance(now);
+        let kind = job.kind();
         let Parts { of, task, bytes, effects, .. } = *job.0;
         let done = if let Task::Done(done) = task {
             done
@@ -54,6 +55,15 @@ impl<S: StateMachine> Groups<S> {
             group.files.extend(is_created.then_some(serial));
         }
         group.touch(node);
+        if kind == JobKind::Files && matches!(done, Done::Worked(..)) {
+            group.handle_done(node, done);
+            let has_failed = group.replica().is_some_and(|replica| replica.stopped().is_some());
+            // The file may be damaged, and a start checks that. The second time it is not the file.
+            if !core::mem::replace(&mut group.has_failed_restore, has_failed) && has_failed {
+                group.restart(node, false);
+            }
+            return;
+        }
         if bytes == 0 {
             return group.handle_done(node, done);
         }

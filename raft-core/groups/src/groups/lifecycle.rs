@@ -209,7 +209,9 @@ impl<S: StateMachine> Group<S> {
         self.moves.forget_change();
         self.inbox = Inbox::default();
         self.count(node);
-        node.end_turns(self.seat.group);
+        if self.pending == 0 {
+            node.end_turns(self.seat.group);
+        }
     }
 
     pub(super) fn stop(&mut self, node: &mut Node<S>, why: Stop) {
@@ -217,7 +219,7 @@ impl<S: StateMachine> Group<S> {
         node.tell(self.seat.group, Event::Stopped(Box::new(why)));
     }
 
-    fn restart(&mut self, node: &mut Node<S>, is_urgent: bool) {
+    pub(super) fn restart(&mut self, node: &mut Node<S>, is_urgent: bool) {
         self.halt(node, Phase::Waiting { is_urgent });
         node.log.restart(self.slot);
         self.await_row(node);

@@ -27,6 +27,8 @@ pub(super) struct Moves {
     request: Option<(Member, Option<NodeId>, Instant)>,
     /// At a leader: the last change that it has begun for a newcomer.
     change: Option<(Member, ChangeId)>,
+    /// When that newcomer last asked.
+    asked: Instant,
     /// When a missing member was last reported.
     missing: Option<Instant>,
     was_member: bool,
@@ -37,6 +39,8 @@ struct Wish {
     instead_of: Option<NodeId>,
     ask_at: Instant,
     wait: Span,
+    /// The members that were heard since the call. The log of a replica that was cut off may name it still.
+    heard: MemberSet,
 }
 
 impl<S: StateMachine> Groups<S> {
@@ -44,8 +48,6 @@ impl<S: StateMachine> Groups<S> {
     /// up as a learner. Ends in [`Event::Entered`], as soon as the group has a leader and a majority. After a restart of the node, call it again.
     ///
     /// So a group moves by [`join`](Groups::join) and `enter` at the new node, and [`remove`](Groups::remove) at the old one.
-    ///
-    /// The replica judges by its own log. One that has not learnt of its removal yet may say `Entered`, and then [`Event::Left`]: call it again.
     ///
     /// # Errors
     /// The replica is unknown, removed or stopped. It may be starting.
@@ -60,8 +62,12 @@ impl<S: StateMachine> Groups<S> {
             Err(error) => return Err(error),
         }
         let (group, node) = self.find(now, group)?;
-        group.moves.wish =
-            Some(Wish { instead_of, ask_at: node.now, wait: node.options.replica.raft.heartbeat_interval });
+        group.moves.wish = Some(Wish {
+            instead_of,
+            heard: MemberSet::default(),
+            ask_at: node.now,
+            wait: node.options.replica.raft.heartbeat_interval,
+        });
         Ok(())
     }
 }
@@ -69,6 +75,12 @@ impl<S: StateMachine> Groups<S> {
 impl Moves {
     pub(super) fn forget_change(&mut self) {
         (self.change, self.request) = (None, None);
+    }
+
+    pub(super) fn note_heard(&mut self, member: Member) {
+        if let Some(wish) = &mut self.wish {
+            wish.heard.insert(member);
+        }
     }
 
     pub(super) fn begin_search(&mut self, now: Instant, timeout: Span) {
@@ -85,7 +97,10 @@ impl Moves {
         let (id, me) = (raft.identity().cluster, raft.identity().member);
         self.was_member = self.was_member || raft.was_member();
         let is_met = |wish: &mut Wish| {
-            raft.leader().is_some()
+            let has_majority =
+                || raft.configuration().is_quorum(|member| member == me || wish.heard.contains(member));
+            raft.leader()
+                .is_some_and(|leader| if leader == me { has_majority() } else { wish.heard.contains(leader) })
                 && raft.live_configurations().all(|live| target(live, me, wish.instead_of).is_none())
         };
         if self.wish.take_if(is_met).is_some() {
@@ -124,7 +139,7 @@ impl<S: StateMachine> Group<S> {
         };
         let Some(target) = target(running.replica.raft().configuration(), from, instead_of) else { return };
         match running.replica.change_membership(now, target) {
-            Ok(change) => self.moves.change = Some((from, change)),
+            Ok(change) => (self.moves.change, self.moves.asked) = (Some((from, change)), now),
             Err(Refused::Membership(MembershipRefused::NoQuorum)) if now < until => {
                 self.moves.request = Some(request)
             }
@@ -141,12 +156,17 @@ impl<S: StateMachine> Group<S> {
                 if target(replica.raft().configuration(), from, instead_of).is_none() {
                     return;
                 }
-                // A newcomer whose node has gone must not hold up the next one.
-                if let Some((_, change)) = moves
-                    .change
-                    .filter(|(member, _)| member.id != node.id && !node.peers.present.contains(&member.id))
-                {
-                    let _ = replica.cancel_change(now, change);
+                // A newcomer that has gone or stopped must not hold up the next one.
+                let is_silent = now.since(moves.asked).0 > 3 * ASK_TIMEOUTS_MAX * node.timeout().0;
+                match moves.change {
+                    Some((member, _)) if member == from => moves.asked = now,
+                    Some((member, change))
+                        if is_silent
+                            || (member.id != node.id && !node.peers.present.contains(&member.id)) =>
+                    {
+                        _ = replica.cancel_change(now, change)
+                    }
+                    Some(_) | None => {}
                 }
                 moves.request = Some((from, instead_of, now.plus(node.timeout())));
                 self.try_request(now);

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::ops::Bound;
 
 use raft_core::replica::StateMachine;
-use raft_core::{ClusterId, Instant, NodeId, Span};
+use raft_core::{Advice, ClusterId, Instant, NodeId, Span};
 
 use super::Groups;
 use crate::action::GroupId;
@@ -99,13 +99,17 @@ impl<S: StateMachine> Groups<S> {
             return;
         }
         let running = self.groups.iter().filter_map(|(id, group)| Some((group.replica()?, *id)));
+        let running =
+            running.filter(|(replica, _)| !matches!(replica.advice(), Some(Advice::StateTooLong { .. })));
+        // A group with half of its share is not the cause.
+        let least = node.options.log_bytes_max / 2 / self.groups.len() as u64;
         let mut gains: Vec<(u64, GroupId)> =
             running.map(|(replica, id)| (replica.raft().applied_since_snapshot(), id)).collect();
         gains.sort_unstable();
         for (gain, id) in
             gains.into_iter().rev().take(ASKED_FOR_A_COPY.saturating_mul(node.options.copies_max))
         {
-            let Some(group) = self.groups.get_mut(&id).filter(|_| excess > 0 && gain > 0) else { break };
+            let Some(group) = self.groups.get_mut(&id).filter(|_| excess > 0 && gain > least) else { break };
             group.wake(node).into_iter().for_each(|running| running.replica.take_snapshot());
             excess = excess.saturating_sub(gain);
         }

@@ -14,6 +14,8 @@ const SPARE_SEGMENTS: u64 = 4;
 #[derive(Debug, Default)]
 pub(super) struct Collection {
     is_reading: bool,
+    /// The segments that the disk has refused to read, the latest one last. They are tried after all others.
+    refused: Vec<u64>,
     /// What was read and is not written yet, the last one first.
     waiting: Vec<ReadRun>,
     /// The copies in the batch under way. Until it is durable, loads read the originals.
@@ -34,7 +36,7 @@ impl Log {
     /// A plan to read what is live in the emptiest segment, if the files are too long. Give it to [`Log::handle_read`], and then to
     /// [`Log::handle_collected`].
     pub fn poll_collection(&mut self) -> Option<Reading> {
-        let Collection { is_reading, waiting, copies } = &self.collection;
+        let Collection { is_reading, refused, waiting, copies } = &self.collection;
         if *is_reading || !waiting.is_empty() || !copies.is_empty() {
             return None;
         }
@@ -45,8 +47,15 @@ impl Log {
         }
         // Unless two such copies fit one segment, copying might never end.
         let gains = |segment: &&Segment| segment.live / CONTENT as u64 + 3 <= u64::from(segment.sectors / 2);
-        let emptiest =
-            closed.filter(gains).min_by_key(|segment| segment.live / u64::from(segment.sectors))?.number;
+        let emptiest = closed
+            .filter(gains)
+            .min_by_key(|segment| {
+                (
+                    refused.iter().position(|it| *it == segment.number),
+                    segment.live / u64::from(segment.sectors),
+                )
+            })?
+            .number;
         let mut runs = Vec::new();
         for (slot, stream) in &self.streams {
             let there = stream.extents.iter().filter(|extent| extent.place.segment == emptiest);
@@ -59,6 +68,9 @@ impl Log {
 
     /// The next batches write these runs again.
     pub fn handle_collected(&mut self, mut reading: Reading) {
+        let segment = reading.runs.first().map(|run| run.extent.place.segment);
+        self.collection.refused.retain(|it| Some(*it) != segment && self.manifest.segment(*it).is_some());
+        self.collection.refused.extend(segment.filter(|_| reading.refused.is_some()));
         reading.runs.reverse();
         (self.collection.is_reading, self.collection.waiting) = (false, reading.runs);
     }

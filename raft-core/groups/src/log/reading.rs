@@ -121,6 +121,9 @@ impl Log {
             let Some(at) = stream.find(extent) else { continue };
             stream.extents.remove(at);
             self.manifest.free(extent.place);
+            if !self.kept.contains(&extent.place.segment) {
+                self.kept.push(extent.place.segment);
+            }
             if let Err(at) = hit.binary_search_by_key(slot, |(slot, ..)| *slot) {
                 hit.insert(
                     at,
@@ -129,6 +132,9 @@ impl Log {
             }
         }
         hit.iter().for_each(|(slot, ..)| self.rebuild(*slot));
+        if !hit.is_empty() {
+            self.review_kept();
+        }
         hit
     }
 }

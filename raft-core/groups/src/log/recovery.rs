@@ -76,6 +76,21 @@ impl Log {
         let names: Vec<(Name, String)> =
             names.into_iter().filter_map(|file| Some((Name::parse(&file)?, file))).collect();
         let (table, manifest, rows) = read_table(directory, &names, owner)?;
+        for (name, file) in &names {
+            // Nothing is written to a segment before the table names it.
+            if let Name::Segment(number) = *name
+                && number > manifest.last_segment
+                && Frames::read(segment_seed(owner, number), 0, &read_file(directory, file, bytes_of(2))?)
+                    .last_batch()
+                    .is_some()
+            {
+                let [file, _] = table_files(table.generation);
+                let written =
+                    Frames::read(table.generation, 0, &read_file(directory, &file, table::BYTES_MAX)?)
+                        .last_batch();
+                return Err(OpenError::TableLost { file, offset: bytes_of(written.unwrap_or_default().end) });
+            }
+        }
         let mut log = Log::new(manifest, table, segment_bytes, batch_bytes_max);
         log.streams.extend(rows.into_iter().map(|(slot, row)| (slot, Stream::new(row).into())));
         let mut found =
@@ -94,16 +109,7 @@ impl Log {
         }
         // What a torn batch has left must not mix with a new one, so each start begins a segment.
         log.manifest.is_open = false;
-        // A missing file may be put back, and may have what a lost log needs.
-        let has_lost = log.streams.values().any(|stream| stream.is_lost);
-        let is_missing = |number| names.iter().all(|(name, _)| *name != Name::Segment(number));
-        log.missing = log
-            .manifest
-            .segments
-            .iter()
-            .map(|it| it.number)
-            .filter(|it| has_lost && is_missing(*it))
-            .collect();
+        log.review_kept();
         log.take_dead_segments();
         log.write_table(ops);
         for (name, file) in names {
@@ -162,7 +168,11 @@ impl Recovered {
         let is_open = position == manifest.closed().len();
         let segment = &mut manifest.segments[position];
         let (number, sealed, file) = (segment.number, segment.used, segment_file(segment.number));
-        let bytes = read_file(directory, &file, bytes_of(if is_open { segment.sectors } else { sealed }))?;
+        let bytes = read_file(
+            directory,
+            &file,
+            bytes_of(if is_open { segment.sectors } else { sealed.saturating_add(1) }),
+        )?;
         let frames = Frames::read(segment_seed(manifest.owner, number), 0, &bytes);
         if is_open {
             let last = frames.last_batch().filter(|last| last.start >= sealed).unwrap_or(sealed..sealed);
@@ -183,7 +193,7 @@ impl Recovered {
                 self.ops.push(DiskOp::Sync { file: file.clone() });
             }
         }
-        let used = segment.used;
+        let (used, sectors) = (segment.used, segment.sectors);
         for record in frames.records(used) {
             let taken = match record.kind {
                 kind::RUN => self.log.take_run(number, &record),
@@ -198,6 +208,10 @@ impl Recovered {
             tail.skip_to(used);
         }
         let damaged = (0..used).find(|sector| frames.sector(*sector).batch().is_none());
+        // A file that was put back may have batches which an earlier start could not read.
+        if damaged.is_some() || (used < sectors && *frames.sector(used) != Sector::Unwritten) {
+            self.log.kept.push(number);
+        }
         self.damage.extend(
             damaged.or((tail.unlisted > used).then_some(used)).map(|sector| (file, bytes_of(sector))),
         );

@@ -19,7 +19,7 @@ use crate::record;
 /// A table has room for so many times its first batch.
 const GROWTH: u32 = 4;
 /// No table of the most groups is longer.
-const BYTES_MAX: u64 = 1 << 32;
+pub(super) const BYTES_MAX: u64 = 1 << 32;
 
 /// Where the next batch of the table goes.
 #[derive(Debug)]

@@ -143,3 +143,47 @@ fn a_damaged_sole_voter_stays_down_alone_and_keeps_its_data() {
     cluster.start(0);
     assert_eq!(cluster.commit(0, &ids[..1], "")[0].0, 1_000);
 }
+
+fn replace(cluster: &mut Cluster, id: GroupId, old: u64, new: usize) {
+    cluster.machines[new].events.clear();
+    let _ = cluster.call(new, |groups, now| groups.join(now, id, 0));
+    cluster.call(new, |groups, now| groups.enter(now, id, Some(NodeId(old)))).expect("it has a replica");
+    cluster.until(&|cluster| {
+        cluster.machines[new]
+            .events
+            .iter()
+            .any(|(_, event)| matches!(event, Event::Entered | Event::Stopped(_)))
+    });
+}
+
+fn voters(cluster: &mut Cluster, id: GroupId) -> Vec<u64> {
+    cluster.pass(100 * MS);
+    cluster.call(1, |groups, _| {
+        groups.replica(id).expect("it runs").raft().configuration().voters.iter().map(|it| it.id.0).collect()
+    })
+}
+
+#[test]
+fn a_leader_or_follower_that_has_missed_its_removal_does_not_take_itself_for_entered() {
+    for old in [0, 2] {
+        let mut cluster = Cluster::new(4, small());
+        let id = cluster.found(1)[0];
+        cluster.machines[old].is_cut_off = true;
+        replace(&mut cluster, id, old as u64, 3);
+        cluster.pass(10_000 * MS);
+        cluster.machines[old].is_cut_off = false;
+        cluster.pass(1_000 * MS);
+        replace(&mut cluster, id, 3, old);
+        assert_eq!(voters(&mut cluster, id), [0, 1, 2]);
+    }
+}
+
+#[test]
+fn a_newcomer_that_has_stopped_does_not_hold_up_the_next_one() {
+    let mut cluster = Cluster::new(5, small());
+    let id = cluster.found(1)[0];
+    cluster.machines[3].panics = true;
+    replace(&mut cluster, id, 2, 3);
+    replace(&mut cluster, id, 2, 4);
+    assert_eq!(voters(&mut cluster, id), [0, 1, 4]);
+}

@@ -7,7 +7,7 @@ use raft_core::replica::store::StoreError;
 use raft_core::replica::{Outcome, OutcomeOf, StateMachine, Ticket};
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::{Incarnation, Index, Instant, Member, NodeId};
-use raft_groups::{Action, Event, GroupId, Groups, Host, Options, Recovery, Seat};
+use raft_groups::{Action, Event, GroupId, Groups, Host, JobKind, Options, Recovery, Seat};
 
 pub(crate) const MS: u64 = 1_000;
 
@@ -47,6 +47,10 @@ impl StateMachine for Sum {
 pub(crate) struct Disk {
     pub(crate) files: Files,
     pub(crate) syncs: u64,
+    /// Jobs can't read this file.
+    pub(crate) unreadable: Option<String>,
+    /// All snapshots are lost once the next start has checked them.
+    pub(crate) loses_snapshots: bool,
 }
 
 impl Disk {
@@ -63,6 +67,9 @@ impl Directory for Disk {
     }
 
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+        if self.unreadable.as_deref() == Some(file) {
+            return Err(ReadFailed::Failed("a bad sector".into()));
+        }
         self.files.read(file, offset, bytes)
     }
 }
@@ -74,6 +81,9 @@ impl Host<Sum> for Disk {
     }
 
     fn open_state(&mut self, _: &Seat) -> Result<Sum, StoreError> {
+        if std::mem::take(&mut self.loses_snapshots) {
+            self.files.retain(|name, _| !name.contains("snapshot"));
+        }
         Ok(Sum(0))
     }
 }
@@ -96,6 +106,7 @@ pub(crate) struct Machine {
     pub(crate) groups: Option<Groups<Sum>>,
     pub(crate) disk: Disk,
     pub(crate) is_cut_off: bool,
+    pub(crate) panics: bool,
     /// Its line takes so many more microseconds for a byte.
     pub(crate) slowness: u64,
     pub(crate) events: Vec<(GroupId, Event)>,
@@ -261,7 +272,11 @@ impl Machine {
                     self.batch = Some((now.0 + batch.ops.iter().map(time_of).sum::<u64>(), batch))
                 }
                 Action::Job(mut job) => {
-                    job.run(&mut self.disk);
+                    if self.panics && job.kind() == JobKind::Apply {
+                        job.fail("a panic");
+                    } else {
+                        job.run(&mut self.disk);
+                    }
                     groups.handle_job(now, job);
                 }
                 Action::Reply(id, ticket, outcome) => drop(self.replies.insert((id, ticket), outcome)),

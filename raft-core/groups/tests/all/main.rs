@@ -2,5 +2,6 @@
 
 mod calls;
 mod cluster;
+mod disks;
 mod scale;
 mod stored;

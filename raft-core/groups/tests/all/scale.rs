@@ -91,10 +91,6 @@ fn long_quiet_groups_cost_nothing_and_outlive_a_node() {
     assert!(first <= 20 && asked <= 4 * TIMEOUT);
     assert_silent(&mut cluster);
     assert!(cluster.commit(1, &ids, "").iter().all(|(sum, _)| *sum == 3));
-    // The entries that stay behind the snapshots are commands.
-    for some in ids.chunks(1_000) {
-        cluster.commit(2, &some.repeat(16), "");
-    }
     ids.iter().for_each(|id| cluster.call(2, |groups, now| groups.take_snapshot(now, *id)).unwrap());
     cluster.rest();
     let with_snapshot = kill(&mut cluster, 2) / count as u64;
