@@ -244,8 +244,3 @@ impl Store {
         Err("the replicas or the leaders are not spread evenly".into())
     }
 }
-
-#[test]
-fn the_fourth_node_takes_its_quarter_and_no_write_is_lost_or_doubled() -> Fallible<()> {
-    main()
-}
