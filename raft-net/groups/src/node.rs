@@ -117,8 +117,6 @@ impl<S: Machine> GroupNode<S> {
     /// Makes this node a voter of a group, in place of the member on the node `instead_of`, and returns when that is committed. It makes a
     /// replica if there is none, so the call can be repeated. To end a move, [`remove`](GroupNode::remove) the replica at the other node.
     ///
-    /// A replica that has left, and has not learnt that yet, takes itself for a voter. So remove it before its group moves back.
-    ///
     /// # Errors
     /// [`CallError::NotEntered`] if the replica knows no leader after the default time of a call, or after `catch_up_timeout`. Or as
     /// [`join`](GroupNode::join).
@@ -151,6 +149,7 @@ impl<S: Machine> GroupNode<S> {
     ///
     /// # Errors
     /// [`GroupError::StillMember`] if it does not learn within four election timeouts that it has left. Or it is unknown or stopped.
+    /// One that abstains, or knows none of the present members, can't learn that: use [`force_remove`](GroupNode::force_remove).
     pub async fn remove(&self, id: GroupId) -> Result<(), CallError> {
         let may_pass = |error: &CallError| matches!(error, CallError::Group(GroupError::StillMember(_)));
         let remove = || {

@@ -1,6 +1,6 @@
 //! The directory of a log that many groups share. Any thread of a pool may write any of its files.
 
-use std::fs::DirBuilder;
+use std::fs::{DirBuilder, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
@@ -25,7 +25,7 @@ impl Files {
     pub fn open(path: &Path, faults: Faults) -> Result<Files, DirectoryError> {
         let made = match DirBuilder::new().mode(0o700).create(path) {
             Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
-            Ok(()) | Err(_) => crate::directory::sync_parent(path),
+            Ok(()) | Err(_) => File::open(path.join("..")).and_then(|parent| parent.sync_all()),
         };
         made.map_err(|error| failed(path, "create", error))?;
         let unopened = |error| failed(path, "open", error);
