@@ -3,8 +3,8 @@
 use alloc::boxed::Box;
 use alloc::format;
 
-use raft_core::replica::StateMachine;
-use raft_core::{Instant, LoadRequest, Loaded, LogId, Wanted};
+use raft_core::replica::{Replica, StateMachine};
+use raft_core::{Index, Instant, LoadRequest, Loaded, LogId, Wanted};
 
 use super::Groups;
 use super::group::{Group, Running};
@@ -145,7 +145,7 @@ impl<S: StateMachine> Group<S> {
         else {
             return;
         };
-        let room = node.memory.room(Use::Replication, self.held);
+        let room = node.memory.room(use_of_load(&running.replica, *from), self.held);
         let first = term_starts.first().map(|start| LogId { term: start.term, index: *from });
         let Some(reading) =
             first.and_then(|first| node.log.plan_load(self.slot, first, *through, room.min(*bytes_max)))
@@ -166,7 +166,8 @@ impl<S: StateMachine> Group<S> {
 
     fn handle_loaded(&mut self, node: &mut Node<S>, request: LoadRequest, reading: &Reading) {
         let Wanted::Entries { from, through, bytes_max, .. } = request.wanted else { return };
-        let room = node.memory.room(Use::Replication, self.held);
+        let room =
+            self.replica().map_or(0, |replica| node.memory.room(use_of_load(replica, from), self.held));
         let entries = reading.entries(from, through, bytes_max.min(room));
         if let Some((file, what)) = &reading.refused {
             self.stop(node, Stop::Failed(format!("{file} can't be read: {what}")));
@@ -176,4 +177,9 @@ impl<S: StateMachine> Group<S> {
             running.replica.handle_read_back(node.now, request, Loaded::Entries(entries));
         }
     }
+}
+
+/// Entries that a stuck state machine may keep for ever must leave room for the appends of the other groups.
+fn use_of_load<S: StateMachine>(replica: &Replica<S>, from: Index) -> Use {
+    if from <= replica.applied() { Use::Replication } else { Use::Forward }
 }

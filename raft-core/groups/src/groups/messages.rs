@@ -96,7 +96,10 @@ impl<S: StateMachine> Group<S> {
     fn has_room(&mut self, node: &mut Node<S>, message: &Message) -> bool {
         match message {
             Message::Append(m) => {
-                node.memory.take(Use::Replication, &mut self.held, m.entries.iter().map(Entry::size).sum())
+                // What a stuck state machine gets may stay for ever.
+                let is_stuck = self.replica().is_some_and(|replica| replica.apply_wait() > node.timeout());
+                let what = if is_stuck { Use::Forward } else { Use::Replication };
+                node.memory.take(what, &mut self.held, m.entries.iter().map(Entry::size).sum())
             }
             Message::Forward(m) => node.memory.take(Use::Forward, &mut self.held, m.command.len() as u64),
             Message::SnapshotChunk(m) => {
