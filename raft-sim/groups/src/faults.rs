@@ -84,7 +84,8 @@ impl Faults {
         match dice.pick(&self.kinds) {
             Kind::Crash => cluster.crash(node, end),
             Kind::Fuse => {
-                let work = dice.pick(&[Work::Batch, Work::Batch, Work::Job, Work::Recovery]);
+                let work =
+                    dice.pick(&[Work::Batch, Work::Batch, Work::Collection, Work::Job, Work::Recovery]);
                 let mishap = dice.pick(&[end, Mishap::PowerLoss, Mishap::Error]);
                 cluster.machines[node].disk.fuse = Some(Fuse { work, after: dice.below(16), mishap });
                 if work == Work::Recovery {

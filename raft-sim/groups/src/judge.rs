@@ -124,7 +124,7 @@ impl Judge {
                         envelope.from.id
                     )
                 });
-                group.oracles.delivered(node, envelope);
+                group.oracles.shared_delivered(node, envelope);
                 if let (Message::SnapshotChunk(_), Some(seat)) = (&envelope.message, &mut group.seats[node]) {
                     seat.chunks[0] = Some(env.now);
                 }
@@ -149,10 +149,10 @@ impl Judge {
             }
         } else if let Event::Stopped(why) = event {
             env.count("seen: a replica stops");
-            let has_cause = match **why {
-                Stop::Replica(StopReason::Differs { .. }) => group.diverges,
-                Stop::Replica(StopReason::Contradicted { .. }) => false,
-                _ => seat.may_stop || is_hit,
+            let has_cause = if let Stop::Replica(StopReason::Differs { .. }) = **why {
+                group.diverges
+            } else {
+                (seat.may_stop || is_hit) && !matches!(**why, Stop::Replica(StopReason::Contradicted { .. }))
             };
             seat.phase = if seat.phase == Phase::Removing { seat.phase } else { Phase::Stopped };
             group.demand(env, has_cause, "stopped", node, || format!("stops without a fault: {why}"));

@@ -155,8 +155,9 @@ impl Operator {
                 (Some(_) | None, _) => {}
             }
         }
-        if let Some(leader) =
-            cluster.leader(group).filter(|_| instead_of.is_some() && target.voters.len() == wanted.len())
+        if let Some(leader) = cluster
+            .leader(group)
+            .filter(|_| !target.voters.iter().eq(members) && target.voters.len() == wanted.len())
             && let Some(Ok(_)) = cluster.call(leader, |groups, now| groups.change_membership(now, id, target))
         {
             note(cluster, group, leader, "operator: changes the members");

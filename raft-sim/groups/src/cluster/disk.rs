@@ -18,6 +18,7 @@ pub(crate) struct Disk {
     pub(crate) has_lost_file: bool,
     /// An operation of this process has failed, and so do all later ones.
     pub(super) has_failed: bool,
+    has_removed_segment: bool,
 }
 
 /// A mishap that strikes after so many operations of one kind of work.
@@ -31,6 +32,8 @@ pub(crate) struct Fuse {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Work {
     Batch,
+    /// The write to the log that follows the removal of a segment.
+    Collection,
     Job,
     Recovery,
 }
@@ -54,7 +57,13 @@ impl Disk {
         if self.has_failed {
             return Err(Mishap::Error);
         }
-        if let Some(fuse) = self.fuse.take_if(|fuse| fuse.work == work && fuse.after == 0) {
+        let follows_removal =
+            self.has_removed_segment && matches!(op, DiskOp::Write { file, .. } if file.starts_with("log-"));
+        self.has_removed_segment = matches!(op, DiskOp::Remove { file } if file.starts_with("log-"));
+        let strikes = |fuse: &mut Fuse| {
+            (fuse.work == work && fuse.after == 0) || (fuse.work == Work::Collection && follows_removal)
+        };
+        if let Some(fuse) = self.fuse.take_if(strikes) {
             self.interrupt(env, node, fuse, op);
             return Err(fuse.mishap);
         }
@@ -76,6 +85,7 @@ impl Disk {
             node,
             match fuse.work {
                 Work::Batch => "fault: a batch is interrupted",
+                Work::Collection => "fault: a batch is interrupted after a removal",
                 Work::Job => "fault: a job is interrupted",
                 Work::Recovery => "fault: a recovery is interrupted",
             },

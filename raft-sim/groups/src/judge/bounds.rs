@@ -54,7 +54,14 @@ impl Judge {
     /// What holds once a node has come to rest.
     pub(crate) fn check_files(&self, env: &mut Env, node: usize, disk: &VirtualDisk, options: &Options) {
         let medium = &self.disks[node].medium;
-        let segments = disk.names().filter(|file| file.starts_with("log-"));
+        // A damaged segment stays while it may have what a sole voter has lost.
+        let is_kept = |file: &str| {
+            self.disks[node].damaged.contains(file)
+                && medium.rows.values().any(|row| {
+                    !row.knowledge.has_other_voters && !self.groups[row.group].has_majority(&|_| true)
+                })
+        };
+        let segments = disk.names().filter(|file| file.starts_with("log-") && !is_kept(file));
         let (bytes, live) = (
             segments.filter_map(|file| disk.read(file)).map(|bytes| bytes.len() as u64).sum::<u64>(),
             medium.live_bytes(),

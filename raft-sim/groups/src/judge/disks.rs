@@ -1,6 +1,6 @@
 //! The rules about what is durable: at each batch, at each start, and after damage.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::Member;
 use raft_core::journal::View;
@@ -26,6 +26,10 @@ pub(crate) struct DiskRecord {
     pub(crate) hit_tables: [bool; 2],
     /// One of them has lost a sector, and looks as if that was never written.
     has_blank_table: bool,
+    /// All files that damage has changed.
+    pub(super) damaged: BTreeSet<String>,
+    /// By file and sector: the bytes before any damage since the last recovery. Two faults together may take more than each alone.
+    originals: BTreeMap<String, BTreeMap<usize, Vec<u8>>>,
     /// When the tail has lost heads of which nobody knows the groups. Until the next recovery, new replicas are among them.
     pub(super) all_hit: Option<u64>,
     /// The replicas that the last recovery has found, unless a rollback was found since.
@@ -106,7 +110,7 @@ impl Judge {
             self.replaced(env, node, Some(DiskRecord { medium: medium.clone(), ..DiskRecord::default() }));
         }
         let record = &mut self.disks[node];
-        (record.has_blank_table, record.all_hit) = (false, None);
+        (record.has_blank_table, record.all_hit, record.originals) = Default::default();
         (record.medium, record.recovered, record.hit_tables) = (medium, env.now, [false; 2]);
         record.trusted = record.medium.rows.values().map(|row| row.identity.member).collect();
         if let Some(row) = record
@@ -177,7 +181,16 @@ impl Judge {
         disk.has_blank_table |= was_synced
             && file.starts_with("table-")
             && sectors.any(|(old, new)| old != new && new == [0; SECTOR]);
-        let harm = disk.medium.harm(file, before, after);
+        let (originals, mut whole) = (disk.originals.entry(file.into()).or_default(), before.to_vec());
+        for (number, sector) in whole.chunks_mut(SECTOR).enumerate() {
+            if let Some(original) = originals.get(&number) {
+                sector.copy_from_slice(original);
+            } else if after.and_then(|after| after.chunks(SECTOR).nth(number)) != Some(sector) {
+                originals.insert(number, sector.to_vec());
+            }
+        }
+        disk.damaged.insert(file.into());
+        let harm = disk.medium.harm(file, &whole, after);
         disk.all_hit = harm.hits_all.then_some(env.now).or(disk.all_hit);
         for group in &mut self.groups {
             let Some(seat) = &mut group.seats[node] else { continue };

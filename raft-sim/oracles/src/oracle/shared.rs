@@ -1,5 +1,6 @@
 //! A member whose log is a part of one that many groups share. The caller reads the medium; the rules are those of `syncs.rs`.
 
+use raft_core::message::{Envelope, Message};
 use raft_core::shared::SharedStart;
 use raft_core::snapshot::{Discard, SnapshotMeta};
 use raft_core::{Boot, Configuration, Entry, HardState, Index, LogId, Term};
@@ -88,6 +89,16 @@ impl Oracles {
         let image = Image { hard, log: on_medium, snapshot: medium.snapshot.cloned(), ..Image::default() };
         self.models[place].rotted = is_hit;
         self.recovered_as(node, Recovered { member, boot, state, base, log, last, snapshot }, image)
+    }
+
+    /// As `delivered`. A rollback forgets the votes that nobody has heard, but here one may still be on its way.
+    pub fn shared_delivered(&mut self, node: usize, envelope: &Envelope) {
+        if let Message::VoteAnswer(answer) = &envelope.message
+            && answer.decision.is_granted()
+        {
+            self.ghost.term_mut(answer.term).votes.entry(envelope.from).or_insert(envelope.to);
+        }
+        self.delivered(node, envelope);
     }
 
     /// A store or a snapshot has given a member the state after this entry. A store may be ahead of a damaged log.
