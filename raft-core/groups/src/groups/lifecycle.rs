@@ -171,6 +171,8 @@ impl<S: StateMachine> Group<S> {
 
     /// The turn of a replica that does not run.
     pub(super) fn go_on(&mut self, node: &mut Node<S>) {
+        // A snapshot that was under way at its end has kept this turn, which never expires.
+        node.writing.end_if(self.seat.group, || self.pending == 0);
         match self.phase {
             _ if self.pending > 0 => {}
             Phase::Waiting { is_urgent } if is_urgent || node.waking.take(node.now, self.seat.group) => {
