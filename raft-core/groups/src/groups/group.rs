@@ -39,7 +39,7 @@ pub(super) struct Group<S: StateMachine> {
     /// It is in the line for a batch.
     pub(super) is_writer: bool,
     is_ready: bool,
-    /// Its events wait for its turn: among thousands of replicas, most time goes to fetching one into the cache.
+
     pub(super) inbox: Inbox,
     pub(super) is_leader: bool,
     pub(super) timer: Option<Instant>,

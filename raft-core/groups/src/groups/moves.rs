@@ -1,5 +1,7 @@
 //! Replicas that enter and leave their groups. A newcomer asks the leader, wherever that is, until it sees itself as a voter.
 
+use alloc::boxed::Box;
+
 use raft_core::replica::StateMachine;
 use raft_core::{
     ChangeId, Configuration, Instant, Member, MemberSet, MembershipRefused, NodeId, Raft, Refused, Span,
@@ -20,11 +22,11 @@ const SEARCH_TIMEOUTS: [u64; 2] = [3, 48];
 
 #[derive(Default)]
 pub(super) struct Moves {
-    wish: Option<Wish>,
+    wish: Option<Box<Wish>>,
     /// Until it has a leader: when it tells all nodes so, and the wait before. Damage may have taken all that it knew of the members.
     search: Option<(Instant, Span)>,
     /// At a leader: a request that it tries until this time. A quiet leader takes no voter away before the others have answered.
-    request: Option<(Member, Option<NodeId>, Instant)>,
+    request: Option<Box<(Member, Option<NodeId>, Instant)>>,
     /// At a leader: the last change that it has begun for a newcomer.
     change: Option<(Member, ChangeId)>,
     /// When that newcomer last asked.
@@ -49,6 +51,8 @@ impl<S: StateMachine> Groups<S> {
     ///
     /// So a group moves by [`join`](Groups::join) and `enter` at the new node, and [`remove`](Groups::remove) at the old one.
     ///
+    /// In rare cases a replica that has not learnt of an earlier removal says `Entered`, and then [`Event::Left`]: call it again.
+    ///
     /// # Errors
     /// The replica is unknown, removed or stopped. It may be starting.
     pub fn enter(
@@ -62,12 +66,12 @@ impl<S: StateMachine> Groups<S> {
             Err(error) => return Err(error),
         }
         let (group, node) = self.find(now, group)?;
-        group.moves.wish = Some(Wish {
+        group.moves.wish = Some(Box::new(Wish {
             instead_of,
             heard: MemberSet::default(),
             ask_at: node.now,
             wait: node.options.replica.raft.heartbeat_interval,
-        });
+        }));
         Ok(())
     }
 }
@@ -96,7 +100,7 @@ impl Moves {
         }
         let (id, me) = (raft.identity().cluster, raft.identity().member);
         self.was_member = self.was_member || raft.was_member();
-        let is_met = |wish: &mut Wish| {
+        let is_met = |wish: &mut Box<Wish>| {
             let has_majority =
                 || raft.configuration().is_quorum(|member| member == me || wish.heard.contains(member));
             raft.leader()
@@ -132,11 +136,10 @@ impl<S: StateMachine> Group<S> {
 
     /// After a refusal, the newcomer asks again.
     pub(super) fn try_request(&mut self, now: Instant) {
-        let (Some(request @ (from, instead_of, until)), Some(running)) =
-            (self.moves.request.take(), self.phase.running())
-        else {
+        let (Some(request), Some(running)) = (self.moves.request.take(), self.phase.running()) else {
             return;
         };
+        let (from, instead_of, until) = *request;
         let Some(target) = target(running.replica.raft().configuration(), from, instead_of) else { return };
         match running.replica.change_membership(now, target) {
             Ok(change) => (self.moves.change, self.moves.asked) = (Some((from, change)), now),
@@ -168,7 +171,7 @@ impl<S: StateMachine> Group<S> {
                     }
                     Some(_) | None => {}
                 }
-                moves.request = Some((from, instead_of, now.plus(node.timeout())));
+                moves.request = Some(Box::new((from, instead_of, now.plus(node.timeout()))));
                 self.try_request(now);
             }
             Note::Leaderless if replica.raft().configuration().names(from) => replica.wake(now),
