@@ -21,12 +21,15 @@ pub struct GroupsConfig {
     pub directory: PathBuf,
     /// The time limits of that directory's disk. `reserve_bytes` has no effect: a full disk stops the node.
     pub disk: DiskConfig,
-    /// Threads that apply commands and answer queries. A state machine that does not return keeps one.
+    /// Threads that apply commands and answer queries.
     pub apply_threads: usize,
     /// Threads that start and remove replicas, and write and restore snapshots.
     pub file_threads: usize,
     /// Threads that read entries and pieces of snapshots.
     pub read_threads: usize,
+    /// So many of the apply threads can be replaced at a time, and as many of the file threads. That happens to one whose job takes more than
+    /// an election timeout while others wait. It ends with that job.
+    pub spare_threads: usize,
 }
 
 impl GroupsConfig {
@@ -37,7 +40,16 @@ impl GroupsConfig {
         options.replica.raft.election_timeout = root.replica.raft.election_timeout;
         options.replica.raft.heartbeat_interval = root.replica.raft.heartbeat_interval;
         let (directory, disk) = (root.directory.join("groups"), DiskConfig::default());
-        GroupsConfig { root, options, directory, disk, apply_threads: 4, file_threads: 4, read_threads: 2 }
+        GroupsConfig {
+            root,
+            options,
+            directory,
+            disk,
+            apply_threads: 4,
+            file_threads: 4,
+            read_threads: 2,
+            spare_threads: 64,
+        }
     }
 
     /// Checks the settings.
@@ -53,6 +65,7 @@ impl GroupsConfig {
             pool(&self.apply_threads, "apply_threads"),
             pool(&self.file_threads, "file_threads"),
             pool(&self.read_threads, "read_threads"),
+            (self.spare_threads <= POOL_THREADS_MAX, "spare_threads", "must be at most 256"),
             (self.disk.stop_after > self.disk.warn_after, "stop_after", "must be above warn_after"),
             (self.directory != self.root.directory, "directory", "must be another one than that of the root"),
             (

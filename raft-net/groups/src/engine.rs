@@ -25,6 +25,7 @@ pub(crate) use self::waiters::{Awaited, Waiters};
 use crate::config::{GroupsConfig, duration, span};
 use crate::input::Input;
 use crate::node::NodeFigures;
+use crate::pulse::Pulse;
 use crate::states::Machine;
 use crate::threads::Threads;
 use crate::transport::{Datagrams, News, Outlet};
@@ -46,6 +47,11 @@ pub(crate) struct Engine<S: Machine> {
     /// Batches and jobs on other threads.
     under_way: usize,
     watchdog: Watchdog,
+    /// When it next looks for stuck threads.
+    look_at: Instant,
+    /// The two reasons to lead no group: a caller wants that, or no thread is left for jobs.
+    is_draining: bool,
+    is_held_up: bool,
     election_timeout: Span,
     stop_after: Duration,
     /// It takes no datagram and no tick any more.
@@ -60,6 +66,7 @@ pub(crate) struct Ends<S: Machine> {
     pub(crate) room: Arc<Semaphore>,
     pub(crate) events: broadcast::Sender<(GroupId, Event)>,
     pub(crate) outlet: Outlet,
+    pub(crate) pulse: Arc<Pulse>,
 }
 
 impl<S: Machine> Engine<S> {
@@ -79,6 +86,9 @@ impl<S: Machine> Engine<S> {
             ends,
             threads,
             under_way: 0,
+            look_at: Instant(0),
+            is_draining: false,
+            is_held_up: false,
             watchdog: Watchdog::new(&raft_net::shared::limits(&config.disk)),
             election_timeout: config.options.replica.raft.election_timeout,
             stop_after: config.disk.stop_after,
@@ -92,9 +102,16 @@ impl<S: Machine> Engine<S> {
         (self.clock)()
     }
 
+    pub(crate) fn drain(&mut self, is_draining: bool) {
+        self.is_draining = is_draining;
+        self.groups.drain(is_draining || self.is_held_up);
+    }
+
     /// Returns when the node has stopped, and its directory and its stores are free.
     pub(crate) fn run(mut self) -> StopReason {
         let served = catch_unwind(AssertUnwindSafe(|| self.serve()));
+        // To close thousands of stores may take any time.
+        self.ends.pulse.end();
         let reason = served.ok().and(self.reason.take()).unwrap_or(StopReason::Broken);
         tracing::info!(%reason, "the groups stop");
         let hangs = matches!(reason, StopReason::DiskStalled(_)) || (self.is_closing && self.under_way > 0);
@@ -137,8 +154,10 @@ impl<S: Machine> Engine<S> {
             let ticks = self.callers.next_tick().into_iter().chain([self.groups.next_tick()]);
             let wake = ticks
                 .filter(|_| !self.is_closing)
-                .fold(deadline.min(self.watchdog.next_look()), Instant::min);
+                .fold(deadline.min(self.watchdog.next_look()).min(self.look_at), Instant::min);
+            self.ends.pulse.end();
             let mut first = self.ends.inputs.recv_timeout(duration(wake.since(self.now()))).ok();
+            self.ends.pulse.begin();
             for _ in 0..INPUTS_MAX {
                 let Some(input) = first.take().or_else(|| self.ends.inputs.try_recv().ok()) else { break };
                 self.handle_input(input);
@@ -166,6 +185,7 @@ impl<S: Machine> Engine<S> {
             }
             Input::JobDone(job) => {
                 self.under_way -= 1;
+                self.threads.note_done(&job);
                 self.groups.handle_job(now, job);
             }
             Input::DiskFailed(what) => self.fail(StopReason::DiskFailed(what)),
@@ -176,18 +196,34 @@ impl<S: Machine> Engine<S> {
     fn fail(&mut self, reason: StopReason) {
         if !self.groups.has_failed() {
             self.reason = Some(reason);
+            // This closes all stores.
+            self.ends.pulse.end();
             self.groups.handle_disk_failed(self.now());
         }
     }
 
-    fn end_round(&mut self) {
-        let now = self.now();
+    fn watch_threads(&mut self, now: Instant) {
         let mut warn =
             |_, lasts: Span| tracing::warn!(ms = lasts.0 / 1_000, "the disk of the groups is slow");
         if self.watchdog.next_look() <= now && self.watchdog.look(now, &self.threads.operations(), &mut warn)
         {
             self.fail(StopReason::DiskStalled(self.stop_after));
         }
+        if self.look_at <= now {
+            self.look_at = now.plus(self.election_timeout);
+            let was_held_up = std::mem::replace(&mut self.is_held_up, self.threads.replace_stuck());
+            if self.is_held_up && !was_held_up {
+                tracing::error!(
+                    "state machines keep all threads of a pool; the node hands its groups over until one returns"
+                );
+            }
+            self.drain(self.is_draining);
+        }
+    }
+
+    fn end_round(&mut self) {
+        let now = self.now();
+        self.watch_threads(now);
         if self.is_closing {
             self.groups.seal();
         } else {

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use raft_core::replica::erased::{AnyQuery, Erased};
 use raft_core::replica::store::StoreError;
-use raft_core::replica::{Applier, Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
+use raft_core::replica::{Applier, Backup, Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
 use raft_core::{
-    ChangeId, ChangeOutcome, Configuration, Instant, LogId, MembershipRefused, NodeId, Refused, Status,
-    Target,
+    ChangeId, ChangeOutcome, Configuration, Index, Instant, LogId, MembershipRefused, NodeId, Refused,
+    Status, Target,
 };
 use raft_groups::{Event, GroupError, GroupId, Groups, Stop};
 use raft_net::Consistency;
@@ -121,7 +121,7 @@ impl<S: Machine> Group<S> {
                 let ask = Ask::Query(AnyQuery::new::<S>(query));
                 Ok(self.call_as_client(ask, Effect::None, Caller::Query).await?.open())
             }
-            Consistency::Stale => self.inspect(move |applier| applier.query(query)).await,
+            Consistency::Stale => self.inspect(check_member, move |applier| applier.query(query)).await,
         }
     }
 
@@ -145,13 +145,18 @@ impl<S: Machine> Group<S> {
         &self,
         edit: impl Fn(&Configuration) -> Target + Send + Sync + 'static,
     ) -> Result<ChangeOutcome, CallError> {
-        let (id, edit) = (self.id, Arc::new(edit));
-        let change = || {
-            let edit = Arc::clone(&edit);
-            self.handle.await_event(Duration::MAX, move |groups, now| {
-                let target = edit(groups.replica(id)?.raft().configuration());
+        let id = self.id;
+        let change = || async {
+            // Not in the event loop, where a panic or a wait in `edit` would hit all groups.
+            let seen = self.status().await?.configuration;
+            let target = edit(&seen);
+            let ended = self.handle.await_event(Duration::MAX, move |groups, now| {
+                if *groups.replica(id)?.raft().configuration() != seen {
+                    return Err(GroupError::Refused(Refused::Membership(MembershipRefused::NotReady)));
+                }
                 Ok((id, Awaited::Change(groups.change_membership(now, id, target)?)))
-            })
+            });
+            ended.await
         };
         let may_pass = |error: &CallError| {
             matches!(
@@ -214,9 +219,24 @@ impl<S: Machine> Group<S> {
 
     async fn save(&self, place: Place, consistency: Consistency) -> Result<LogId, BackupError> {
         let taken_at = since_1970();
-        self.catch_up(consistency).await.map_err(BackupError::Call)?;
-        let backup = self.inspect(Applier::backup).await.map_err(BackupError::Call)?;
-        save(backup, taken_at, place).await.map_err(BackupError::Write)
+        let frozen = self.repeat_in_time(|| self.freeze(consistency)).await;
+        save(frozen.map_err(BackupError::Call)?, taken_at, place).await.map_err(BackupError::Write)
+    }
+
+    /// Fails with `Starting` if the replica has started meanwhile: then its state may be older than the one that has caught up.
+    async fn freeze(&self, consistency: Consistency) -> Result<Backup<S::Image>, CallError> {
+        let (id, (reply, mut started)) = (self.id, oneshot::channel());
+        let watched = self.handle.call(Effect::None, move |engine| match engine.groups.replica(id) {
+            Ok(_) | Err(GroupError::Starting(_)) => {
+                engine.waiters.insert(id, Awaited::Started, reply);
+                Ok(())
+            }
+            Err(error) => Err(error),
+        });
+        watched.await?;
+        self.catch_up(consistency).await?;
+        let backup = self.inspect(|_, _| Ok(()), Applier::backup).await?;
+        if started.try_recv().is_ok() { Err(GroupError::Starting(id).into()) } else { Ok(backup) }
     }
 
     /// Waits until the state has an entry that is later than the call, or all that this node knows to be committed.
@@ -228,7 +248,9 @@ impl<S: Machine> Group<S> {
         }
         let known = repeat(self.timeout, may_pass, || self.status()).await?.raft;
         let check = || async {
-            let is_applied = self.status().await?.raft.applied >= known.commit.min(known.durable);
+            // A newcomer knows of no entry, and its empty state is no backup.
+            let is_applied =
+                self.status().await?.raft.applied >= known.commit.min(known.durable).max(Index(1));
             is_applied.then_some(()).ok_or(CallError::Refused(Refused::TimedOut))
         };
         repeat(self.timeout, may_pass, check).await
@@ -261,16 +283,19 @@ impl<S: Machine> Group<S> {
         })
     }
 
-    /// Calls `read` between two batches of commands.
+    /// Calls `read` between two batches of commands, if the replica passes the `check`.
     async fn inspect<T: Send + 'static>(
         &self,
+        check: fn(&Groups<S>, GroupId) -> Result<(), CallError>,
         read: impl FnOnce(&mut Applier<S>) -> Result<T, StoreError> + Clone + Send + 'static,
     ) -> Result<T, CallError> {
         let id = self.id;
         let inspect = move || {
             let (read, (reply, answer)) = (read.clone(), oneshot::channel());
-            let asked = self.handle.call(Effect::None, move |engine| {
-                engine.groups.inspect(engine.now(), id, |applier| _ = reply.send(read(applier)))
+            let asked = self.handle.ask(self.timeout, Effect::None, move |engine, taken| {
+                let read = |applier: &mut Applier<S>| _ = reply.send(read(applier));
+                let checked = check(&engine.groups, id);
+                let _ = taken.send(checked.and_then(|()| Ok(engine.groups.inspect(engine.now(), id, read)?)));
             });
             async move {
                 asked.await?;
@@ -279,7 +304,15 @@ impl<S: Machine> Group<S> {
                 Ok(result.map_err(|error| GroupError::Stopped(id, Box::new(Stop::Replica(error.into()))))?)
             }
         };
-        let answered = timeout(self.timeout, repeat(self.timeout, |_| false, inspect)).await;
+        self.repeat_in_time(inspect).await
+    }
+
+    /// Makes a call without an effect again while the replica starts, and gives it up when the time is over.
+    async fn repeat_in_time<T, F: Future<Output = Result<T, CallError>>>(
+        &self,
+        call: impl FnMut() -> F,
+    ) -> Result<T, CallError> {
+        let answered = timeout(self.timeout, repeat(self.timeout, |_| false, call)).await;
         answered.unwrap_or(Err(CallError::Refused(Refused::TimedOut)))
     }
 }

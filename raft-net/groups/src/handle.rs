@@ -51,6 +51,17 @@ impl<S: Machine> Handle<S> {
         duration(self.raft.election_timeout).saturating_mul(count)
     }
 
+    /// The time that a new replica gets.
+    pub(crate) fn catch_up_timeout(&self) -> Duration {
+        duration(self.raft.catch_up_timeout)
+    }
+
+    pub(crate) async fn until_stopped(&self) -> StopReason {
+        let mut stopped = self.stopped.clone();
+        let reason = stopped.wait_for(Option::is_some).await;
+        reason.ok().and_then(|reason| reason.clone()).unwrap_or(StopReason::Broken)
+    }
+
     /// Has the event loop call `request`, and waits for the reply.
     pub(crate) fn ask<T: Send + 'static>(
         &self,
@@ -105,7 +116,8 @@ impl<S: Machine> Handle<S> {
         + Send
         + 'static,
     ) -> impl Future<Output = Result<(GroupId, Event), CallError>> + Send {
-        self.ask(limit, Effect::Possible, |engine, reply| {
+        let (reply, answer) = oneshot::channel();
+        let request = |engine: &mut Engine<S>| {
             // An event from before the call must not end it.
             engine.perform_actions();
             let now = engine.now();
@@ -113,7 +125,22 @@ impl<S: Machine> Handle<S> {
                 Ok((group, awaited)) => engine.waiters.insert(group, awaited, reply),
                 Err(error) => _ = reply.send(Err(error.into())),
             }
-        })
+        };
+        self.exchange_until_stopped(limit, Box::new(request), answer)
+    }
+
+    /// For a long wait: an event loop that hangs drops no reply.
+    async fn exchange_until_stopped<T>(
+        &self,
+        limit: Duration,
+        request: Request<S>,
+        answer: oneshot::Receiver<Result<T, CallError>>,
+    ) -> Result<T, CallError> {
+        tokio::select! {
+            biased;
+            result = self.exchange(limit, Effect::Possible, request, answer) => result,
+            _ = self.until_stopped() => Err(CallError::UnknownOutcome),
+        }
     }
 }
 

@@ -22,6 +22,7 @@ mod group;
 mod handle;
 mod input;
 mod node;
+mod pulse;
 mod start;
 mod states;
 mod threads;

@@ -91,12 +91,13 @@ impl<S: Machine> GroupNode<S> {
     /// Calls of `found` and [`enter`](GroupNode::enter) run [`wakes_max`](crate::Options::wakes_max) at a time. The others wait.
     ///
     /// # Errors
-    /// [`GroupError::TooManyGroups`], or its state can't be opened. After an unknown outcome, look for the tag in [`list`](GroupNode::list).
+    /// [`GroupError::TooManyGroups`], or its state can't be opened: then the replica stays, stopped. The outcome is unknown after
+    /// `catch_up_timeout`: look for the tag in [`list`](GroupNode::list).
     pub async fn found(&self, tag: u64) -> Result<Group<S>, CallError> {
         let _turn = self.0.turns.acquire().await;
-        let founded = self
-            .0
-            .await_event(Duration::MAX, move |groups, now| Ok((groups.found(now, tag)?, Awaited::Started)));
+        let founded = self.0.await_event(self.0.catch_up_timeout(), move |groups, now| {
+            Ok((groups.found(now, tag)?, Awaited::Started))
+        });
         Ok(self.group(founded.await?.0))
     }
 
@@ -107,7 +108,7 @@ impl<S: Machine> GroupNode<S> {
     /// [`GroupError::Exists`], [`GroupError::Removing`] or [`GroupError::TooManyGroups`], or its state can't be opened.
     pub async fn join(&self, id: GroupId, tag: u64) -> Result<Member, CallError> {
         self.0
-            .await_event(Duration::MAX, move |groups, now| {
+            .await_event(self.0.catch_up_timeout(), move |groups, now| {
                 groups.join(now, id, tag).map(|()| (id, Awaited::Started))
             })
             .await?;
@@ -139,7 +140,7 @@ impl<S: Machine> GroupNode<S> {
                 return result.map(|_| group);
             }
             let is_led = group.status().await.is_ok_and(|status| status.raft.leader.is_some());
-            if !is_led || began.elapsed() >= duration(self.0.raft.catch_up_timeout) {
+            if !is_led || began.elapsed() >= self.0.catch_up_timeout() {
                 return Err(CallError::NotEntered(id));
             }
         }
@@ -214,7 +215,7 @@ impl<S: Machine> GroupNode<S> {
 
     async fn set_draining(&self, is_draining: bool) -> Result<(), CallError> {
         let set = self.0.call(Effect::Possible, move |engine| {
-            engine.groups.drain(is_draining);
+            engine.drain(is_draining);
             Ok(())
         });
         set.await
@@ -253,9 +254,7 @@ impl<S: Machine> GroupNode<S> {
 
     /// Waits until the groups and the root have stopped, and returns the reason.
     pub async fn stopped(&self) -> StopReason {
-        let mut stopped = self.0.stopped.clone();
-        let reason = stopped.wait_for(Option::is_some).await;
-        reason.ok().and_then(|reason| reason.clone()).unwrap_or(StopReason::Broken)
+        self.0.until_stopped().await
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use raft_core::{Instant, Member};
 use raft_groups::Recovery;
@@ -17,9 +18,13 @@ use crate::error::StartError;
 use crate::events::{EVENTS_MAX, Events};
 use crate::handle::Handle;
 use crate::input::Input;
+use crate::pulse::Pulse;
 use crate::states::{Machine, States};
 use crate::threads::{Threads, spawn};
 use crate::transport::share;
+
+/// An event loop hangs if so many looks in a row find it in one round. A pause of the whole process counts as one.
+const LOOKS: u32 = 8;
 
 pub(crate) async fn start<S: Machine, R: Machine>(
     mut config: GroupsConfig,
@@ -45,12 +50,22 @@ pub(crate) async fn start<S: Machine, R: Machine>(
         last_client: AtomicU64::new(0),
         raft: config.options.replica.raft.clone(),
     };
+    let pulse = Arc::<Pulse>::default();
+    let hangs =
+        until_it_hangs(Arc::clone(&pulse), config.disk.stop_after.max(handle.election_timeouts(LOOKS)));
     let (ends, owner) =
-        (Ends { inputs, room: Arc::clone(&handle.room), events, outlet }, root.status().raft.member);
+        (Ends { inputs, room: Arc::clone(&handle.room), events, outlet, pulse }, root.status().raft.member);
     let launched = tokio::task::spawn_blocking(move || launch(&config, owner, &states, &sender, ends)).await;
     match launched.unwrap_or_else(|error| Err(StartError::system(format!("recovery died: {error}")))) {
         Ok(ended) => {
-            tokio::spawn(supervise(root.clone(), handle.inputs.clone(), ended, publish));
+            tokio::spawn(supervise(
+                root.clone(),
+                handle.inputs.clone(),
+                Arc::clone(&handle.room),
+                ended,
+                hangs,
+                publish,
+            ));
             Ok((handle, root))
         }
         Err(error) => {
@@ -98,16 +113,35 @@ fn recover(config: &GroupsConfig, owner: Member) -> Result<(Files, Recovery), St
 async fn supervise<S: Machine, R: Machine>(
     root: Node<R>,
     inputs: Sender<Input<S>>,
-    mut ended: oneshot::Receiver<StopReason>,
+    room: Arc<Semaphore>,
+    ended: oneshot::Receiver<StopReason>,
+    hangs: impl Future<Output = ()>,
     publish: watch::Sender<Option<StopReason>>,
 ) {
-    let reason = tokio::select! {
-        reason = &mut ended => reason,
-        reason = root.stopped() => {
-            let _ = inputs.send(Input::Stop(reason));
-            ended.await
-        }
+    let follow_root = async {
+        let _ = inputs.send(Input::Stop(root.stopped().await));
+        std::future::pending().await
     };
+    let reason = tokio::select! {
+        reason = ended => reason.unwrap_or(StopReason::Broken),
+        () = hangs => StopReason::Broken,
+        never = follow_root => never,
+    };
+    // A loop that hangs stops as soon as it comes back.
+    room.close();
+    let _ = inputs.send(Input::Stop(reason.clone()));
     root.shutdown().await;
-    publish.send_replace(Some(reason.unwrap_or(StopReason::Broken)));
+    publish.send_replace(Some(reason));
+}
+
+async fn until_it_hangs(pulse: Arc<Pulse>, limit: Duration) {
+    let (mut seen, mut looks) = (None, 0);
+    while looks < LOOKS {
+        tokio::time::sleep(limit / LOOKS).await;
+        looks = if pulse.stands_still(&mut seen) { looks + 1 } else { 0 };
+    }
+    tracing::error!(
+        ?limit,
+        "the event loop hangs, so the groups stop; a state machine that may block must not say IS_QUICK"
+    );
 }

@@ -1,6 +1,7 @@
 //! The calls of a node and of a group, while nothing fails.
 
 use std::fs::{self, File};
+use std::time::Duration;
 
 use raft_core::{ClusterId, Incarnation, Member};
 use raft_net::{
@@ -33,6 +34,7 @@ async fn a_group_moves_by_a_copy_and_all_survives_a_restart(over: Over) {
     until("node 2 learns that it has left", async || client.query(()).await == Err(CallError::Left(moved)))
         .await;
     assert_eq!(client.propose(0).await, Err(CallError::Left(moved)));
+    assert_eq!(nodes[1].group(moved).query((), Consistency::Stale).await, Err(CallError::Left(moved)));
     nodes[1].remove(moved).await.unwrap();
     assert_eq!(client.propose(0).await, Err(GroupError::Unknown(moved).into()));
     stop_all(&nodes).await;
@@ -80,6 +82,8 @@ async fn a_leader_adds_a_learner_cancels_a_change_and_hands_over() {
     group.client().propose(5).await.unwrap();
     let (id, first) = (group.id(), group.status().await.unwrap().raft.member);
     let second = nodes[1].join(id, 0).await.unwrap();
+    let newcomer = nodes[1].group(id).with_timeout(Duration::from_millis(50));
+    assert!(newcomer.back_up_to(std::io::sink(), Consistency::Stale).await.is_err(), "it has no state yet");
     let change = |target: Target| group.change_membership(move |_| target.clone());
     let with_learner = Target { learners: [second].into_iter().collect(), ..Target::of_voters([first]) };
     assert_eq!(change(with_learner.clone()).await, Ok(ChangeOutcome::Done));

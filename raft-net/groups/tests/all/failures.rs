@@ -1,13 +1,15 @@
 //! What ends one group, what ends the node, and what keeps it from starting.
 
 use std::fs;
+use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
-use raft_net::{StopReason, directory};
-use raft_net_groups::{CallError, GroupError, OpenError, StartError};
+use raft_net::{Consistency, Span, StopReason, directory};
+use raft_net_groups::{CallError, GroupError, OpenError, Seat, StartError};
 use raft_net_support::nodes::Cluster;
+use raft_net_support::waiting::until;
 
-use crate::site::{POISON, at, config, empty, found, launch, start_all, stop_all, tokens};
+use crate::site::{GATE, GATED, POISON, at, config, empty, found, launch, start_all, stop_all, tokens};
 
 #[tokio::test]
 async fn a_panic_in_the_event_loop_ends_only_its_group() {
@@ -19,6 +21,72 @@ async fn a_panic_in_the_event_loop_ends_only_its_group() {
     assert!(matches!(error, CallError::Group(GroupError::Stopped(..))), "{error}");
     assert!(error.to_string().contains("a poisoned token"), "{error}");
     assert_eq!(well.propose(1).await, Ok(0));
+
+    let group = nodes[0].found(2).await.unwrap();
+    let edited = tokio::spawn(async move { group.change_membership(|_| panic!("a wrong edit")).await }).await;
+    assert_eq!(well.propose(2).await, Ok(1));
+    assert!(edited.unwrap_err().is_panic());
+}
+
+#[tokio::test]
+async fn a_quick_machine_that_hangs_stops_the_node_and_ends_its_calls() {
+    let cluster = Cluster::initialised(1);
+    let mut config = config(&cluster, 1);
+    config.disk.stop_after = Duration::from_secs(2);
+    let (node, root) = launch(&cluster, config, empty).await.unwrap();
+    let group = node.found(0).await.unwrap();
+    group.client().propose(1).await.unwrap();
+    let hurried = group.with_timeout(Duration::from_millis(50));
+    assert_eq!(hurried.propose(GATED).await, Err(CallError::UnknownOutcome));
+    // Its own time limit is ten minutes.
+    assert!(node.found(1).await.is_err());
+    node.shutdown().await;
+    assert_eq!(node.stopped().await, StopReason::Broken);
+    assert_eq!(node.list().await, Err(CallError::Stopped));
+    assert!(root.status().stopped.is_some());
+    GATE.wait();
+}
+
+#[tokio::test]
+async fn a_state_that_does_not_open_holds_up_neither_its_caller_nor_other_groups() {
+    let (cluster, gate) = (Cluster::initialised(1), Arc::new(Barrier::new(2)));
+    let (mut config, waits) = (config(&cluster, 1), Arc::clone(&gate));
+    (config.file_threads, config.options.replica.raft.catch_up_timeout) = (1, Span::from_millis(200));
+    let states = move |seat: &Seat| {
+        if seat.tag == 0 {
+            waits.wait();
+        }
+        empty(seat)
+    };
+    let (node, _) = launch(&cluster, config, states).await.unwrap();
+    assert_eq!(node.found(0).await.unwrap_err(), CallError::UnknownOutcome);
+    let _ = node.found(1).await;
+    until("another group starts", async || node.figures().await.unwrap().replicas.running == 1).await;
+    gate.wait();
+}
+
+#[tokio::test]
+async fn a_backup_misses_nothing_if_its_replica_starts_again_meanwhile() {
+    let cluster = Cluster::initialised(1);
+    let config = config(&cluster, 1);
+    let faults = config.disk.faults.clone();
+    let (node, _) = launch(&cluster, config, empty).await.unwrap();
+    let group = at(&node, node.found(0).await.unwrap().id());
+    let client = group.client();
+    client.propose(1).await.unwrap();
+    let status = async || group.status().await.unwrap().raft;
+    let acknowledged = status().await.applied;
+
+    let mut backup = Box::pin(group.back_up_to(std::io::sink(), Consistency::Linearizable));
+    while status().await.last.index == acknowledged {
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        assert!(backup.as_mut().poll(&mut context).is_pending());
+    }
+    until("its entry is applied", async || status().await.applied > acknowledged).await;
+    faults.delay_syncs(Duration::from_millis(20));
+    group.restart().await.unwrap();
+    let last = backup.await.unwrap();
+    assert!(last.index >= acknowledged, "{last:?}");
 }
 
 #[tokio::test]

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
-use raft_net::NodeId;
 use raft_net::raft_redb::redb::{ReadTransaction, ReadableTable, TableDefinition, WriteTransaction};
 use raft_net::raft_redb::{Now, OnDisk, Redb, RedbMachine, StateTable, StoreError};
-use raft_net_groups::{CallError, GroupError, Seat, States};
+use raft_net::{Consistency, NodeId};
+use raft_net_groups::{CallError, Group, GroupError, Seat, States};
 use raft_net_support::nodes::Cluster;
 use raft_net_support::waiting::{eventually, until};
+use tokio::task::JoinHandle;
 
 use crate::site::{at, config, launch};
 
@@ -105,16 +106,13 @@ async fn a_store_moves_to_another_node_and_applies_nothing_again_after_a_shutdow
 async fn a_machine_that_hangs_or_panics_leaves_the_other_groups_and_the_pool_at_work() {
     let cluster = Cluster::initialised(1);
     let (stores, mut config) = (Stores::new(&cluster), config(&cluster, 1));
-    config.apply_threads = 2;
+    (config.apply_threads, config.spare_threads) = (1, 1);
     let (node, _) = launch(&cluster, config, stores.clone()).await.unwrap();
     let found = async || at(&node, node.found(0).await.unwrap().id());
     let (stuck, ill, well) = tokio::join!(found(), found(), found());
-    stores.1.waits_at.store(10, SeqCst);
     stores.1.panics_at.store(20, SeqCst);
 
-    let client = stuck.client();
-    let waiting = tokio::spawn(async move { client.propose(10).await });
-    until("it hangs", async || stores.1.applied.load(SeqCst) == 1).await;
+    let waiting = hang(&stuck, &stores).await;
     let hurried = stuck.with_timeout(Duration::from_millis(100)).client();
     assert!(matches!(hurried.query(()).await, Err(CallError::Refused(_))));
     assert_eq!(ill.client().propose(20).await, Err(CallError::UnknownOutcome));
@@ -127,4 +125,37 @@ async fn a_machine_that_hangs_or_panics_leaves_the_other_groups_and_the_pool_at_
     assert!(!waiting.is_finished());
     stores.1.waits_at.store(0, SeqCst);
     assert_eq!(waiting.await.unwrap(), Ok(10));
+
+    // The spare thread can be had again.
+    hang(&ill, &stores).await;
+    assert_eq!(well.client().propose(1).await, Ok(2));
+    stores.1.waits_at.store(0, SeqCst);
+}
+
+#[tokio::test]
+async fn a_node_without_a_free_thread_hands_its_groups_over_until_one_returns() {
+    let cluster = Cluster::initialised(2);
+    let (stores, mut scarce) = (Stores::new(&cluster), config(&cluster, 1));
+    (scarce.apply_threads, scarce.spare_threads, scarce.options.balances_leaders) = (1, 0, false);
+    let (node, _) = launch(&cluster, scarce, stores.clone()).await.unwrap();
+    let (other, _) = launch(&cluster, config(&cluster, 2), stores.clone()).await.unwrap();
+    let (stuck, well) = (node.found(0).await.unwrap(), node.found(1).await.unwrap());
+    other.enter(well.id(), 1, None).await.unwrap();
+    hang(&stuck, &stores).await;
+    assert!(
+        well.clone().with_timeout(Duration::from_millis(20)).query((), Consistency::Stale).await.is_err()
+    );
+    until("node 2 leads", async || other.figures().await.unwrap().replicas.leaders == 1).await;
+    assert_eq!(at(&other, well.id()).client().propose(1).await, Ok(1));
+    stores.1.waits_at.store(0, SeqCst);
+    until("node 1 takes leaders again", async || other.drain().await.is_ok()).await;
+}
+
+/// Returns when the group's machine waits.
+async fn hang(group: &Group<OnDisk<Redb<Sum>>>, stores: &Stores) -> JoinHandle<Result<u64, CallError>> {
+    let (client, before) = (group.client(), stores.1.applied.load(SeqCst));
+    stores.1.waits_at.store(10, SeqCst);
+    let waiting = tokio::spawn(async move { client.propose(10).await });
+    until("it hangs", async || stores.1.applied.load(SeqCst) > before).await;
+    waiting
 }

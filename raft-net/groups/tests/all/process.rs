@@ -253,8 +253,11 @@ fn threads_and_descriptors_do_not_grow_with_the_groups() {
         (files.filter(|file| file.file_name().to_string_lossy().contains("snapshot")).count() >= 100)
             .then_some(())
     });
-    let after = count();
+    // On a busy machine, a slow job may still keep a thread that was replaced.
+    let after = raft_net_support::waiting::eventually("the threads are as many", || {
+        Some(count()).filter(|now| now[0] <= before[0])
+    });
     println!("threads and descriptors: {before:?} without a group, {after:?} with 100");
     // The log keeps eight files open, each job one, and sixteen may wait for their removal.
-    assert!(after[0] <= before[0] && after[1] <= before[1] + 32, "{before:?}, then {after:?}");
+    assert!(after[1] <= before[1] + 32, "{before:?}, then {after:?}");
 }

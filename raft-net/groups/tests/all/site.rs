@@ -1,5 +1,6 @@
 //! Nodes in this process, and their state machine.
 
+use std::sync::Barrier;
 use std::time::Duration;
 
 use raft_net::{NodeConfig, NodeId, Plain, PlainMachine, Span};
@@ -13,6 +14,9 @@ pub(crate) type Root = raft_net::Node<Plain<Tokens>>;
 
 /// To apply this token panics.
 pub(crate) const POISON: u64 = u64::MAX;
+/// To apply this token waits for the [`GATE`].
+pub(crate) const GATED: u64 = u64::MAX - 1;
+pub(crate) static GATE: Barrier = Barrier::new(2);
 
 /// All that was ever added, in order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -28,6 +32,9 @@ impl PlainMachine for Tokens {
 
     fn apply(&mut self, token: u64) -> usize {
         assert!(token != POISON, "a poisoned token");
+        if token == GATED {
+            GATE.wait();
+        }
         self.0.push(token);
         self.0.len() - 1
     }
@@ -53,7 +60,9 @@ pub(crate) fn small(root: NodeConfig) -> GroupsConfig {
 
 pub(crate) fn config(cluster: &Cluster, id: u64) -> GroupsConfig {
     let mut root = cluster.config(NodeId(id));
-    root.replica.raft.election_timeout = Span::from_millis(400);
+    // A node that is alone loses no election on a busy machine.
+    root.replica.raft.election_timeout =
+        Span::from_millis(if cluster.addresses.len() == 1 { 150 } else { 400 });
     small(root)
 }
 

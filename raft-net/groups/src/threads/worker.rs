@@ -1,0 +1,116 @@
+//! What one thread does with batches and jobs.
+
+use std::convert::Infallible;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::time::{Duration, Instant};
+
+use raft_core::journal::{Batch, Directory, DiskOp, ReadFailed};
+use raft_core::replica::store::StoreError;
+use raft_groups::{Host, Job, Seat};
+use raft_net::shared::Files;
+
+use super::SLICE;
+use crate::input::Input;
+use crate::states::{Machine, States};
+
+/// How often the thread of the log looks whether its files are still there.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+
+pub(super) struct Worker<S: Machine> {
+    pub(super) files: Files,
+    states: Arc<dyn States<S>>,
+    inputs: Sender<Input<S>>,
+    /// When its job began.
+    pub(super) began: Instant,
+    /// The last field, so it is dropped after the lock of the directory.
+    runs: Sender<Infallible>,
+}
+
+impl<S: Machine> Worker<S> {
+    pub(super) fn new(
+        files: Files,
+        states: Arc<dyn States<S>>,
+        inputs: Sender<Input<S>>,
+        runs: Sender<Infallible>,
+    ) -> Worker<S> {
+        Worker { files, states, inputs, began: Instant::now(), runs }
+    }
+
+    /// A worker for another thread.
+    pub(super) fn with(&self, files: Files) -> Worker<S> {
+        Worker::new(files, Arc::clone(&self.states), self.inputs.clone(), self.runs.clone())
+    }
+
+    pub(super) fn serve_batches(&mut self, batches: &Receiver<Batch>) -> Result<(), String> {
+        let mut checked = Instant::now();
+        loop {
+            match batches.recv_timeout(CHECK_EVERY.saturating_sub(checked.elapsed())) {
+                Ok(Batch { ops }) => {
+                    ops.iter().try_for_each(|op| self.perform(op))?;
+                    let syncs =
+                        ops.iter().filter(|op| matches!(op, DiskOp::Sync { .. } | DiskOp::SyncDirectory));
+                    let _ = self.inputs.send(Input::BatchDone { syncs: syncs.count() as u64 });
+                }
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return Ok(()),
+            }
+            if checked.elapsed() >= CHECK_EVERY {
+                self.files.check_present().inspect_err(|what| self.report(what))?;
+                checked = Instant::now();
+            }
+        }
+    }
+
+    /// Runs a job, and gives it back. Returns whether the event loop is still there.
+    pub(super) fn serve(&mut self, mut job: Job<S>) -> bool {
+        self.run(&mut job);
+        self.inputs.send(Input::JobDone(job)).is_ok()
+    }
+
+    pub(super) fn run(&mut self, job: &mut Job<S>) {
+        self.began = Instant::now();
+        // The panic drops the state, so nothing calls that again.
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| job.run(self))) {
+            let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
+            job.fail(&format!("it has panicked: {}", text.unwrap_or("see the log")));
+        }
+        if let Err(what) = self.files.release() {
+            self.report(&what);
+        }
+    }
+
+    /// The event loop learns of a failure before it gets the job back.
+    fn report(&self, what: &str) {
+        let _ = self.inputs.send(Input::DiskFailed(what.into()));
+    }
+}
+
+impl<S: Machine> Host<S> for Worker<S> {
+    fn perform(&mut self, op: &DiskOp) -> Result<(), String> {
+        self.files.perform(op).inspect_err(|what| self.report(what))
+    }
+
+    fn open_state(&mut self, seat: &Seat) -> Result<S, StoreError> {
+        self.states.open(seat)
+    }
+
+    fn remove_state(&mut self, seat: &Seat) -> Result<(), StoreError> {
+        self.states.remove(seat)
+    }
+
+    fn is_time_up(&self) -> bool {
+        self.began.elapsed() >= SLICE
+    }
+}
+
+impl<S: Machine> Directory for Worker<S> {
+    fn names(&self) -> Result<Vec<String>, ReadFailed> {
+        self.files.names()
+    }
+
+    fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+        self.files.read(file, offset, bytes)
+    }
+}
