@@ -1,9 +1,10 @@
 //! Nodes of many groups, on sockets of loopback and real files.
 #![allow(clippy::unwrap_used, reason = "a test that can't go on fails there")]
 
+// Tests start in the order of their names, and this one takes the longest.
+mod adversity;
 mod calls;
 mod failures;
 mod on_disk;
 mod process;
 mod site;
-mod torture;
