@@ -41,6 +41,7 @@ mod time;
 mod work;
 
 use alloc::collections::VecDeque;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 pub use self::action::{ActionOf, ReplicaAction};
@@ -101,7 +102,7 @@ use crate::write::Restored;
 /// They never depend on time, on the network or on the leader.
 #[derive(Clone, Debug)]
 pub struct Replica<S: StateMachine> {
-    config: ReplicaConfig,
+    config: Arc<ReplicaConfig>,
     /// None while the host has it.
     applier: Option<Applier<S>>,
     /// None unless the replica is detached.
@@ -230,7 +231,7 @@ impl<S: StateMachine> Replica<S> {
             refused: None,
             is_damaged: false,
             stopped: None,
-            config,
+            config: Arc::new(config),
         };
         Ok((replica, sessions))
     }

@@ -3,4 +3,4 @@
 //! The replica has further methods for it, in `replica/shared.rs`.
 
 pub use crate::journal::{SharedStart, SharedWrite, snapshot_serial};
-pub use crate::wire::shared::{SharedLink, append_envelope};
+pub use crate::wire::shared::{SharedLink, append_envelope, append_value, read_envelope};

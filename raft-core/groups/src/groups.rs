@@ -13,7 +13,6 @@ mod upkeep;
 mod writes;
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -25,6 +24,7 @@ use self::group::Group;
 use self::node::Node;
 pub use self::recovery::Recovery;
 use self::upkeep::Upkeep;
+use crate::Map;
 use crate::action::{Action, Figures, GroupId, Seat, Tapped};
 use crate::error::GroupError;
 
@@ -37,7 +37,7 @@ use crate::error::GroupError;
 /// Architecture Invariant: no message creates or removes a replica, and no caller chooses its identity. So a removed replica never
 /// returns, and there are no tombstones.
 pub struct Groups<S: StateMachine> {
-    groups: BTreeMap<GroupId, Box<Group<S>>>,
+    groups: Map<GroupId, Box<Group<S>>>,
     node: Node<S>,
     upkeep: Upkeep,
 }

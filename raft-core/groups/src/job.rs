@@ -119,6 +119,7 @@ pub(crate) enum Done<S: StateMachine> {
 }
 
 impl<S: StateMachine> Job<S> {
+    #[inline]
     pub(crate) fn new(of: Option<(Seat, Slot)>, task: Task<S>) -> Job<S> {
         let (kind, bytes) = match &task {
             Task::Work(_, work) if work.is_restore() => (JobKind::Files, 0),

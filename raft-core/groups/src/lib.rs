@@ -24,3 +24,6 @@ pub use error::{GroupError, OpenError, Stop};
 pub use groups::{Groups, Recovery};
 pub use job::{Host, Job, JobKind};
 pub use options::Options;
+
+/// Each message and each write looks up its group. The order is that of insertion; the last one takes the place of a removed one.
+type Map<K, V> = indexmap::IndexMap<K, V, foldhash::fast::FixedState>;

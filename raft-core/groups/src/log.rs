@@ -22,7 +22,6 @@ mod table;
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Range;
 
@@ -39,6 +38,7 @@ pub use self::reading::Reading;
 pub use self::recovery::Recovered;
 use self::stream::{Extent, Place, Stream, Unsaved};
 use self::table::Table;
+use crate::Map;
 use crate::error::OpenError;
 
 /// A run has one entry, or at most so many bytes. It is read, copied and kept as a whole.
@@ -51,7 +51,7 @@ pub struct Log {
     batch_bytes_max: usize,
     manifest: Manifest,
     table: Table,
-    streams: BTreeMap<Slot, Box<Stream>>,
+    streams: Map<Slot, Box<Stream>>,
     /// The slots of which the table lacks something.
     unsaved: Vec<Slot>,
     is_table_due: bool,
@@ -159,7 +159,7 @@ impl Log {
     /// Deletes the row of a removed replica.
     pub fn forget(&mut self, slot: Slot) {
         assert!(self.change(slot, Unsaved::Row).0.row.is_removed, "only a removed replica is forgotten");
-        self.streams.remove(&slot);
+        self.streams.swap_remove(&slot);
         self.review_kept();
     }
 

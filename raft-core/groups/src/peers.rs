@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use core::mem;
 
 use raft_core::message::{Envelope, Message};
-use raft_core::shared::{SharedLink, append_envelope};
-use raft_core::wire::{LinkFigures, WireError, from_bytes};
+use raft_core::shared::{SharedLink, append_envelope, read_envelope};
+use raft_core::wire::{LinkFigures, WireError};
 use raft_core::{Incarnation, Instant, NodeId, Span};
 use serde::{Deserialize, Serialize};
 
@@ -239,7 +239,7 @@ fn unpack(
         let (kind, body, rest) = record::split(bundle).ok_or(WireError::Malformed)?;
         match kind {
             PING => *said = record::decode(body).ok_or(WireError::Malformed)?,
-            ENVELOPE => match from_bytes(body)? {
+            ENVELOPE => match read_envelope(body).ok_or(WireError::Malformed)? {
                 envelope if envelope.from.id == from => arrivals.push(Arrival::Envelope(envelope)),
                 _ => return Err(WireError::Inconsistent),
             },

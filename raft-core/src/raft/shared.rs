@@ -85,6 +85,16 @@ impl Raft {
         self.is_receiving()
     }
 
+    pub(crate) fn evict_used(&mut self) {
+        let mut used = self.node.applying.applied.min(self.node.durability.log_durable());
+        if let Role::Leader(leader) = &self.role {
+            used = leader.peers.iter().fold(used, |used, (_, peer)| used.min(peer.matched));
+        }
+        if used >= self.node.log.cached_from() {
+            self.node.log.evict(used, 0);
+        }
+    }
+
     /// Keeps only the entries in memory that can't be read back. A leader needs its uncommitted ones.
     pub(crate) fn evict_all(&mut self) {
         let durable = self.node.durability.log_durable();

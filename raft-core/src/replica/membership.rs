@@ -1,5 +1,7 @@
 //! Changes of the members, and of the leader, through a replica. The core does the work.
 
+use alloc::sync::Arc;
+
 use super::Replica;
 use super::state_machine::StateMachine;
 use crate::config::{Config, ConfigError};
@@ -74,7 +76,7 @@ impl<S: StateMachine> Replica<S> {
     pub fn reconfigure(&mut self, now: Instant, config: Config) -> Result<(), ConfigError> {
         self.advance(now);
         self.raft.reconfigure(now, config.clone())?;
-        self.config.raft = config;
+        Arc::make_mut(&mut self.config).raft = config;
         Ok(())
     }
 }

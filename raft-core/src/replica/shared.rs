@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use super::clients::encode_command;
 use super::snapshots::Form;
 use super::tickets::Waiting;
-use super::{LoadOutcome, Replica, SessionRequest, StateMachine, Ticket, Work};
+use super::{LoadOutcome, Replica, ReplicaConfig, SessionRequest, StateMachine, Ticket, Work};
 use crate::config::Config;
 use crate::error::{Limit, Refused};
 use crate::heard::Knowledge;
@@ -20,9 +20,10 @@ const DECISION_BYTES: u64 = 64;
 #[doc(hidden)]
 impl<S: StateMachine> Replica<S> {
     /// The replica was made on another thread. Its timers run from this reading on, and it shares its settings.
-    pub fn begin_at(&mut self, now: Instant, config: &Arc<Config>) {
-        self.reading = now;
-        self.raft.begin_at(now, config);
+    pub fn begin_at(&mut self, now: Instant, (config, of_core): &(Arc<ReplicaConfig>, Arc<Config>)) {
+        assert!(self.config == *config, "it was made with these settings");
+        (self.reading, self.config) = (now, Arc::clone(config));
+        self.raft.begin_at(now, of_core);
     }
 
     /// These other nodes are present. The same list again has no effect.
@@ -86,6 +87,14 @@ impl<S: StateMachine> Replica<S> {
         self.snapshotting.is_some()
     }
 
+    /// False if `poll_work` can have nothing but a snapshot.
+    #[must_use]
+    pub fn may_have_work(&self) -> bool {
+        self.backlog.as_ref().is_some_and(|backlog| backlog.bytes > 0 || backlog.restore.is_some())
+            || self.tickets.has_ready()
+            || self.raft.uses_checkpoints()
+    }
+
     pub fn poll_work_without_snapshot(&mut self) -> Option<Work<S>> {
         let before = self.put_off.replace(Form::Any);
         let work = self.poll_work();
@@ -113,6 +122,11 @@ impl<S: StateMachine> Replica<S> {
         if self.raft.is_quiet() && self.tickets.iter().next().is_some() {
             self.wake(self.reading);
         }
+    }
+
+    /// Frees the entries that neither the state nor a follower needs. Their memory is reused while the processor's cache has it.
+    pub fn evict_used(&mut self) {
+        self.raft.evict_used();
     }
 
     /// Frees the cache and all spare capacity.

@@ -455,6 +455,9 @@ impl<Q> Tickets<Q> {
     where
         Q: Clone,
     {
+        if self.ready.is_empty() {
+            return Vec::new();
+        }
         let ready = || self.ready.range(..=(applied, Ticket(u64::MAX)));
         let is_old =
             |(_, ticket): &&(Index, Ticket)| self.open.get(ticket).and_then(Waiting::timer) < Some(young);

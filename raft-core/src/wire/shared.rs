@@ -2,11 +2,14 @@
 
 use alloc::vec::Vec;
 
+use serde::Serialize;
+
 use super::datagram::{self, CHECKSUM_BYTES, Datagram, PREFIX_BYTES};
 use super::link::{Delivery, Lane, Link, LinkFigures, Packet};
 use super::{WireError, canonical};
+use crate::encode;
 use crate::message::Envelope;
-use crate::types::Instant;
+use crate::types::{ClusterId, Incarnation, Instant, Member};
 
 /// Its times never go back.
 #[derive(Clone, Debug)]
@@ -74,7 +77,35 @@ impl SharedLink {
     }
 }
 
-/// Appends what [`from_bytes`](super::from_bytes) reads.
+/// Appends what [`read_envelope`] reads. Its three random numbers have a fixed width: as varints they are longer, and slow.
 pub fn append_envelope(envelope: &Envelope, out: &mut Vec<u8>) {
-    assert!(canonical::append(envelope, out, usize::MAX), "a vector grows");
+    let Envelope { cluster, epoch, from, from_boot, to, to_boot, message } = envelope;
+    out.extend_from_slice(
+        [cluster.0, from.incarnation.0, to.incarnation.0].map(u64::to_le_bytes).as_flattened(),
+    );
+    for number in [epoch.0.into(), from.id.0, from_boot.0, to.id.0, to_boot.0] {
+        encode::number(number, out);
+    }
+    append_value(message, out);
+}
+
+/// None if the bytes are anything else.
+#[must_use]
+pub fn read_envelope(bytes: &[u8]) -> Option<Envelope> {
+    let (random, rest) = bytes.split_first_chunk::<24>()?;
+    let [cluster, sender, receiver] = core::array::from_fn(|at| u64::from_le_bytes(random.as_chunks().0[at]));
+    let (epoch, from, from_boot, to, to_boot, message) = canonical::parse(rest).ok()?;
+    let (from, to) = (
+        Member { id: from, incarnation: Incarnation(sender) },
+        Member { id: to, incarnation: Incarnation(receiver) },
+    );
+    Some(Envelope { cluster: ClusterId(cluster), epoch, from, from_boot, to, to_boot, message })
+}
+
+/// Appends a value in postcard.
+///
+/// # Panics
+/// If it has a shape that postcard does not know.
+pub fn append_value<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) {
+    encode::append(value, out).expect("the types have only shapes that postcard knows");
 }

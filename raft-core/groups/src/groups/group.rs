@@ -76,23 +76,26 @@ impl<S: StateMachine> Running<S> {
         }
     }
 
-    /// The next task for the state machine. The turn for a snapshot comes before the freeze, since an image may be a copy of the state.
-    fn poll_task(&mut self, take_turn: impl FnOnce() -> bool) -> Option<Task<S>> {
+    /// The next job for the state machine. The turn for a snapshot comes before the freeze, since an image may be a copy of the state.
+    fn poll_job(&mut self, of: (Seat, Slot), take_turn: impl FnOnce() -> bool) -> Option<Job<S>> {
         self.applier.as_ref()?;
         let (replica, is_awaited) = (&mut self.replica, !self.inspections.is_empty());
         let work = if is_awaited && !self.was_inspected {
             None
         } else if replica.wants_snapshot() && take_turn() {
             replica.poll_work()
-        } else {
+        } else if is_awaited || replica.may_have_work() {
             replica.poll_work_without_snapshot()
+        } else {
+            return None;
         };
         let applier = self.applier.take_if(|_| work.is_some() || is_awaited)?;
         self.was_inspected = work.is_none();
-        Some(match work {
+        let task = match work {
             Some(work) => Task::Work(applier, work),
             None => Task::Inspect(applier, mem::take(&mut self.inspections)),
-        })
+        };
+        Some(Job::new(Some(of), task))
     }
 }
 
@@ -149,7 +152,10 @@ impl<S: StateMachine> Group<S> {
     }
 
     pub(super) fn begin_job(&mut self, node: &mut Node<S>, task: Task<S>) {
-        let job = Job::new(Some((self.seat, self.slot)), task);
+        self.hand_out(node, Job::new(Some((self.seat, self.slot)), task));
+    }
+
+    fn hand_out(&mut self, node: &mut Node<S>, job: Job<S>) {
         self.pending += 1;
         self.loading += job.0.bytes;
         node.out.push_back(Action::Job(job));
@@ -163,6 +169,12 @@ impl<S: StateMachine> Group<S> {
         self.try_request(node.now);
         for _ in 0..TURN_ACTIONS_MAX {
             match self.phase.running().and_then(|running| running.replica.poll_action()) {
+                // The most frequent action is large, and is not moved.
+                Some(ReplicaAction::Send(ref envelope))
+                    if !matches!(envelope.message, Message::SnapshotChunk(_)) =>
+                {
+                    node.send(envelope)
+                }
                 Some(action) => self.perform(node, action),
                 None => return self.end_turn(node),
             }
@@ -179,11 +191,14 @@ impl<S: StateMachine> Group<S> {
                 {
                     running.late_chunks.push(envelope)
                 }
-                _ => node.send(envelope),
+                _ => node.send(&envelope),
             },
             ReplicaAction::Reply(ticket, outcome) => node.out.push_back(Action::Reply(id, ticket, outcome)),
             ReplicaAction::RoleChanged(change) => node.tell(id, Event::RoleChanged(change)),
-            ReplicaAction::ChangeEnded(change, outcome) => node.tell(id, Event::ChangeEnded(change, outcome)),
+            ReplicaAction::ChangeEnded(change, outcome) => {
+                self.moves.note_ended(change);
+                node.tell(id, Event::ChangeEnded(change, outcome));
+            }
             ReplicaAction::Receive(job) => self.begin_job(node, Task::Receive(job.ops)),
             ReplicaAction::TakeSnapshot(job) => {
                 node.writing.keep(id);
@@ -206,7 +221,7 @@ impl<S: StateMachine> Group<S> {
         if let Some(reason) = running.replica.stopped().cloned() {
             return self.handle_stop(node, reason);
         }
-        let task = running.poll_task(|| node.writing.take(now, id));
+        let job = running.poll_job((self.seat, self.slot), || node.writing.take(now, id));
         let (loads, is_idle) = (mem::take(&mut running.loads), running.applier.is_some());
         node.loading.end_if(id, || {
             self.loading == 0
@@ -215,12 +230,14 @@ impl<S: StateMachine> Group<S> {
         });
         let may_send = running.chunks.len() + running.late_chunks.len() > 0 && node.sending.take(now, id);
         if may_send {
-            mem::take(&mut running.late_chunks).into_iter().for_each(|envelope| node.send(envelope));
+            mem::take(&mut running.late_chunks).iter().for_each(|envelope| node.send(envelope));
         }
         let chunks = if may_send { mem::take(&mut running.chunks) } else { Vec::new() };
         let replica = &mut running.replica;
         if replica.raft().is_quiet() || node.memory.common(Use::Cache) == 0 {
             replica.shrink_to_fit();
+        } else {
+            replica.evict_used();
         }
         let raft = replica.raft();
         if raft.is_quiet() {
@@ -251,7 +268,7 @@ impl<S: StateMachine> Group<S> {
         }
         self.count(node);
         loads.into_iter().for_each(|request| self.load(node, request));
-        task.into_iter().for_each(|task| self.begin_job(node, task));
+        job.into_iter().for_each(|job| self.hand_out(node, job));
         chunks.into_iter().for_each(|job| self.begin_job(node, Task::LoadChunk(Box::new(job))));
     }
 

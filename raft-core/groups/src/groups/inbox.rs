@@ -75,6 +75,7 @@ impl<S: StateMachine> Group<S> {
         if inbox.is_tick_due && inbox.may_tick(node, replica) {
             inbox.is_tick_due = false;
             replica.tick(node.now);
+            self.moves.drop_silent_newcomer(node, replica);
             self.ask_to_enter(node);
         }
     }

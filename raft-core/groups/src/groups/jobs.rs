@@ -43,7 +43,7 @@ impl<S: StateMachine> Groups<S> {
         };
         let node = &mut self.node;
         if let Done::Removed = done {
-            self.groups.remove(&seat.group);
+            self.groups.swap_remove(&seat.group);
             node.memory.groups = self.groups.len();
             node.log.forget(slot);
             return node.tell(seat.group, Event::Removed);

@@ -2,7 +2,7 @@
 
 use alloc::boxed::Box;
 
-use raft_core::replica::StateMachine;
+use raft_core::replica::{Replica, StateMachine};
 use raft_core::{
     ChangeId, Configuration, Instant, Member, MemberSet, MembershipRefused, NodeId, Raft, Refused, Span,
     Target,
@@ -27,7 +27,7 @@ pub(super) struct Moves {
     search: Option<(Instant, Span)>,
     /// At a leader: a request that it tries until this time. A quiet leader takes no voter away before the others have answered.
     request: Option<Box<(Member, Option<NodeId>, Instant)>>,
-    /// At a leader: the last change that it has begun for a newcomer.
+    /// At a leader: the change that is under way for a newcomer.
     change: Option<(Member, ChangeId)>,
     /// When that newcomer last asked.
     asked: Instant,
@@ -79,6 +79,19 @@ impl<S: StateMachine> Groups<S> {
 impl Moves {
     pub(super) fn forget_change(&mut self) {
         (self.change, self.request) = (None, None);
+    }
+
+    pub(super) fn note_ended(&mut self, change: ChangeId) {
+        self.change.take_if(|(_, own)| *own == change);
+    }
+
+    /// The change for a newcomer that has gone or stopped would keep the group awake, and refuse all other changes.
+    pub(super) fn drop_silent_newcomer<S: StateMachine>(&mut self, node: &Node<S>, replica: &mut Replica<S>) {
+        let is_silent = node.now.since(self.asked).0 > 3 * ASK_TIMEOUTS_MAX * node.timeout().0;
+        if let Some((_, change)) = self.change.take_if(|_| is_silent) {
+            // If it is too late, the change completes.
+            let _ = replica.cancel_change(node.now, change);
+        }
     }
 
     pub(super) fn note_heard(&mut self, member: Member) {
@@ -159,13 +172,11 @@ impl<S: StateMachine> Group<S> {
                 if target(replica.raft().configuration(), from, instead_of).is_none() {
                     return;
                 }
-                // A newcomer that has gone or stopped must not hold up the next one.
-                let is_silent = now.since(moves.asked).0 > 3 * ASK_TIMEOUTS_MAX * node.timeout().0;
+                // A newcomer that has gone must not hold up the next one.
                 match moves.change {
                     Some((member, _)) if member == from => moves.asked = now,
                     Some((member, change))
-                        if is_silent
-                            || (member.id != node.id && !node.peers.present.contains(&member.id)) =>
+                        if member.id != node.id && !node.peers.present.contains(&member.id) =>
                     {
                         _ = replica.cancel_change(now, change)
                     }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use raft_core::message::Envelope;
-use raft_core::replica::StateMachine;
+use raft_core::replica::{ReplicaConfig, StateMachine};
 use raft_core::{Config, Instant, NodeId, Span};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -30,8 +30,8 @@ const STREAK_MAX: u8 = 2;
 pub(super) struct Node<S: StateMachine> {
     pub(super) id: NodeId,
     pub(super) options: Options,
-    /// A part of them, which all cores share.
-    pub(super) config: Arc<Config>,
+    /// The parts of them that all replicas share.
+    pub(super) config: (Arc<ReplicaConfig>, Arc<Config>),
     /// The host's last reading of its clock, and a time that never goes back.
     pub(super) reading: Instant,
     pub(super) now: Instant,
@@ -69,7 +69,7 @@ impl<S: StateMachine> Node<S> {
         let turn = Span(TURN_TIMEOUTS * options.replica.raft.election_timeout.0);
         Node {
             id,
-            config: Arc::new(options.replica.raft.clone()),
+            config: (Arc::new(options.replica.clone()), Arc::new(options.replica.raft.clone())),
             reading: now,
             now,
             dice: Dice { seed: xxh3_64_with_seed(&id.0.to_le_bytes(), seed), drawn: 0 },
@@ -113,9 +113,9 @@ impl<S: StateMachine> Node<S> {
         self.out.push_back(Action::Event(group, event));
     }
 
-    pub(super) fn send(&mut self, envelope: Envelope) {
-        self.peers.send(&envelope);
-        self.tap(|| Tapped::Sent(envelope));
+    pub(super) fn send(&mut self, envelope: &Envelope) {
+        self.peers.send(envelope);
+        self.tap(|| Tapped::Sent(envelope.clone()));
     }
 
     pub(super) fn tap(&mut self, what: impl FnOnce() -> Tapped) {

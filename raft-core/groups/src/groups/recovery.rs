@@ -1,7 +1,6 @@
 //! The start of a node.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 
@@ -14,6 +13,7 @@ use super::group::Group;
 use super::lifecycle::Phase;
 use super::node::Node;
 use super::upkeep::Upkeep;
+use crate::Map;
 use crate::action::{Event, Seat};
 use crate::error::OpenError;
 use crate::log::{Log, Recovered};
@@ -57,7 +57,7 @@ impl Recovery {
     #[must_use]
     pub fn finish<S: StateMachine>(self, now: Instant, seed: u64) -> Groups<S> {
         let Recovered { log, hit, damage, snapshots, .. } = self.found;
-        let (mut groups, mut snapshots) = (BTreeMap::new(), snapshots.into_iter().peekable());
+        let (mut groups, mut snapshots) = (Map::default(), snapshots.into_iter().peekable());
         for (slot, identity, tag, is_removed) in log.rows() {
             let seat = Seat { group: identity.cluster, member: identity.member, tag };
             let mut group = Group::new(

@@ -1,10 +1,9 @@
 //! What the node does by the clock: pings, seals, the length of the log, and the spread of the leaders.
 
 use alloc::vec::Vec;
-use core::ops::Bound;
 
 use raft_core::replica::StateMachine;
-use raft_core::{Advice, ClusterId, Instant, NodeId, Span};
+use raft_core::{Advice, Instant, NodeId, Span};
 
 use super::Groups;
 use crate::action::GroupId;
@@ -30,8 +29,8 @@ pub(super) struct Upkeep {
     /// The disk has refused a read. The next round tries again.
     pub(super) is_collection_put_off: bool,
     is_draining: bool,
-    /// Balancing goes on after this group.
-    balanced: GroupId,
+    /// Balancing goes on after the group at this position.
+    balanced: usize,
 }
 
 impl Upkeep {
@@ -43,7 +42,7 @@ impl Upkeep {
             presence_settles: None,
             is_collection_put_off: false,
             is_draining: false,
-            balanced: ClusterId(0),
+            balanced: 0,
         }
     }
 }
@@ -129,10 +128,8 @@ impl<S: StateMachine> Groups<S> {
             if !is_on || own == least || !takers.iter().any(|(_, theirs)| gives(own, *theirs)) {
                 return;
             }
-            let mut later = self.groups.range((Bound::Excluded(upkeep.balanced), Bound::Unbounded));
-            upkeep.balanced =
-                later.next().or(self.groups.first_key_value()).map_or(upkeep.balanced, |(id, _)| *id);
-            let Some(group) = self.groups.get_mut(&upkeep.balanced) else { return };
+            upkeep.balanced = (upkeep.balanced + 1) % self.groups.len();
+            let group = &mut self.groups[upkeep.balanced];
             let Some(raft) = group.replica().map(|replica| replica.raft()) else { continue };
             let can_take = |id: NodeId| {
                 raft.configuration().voters.iter().any(|it| it.id == id && raft.can_hand_over_to(it))

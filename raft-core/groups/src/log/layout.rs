@@ -34,7 +34,7 @@ pub(super) mod kind {
 }
 
 /// The number of a replica in its directory. It is never used again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Slot(pub u64);
 
 /// What the table says of the whole directory.

@@ -66,7 +66,7 @@ impl Image {
             return None;
         }
         Some(Image {
-            config: replica.config.clone(),
+            config: (*replica.config).clone(),
             backlog: replica.backlog.clone(),
             glance: replica.glance,
             stamps: replica.stamps.clone(),
@@ -117,7 +117,7 @@ impl Image {
         let owner = Owner { cluster: self.raft.identity().cluster, member: self.raft.identity().member };
         let last = LogId { index: self.applied, ..LogId::default() };
         Replica {
-            config: self.config,
+            config: self.config.into(),
             applier: Some(Applier::new(content, last, owner)),
             backlog: self.backlog,
             checks: CommandChecks::of::<S>(),
