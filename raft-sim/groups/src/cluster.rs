@@ -3,6 +3,7 @@
 mod disk;
 mod jobs;
 mod lifecycle;
+mod links;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -14,9 +15,10 @@ use raft_core::replica::{Outcome, OutcomeOf, Replica, Ticket};
 use raft_groups::{Action, Groups, Job, JobKind, Recovery};
 
 pub(crate) use self::disk::{Disk, Fuse, Mishap, Work};
+pub(crate) use self::links::Rate;
 use crate::env::Env;
 use crate::hosted::{Hosted, State};
-use crate::judge::{Judge, Phase, id_of};
+use crate::judge::{Judge, Phase, SeatRecord, id_of};
 use crate::plan::{Plan, TIMEOUT};
 use crate::service::{Ended, Service};
 
@@ -36,6 +38,10 @@ pub(crate) struct Cluster<'a> {
     /// The requests that have ended, for the load.
     pub(crate) replies: Vec<(u64, Ended)>,
     pub(crate) is_resting: bool,
+    /// Of all healthy links.
+    pub(crate) rate: Option<Rate>,
+    /// By sender and receiver: when the queue of that link is empty.
+    busy_until: Vec<u64>,
     /// By time and number: the node, and what happens there.
     queue: BTreeMap<(u64, u64), (usize, Event)>,
     events: u64,
@@ -76,6 +82,8 @@ pub(crate) enum Trouble {
     SlowDisk,
     /// Its datagrams are lost, doubled and late.
     BadLinks,
+    /// Its links carry only so much.
+    Narrow(Rate),
     /// Nothing passes to or from the nodes with these bits.
     Cut {
         to: u8,
@@ -85,6 +93,8 @@ pub(crate) enum Trouble {
     Stuck(usize),
     Panics(usize),
     Diverges(usize),
+    /// It does not return from writing a snapshot.
+    HungWriter(usize),
 }
 
 enum Event {
@@ -103,7 +113,7 @@ impl Machine {
 
     /// Whether it runs, and nothing but the troubles of other groups is wrong with it.
     pub(crate) fn is_fit_for(&self, group: usize) -> bool {
-        let is_of_another = |trouble| matches!(trouble, Trouble::Stuck(of) | Trouble::Panics(of) | Trouble::Diverges(of) if of != group);
+        let is_of_another = |trouble| matches!(trouble, Trouble::Stuck(of) | Trouble::Panics(of) | Trouble::Diverges(of) | Trouble::HungWriter(of) if of != group);
         self.process.is_some() && self.troubles.iter().all(|(trouble, _)| is_of_another(*trouble))
     }
 
@@ -127,15 +137,32 @@ impl<'a> Cluster<'a> {
         let (judge, machines) =
             (Judge::new(plan.nodes), (0..plan.nodes).map(|_| Machine::default()).collect());
         let (replies, is_resting, queue, events) = Default::default();
-        let mut cluster = Cluster { plan, env, judge, machines, service, replies, is_resting, queue, events };
+        let (rate, busy_until) = (plan.rate, vec![0; plan.nodes * plan.nodes]);
+        let mut cluster = Cluster {
+            plan,
+            env,
+            judge,
+            machines,
+            service,
+            replies,
+            is_resting,
+            rate,
+            busy_until,
+            queue,
+            events,
+        };
         (0..plan.nodes).for_each(|node| cluster.schedule(node, TIMEOUT / 3, Event::Start));
         cluster
     }
 
     /// Something happens within so many microseconds.
     fn schedule(&mut self, node: usize, within: u64, event: Event) {
+        self.schedule_after(self.env.now, node, within, event);
+    }
+
+    fn schedule_after(&mut self, time: u64, node: usize, within: u64, event: Event) {
         self.events += 1;
-        let at = self.env.now + 1 + within / 4 + self.env.dice.below(within - within / 4);
+        let at = time + 1 + within / 4 + self.env.dice.below(within - within / 4);
         self.queue.insert((at, self.events), (node, event));
     }
 
@@ -181,6 +208,15 @@ impl<'a> Cluster<'a> {
             } else {
                 "fault: a state machine is stuck"
             });
+            return machine.parked.push(event);
+        }
+        if let Event::Run(job, _) = &event
+            && job.kind() == JobKind::Files
+            && let Some(group) = job.group().map(|id| self.judge.numbers[&id])
+            && machine.has(Trouble::HungWriter(group))
+            && self.judge.groups[group].seats[node].as_ref().is_some_and(SeatRecord::has_image)
+        {
+            self.env.count("fault: the writing of a snapshot hangs");
             return machine.parked.push(event);
         }
         match event {
@@ -300,6 +336,9 @@ impl<'a> Cluster<'a> {
             group.ask(env, |oracles| oracles.read_answered(node, ticket, *basis));
         }
         group.oracles.read_ended(node, ticket);
+        if let Outcome::Opened(session) = outcome {
+            group.session.get_or_insert(session);
+        }
         let how = match outcome {
             Outcome::Done(response) => Ended::Response(response),
             Outcome::Answer(answer, _) => Ended::Answer(answer),
@@ -307,28 +346,5 @@ impl<'a> Cluster<'a> {
             Outcome::Unknown | Outcome::Expired | Outcome::Opened(_) | Outcome::Closed => Ended::Unknown,
         };
         self.replies.push((id, how));
-    }
-
-    fn send(&mut self, from: usize, to: usize, bytes: &[u8]) {
-        self.env.hash(bytes);
-        let (sender, receiver, mut delay) = (&self.machines[from], &self.machines[to], self.plan.delay);
-        if sender.cuts(|cut, _| cut >> to & 1 == 1) || receiver.cuts(|_, cut| cut >> from & 1 == 1) {
-            return self.env.count("fault: a datagram meets a cut");
-        }
-        if sender.has(Trouble::BadLinks) || receiver.has(Trouble::BadLinks) {
-            match self.env.dice.below(10) {
-                0 | 1 => return self.env.count("fault: a datagram is lost"),
-                2 => {
-                    self.env.count("fault: a datagram is doubled");
-                    self.schedule(to, 3 * TIMEOUT, Event::Datagram(from, bytes.to_vec()));
-                }
-                3 => {
-                    self.env.count("fault: a datagram is late");
-                    delay = 1_000 * self.env.dice.octaves(10);
-                }
-                _ => {}
-            }
-        }
-        self.schedule(to, delay, Event::Datagram(from, bytes.to_vec()));
     }
 }

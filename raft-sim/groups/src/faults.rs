@@ -5,7 +5,7 @@ mod damage;
 use raft_sim_world::disk::VirtualDisk;
 
 pub(crate) use self::damage::uncover;
-use crate::cluster::{Cluster, Fuse, Mishap, Trouble, Work};
+use crate::cluster::{Cluster, Fuse, Mishap, Rate, Trouble, Work};
 use crate::judge::DiskRecord;
 use crate::plan::TIMEOUT;
 
@@ -126,7 +126,7 @@ pub(crate) fn heal(cluster: &mut Cluster<'_>) {
         .for_each(|machine| (machine.disk.fuse, machine.disk.refuses_read) = (None, false));
 }
 
-/// Until the next healing, one node has a fault, and some groups are stuck on all nodes.
+/// Until the next healing, one node has a fault, and some groups are stuck on all nodes, in a command or in a snapshot.
 pub(crate) fn begin_lasting(cluster: &mut Cluster<'_>) {
     let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes);
     let (kind, node) = (dice.pick(&[Kind::Machine, Kind::Links, Kind::State]), dice.place(nodes));
@@ -134,6 +134,12 @@ pub(crate) fn begin_lasting(cluster: &mut Cluster<'_>) {
     for group in 0..cluster.judge.groups.len() {
         if cluster.env.dice.one_in(6) {
             (0..nodes).for_each(|node| afflict(cluster, node, Trouble::Stuck(group), u64::MAX));
+        } else if cluster.env.dice.one_in(12) {
+            let id = cluster.judge.groups[group].id;
+            for node in 0..nodes {
+                afflict(cluster, node, Trouble::HungWriter(group), u64::MAX);
+                cluster.call(node, |groups, now| _ = groups.take_snapshot(now, id));
+            }
         }
     }
 }
@@ -142,18 +148,25 @@ fn draw_trouble(cluster: &mut Cluster<'_>, kind: Kind, node: usize, until: u64) 
     let dice = &mut cluster.env.dice;
     let (some, group) =
         (if dice.one_in(2) { u8::MAX } else { dice.roll() as u8 }, dice.place(cluster.judge.groups.len()));
-    let trouble = dice.pick(&if kind == Kind::Machine {
-        [Trouble::Down, Trouble::Paused, Trouble::HungDisk, Trouble::SlowDisk]
+    let trouble = if kind == Kind::Machine {
+        dice.pick(&[Trouble::Down, Trouble::Paused, Trouble::HungDisk, Trouble::SlowDisk])
     } else if kind == Kind::Links {
-        [
+        let rate = Rate { bytes_per_second: 1_000 * dice.octaves(6), queue_bytes: 500 * dice.octaves(4) };
+        dice.pick(&[
             Trouble::BadLinks,
+            Trouble::Narrow(rate),
             Trouble::Cut { to: some, from: some },
             Trouble::Cut { to: some, from: 0 },
             Trouble::Cut { to: 0, from: some },
-        ]
+        ])
     } else {
-        [Trouble::Stuck(group), Trouble::Stuck(group), Trouble::Panics(group), Trouble::Diverges(group)]
-    });
+        dice.pick(&[
+            Trouble::Stuck(group),
+            Trouble::Stuck(group),
+            Trouble::Panics(group),
+            Trouble::Diverges(group),
+        ])
+    };
     afflict(cluster, node, trouble, until);
 }
 

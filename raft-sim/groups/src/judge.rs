@@ -2,18 +2,20 @@
 
 mod bounds;
 mod disks;
+mod excuses;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
 
-use raft_core::message::{Envelope, Message};
-use raft_core::replica::{StopReason, Ticket};
+use raft_core::message::{Envelope, Message, VoteDecision};
+use raft_core::replica::{SessionId, StopReason, Ticket};
 use raft_core::{Configuration, FeatureLevel, Incarnation, Index, Member, NodeId, Severity, Violation};
 use raft_groups::{Event, GroupId, Stop, Tapped};
 use raft_sim_oracles::failure::{Failure, FailureKind};
 use raft_sim_oracles::oracle::{self, Oracles};
 
 pub(crate) use self::disks::DiskRecord;
+use self::excuses::Unaware;
 use crate::env::Env;
 use crate::hosted::Frozen;
 
@@ -30,11 +32,17 @@ pub(crate) struct GroupRecord {
     pub(crate) oracles: Oracles,
     /// By node.
     pub(crate) seats: Vec<Option<SeatRecord>>,
+    /// The one that its clients use.
+    pub(crate) session: Option<SessionId>,
+    /// By the hash of each command in a session: where it was applied.
+    pub(crate) once: BTreeMap<u64, Option<Index>>,
     /// A fault has made a digest wrong.
     pub(crate) diverges: bool,
     /// A member has broken a promise, and could not know it.
     exemption: Option<&'static str>,
-    /// A rule has failed after that. The group is judged no more.
+    /// The group has come to rest since.
+    has_rested: bool,
+    /// A rule has failed in between. The group is judged no more.
     pub(crate) is_void: bool,
 }
 
@@ -51,11 +59,14 @@ pub(crate) struct SeatRecord {
     pub(crate) abstains: bool,
     /// When damage has last hit it, unless a later recovery has dealt with that.
     hit: Option<u64>,
-    /// Its disk was rolled back behind a promise, and no witness has told it yet.
-    is_unaware: bool,
+    /// The next recovery may take a loss of its head for a crash.
+    may_lose_head: bool,
+    /// It has lost a head or was rolled back, or a neighbour has found that. A witness may come at any later time.
+    is_suspect: bool,
+    unaware: Option<Unaware>,
     /// Another group has found a rollback.
     must_abstain: bool,
-    /// A fault has struck its state machine or one of its reads.
+    /// A fault has struck its state machine or one of its reads since it last stopped.
     pub(crate) may_stop: bool,
     pub(crate) has_store: bool,
     /// Its store has opened at this index.
@@ -93,8 +104,11 @@ impl Judge {
                 number,
                 oracles,
                 seats,
+                session: None,
+                once: BTreeMap::new(),
                 diverges: false,
                 exemption: None,
+                has_rested: false,
                 is_void: false,
             });
         }
@@ -125,6 +139,11 @@ impl Judge {
                     )
                 });
                 group.oracles.shared_delivered(node, envelope);
+                if let Message::RecallAnswer(_) = envelope.message
+                    && let Some((_, row)) = self.disks[node].medium.find(envelope.to)
+                {
+                    group.note_witness(node, row, envelope);
+                }
                 if let (Message::SnapshotChunk(_), Some(seat)) = (&envelope.message, &mut group.seats[node]) {
                     seat.chunks[0] = Some(env.now);
                 }
@@ -136,11 +155,11 @@ impl Judge {
         let (group, disk) = (&mut self.groups[number], &mut self.disks[node]);
         env.tell(format_args!("n{} g{number} {}", node + 1, Words(event)));
         let Some(seat) = &mut group.seats[node] else { return };
-        let is_hit = seat.hit.is_some() || disk.was_rolled_back;
+        let is_hit = seat.hit.is_some() || seat.is_suspect;
         if let Event::Damaged(what) = event {
             env.count("seen: a replica reports damage");
             let has_witness = what.starts_with("the directory was rolled back");
-            seat.is_unaware &= !has_witness;
+            seat.unaware.take_if(|_| has_witness);
             group.demand(env, is_hit, "only-the-hit", node, || {
                 format!("reports damage, and none has hit it: {what}")
             });
@@ -151,8 +170,12 @@ impl Judge {
             env.count("seen: a replica stops");
             let has_cause = if let Stop::Replica(StopReason::Differs { .. }) = **why {
                 group.diverges
+            } else if let Stop::SoleVoterDamaged = **why {
+                seat.hit.is_some()
+                    && disk.medium.find(seat.member).is_some_and(|(_, row)| !row.knowledge.has_other_voters)
             } else {
-                (seat.may_stop || is_hit) && !matches!(**why, Stop::Replica(StopReason::Contradicted { .. }))
+                (std::mem::take(&mut seat.may_stop) || seat.hit.is_some())
+                    && !matches!(**why, Stop::Replica(StopReason::Contradicted { .. }))
             };
             seat.phase = if seat.phase == Phase::Removing { seat.phase } else { Phase::Stopped };
             group.demand(env, has_cause, "stopped", node, || format!("stops without a fault: {why}"));
@@ -184,6 +207,13 @@ impl Judge {
     }
 }
 
+impl SeatRecord {
+    /// Whether its state is frozen for a snapshot.
+    pub(crate) fn has_image(&self) -> bool {
+        self.image.as_ref().is_some_and(|image| image.strong_count() > 0)
+    }
+}
+
 impl GroupRecord {
     fn seat(&mut self, node: usize, member: Member) -> &mut SeatRecord {
         self.oracles.replaced(node, member);
@@ -196,7 +226,9 @@ impl GroupRecord {
             is_durable: false,
             abstains: false,
             hit: None,
-            is_unaware: false,
+            may_lose_head: false,
+            is_suspect: false,
+            unaware: None,
             must_abstain: false,
             may_stop: false,
             has_store: false,
@@ -219,21 +251,31 @@ impl GroupRecord {
         self.oracles.live_configurations().flat_map(Configuration::members).collect()
     }
 
-    /// Whether each of those has a majority of voters that can vote, on nodes that are fit.
+    /// Whether each of those can elect a leader on nodes that are fit. An even number of voters can with one that abstains.
     pub(crate) fn has_majority(&self, is_fit: &dyn Fn(usize) -> bool) -> bool {
-        let votes = |member| {
-            self.seat_of(member).is_some_and(|seat| !seat.abstains && seat.phase != Phase::Stopped)
-                && is_fit(node_of(member))
+        let vote = |member| match self
+            .seat_of(member)
+            .filter(|seat| seat.phase != Phase::Stopped && is_fit(node_of(member)))
+        {
+            Some(seat) if seat.abstains => VoteDecision::GrantedUnchecked,
+            Some(_) => VoteDecision::Granted,
+            None => VoteDecision::Refused,
         };
-        !self.is_void && self.oracles.live_configurations().all(|members| oracle::is_quorum(members, votes))
+        !self.is_void && self.oracles.live_configurations().all(|members| oracle::elects_with(members, vote))
     }
 
     pub(crate) fn why_without_majority(&self) -> &'static str {
         let exists = |member| self.seat_of(member).is_some();
-        if self.oracles.live_configurations().all(|members| oracle::is_quorum(members, exists)) {
-            "exempt: a group with too many damaged voters, from progress"
-        } else {
+        if !self.oracles.live_configurations().all(|members| oracle::is_quorum(members, exists)) {
             "exempt: a group with too many removed voters, from progress"
+        } else if self
+            .oracles
+            .live_configurations()
+            .any(|members| members.voters.len() == 1 || members.outgoing.len() == 1)
+        {
+            "exempt: a group whose only voter is damaged, from progress"
+        } else {
+            "exempt: a group with too many damaged voters, from progress"
         }
     }
 
@@ -256,9 +298,6 @@ impl GroupRecord {
             env.count("seen: a piece of a snapshot is sent");
             seat.chunks[1] = Some(env.now);
         }
-        if seat.is_unaware && !matches!(message, Message::Recall(_) | Message::RecallAnswer(_)) {
-            self.exemption = Some(disks::UNNOTICED_ROLLBACK);
-        }
         if seat.must_abstain && matches!(message, Message::AppendAcknowledgement(_) | Message::RequestVote(_))
         {
             env.breach(
@@ -267,6 +306,7 @@ impl GroupRecord {
                 format_args!("knows of a rollback, and g{} does not abstain", self.number),
             );
         }
+        self.note_going_on(env, node, message);
         if let Message::SnapshotChunk(chunk) = message {
             self.ask(env, |oracles| oracles.claims_commit(node, chunk.snapshot.last.index));
         }
@@ -275,6 +315,11 @@ impl GroupRecord {
 
     /// A state machine has applied a command with this hash, or its state was replaced.
     pub(crate) fn stepped(&mut self, env: &mut Env, node: usize, index: Index, command: Option<u64>) {
+        if let Some(first) = command.and_then(|hash| Some(*self.once.get_mut(&hash)?.get_or_insert(index))) {
+            self.demand(env, first == index, "exactly-once", node, || {
+                format!("applies the command of {first} at {index}")
+            });
+        }
         match (command, &mut self.seats[node]) {
             (Some(command), _) => self.ask(env, |oracles| oracles.applied(node, index, command)),
             (None, seat) => {
@@ -282,6 +327,13 @@ impl GroupRecord {
                 self.oracles.has_state(node, index);
             }
         }
+    }
+
+    /// A replica has taken the request with this number.
+    pub(crate) fn ticket_given(&mut self, env: &mut Env, node: usize, ticket: Ticket, number: u64) {
+        let is_new =
+            self.seats[node].as_mut().is_some_and(|seat| seat.tickets.insert(ticket, number).is_none());
+        self.demand(env, is_new, "tickets", node, || format!("gives {ticket:?} twice, or without a replica"));
     }
 
     /// A replica gets a new state machine.
@@ -311,18 +363,6 @@ impl GroupRecord {
     ) {
         if !holds {
             self.fail(env, Failure::new(FailureKind::Invariant, rule, format!("n{} {}", node + 1, what())));
-        }
-    }
-
-    pub(crate) fn fail(&mut self, env: &mut Env, failure: Failure) {
-        let what = format!("g{}: {}", self.number, failure.what);
-        match self.exemption {
-            None => env.fail(Failure { what, ..failure }),
-            Some(exemption) if !std::mem::replace(&mut self.is_void, true) => {
-                env.count(exemption);
-                env.tell(format_args!("{exemption}: {what}"));
-            }
-            Some(_) => {}
         }
     }
 }

@@ -31,5 +31,5 @@ pub use service::{Ended, Request, Service, Wish};
 /// Runs a seed with the built-in store of keys. The story has all messages and disk operations of the `detailed` microseconds.
 #[must_use]
 pub fn run_seed(seed: u64, detailed: Option<std::ops::Range<u64>>) -> Report {
-    run(&Plan::new(seed, &Wishes::default()), &mut keys::Keys::new(seed), detailed)
+    run(&Plan::built_in(seed), &mut keys::Keys::new(seed), detailed)
 }

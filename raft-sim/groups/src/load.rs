@@ -1,9 +1,12 @@
 //! The clients of all groups, and the rule `availability`: a group with a healthy majority does what its clients keep asking for.
 
+mod sessions;
+
 use std::collections::BTreeMap;
 
 use raft_sim_oracles::failure::{Failure, FailureKind};
 
+use self::sessions::{OPENING, Sessions};
 use crate::cluster::Cluster;
 use crate::judge::node_of;
 use crate::plan::{PADDING_BYTES_MAX, TIMEOUT};
@@ -19,6 +22,7 @@ pub(crate) struct Load {
     /// By request: its group, its kind, and its time.
     open: BTreeMap<u64, (usize, Wish, u64)>,
     requests: u64,
+    sessions: Sessions,
     pub(crate) is_flood_due: bool,
 }
 
@@ -118,26 +122,27 @@ impl Load {
     ) -> bool {
         self.requests += 1;
         let (number, id, now) = (self.requests, cluster.judge.groups[group].id, cluster.env.now);
-        let Some(request) = cluster.service.ask(now, group, number, wish) else { return false };
+        let Some(mut request) = cluster.service.ask(now, group, number, wish) else { return false };
         cluster.env.detail(|| format!("n{} g{group} gets request {number}: {wish:?}", node + 1));
         let is_query = matches!(request, Request::Query(_));
-        let ticket = cluster.call(node, |groups, now| match request {
-            Request::Command(mut bytes) => {
-                bytes.resize(bytes.len() + padding as usize, b'.');
-                groups.propose(now, id, None, &bytes.into())
+        let mut in_session = None;
+        if let Request::Command(bytes) = &mut request {
+            bytes.resize(bytes.len() + padding as usize, b'.');
+            if cluster.plan.has_sessions && cluster.env.dice.one_in(2) {
+                in_session = self.sessions.begin(cluster, group, node, number, bytes);
             }
+        }
+        let ticket = cluster.call(node, |groups, now| match request {
+            Request::Command(bytes) => groups.propose(now, id, in_session, &bytes.into()),
             Request::Query(query) => groups.query(now, id, query),
         });
         let (Some(Ok(ticket)), record) = (ticket, &mut cluster.judge.groups[group]) else {
+            self.sessions.end(cluster, group, number, Ended::Refused);
             cluster.service.end(now, group, number, Ended::Refused);
             return true;
         };
         self.open.insert(number, (group, wish, now));
-        let is_new =
-            record.seats[node].as_mut().is_some_and(|seat| seat.tickets.insert(ticket, number).is_none());
-        record.demand(&mut cluster.env, is_new, "tickets", node, || {
-            format!("gives {ticket:?} twice, or without a replica")
-        });
+        record.ticket_given(&mut cluster.env, node, ticket, number);
         if is_query {
             record.oracles.read_asked(node, ticket);
         }
@@ -145,8 +150,12 @@ impl Load {
     }
 
     pub(crate) fn take_replies(&mut self, cluster: &mut Cluster<'_>) {
-        for (number, how) in cluster.replies.drain(..) {
-            let (group, wish, asked) = self.open.remove(&number).expect("each ticket has a request");
+        for (number, how) in
+            std::mem::take(&mut cluster.replies).into_iter().filter(|(number, _)| *number != OPENING)
+        {
+            let (group, wish, asked) = self.open[&number];
+            let Some(how) = self.sessions.end(cluster, group, number, how) else { continue };
+            self.open.remove(&number);
             cluster.env.count(match how {
                 Ended::Response(_) | Ended::Answer(_) => "requests: done",
                 Ended::Refused => "requests: refused",

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::process::{self, ExitCode};
 
 use clap::Parser;
-use raft_sim_groups::{Plan, Report, Wishes, run_seed};
+use raft_sim_groups::{Plan, Report, run_seed};
 use raft_sim_world::seeds::{range, run_seeds_on};
 
 /// Runs nodes of many groups under faults, and judges each group.
@@ -85,7 +85,7 @@ fn main() -> ExitCode {
         Command::Replay { seed, messages } => {
             let Range { start, end } = messages.unwrap_or(0..0);
             let report = run_seed(seed, Some(start.saturating_mul(1_000)..end.saturating_mul(1_000)));
-            out!("{:?}\n{}", Plan::new(seed, &Wishes::default()), report.story.join("\n"));
+            out!("{:?}\n{}", Plan::built_in(seed), report.story.join("\n"));
             let (text, code) = verdict(&report);
             out!("seed {seed} {text}\nfingerprint {:016x}", report.fingerprint);
             code

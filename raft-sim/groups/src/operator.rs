@@ -106,6 +106,11 @@ impl Operator {
         }
     }
 
+    /// The faults are over, so a replica that they have stopped again and again may run now.
+    pub(crate) fn forget_restarts(&mut self) {
+        self.restarts.clear();
+    }
+
     fn mend(&mut self, cluster: &mut Cluster<'_>, group: usize, node: usize) {
         let record = &cluster.judge.groups[group];
         let Some(seat) = record.seats[node].as_ref().filter(|seat| seat.phase == Phase::Stopped) else {

@@ -4,6 +4,8 @@ use raft_core::Span;
 use raft_groups::Options;
 use raft_sim_world::dice::Dice;
 
+use crate::cluster::Rate;
+
 /// The election timeout, in microseconds. All bounds of time are multiples of it.
 pub(crate) const TIMEOUT: u64 = 300_000;
 /// The longest padding of a command.
@@ -29,6 +31,11 @@ pub struct Plan {
     /// The longest times of a healthy datagram and of a healthy sync.
     pub(crate) delay: u64,
     pub(crate) sync: u64,
+    /// Of all healthy links. It is enough for the heartbeats of all groups, and not for a flood.
+    pub(crate) rate: Option<Rate>,
+    /// So many further groups overload the links at the end.
+    pub(crate) crowd: usize,
+    pub(crate) has_sessions: bool,
     /// For how long faults strike.
     pub(crate) storm: u64,
     pub(crate) dice: Dice,
@@ -38,6 +45,16 @@ impl Plan {
     /// The plan of a seed.
     #[must_use]
     pub fn new(seed: u64, wishes: &Wishes) -> Plan {
+        Plan::draw(seed, wishes, false)
+    }
+
+    /// The same for the built-in service. Only that has sessions and overloads.
+    #[must_use]
+    pub fn built_in(seed: u64) -> Plan {
+        Plan::draw(seed, &Wishes::default(), true)
+    }
+
+    fn draw(seed: u64, wishes: &Wishes, is_built_in: bool) -> Plan {
         let mut dice = Dice(seed).split();
         let mut options = Options::default();
         let raft = &mut options.replica.raft;
@@ -62,13 +79,26 @@ impl Plan {
         options.wakes_max = dice.pick(&[2, 4, 256]);
         options.datagram_bytes_max = dice.pick(&[400, 1_200, 1_200, 9_000]);
         options.balances_leaders = !dice.one_in(3);
+        let groups = if dice.one_in(32) { 24 + dice.place(25) } else { 3 + dice.place(10) };
+        let crowd = if dice.one_in(32) && is_built_in { 150 + dice.place(100) } else { 0 };
+        if crowd > 0 {
+            // Short datagrams let a link be narrow, and yet quick for one group. Few turns would hide whether they adapt.
+            (options.datagram_bytes_max, options.wakes_max) = (400, Options::default().wakes_max);
+        }
+        let datagram = options.datagram_bytes_max as u64;
+        let least = (4_000 * groups as u64).max(50 * datagram.max(command)).max(10 * wishes.state_bytes);
+        let rate =
+            Rate { bytes_per_second: least * dice.pick(&[1, 4]), queue_bytes: datagram * dice.pick(&[1, 4]) };
         Plan {
             nodes: usize::from(wishes.nodes.unwrap_or(dice.pick(&[3, 3, 4, 4, 5]))),
-            groups: if dice.one_in(32) { 24 + dice.place(25) } else { 3 + dice.place(10) },
+            groups,
+            rate: dice.one_in(4).then_some(rate),
+            crowd,
             options,
             delay: dice.pick(&[200, 2_000, 10_000]),
             sync: dice.pick(&[200, 2_000, 8_000]),
             storm: (10 + dice.below(20)) * TIMEOUT,
+            has_sessions: dice.one_in(3) && is_built_in,
             dice,
         }
     }

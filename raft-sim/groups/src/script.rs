@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use raft_core::{Index, Term};
 use raft_sim_oracles::failure::{Failure, FailureKind, panic_message};
 
-use crate::cluster::{Cluster, Mishap, Trouble};
+use crate::cluster::{Cluster, Mishap, Rate, Trouble};
 use crate::env::{Env, Report};
 use crate::faults::{self, Faults};
 use crate::load::Load;
@@ -56,6 +56,7 @@ impl Run<'_> {
         self.stage("all is healed, and the load ends");
         faults::heal(&mut self.cluster);
         self.cluster.is_resting = true;
+        self.operator.forget_restarts();
         self.drain(None)?;
         let victim = self.cluster.env.dice.place(self.cluster.plan.nodes);
         let (all, deaf) =
@@ -70,7 +71,16 @@ impl Run<'_> {
             Some(trouble) => self.outage(victim, trouble)?,
             None => self.drain(Some(victim))?,
         }
-        self.close()
+        self.close()?;
+        if self.cluster.plan.crowd > 0 {
+            self.overload()?;
+        }
+        let Cluster { env, judge, service, .. } = &mut self.cluster;
+        for (number, group) in judge.groups.iter_mut().enumerate() {
+            group.ask(env, |oracles| oracles.survey());
+            service.verdict(number).unwrap_or_else(|failure| group.fail(env, failure));
+        }
+        Some(())
     }
 
     fn storm(&mut self) -> Option<()> {
@@ -106,6 +116,9 @@ impl Run<'_> {
             progress::at_rest(&run.cluster)?;
             progress::spread(&run.cluster, drained)
         })?;
+        progress::viable(&self.cluster)
+            .into_iter()
+            .for_each(|group| self.cluster.judge.groups[group].rested());
         let Cluster { plan, env, judge, machines, .. } = &mut self.cluster;
         (0..plan.nodes)
             .for_each(|node| judge.check_files(env, node, &machines[node].disk.files, &plan.options));
@@ -195,10 +208,8 @@ impl Run<'_> {
         faults::uncover(&mut self.cluster);
         self.wait(REST_TIMEOUTS, &|run| progress::running(&run.cluster))?;
         self.serve(Wish::Read, Run::round)?;
-        let Cluster { env, judge, service, .. } = &mut self.cluster;
-        for (number, group) in judge.groups.iter_mut().enumerate() {
-            group.ask(env, |oracles| oracles.survey());
-            service.verdict(number).unwrap_or_else(|failure| group.fail(env, failure));
+        let Cluster { env, judge, .. } = &mut self.cluster;
+        for group in &judge.groups {
             if group.has_majority(&|_| true) {
                 env.count("judged: a group that serves at the end");
             } else if group.seats.iter().any(Option::is_some) {
@@ -206,6 +217,31 @@ impl Run<'_> {
             }
         }
         Some(())
+    }
+
+    /// More groups wake than the links have heartbeats for. The requests end, and the links stay as they are.
+    fn overload(&mut self) -> Option<()> {
+        self.stage("a crowd of groups is founded");
+        let Plan { nodes, crowd, .. } = *self.cluster.plan;
+        self.cluster.rate = None;
+        (0..crowd).for_each(|_| self.operator.found(&mut self.cluster, 0, 3));
+        self.drain(None)?;
+        self.stage("all links become narrow, and all groups are read");
+        let bytes_per_second = self.cluster.env.dice.pick(&[8_000, 16_000, 32_000]);
+        // A round trip through full queues takes less than an election timeout.
+        self.cluster.rate = Some(Rate { bytes_per_second, queue_bytes: bytes_per_second / 20 });
+        let groups = progress::viable(&self.cluster);
+        for _ in 0..5 {
+            let node = self.cluster.env.dice.place(nodes.min(3));
+            groups.iter().for_each(|group| _ = self.load.ask(&mut self.cluster, *group, node, Wish::Read, 0));
+            self.pass(2 * TIMEOUT)?;
+        }
+        self.stage("the requests end");
+        if progress::led(&self.cluster).is_err() {
+            self.cluster.env.count("judged: an overload that has cost leaders");
+        }
+        // Congestion may leave one turn.
+        self.wait(REST_TIMEOUTS + TURN_TIMEOUTS * groups.len() as u64, &|run| progress::at_rest(&run.cluster))
     }
 
     /// Demands an operation of each group. The rule `availability` bounds the wait.

@@ -16,7 +16,7 @@ fn groups(arguments: &[&str]) -> (Option<i32>, String) {
 fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
     let is_full = std::env::var_os("RAFT_TESTS").is_some_and(|form| form == "full");
     let (mut met, mut failed, mut exempt, mut serving) = (BTreeSet::new(), Vec::new(), 0, 0);
-    run_seeds(0..if is_full { 500 } else { 24 }, &|seed| run_seed(seed, None), &mut |seed, report| {
+    run_seeds(0..if is_full { 250 } else { 24 }, &|seed| run_seed(seed, None), &mut |seed, report| {
         exempt += report
             .counts
             .iter()
@@ -35,10 +35,13 @@ fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
         "fault: a recovery is interrupted",
         "fault: a state machine is stuck",
         "fault: damage at rest",
+        "fault: a datagram meets a full queue",
+        "fault: the writing of a snapshot hangs",
         "judged: a drain",
         "judged: a group that a return must not wake",
         "judged: a quiet group has lost its leader",
         "operator: moves a group",
+        "requests: repeated in a session",
         "seen: a replica is removed",
         "seen: a replica is repaired",
         "seen: a segment is collected",

@@ -8,20 +8,16 @@ use raft_core::journal::read::{snapshot, snapshot_name};
 use raft_core::shared::SharedStart;
 use raft_sim_world::disk::{SECTOR, VirtualDisk};
 
+use super::excuses::{SILENT_LOSS, UNNOTICED_ROLLBACK};
 use super::{Judge, Phase};
 use crate::env::Env;
 use crate::medium::{Medium, Row};
-
-pub(super) const UNNOTICED_ROLLBACK: &str = "exempt: a group after an unnoticed rollback";
-const SILENT_LOSS: &str = "exempt: a group after a loss without a trace";
 
 #[derive(Clone, Default)]
 pub(crate) struct DiskRecord {
     pub(crate) medium: Medium,
     /// The replicas that were removed.
     pub(super) gone: BTreeSet<Member>,
-    /// A witness may come at any later time, and then all groups abstain.
-    pub(super) was_rolled_back: bool,
     /// The copies of the table that damage has hit since the last recovery.
     pub(crate) hit_tables: [bool; 2],
     /// One of them has lost a sector, and looks as if that was never written.
@@ -75,9 +71,8 @@ impl Judge {
         let disk = &self.disks[node];
         let Row { group, state, .. } = disk.medium.rows[&slot];
         let Some(seat) = &mut self.groups[group].seats[node] else { return };
-        let may = std::mem::replace(&mut seat.abstains, state.abstaining)
-            || seat.hit.is_some()
-            || disk.was_rolled_back;
+        let may =
+            std::mem::replace(&mut seat.abstains, state.abstaining) || seat.hit.is_some() || seat.is_suspect;
         seat.must_abstain &= !state.abstaining;
         self.groups[group].demand(env, may || !state.abstaining, "only-the-hit", node, || {
             "abstains, and no damage has hit it".into()
@@ -109,6 +104,7 @@ impl Judge {
             env.note(node, "fault: both tables may have lost their end without a trace");
             self.replaced(env, node, Some(DiskRecord { medium: medium.clone(), ..DiskRecord::default() }));
         }
+        self.find_silent_losses(node, &medium);
         let record = &mut self.disks[node];
         (record.has_blank_table, record.all_hit, record.originals) = Default::default();
         (record.medium, record.recovered, record.hit_tables) = (medium, env.now, [false; 2]);
@@ -144,6 +140,23 @@ impl Judge {
             }
         }
         kept.into_iter().for_each(|slot| self.check_abstention(env, node, slot));
+    }
+
+    /// Damage that looks like a crash is a loss only if a recovery has dropped the head, and its replica does not abstain.
+    fn find_silent_losses(&mut self, node: usize, found: &Medium) {
+        for group in &mut self.groups {
+            if let Some(seat) = &mut group.seats[node]
+                && std::mem::take(&mut seat.may_lose_head)
+                && let [Some((_, old)), Some((_, new))] =
+                    [&self.disks[node].medium, found].map(|it| it.find(seat.member))
+                && old.last != new.last
+                && !new.state.abstaining
+            {
+                seat.is_suspect = true;
+                group.lose_promise(node, new, SILENT_LOSS);
+                group.oracles.set_back(node);
+            }
+        }
     }
 
     pub(super) fn started(&mut self, env: &mut Env, node: usize, start: &SharedStart) {
@@ -202,28 +215,25 @@ impl Judge {
             } else {
                 env.count("judged: a replica that damage has missed");
             }
-            if was_synced && harm.traceless.contains(&slot) {
-                // To a witness, that is a rollback.
-                (group.exemption, disk.was_rolled_back) = (Some(SILENT_LOSS), true);
-            }
+            seat.may_lose_head |= was_synced && harm.traceless.contains(&slot);
         }
     }
 
     /// A node that is down has an earlier disk again, or an empty one.
     pub(crate) fn replaced(&mut self, env: &mut Env, node: usize, earlier: Option<DiskRecord>) {
-        let earlier = DiskRecord { was_rolled_back: earlier.is_some(), ..earlier.unwrap_or_default() };
-        let later = std::mem::replace(&mut self.disks[node], earlier);
+        let later = std::mem::replace(&mut self.disks[node], earlier.unwrap_or_default());
         for group in &mut self.groups {
-            let was_unaware = group.seats[node].take().is_some_and(|seat| seat.is_unaware);
+            let was_unaware =
+                group.seats[node].take().is_some_and(|seat| seat.unaware.is_some() || seat.may_lose_head);
             let mut rows = self.disks[node].medium.rows.values();
             let Some(row) = rows.find(|row| row.group == group.number && !row.is_removed) else { continue };
             let promises = |row: &Row| (row.state, row.last, row.is_removed);
             let seat = group.seat(node, row.identity.member);
-            seat.hit = Some(env.now);
-            seat.is_unaware = was_unaware
-                || later.medium.find(seat.member).is_none_or(|(_, newest)| promises(newest) != promises(row));
-            if seat.is_unaware && !row.knowledge.has_other_voters {
-                group.exemption = Some(UNNOTICED_ROLLBACK);
+            (seat.hit, seat.is_suspect) = (Some(env.now), true);
+            if was_unaware
+                || later.medium.find(seat.member).is_none_or(|(_, newest)| promises(newest) != promises(row))
+            {
+                group.lose_promise(node, row, UNNOTICED_ROLLBACK);
             }
             group.oracles.set_back(node);
         }
@@ -235,7 +245,9 @@ impl Judge {
         for seat in self.groups.iter_mut().filter_map(|group| group.seats[node].as_mut()) {
             let has_others =
                 disk.medium.find(seat.member).is_some_and(|(_, row)| row.knowledge.has_other_voters);
-            seat.must_abstain |= disk.trusted.remove(&seat.member) && has_others && !seat.abstains;
+            let was_trusted = disk.trusted.remove(&seat.member);
+            seat.is_suspect |= was_trusted;
+            seat.must_abstain |= was_trusted && has_others && !seat.abstains;
         }
     }
 }

@@ -1,0 +1,88 @@
+//! What no Raft survives: a member has lost a promise, can't know it, and goes on.
+
+use raft_core::Nonce;
+use raft_core::message::{Envelope, Message};
+use raft_sim_oracles::failure::{Failure, FailureKind};
+
+use super::GroupRecord;
+use crate::env::Env;
+use crate::medium::Row;
+
+pub(super) const UNNOTICED_ROLLBACK: &str = "exempt: a group after an unnoticed rollback";
+pub(super) const SILENT_LOSS: &str = "exempt: a group after a loss without a trace";
+
+/// These rules rest on no promise of a member.
+const NEVER_EXCUSED: [&str; 4] = ["tickets", "removed", "only-the-hit", "set-back"];
+
+/// A disk lacks a promise, and its replica has not found that out.
+#[derive(Clone, Copy)]
+pub(super) struct Unaware {
+    exemption: &'static str,
+    /// Of the question of its present start.
+    nonce: Option<Nonce>,
+    /// An answer to that has shown the loss.
+    is_told: bool,
+    has_gone_on: bool,
+}
+
+impl GroupRecord {
+    /// A replica that does not run has this row again, which lacks a promise. An only voter has nobody to ask.
+    pub(super) fn lose_promise(&mut self, node: usize, row: &Row, exemption: &'static str) {
+        let unaware = Unaware { exemption, nonce: None, is_told: false, has_gone_on: false };
+        self.seats[node].iter_mut().for_each(|seat| seat.unaware = Some(unaware));
+        if !row.knowledge.has_other_voters {
+            (self.exemption, self.has_rested) = (Some(exemption), false);
+        }
+    }
+
+    /// A replica with this row takes a message.
+    pub(super) fn note_witness(&mut self, node: usize, row: &Row, envelope: &Envelope) {
+        if let Message::RecallAnswer(answer) = &envelope.message
+            && let Some(unaware) = self.seats[node].as_mut().and_then(|seat| seat.unaware.as_mut())
+            && unaware.nonce == Some(answer.nonce)
+            && !unaware.has_gone_on
+            && !row.state.abstaining
+        {
+            unaware.is_told |=
+                (answer.heard.term, answer.heard.acknowledged.index) > (row.state.term, row.last.index);
+        }
+    }
+
+    /// A replica sends a message. Questions harm nobody; a forwarded command may get the outcome of an earlier one.
+    pub(super) fn note_going_on(&mut self, env: &mut Env, node: usize, message: &Message) {
+        let Some(unaware) = self.seats[node].as_mut().and_then(|seat| seat.unaware.as_mut()) else { return };
+        if let Message::Recall(question) = message {
+            unaware.is_told &= unaware.nonce.replace(question.nonce) == Some(question.nonce);
+        } else if unaware.is_told {
+            let goes_on = matches!(message, Message::AppendAcknowledgement(_) | Message::RequestVote(_));
+            self.demand(env, !goes_on, "set-back", node, || {
+                "was told of a promise that it lacks, and goes on".into()
+            });
+        } else if message.promised_term().is_some() || matches!(message, Message::Forward(_)) {
+            unaware.has_gone_on = true;
+            (self.exemption, self.has_rested) = (Some(unaware.exemption), false);
+        }
+    }
+
+    /// All members have the same log, and nothing is under way. So no lost promise can do further harm.
+    pub(crate) fn rested(&mut self) {
+        self.has_rested = true;
+        self.seats.iter_mut().flatten().for_each(|seat| seat.unaware = None);
+    }
+
+    pub(crate) fn fail(&mut self, env: &mut Env, failure: Failure) {
+        let what = format!("g{}: {}", self.number, failure.what);
+        // A history is judged at the end, also its part before the rest.
+        let may_follow = (!self.has_rested || failure.kind == FailureKind::Linearizability)
+            && !NEVER_EXCUSED.contains(&&*failure.oracle);
+        match self.exemption.filter(|_| may_follow) {
+            _ if self.is_void => {}
+            None => env.fail(Failure { what, ..failure }),
+            Some(exemption) => {
+                self.is_void = true;
+                env.count(exemption);
+                env.tell(format_args!("{exemption}: {what}"));
+            }
+        }
+    }
+}
