@@ -8,6 +8,7 @@ use super::progress::{Fetched, Mode, Progress};
 use super::role::Role;
 use super::sending::is_silent;
 use super::{Node, Raft};
+use crate::entry::ENTRY_OVERHEAD_BYTES;
 use crate::snapshot::SnapshotMeta;
 use crate::types::Index;
 
@@ -31,6 +32,11 @@ impl Raft {
     pub(crate) fn resume_after(&mut self, applied: Index) {
         self.node.commit = self.node.commit.max(applied);
         self.node.applying = Applying::after(applied);
+        // Otherwise each restart would allow `pinned_bytes_max` more. An entry that is not in memory counts as an empty one.
+        let (log, first) = (&self.node.log, self.snapshot_last().index.next());
+        let evicted = log.cached_from().min(applied.next()).0.saturating_sub(first.0);
+        self.node.applying.bytes_since_snapshot =
+            log.bytes_between(first, applied) + evicted * ENTRY_OVERHEAD_BYTES;
         self.node.evict();
     }
 

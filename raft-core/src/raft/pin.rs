@@ -27,7 +27,8 @@ impl Raft {
         let Role::Leader(leader) = &self.role else { return false };
         self.node.applying.applied_bytes() <= self.node.pinned_bytes_max()
             && !self.is_repair_due()
-            && leader.receivers().any(|peer| peer.pins(&self.node, self.snapshot_last()))
+            && (leader.receivers().any(|peer| peer.pins(&self.node, self.snapshot_last()))
+                || leader.is_asked_for(&self.node, self.snapshot_last()))
     }
 
     /// Whether a new snapshot has to wait for a pin. The copy of a state on disk does not wait at a checkpoint: nobody is receiving
@@ -48,6 +49,13 @@ impl Raft {
 }
 
 impl Leader {
+    /// Whether a follower that receives a snapshot for its log still asks for one for its state. Its answers may be lost meanwhile.
+    fn is_asked_for(&self, node: &Node, current: LogId) -> bool {
+        let live = self.requesters.iter().filter(|requester| requester.progress.is_live(node));
+        live.filter_map(|requester| self.peer(requester.member))
+            .any(|peer| matches!(&peer.mode, Mode::Snapshot(transfer) if transfer.snapshot.last == current))
+    }
+
     /// When each follower that is behind the current snapshot stops to count, unless it advances.
     pub(super) fn catching_up_until(&self, node: &Node) -> impl Iterator<Item = Instant> {
         let covered = node.snapshot.as_ref().map_or(Index(0), |snapshot| snapshot.last.index);

@@ -144,6 +144,43 @@ fn a_transfer_pins_its_snapshot_up_to_a_bound() {
     assert_eq!(cluster.raft(3).status().snapshot, cluster.raft(1).status().snapshot);
 }
 
+/// Node 3 lacks entries and a state. Only its requests arrive, and then nothing.
+#[test]
+fn requests_pin_a_snapshot_that_is_sent_for_the_log() {
+    let mut cluster = one_behind();
+    cluster.damage(3).expect("another node leads");
+    cluster.cut.clear();
+    catch(&mut cluster, |envelope| matches!(envelope.message, Message::SnapshotChunkAnswer(_)));
+    let end = cluster.now.plus(Span(2 * cluster.config.election_timeout.0));
+    while cluster.now < end {
+        cluster.now = cluster.now.plus(Span::from_millis(5));
+        let now = cluster.now;
+        cluster.raft(1).tick(now);
+        cluster.drain(1);
+        while let Some(envelope) = cluster.network.pop_front() {
+            if envelope.from != member(3) || matches!(envelope.message, Message::SnapshotRequest(_)) {
+                cluster.deliver(envelope);
+            }
+        }
+    }
+    assert!(cluster.raft(1).is_snapshot_pinned());
+    lose_contact(&mut cluster, 3);
+    assert!(!cluster.raft(1).is_snapshot_pinned());
+}
+
+#[test]
+fn what_a_store_had_before_its_start_counts_towards_the_bound_of_a_pin() {
+    let mut cluster = one_behind();
+    let last = [0; 3].map(|_| cluster.propose(1, "x"))[2].index;
+    cluster.settle();
+    let leader = cluster.raft(1);
+    leader.resume_after(last);
+    assert_eq!(leader.applied_since_snapshot(), 3 * 33);
+    leader.node.log.evict(last.previous(), 0);
+    leader.resume_after(last);
+    assert_eq!(leader.applied_since_snapshot(), 2 * 32 + 33);
+}
+
 /// Node 3 has just fallen behind, and pins a checkpoint. Another follower's copy of the state neither waits for it nor costs it an entry.
 #[test]
 fn a_copy_does_not_wait_for_a_pinned_checkpoint_and_cuts_nothing() {

@@ -100,7 +100,7 @@ impl<S: StateMachine> Replica<S> {
             Misfit::Ahead { state: last, log: self.raft.status().last }
         } else {
             self.resume_after(last.index);
-            // Nobody has counted the entries since the checkpoint.
+            // The entries since the checkpoint may be much longer than is known.
             self.snapshot_wanted = last.index > covered.index;
             return Ok((last, sessions));
         };
