@@ -310,7 +310,7 @@ pub enum StopReason {
     /// The replica stopped itself.
     Replica(raft_core::replica::StopReason),
     /// The event loop or a disk thread panicked: a bug in this crate or in the state machine. Or the transport has failed
-    /// for good.
+    /// for good, or the event loop of many groups hangs.
     Broken,
 }
 
@@ -326,7 +326,7 @@ impl fmt::Display for StopReason {
             }
             StopReason::Replica(reason) => reason.fmt(f),
             StopReason::Broken => f.write_str(
-                "a task of the node panicked, which is a bug of it or of the state machine: see its log",
+                "a task of the node panicked or hangs, which is a bug of it or of the state machine: see its log",
             ),
         }
     }

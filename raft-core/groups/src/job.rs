@@ -184,6 +184,9 @@ impl<S: StateMachine> Scope<'_, S> {
             }
             Task::Inspect(mut applier, inspections) => {
                 inspections.into_iter().for_each(|inspect| inspect(&mut applier));
+                if applier.has_failed() {
+                    return Err("its store has failed in a stale query, a backup or a sync".into());
+                }
                 Done::Worked(applier, None)
             }
             Task::Snapshot(job) => match job.write(&mut |op| self.perform(op)) {

@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use super::clients::encode_command;
 use super::snapshots::Form;
 use super::tickets::Waiting;
-use super::{LoadOutcome, Replica, ReplicaConfig, SessionRequest, StateMachine, Ticket, Work};
+use super::{Applier, LoadOutcome, Replica, ReplicaConfig, SessionRequest, StateMachine, Ticket, Work};
 use crate::config::Config;
 use crate::error::{Limit, Refused};
 use crate::heard::Knowledge;
@@ -137,5 +137,14 @@ impl<S: StateMachine> Replica<S> {
         self.tickets.shrink_to_fit();
         self.out.shrink_to_fit();
         self.backlog.iter_mut().for_each(|backlog| backlog.shrink_to_fit());
+    }
+}
+
+#[doc(hidden)]
+impl<S: StateMachine> Applier<S> {
+    /// Its store has failed, and is never called again.
+    #[must_use]
+    pub fn has_failed(&self) -> bool {
+        self.check_whole().is_err()
     }
 }

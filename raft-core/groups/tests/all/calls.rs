@@ -52,6 +52,31 @@ fn a_group_moves_and_leaves_nothing_behind() {
 }
 
 #[test]
+fn a_newcomer_that_is_cut_off_is_given_up_and_enters_when_it_is_back() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    let leader = cluster.leader_of(id);
+    let look = |cluster: &mut Cluster| {
+        cluster.call(leader, |groups, _| {
+            let raft = groups.replica(id).unwrap().raft();
+            (raft.configuration().learners.len(), raft.is_quiet())
+        })
+    };
+    cluster
+        .call(3, |groups, now| groups.join(now, id, 0).and_then(|()| groups.enter(now, id, None)))
+        .unwrap();
+    assert!((0..10_000).any(|_| {
+        cluster.step();
+        look(&mut cluster) == (1, false)
+    }));
+    cluster.machines[3].is_cut_off = true;
+    cluster.pass(3_000 * MS);
+    assert_eq!(look(&mut cluster), (0, true));
+    cluster.machines[3].is_cut_off = false;
+    cluster.until(&|cluster| cluster.machines[3].events.contains(&(id, Event::Entered)));
+}
+
+#[test]
 fn a_replica_that_was_removed_by_force_is_missed_and_replaced() {
     let mut cluster = Cluster::new(3, small());
     let id = cluster.found(1)[0];

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use raft_net::raft_redb::redb::{ReadTransaction, ReadableTable, TableDefinition, WriteTransaction};
@@ -25,6 +25,7 @@ struct Switches {
     /// The amounts at which a machine panics, and waits.
     panics_at: AtomicU64,
     waits_at: AtomicU64,
+    fails_queries: AtomicBool,
 }
 
 struct Sum(Arc<Switches>);
@@ -47,6 +48,9 @@ impl RedbMachine for Sum {
     }
 
     fn query(&self, state: &ReadTransaction, (): ()) -> Result<u64, StoreError> {
+        if self.0.fails_queries.load(SeqCst) {
+            return Err(StoreError::new("a bad page"));
+        }
         Ok(state.open_table(SUM)?.get(0)?.map_or(0, |sum| sum.value()))
     }
 }
@@ -130,6 +134,11 @@ async fn a_machine_that_hangs_or_panics_leaves_the_other_groups_and_the_pool_at_
     hang(&ill, &stores).await;
     assert_eq!(well.client().propose(1).await, Ok(2));
     stores.1.waits_at.store(0, SeqCst);
+
+    // A store that fails outside the log's work stops its replica too.
+    stores.1.fails_queries.store(true, SeqCst);
+    assert!(well.query((), Consistency::Stale).await.is_err());
+    until("it has stopped", async || well.status().await.is_err()).await;
 }
 
 #[tokio::test]
