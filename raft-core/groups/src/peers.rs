@@ -69,6 +69,9 @@ struct Peer {
     said: Ping,
     told: Ping,
     is_present: bool,
+    /// The bytes of all records so far; and that sum at an earlier ping, until those are acknowledged.
+    pushed: u64,
+    mark: (Instant, u64),
 }
 
 #[derive(Debug)]
@@ -111,8 +114,8 @@ impl Peers {
                 let longest = self.message_bytes_max;
                 let link =
                     SharedLink::new(draw(), self.datagram_bytes_max, longest, LINK_BYTES + 4 * longest);
-                let (bundles, heard, said, told, is_present) = Default::default();
-                self.peers.push(Peer { id, link, bundles, heard, said, told, is_present });
+                let (bundles, heard, said, told, is_present, pushed, mark) = Default::default();
+                self.peers.push(Peer { id, link, bundles, heard, said, told, is_present, pushed, mark });
             }
         }
     }
@@ -122,9 +125,7 @@ impl Peers {
         (self.own, self.is_congested) = (own, false);
         for peer in &mut self.peers {
             peer.heard.take_if(|heard| now.since(*heard) >= self.timeout);
-            let LinkFigures { queue_bytes, window_bytes, round_trip, .. } = peer.link.figures();
-            let is_congested =
-                queue_bytes.saturating_sub(window_bytes) * round_trip.0 / window_bytes > self.timeout.0 / 3;
+            let is_congested = peer.review_backlog(now, self.timeout.0 / 3);
             self.is_congested |= peer.is_present && (is_congested || peer.said.is_congested);
             peer.ping(Ping { is_congested, ..own });
         }
@@ -180,7 +181,9 @@ impl Peers {
     fn push(&mut self, to: NodeId, lane: usize, kind: u8, write: &dyn Fn(&mut Vec<u8>)) {
         let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == to && peer.is_present) else { return };
         self.messages_sent += 1;
+        let before = peer.bundles[lane].len();
         record::push(&mut peer.bundles[lane], kind, write);
+        peer.pushed += (peer.bundles[lane].len() - before) as u64;
         if peer.bundles[lane].len() >= BUNDLE_BYTES {
             let next = Vec::with_capacity(BUNDLE_BYTES + BUNDLE_BYTES / 8);
             peer.link.send(Some(lane), mem::replace(&mut peer.bundles[lane], next));
@@ -221,6 +224,17 @@ impl Peers {
 }
 
 impl Peer {
+    /// Whether what waits for the link needs longer than this, or has waited longer. Only the age shows a path that carries less than the
+    /// least window in a round trip.
+    fn review_backlog(&mut self, now: Instant, limit: u64) -> bool {
+        let LinkFigures { queue_bytes, window_bytes, round_trip, .. } = self.link.figures();
+        if self.mark.1 <= self.pushed.saturating_sub(queue_bytes) {
+            self.mark = (now, self.pushed);
+        }
+        now.since(self.mark.0).0 >= limit + round_trip.0.min(limit)
+            || queue_bytes.saturating_sub(window_bytes) * round_trip.0 / window_bytes > limit
+    }
+
     fn ping(&mut self, own: Ping) {
         self.told = Ping { is_well: own.is_well && self.heard.is_some(), ..own };
         let mut bytes = Vec::new();

@@ -76,6 +76,10 @@ impl Turns {
         Some(group)
     }
 
+    pub(crate) fn most(&self) -> usize {
+        self.most
+    }
+
     pub(crate) fn has_line(&self) -> bool {
         !self.line.is_empty()
     }

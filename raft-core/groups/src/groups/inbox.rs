@@ -61,7 +61,7 @@ impl<S: StateMachine> Group<S> {
             if !node.peers.present.contains(&envelope.from.id) || (is_vote && is_overdue) {
                 continue;
             }
-            self.moves.note_heard(envelope.from);
+            self.moves.note_heard(&envelope);
             node.tap(|| Tapped::Delivered(envelope.clone()));
             if let Err(violation) = replica.handle_message(node.now, envelope) {
                 node.tell(self.seat.group, Event::Violation(Box::new(violation)));

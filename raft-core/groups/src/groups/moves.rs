@@ -2,10 +2,11 @@
 
 use alloc::boxed::Box;
 
+use raft_core::message::{Envelope, Message};
 use raft_core::replica::{Replica, StateMachine};
 use raft_core::{
-    ChangeId, Configuration, Instant, Member, MemberSet, MembershipRefused, NodeId, Raft, Refused, Span,
-    Target,
+    ChangeId, Configuration, Index, Instant, Member, MemberSet, MembershipRefused, NodeId, Raft, Refused,
+    Span, Target,
 };
 
 use super::Groups;
@@ -43,6 +44,8 @@ struct Wish {
     wait: Span,
     /// The members that were heard since the call. The log of a replica that was cut off may name it still.
     heard: MemberSet,
+    /// The first commit index that a leader has told since then. The removal may be among those entries.
+    commit: Option<Index>,
 }
 
 impl<S: StateMachine> Groups<S> {
@@ -69,6 +72,7 @@ impl<S: StateMachine> Groups<S> {
         group.moves.wish = Some(Box::new(Wish {
             instead_of,
             heard: MemberSet::default(),
+            commit: None,
             ask_at: node.now,
             wait: node.options.replica.raft.heartbeat_interval,
         }));
@@ -94,9 +98,12 @@ impl Moves {
         }
     }
 
-    pub(super) fn note_heard(&mut self, member: Member) {
+    pub(super) fn note_heard(&mut self, envelope: &Envelope) {
         if let Some(wish) = &mut self.wish {
-            wish.heard.insert(member);
+            wish.heard.insert(envelope.from);
+            if let Message::Heartbeat(m) | Message::Quiesce(m) = &envelope.message {
+                wish.commit.get_or_insert(m.commit);
+            }
         }
     }
 
@@ -116,9 +123,14 @@ impl Moves {
         let is_met = |wish: &mut Box<Wish>| {
             let has_majority =
                 || raft.configuration().is_quorum(|member| member == me || wish.heard.contains(member));
-            raft.leader()
-                .is_some_and(|leader| if leader == me { has_majority() } else { wish.heard.contains(leader) })
-                && raft.live_configurations().all(|live| target(live, me, wish.instead_of).is_none())
+            raft.leader().is_some_and(|leader| {
+                if leader == me {
+                    has_majority()
+                } else {
+                    wish.heard.contains(leader)
+                        && wish.commit.is_some_and(|told| told <= raft.standing().commit)
+                }
+            }) && raft.live_configurations().all(|live| target(live, me, wish.instead_of).is_none())
         };
         if self.wish.take_if(is_met).is_some() {
             node.tell(id, Event::Entered);
