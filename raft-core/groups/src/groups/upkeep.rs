@@ -120,7 +120,7 @@ impl<S: StateMachine> Groups<S> {
         let (is_draining, mut takers, mut own) =
             (upkeep.is_draining, node.peers.takers(), node.leaders as u64);
         let gives = |own: u64, theirs: u64| own > 0 && (is_draining || own - 1 > theirs);
-        let is_calm = !node.waking.has_line() && !node.electing.has_line() && !node.peers.is_congested;
+        let is_calm = !node.waking.has_line() && !node.peers.is_congested;
         let is_on = is_draining || (node.options.balances_leaders && is_calm);
         // The other nodes may give to the same one meanwhile.
         let givers = if is_draining { 1 } else { takers.len() as u64 };
