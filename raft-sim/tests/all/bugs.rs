@@ -7,7 +7,13 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 108] = [
+const ORACLES: [&str; 114] = [
+    "drain",
+    "exactly-once",
+    "moves",
+    "repair",
+    "spread",
+    "tickets",
     "copies",
     "log-length",
     "needless-waking",
