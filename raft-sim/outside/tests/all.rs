@@ -7,6 +7,7 @@ use std::process::Command;
 
 use raft_sim_outside::plan::{Fault, Requests, Signs, Surge, Target, Task, Trouble, Work};
 use raft_sim_outside::{KNOWN_DEFECTS, Plan, Report, known_defect, run, shrink, whole_node};
+use raft_sim_world::seeds::run_seeds;
 use raft_sim_world::subject::{DiskFailed, Io, Reply, Request, Subject};
 
 const SECOND: u64 = 1_000_000;
@@ -42,13 +43,14 @@ fn what_failed_once_does_not_fail_again() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans/mended");
     let files: Vec<_> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert!(files.len() >= 13);
-    for file in files {
-        let report = run_node(&read(&file));
+    run_seeds(0..files.len() as u64, &|at| run_node(&read(&files[at as usize])), &mut |at, report| {
+        let file = &files[at as usize];
         assert_eq!(failure(&report), "", "{}", file.display());
         let judged = ["each must be done", "under overload"]
             .map(|how| count(&report, &format!("requests judged: {how}")));
         assert!(judged[0] + judged[1] > 50, "{}", file.display());
-    }
+        true
+    });
 }
 
 #[test]

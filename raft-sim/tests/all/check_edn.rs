@@ -50,8 +50,8 @@ fn with_wrong_get(history: &KvHistory, place: usize, seen: &Answer) -> KvHistory
 }
 
 #[test]
-fn a_run_has_the_same_verdict_in_both_formats() {
-    for seed in 1..9 {
+fn long_a_run_has_the_same_verdict_in_both_formats() {
+    for seed in 1..crate::length::short_or_full(3, 9) {
         let history = recorded(seed);
         let (jsonl, edn) = verdicts(&seed.to_string(), &history);
         assert!(jsonl.verdict.is_linearizable() && edn.verdict.is_linearizable(), "seed {seed}: {edn}");

@@ -60,7 +60,9 @@ struct Holders {
 impl Clients<Plain<Locks>> for Holders {
     fn next(&mut self, draw: &mut Draw<'_>, client: u32) -> Ask<(u8, Duration), u8> {
         self.asked_at.insert(client, draw.now());
-        let (lock, ttl) = (draw.below(3) as u8, Duration::from_millis(draw.between(1, 400)));
+        // A jump of a clock is more likely to meet a lock that is held for long.
+        let ttl_max = if self.percent.is_some_and(|percent| percent < 100) { 10_000 } else { 400 };
+        let (lock, ttl) = (draw.below(3) as u8, Duration::from_millis(draw.between(1, ttl_max)));
         if draw.below(2) == 0 { Ask::Query(lock) } else { Ask::Command((lock, ttl)) }
     }
 
@@ -102,11 +104,9 @@ fn with_sound_clocks_no_lock_ends_early() {
 }
 
 #[test]
+#[should_panic(expected = "two clients trust one lock")]
 fn a_clock_that_jumps_ends_a_lock_early() {
-    let check = check(Locks::default(), Some(50)).faults(Faults::All);
-    let failure =
-        (0..300).find_map(|seed| check.run_one(seed).failure).expect("the faults of clocks reach the time");
-    assert!(failure.what.contains("two clients trust one lock"), "{}", failure.what);
+    check(Locks::default(), Some(50)).faults(Faults::All).seeds(0..300).shrink_for(Duration::ZERO).run();
 }
 
 #[test]

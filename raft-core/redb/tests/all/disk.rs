@@ -88,7 +88,8 @@ impl StorageBackend for Disk {
             let cut = bytes.written[..bytes.synced.len()].to_vec();
             bytes.cuts.push(cut);
         }
-        bytes.synced = bytes.written.clone();
+        let Bytes { synced, written, .. } = &mut *bytes;
+        synced.clone_from(written);
         Ok(())
     }
 

@@ -16,7 +16,6 @@ use alloc::format;
 use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt::Write as _;
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -423,12 +422,17 @@ fn hash(raft: &Raft, may_ask: bool) -> u64 {
     let disk = (&node.hard_state, node.boot, &node.log, node.configurations.all());
     let progress =
         (node.commit, node.removed_as_of, &node.applying, node.repair.under_way(), node.questions, &boots);
-    let mut out = String::with_capacity(4 << 10);
-    let asking =
-        may_ask.then_some((&node.recall, node.set_back, node.stopped, node.nonce, node.promises.all()));
-    write!(out, "{disk:?} {progress:?} {role:?} {asking:?} {:?}", node.leader_heard)
-        .expect("a string takes everything");
-    xxh3_64(out.as_bytes())
+    let mut out = Vec::with_capacity(1 << 10);
+    let asking = may_ask.then_some((
+        &node.recall,
+        node.set_back,
+        node.stopped.is_some(),
+        node.nonce,
+        node.promises.all(),
+    ));
+    let state = (disk, progress, role, asking, node.leader_heard);
+    crate::encode::append(&state, &mut out).expect("recordings have all of these");
+    xxh3_64(&out)
 }
 
 /// The disk as it was when its log had so many entries, before it gave a vote in that term.
