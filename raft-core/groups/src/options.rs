@@ -21,7 +21,8 @@ pub struct Options {
     pub log_bytes_max: u64,
     /// Bytes of entries and commands in the memory of all replicas. A quarter is kept in equal shares, so busy groups can't stop the others.
     pub memory_bytes_max: u64,
-    /// So many snapshots are written at a time, as many are sent, and as many are received.
+    /// So many snapshots are written at a time, as many are sent, and as many are received. A few more are written beside ones that may be
+    /// stuck: see `docs/groups.md`.
     pub copies_max: usize,
     /// So many groups without a request start at a time, or wake because a node has gone or come.
     pub wakes_max: usize,

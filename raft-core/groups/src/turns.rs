@@ -13,13 +13,16 @@ pub(crate) struct Turns {
     lasts: Span,
     /// Each with the time at which it last asked.
     holders: BTreeMap<GroupId, Instant>,
+    /// The holders whose turn does not expire, each with the time since when.
+    kept: BTreeMap<GroupId, Instant>,
     waiting: BTreeMap<GroupId, Instant>,
     line: VecDeque<GroupId>,
 }
 
 impl Turns {
     pub(crate) fn new(most: usize, lasts: Span) -> Turns {
-        Turns { most, lasts, holders: BTreeMap::new(), waiting: BTreeMap::new(), line: VecDeque::new() }
+        let (holders, kept, waiting, line) = Default::default();
+        Turns { most, lasts, holders, kept, waiting, line }
     }
 
     pub(crate) fn is_held_by(&self, group: GroupId) -> bool {
@@ -50,12 +53,30 @@ impl Turns {
     pub(crate) fn end_if(&mut self, group: GroupId, is_over: impl FnOnce() -> bool) {
         if !self.holders.is_empty() && is_over() {
             self.holders.remove(&group);
+            self.kept.remove(&group);
         }
     }
 
     /// The group keeps its turn until that is ended.
-    pub(crate) fn keep(&mut self, group: GroupId) {
-        self.holders.insert(group, Instant(u64::MAX));
+    pub(crate) fn keep(&mut self, now: Instant, group: GroupId) {
+        self.holders.insert(group, now);
+        self.kept.insert(group, now);
+    }
+
+    /// Takes a turn beyond the most, if all are kept for `patience` times the usual time. Nobody knows whether their groups are stuck or slow,
+    /// so the patience doubles with each such turn.
+    pub(crate) fn overtake(&mut self, now: Instant, group: GroupId, patience: u64) -> bool {
+        let excess = self.holders.len().saturating_sub(self.most).min(32);
+        let wait = Span(self.lasts.0.saturating_mul(patience << excess));
+        let may = self
+            .holders
+            .keys()
+            .all(|holder| self.kept.get(holder).is_some_and(|since| now.since(*since) >= wait));
+        let may = may && self.holders.len() >= self.most;
+        if may {
+            self.holders.insert(group, now);
+        }
+        may
     }
 
     /// Halves the number of turns, or lets it grow back.
@@ -65,7 +86,7 @@ impl Turns {
     }
 
     pub(crate) fn expire(&mut self, now: Instant) {
-        self.holders.retain(|_, asked| now.since(*asked) < self.lasts);
+        self.holders.retain(|group, asked| now.since(*asked) < self.lasts || self.kept.contains_key(group));
     }
 
     /// A group whose turn has come.

@@ -74,6 +74,7 @@ pub(crate) struct SeatRecord {
     /// The number of the request behind each open ticket.
     pub(crate) tickets: BTreeMap<Ticket, u64>,
     pub(crate) image: Option<Weak<Frozen>>,
+    pub(crate) frozen_at: u64,
     /// When it has last taken a piece of a snapshot, and sent one.
     chunks: [Option<u64>; 2],
 }
@@ -235,6 +236,7 @@ impl GroupRecord {
             opened_at: Index(0),
             tickets: BTreeMap::new(),
             image: None,
+            frozen_at: 0,
             chunks: [None; 2],
         })
     }

@@ -19,6 +19,8 @@ use crate::memory::Use;
 
 /// After so many actions a group goes to the end of the line.
 const TURN_ACTIONS_MAX: usize = 64;
+/// A snapshot that no follower needs waits so many times as long for those that don't end.
+const UNASKED_PATIENCE: u64 = 256;
 
 pub(super) struct Group<S: StateMachine> {
     pub(super) seat: Seat,
@@ -77,12 +79,12 @@ impl<S: StateMachine> Running<S> {
     }
 
     /// The next job for the state machine. The turn for a snapshot comes before the freeze, since an image may be a copy of the state.
-    fn poll_job(&mut self, of: (Seat, Slot), take_turn: impl FnOnce() -> bool) -> Option<Job<S>> {
+    fn poll_job(&mut self, of: (Seat, Slot), take_turn: impl FnOnce(&Replica<S>) -> bool) -> Option<Job<S>> {
         self.applier.as_ref()?;
         let (replica, is_awaited) = (&mut self.replica, !self.inspections.is_empty());
         let work = if is_awaited && !self.was_inspected {
             None
-        } else if replica.wants_snapshot() && take_turn() {
+        } else if replica.wants_snapshot() && take_turn(replica) {
             replica.poll_work()
         } else if is_awaited || replica.may_have_work() {
             replica.poll_work_without_snapshot()
@@ -201,7 +203,7 @@ impl<S: StateMachine> Group<S> {
             }
             ReplicaAction::Receive(job) => self.begin_job(node, Task::Receive(job.ops)),
             ReplicaAction::TakeSnapshot(job) => {
-                node.writing.keep(id);
+                node.writing.keep(node.now, id);
                 self.begin_job(node, Task::Snapshot(Box::new(job)));
             }
             ReplicaAction::Load(job) => match (&job.request().wanted, self.phase.running()) {
@@ -221,7 +223,10 @@ impl<S: StateMachine> Group<S> {
         if let Some(reason) = running.replica.stopped().cloned() {
             return self.handle_stop(node, reason);
         }
-        let job = running.poll_job((self.seat, self.slot), || node.writing.take(now, id));
+        let job = running.poll_job((self.seat, self.slot), |replica| {
+            let patience = if replica.raft().requested_snapshot().is_some() { 1 } else { UNASKED_PATIENCE };
+            node.writing.take(now, id) || node.writing.overtake(now, id, patience)
+        });
         let (loads, is_idle) = (mem::take(&mut running.loads), running.applier.is_some());
         node.loading.end_if(id, || {
             self.loading == 0

@@ -107,6 +107,8 @@ pub(crate) struct Machine {
     pub(crate) disk: Disk,
     pub(crate) is_cut_off: bool,
     pub(crate) panics: bool,
+    /// The jobs on files of these groups never end.
+    pub(crate) hung: Vec<GroupId>,
     /// Its line takes so many more microseconds for a byte.
     pub(crate) slowness: u64,
     pub(crate) events: Vec<(GroupId, Event)>,
@@ -271,6 +273,9 @@ impl Machine {
                 Action::Disk(batch) => {
                     self.batch = Some((now.0 + batch.ops.iter().map(time_of).sum::<u64>(), batch))
                 }
+                Action::Job(job)
+                    if job.kind() == JobKind::Files
+                        && job.group().is_some_and(|id| self.hung.contains(&id)) => {}
                 Action::Job(mut job) => {
                     if self.panics && job.kind() == JobKind::Apply {
                         job.fail("a panic");

@@ -93,3 +93,21 @@ fn a_snapshot_that_is_lost_before_its_restore_is_repaired() {
     cluster.start(2);
     assert_eq!(cluster.commit(2, &ids, "")[0].0, 9_000);
 }
+
+#[test]
+fn snapshots_that_hang_hold_up_the_others_for_a_time_that_doubles() {
+    let mut options = small();
+    options.copies_max = 1;
+    let (mut cluster, ids) = alone(3, options);
+    cluster.machines[0].hung = ids[..2].to_vec();
+    let mut begins_after = |timeouts: u64, id| {
+        cluster.now.0 += timeouts * 300 * MS;
+        cluster.call(0, |groups, now| groups.take_snapshot(now, id)).unwrap();
+        cluster.pass(10 * MS);
+        cluster.call(0, |groups, _| !groups.replica(id).unwrap().wants_snapshot())
+    };
+    let tries =
+        [(0, 0), (760, 1), (10, 1), (1_530, 2), (10, 2)].map(|(wait, at)| begins_after(wait, ids[at]));
+    assert_eq!(tries, [true, false, true, false, true]);
+    assert!(cluster.machines[0].disk.files.keys().any(|name| name.contains("snapshot")));
+}

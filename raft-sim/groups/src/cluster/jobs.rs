@@ -78,6 +78,9 @@ impl Cluster<'_> {
         }
         if let Some(seat) = &mut group.seats[node] {
             seat.may_stop |= may_stop;
+            if visit.image.is_some() {
+                seat.frozen_at = env.now;
+            }
             seat.image = visit.image.filter(|_| seat.phase == Phase::Running).or(seat.image.take());
         }
         // A restored state is dropped if the end of its snapshot turns out to be damaged.

@@ -23,13 +23,14 @@ impl Judge {
         groups: &Groups<Hosted>,
         options: &Options,
     ) {
-        let (mut bytes, mut copies) = (0, [0; 3]);
+        let (mut bytes, mut copies, mut stuck) = (0, [0; 3], 0);
         for group in &mut self.groups {
             let (Some(seat), Ok(replica)) = (&group.seats[node], groups.replica(group.id)) else { continue };
             let (raft, [takes, sends]) =
                 (replica.raft(), seat.chunks.map(|at| at.is_some_and(|at| env.now < at + TIMEOUT / 10)));
             bytes += replica.held_bytes();
             copies[0] += usize::from(seat.has_image());
+            stuck += usize::from(seat.has_image() && env.now > seat.frozen_at + 2 * TIMEOUT);
             copies[1] += usize::from(takes && raft.is_receiving_snapshot());
             copies[2] += usize::from(sends && raft.is_sending_snapshot());
             if raft.is_leader() && raft.configuration().members().nth(1).is_none() {
@@ -48,6 +49,10 @@ impl Judge {
         }
         if bytes > options.memory_bytes_max / 4 {
             env.count("seen: a node has no room for commands");
+        }
+        // One more snapshot may begin when all others have taken long.
+        if copies[0] <= stuck + 1 {
+            copies[0] = 0;
         }
         for (copies, does) in copies.into_iter().zip(["writes", "receives", "sends"]) {
             if copies > options.copies_max {

@@ -74,6 +74,7 @@ impl Judge {
         let may =
             std::mem::replace(&mut seat.abstains, state.abstaining) || seat.hit.is_some() || seat.is_suspect;
         seat.must_abstain &= !state.abstaining;
+        seat.unaware.take_if(|unaware| unaware.is_told && state.abstaining);
         self.groups[group].demand(env, may || !state.abstaining, "only-the-hit", node, || {
             "abstains, and no damage has hit it".into()
         });

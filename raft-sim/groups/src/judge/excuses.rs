@@ -21,7 +21,7 @@ pub(super) struct Unaware {
     /// Of the question of its present start.
     nonce: Option<Nonce>,
     /// An answer to that has shown the loss.
-    is_told: bool,
+    pub(super) is_told: bool,
     has_gone_on: bool,
 }
 
