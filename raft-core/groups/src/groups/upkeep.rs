@@ -97,6 +97,8 @@ impl<S: StateMachine> Groups<S> {
         if excess == 0 {
             return;
         }
+        // A snapshot may free less than it covers. Without a margin, each round would wake one more group.
+        excess += node.options.log_bytes_max / 8;
         let running = self.groups.iter().filter_map(|(id, group)| Some((group.replica()?, *id)));
         let running =
             running.filter(|(replica, _)| !matches!(replica.advice(), Some(Advice::StateTooLong { .. })));

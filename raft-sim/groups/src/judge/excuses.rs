@@ -72,9 +72,9 @@ impl GroupRecord {
 
     pub(crate) fn fail(&mut self, env: &mut Env, failure: Failure) {
         let what = format!("g{}: {}", self.number, failure.what);
-        // A history is judged at the end, also its part before the rest.
-        let may_follow = (!self.has_rested || failure.kind == FailureKind::Linearizability)
-            && !NEVER_EXCUSED.contains(&&*failure.oracle);
+        // These rules remember what was committed before the rest.
+        let is_of_history = failure.kind == FailureKind::Linearizability || failure.oracle == "stale-read";
+        let may_follow = (!self.has_rested || is_of_history) && !NEVER_EXCUSED.contains(&&*failure.oracle);
         match self.exemption.filter(|_| may_follow) {
             _ if self.is_void => {}
             None => env.fail(Failure { what, ..failure }),
