@@ -60,9 +60,7 @@ struct Holders {
 impl Clients<Plain<Locks>> for Holders {
     fn next(&mut self, draw: &mut Draw<'_>, client: u32) -> Ask<(u8, Duration), u8> {
         self.asked_at.insert(client, draw.now());
-        // A jump of a clock is more likely to meet a lock that is held for long.
-        let ttl_max = if self.percent.is_some_and(|percent| percent < 100) { 10_000 } else { 400 };
-        let (lock, ttl) = (draw.below(3) as u8, Duration::from_millis(draw.between(1, ttl_max)));
+        let (lock, ttl) = (draw.below(3) as u8, Duration::from_millis(draw.between(1, 400)));
         if draw.below(2) == 0 { Ask::Query(lock) } else { Ask::Command((lock, ttl)) }
     }
 

@@ -138,13 +138,6 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
         }
         Stage::Loaded => return Ok(false),
         Stage::Calming { from, deadline } => match settled_leadership(host, members) {
-            // A cluster that has settled and sleeps may have its next event after any time. The wait begins anew then.
-            Some(_) if host.env.now < from && deadline < u64::MAX && host.scene().is_asleep(members) => {
-                Stage::Calming { from, deadline: u64::MAX }
-            }
-            None if deadline == u64::MAX => {
-                Stage::Calming { from, deadline: host.scene().bound() + from.saturating_sub(host.env.now) }
-            }
             None => return still_waits(host.scene(), host.clients, deadline, core, "with calm links"),
             Some(_) if host.env.now < from => return Ok(false),
             // Nothing more can be said before a voter with a higher priority leads.
@@ -238,7 +231,6 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
         Stage::Resting { .. } | Stage::Loaded => {}
         Stage::Asking { .. } => host.clients.wake(host.env),
         Stage::Preferring { .. } | Stage::Staying { .. } | Stage::BadLink(_) | Stage::HandingOver(_) => {}
-        Stage::Calming { .. } if matches!(stage, Stage::Calming { .. }) => {}
         // A higher term from outside of the core could end the leadership, and this would be correct.
         Stage::Calming { .. } => {
             host.env.network.lose_strays(core);
