@@ -69,7 +69,7 @@ struct Peer {
     said: Ping,
     told: Ping,
     is_present: bool,
-    /// The bytes of all records so far; and that sum at an earlier ping, until those are acknowledged.
+    /// What has entered the queue of the link so far; and that sum at an earlier ping, until those are acknowledged.
     pushed: u64,
     mark: (Instant, u64),
 }
@@ -181,12 +181,10 @@ impl Peers {
     fn push(&mut self, to: NodeId, lane: usize, kind: u8, write: &dyn Fn(&mut Vec<u8>)) {
         let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == to && peer.is_present) else { return };
         self.messages_sent += 1;
-        let before = peer.bundles[lane].len();
         record::push(&mut peer.bundles[lane], kind, write);
-        peer.pushed += (peer.bundles[lane].len() - before) as u64;
         if peer.bundles[lane].len() >= BUNDLE_BYTES {
             let next = Vec::with_capacity(BUNDLE_BYTES + BUNDLE_BYTES / 8);
-            peer.link.send(Some(lane), mem::replace(&mut peer.bundles[lane], next));
+            peer.pushed += enqueue(&mut peer.link, lane, mem::replace(&mut peer.bundles[lane], next));
         }
     }
 
@@ -197,7 +195,7 @@ impl Peers {
             let peer = &mut self.peers[self.turn];
             for (lane, bundle) in peer.bundles.iter_mut().enumerate().filter(|(_, bundle)| !bundle.is_empty())
             {
-                peer.link.send(Some(lane), bundle.clone());
+                peer.pushed += enqueue(&mut peer.link, lane, bundle.clone());
                 bundle.clear();
             }
             if peer.link.poll_datagram(now, &mut self.datagram) {
@@ -241,6 +239,13 @@ impl Peer {
         record::push(&mut bytes, PING, |out| record::encode(&self.told, out));
         self.link.send(None, bytes);
     }
+}
+
+/// Returns by how much the queue has grown, as the link counts.
+fn enqueue(link: &mut SharedLink, lane: usize, bundle: Vec<u8>) -> u64 {
+    let before = link.figures().queue_bytes;
+    link.send(Some(lane), bundle);
+    link.figures().queue_bytes.saturating_sub(before)
 }
 
 fn unpack(

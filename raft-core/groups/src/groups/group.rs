@@ -6,7 +6,7 @@ use core::mem;
 
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::{ActionOf, Applier, LoadJob, Replica, ReplicaAction, StateMachine};
-use raft_core::{Instant, LoadRequest, Wanted};
+use raft_core::{Instant, LoadRequest, Span, Wanted};
 
 use super::inbox::Inbox;
 use super::lifecycle::Phase;
@@ -269,6 +269,9 @@ impl<S: StateMachine> Group<S> {
         if let Some(at) =
             replica.next_tick().into_iter().chain(asks_again).min().filter(|_| !self.inbox.is_tick_due)
         {
+            // The heartbeats of leaders that fill a link would keep them from ever falling quiet.
+            let is_slowed = node.peers.is_congested && raft.is_leader();
+            let at = if is_slowed { at.max(now.plus(Span(node.timeout().0 / 2))) } else { at };
             node.set_timer(id, &mut self.timer, at);
         }
         self.count(node);

@@ -157,6 +157,10 @@ impl<S: StateMachine> Group<S> {
         let (me, note) = (self.seat.member, Note::Enter(wish.instead_of));
         node.peers.send_note_to_all(self.seat.group, me.incarnation, note);
         self.handle_note(node, me, note);
+        // A leader that was falling quiet at the call has heard nobody since.
+        if let Some(running) = self.phase.running().filter(|running| running.replica.raft().is_leader()) {
+            running.replica.wake(node.now);
+        }
     }
 
     /// After a refusal, the newcomer asks again.

@@ -126,7 +126,9 @@ impl<S: StateMachine> Groups<S> {
         let is_on = is_draining || (node.options.balances_leaders && is_calm);
         // The other nodes may give to the same one meanwhile.
         let givers = if is_draining { 1 } else { takers.len() as u64 };
-        let least = own.saturating_sub(node.waking.most() as u64);
+        // Elections go first. But groups that can elect nobody stay in line for ever.
+        let most = if node.electing.has_line() && !is_draining { 1 } else { node.waking.most() };
+        let least = own.saturating_sub(most as u64);
         for _ in 0..self.groups.len().min(LOOKS_FOR_A_HANDOVER.saturating_mul(node.options.wakes_max)) {
             if !is_on || own == least || !takers.iter().any(|(_, theirs)| gives(own, *theirs)) {
                 return;

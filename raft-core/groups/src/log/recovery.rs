@@ -178,7 +178,9 @@ impl Recovered {
             let last = frames.last_batch().filter(|last| last.start >= sealed).unwrap_or(sealed..sealed);
             // Each batch has two sectors at least. With an unwritten one, it was not synced.
             let is_damaged = |sector| sector < segment.sectors && *frames.sector(sector) == Sector::Damaged;
-            let has_successor = is_damaged(last.end) && is_damaged(last.end + 1);
+            // No crash shortens a file, so the zeros before such an end prove nothing.
+            let has_successor = (is_damaged(last.end) && is_damaged(last.end + 1))
+                || frames.end().max(last.end).saturating_add(2) <= segment.sectors;
             segment.used = if frames.is_torn(&last) && !has_successor { last.start } else { last.end };
             (tail.listed, tail.unlisted) = (sealed, if has_successor { u32::MAX } else { 0 });
             // After a failed sync, reads may return bytes that no later sync writes, unless they are written again.

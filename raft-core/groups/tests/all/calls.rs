@@ -212,3 +212,37 @@ fn a_newcomer_that_has_stopped_does_not_hold_up_the_next_one() {
     replace(&mut cluster, id, 2, 4);
     assert_eq!(voters(&mut cluster, id), [0, 1, 4]);
 }
+
+#[test]
+fn enter_ends_at_a_leader_that_is_falling_quiet() {
+    let mut cluster = Cluster::new(3, small());
+    let id = cluster.found(1)[0];
+    cluster.commit(0, &[id], "x");
+    cluster.until(&|cluster| cluster.running().any(|groups| groups.figures().quiet == 1));
+    cluster.pass(MS);
+    cluster.call(0, |groups, now| groups.enter(now, id, None)).unwrap();
+    cluster.until(&|cluster| cluster.machines[0].events.contains(&(id, Event::Entered)));
+}
+
+#[test]
+fn a_light_load_on_far_links_does_not_slow_a_drain() {
+    let mut cluster = Cluster::new(3, Options::default());
+    let ids = cluster.found(60);
+    for step in 1..=800 {
+        cluster.machines.iter_mut().for_each(|machine| machine.delay = step.min(200) * 250);
+        cluster.call(1, |groups, now| groups.propose(now, ids[1], None, &"x".into())).unwrap();
+        cluster.call(0, |groups, _| groups.drain(step > 700));
+        cluster.pass(10 * MS);
+    }
+    assert_eq!(cluster.leaders()[0], 0);
+}
+
+#[test]
+fn a_short_file_in_use_is_damaged_though_it_ends_in_zeros() {
+    let mut cluster = Cluster::new(3, Options::default());
+    let ids = cluster.found(1);
+    cluster.machines[0].disk.files.get_mut("log-00000000000000000001").unwrap().truncate(1 << 20);
+    cluster.start(0);
+    cluster.rest();
+    assert_eq!(damaged(&cluster, 0), ids);
+}

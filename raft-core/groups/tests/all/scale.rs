@@ -151,10 +151,25 @@ fn long_a_light_group_is_quick_beside_one_that_saturates_its_node() {
 
 #[test]
 fn more_groups_wake_than_the_network_carries_and_all_come_to_rest() {
+    overload(20);
+}
+
+#[test]
+fn an_overload_ends_on_a_wider_line() {
+    overload(14);
+}
+
+#[test]
+fn an_overload_ends_on_a_narrower_line() {
+    overload(26);
+}
+
+/// At 20 µs a byte, a line carries the heartbeats of about 35 groups.
+fn overload(slowness: u64) {
     let mut cluster = Cluster::new(3, Options::default());
     let ids = cluster.found(300);
-    // 50 kB a second carry the heartbeats of 35 groups.
-    cluster.machines.iter_mut().for_each(|machine| machine.slowness = 20);
+
+    cluster.machines.iter_mut().for_each(|machine| machine.slowness = slowness);
     for _ in 0..5 {
         ids.iter().for_each(|id| _ = cluster.call(0, |groups, now| groups.query(now, *id, ())).unwrap());
         cluster.pass(500 * MS);
@@ -162,6 +177,6 @@ fn more_groups_wake_than_the_network_carries_and_all_come_to_rest() {
     assert!(cluster.leaders().iter().sum::<usize>() < 200, "the load has cost leaders");
     let began = cluster.now;
     cluster.rest();
-    println!("at rest {} ms after an overload", cluster.now.since(began).0 / MS);
+    println!("at rest {} ms after an overload at {slowness} µs a byte", cluster.now.since(began).0 / MS);
     assert_eq!(cluster.leaders().iter().sum::<usize>(), 300);
 }
