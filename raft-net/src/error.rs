@@ -326,7 +326,7 @@ impl fmt::Display for StopReason {
             }
             StopReason::Replica(reason) => reason.fmt(f),
             StopReason::Broken => f.write_str(
-                "a task of the node panicked or hangs, which is a bug of it or of the state machine: see its log",
+                "a task of the node panicked, which is a bug of it or of the state machine: see its log",
             ),
         }
     }

@@ -153,9 +153,11 @@ impl DataFiles {
             return Ok(());
         }
         let checked = self.activity.during(|| {
-            check_same(&self.path, &self.directory)?;
-            self.shared.inventory.check()?;
-            self.open.iter().try_for_each(|(name, open)| check_same(&self.path.join(name), &open.file))
+            let files = self.shared.inventory.check().and_then(|()| {
+                self.open.iter().try_for_each(|(name, open)| check_same(&self.path.join(name), &open.file))
+            });
+            // Last, since a directory that is moved amid the check is why its files are missing.
+            check_same(&self.path, &self.directory).and(files)
         });
         checked.inspect_err(|_| self.shared.closed.store(true, Ordering::SeqCst))
     }
