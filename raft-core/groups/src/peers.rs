@@ -17,10 +17,10 @@ use crate::action::GroupId;
 use crate::options::Options;
 use crate::record;
 
-/// The kinds of records on a link. Others are of a later version, and are skipped.
+/// The kinds of records on a link. Others are skipped; 2 is reserved.
 const PING: u8 = 1;
-const ENVELOPE: u8 = 2;
 const NOTE: u8 = 3;
+const ENVELOPE: u8 = 4;
 /// The lanes. Heartbeats, votes and answers are in one too: those of ten thousand groups need a congestion window.
 const ENTRIES: usize = 0;
 const SNAPSHOTS: usize = 1;

@@ -5,3 +5,4 @@ mod cluster;
 mod disks;
 mod scale;
 mod stored;
+mod wire;

@@ -171,7 +171,8 @@ fn overload(slowness: u64) {
 
     cluster.machines.iter_mut().for_each(|machine| machine.slowness = slowness);
     for _ in 0..5 {
-        ids.iter().for_each(|id| _ = cluster.call(0, |groups, now| groups.query(now, *id, ())).unwrap());
+        ids.iter()
+            .for_each(|id| _ = cluster.call(0, |groups, now| groups.query(now, *id, ())).expect("it runs"));
         cluster.pass(500 * MS);
     }
     assert!(cluster.leaders().iter().sum::<usize>() < 200, "the load has cost leaders");
