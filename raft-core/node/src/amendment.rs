@@ -46,8 +46,6 @@ impl Amendment {
             set.iter().filter(|member| !leaves(*member) && Some(*member) != newcomer).collect()
         };
         let (mut voters, mut learners) = (others(&present.voters), others(&present.learners));
-        // A replacement that was interrupted has left its newcomer behind, with the number of a voter.
-        learners.retain(|learner| voters.iter().all(|voter| voter.id != learner.id));
         if let Some(newcomer) = newcomer {
             if let Some(other) = voters.iter().chain(&learners).find(|other| other.id == newcomer.id) {
                 return Err(Unamended::Taken(*other));
@@ -73,7 +71,8 @@ impl Amendment {
         };
         let addresses: BTreeMap<_, _> =
             self.newcomer.clone().filter(|new| !is_known(new)).into_iter().collect();
-        Ok(Target { learners: learners.into_iter().collect(), addresses, ..Target::of_voters(voters) })
+        Ok(Target { learners: learners.into_iter().collect(), addresses, ..Target::of_voters(voters) }
+            .without_leftovers())
     }
 }
 
@@ -129,6 +128,7 @@ mod tests {
     fn a_learner_that_an_interrupted_call_has_left_blocks_nothing() {
         assert_eq!(amended((&[11, 21], &[22]), None, Some(41)), Ok([vec![11, 21, 41], vec![]]));
         assert_eq!(amended((&[11, 21, 31], &[22]), Some(3), None), Ok([vec![11, 21], vec![]]));
+        assert_eq!(amended((&[11], &[21, 22, 51]), None, Some(41)), Ok([vec![11, 41], vec![51]]));
         assert_eq!(amended((&[11], &[41]), None, Some(42)), Err(Unamended::Taken(member(41))));
         for left in [41, 42] {
             assert_eq!(amended((&[11], &[left]), Some(4), Some(42)), Ok([vec![11, 42], vec![]]));

@@ -33,6 +33,17 @@ impl Target {
         Target { voters: voters.into_iter().collect(), ..Target::default() }
     }
 
+    /// Drops each learner that shares its number with another member. An interrupted replacement leaves such a one in the configuration,
+    /// and a target that keeps it is refused.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_leftovers(self) -> Target {
+        let is_alone = |learner: &Member| {
+            self.voters.iter().chain(&self.learners).all(|other| other.id != learner.id || other == *learner)
+        };
+        Target { learners: self.learners.iter().filter(is_alone).collect(), ..self }
+    }
+
     /// The members of a configuration.
     pub(crate) fn of(present: &Configuration) -> Target {
         let (voters, learners) = (present.voters.clone(), present.learners.clone());

@@ -225,5 +225,5 @@ fn target(present: &Configuration, newcomer: Member, instead_of: Option<NodeId>)
         Target { voters: others(&present.voters), learners: others(&present.learners), ..Target::default() };
     target.voters.insert(newcomer);
     (present.is_joint() || target.voters != present.voters || target.learners != present.learners)
-        .then_some(target)
+        .then(|| target.without_leftovers())
 }

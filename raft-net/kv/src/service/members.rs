@@ -172,7 +172,7 @@ impl Service {
             let mut target = Target::of_voters(present.voters.iter().filter(stays).chain([member]));
             target.learners = present.learners.iter().filter(stays).collect();
             target.addresses.insert(member, contact.clone());
-            target
+            target.without_leftovers()
         });
         changed.await.map_err(|failure| match introduction.cluster {
             None => failure.after(&format!("the directory of node {} is of this cluster now", member.id.0)),
@@ -488,6 +488,7 @@ fn without(present: &Configuration, id: u64) -> Target {
         learners: learners.iter().filter(is_other).collect(),
         ..Target::default()
     }
+    .without_leftovers()
 }
 
 fn no_member(id: u64) -> Failure {
