@@ -190,6 +190,14 @@ impl<'s> Hosts<'s> for Replicas<'s> {
         Ok(has_settled)
     }
 
+    fn has_wake_up_after(&self, span: u64) -> bool {
+        self.state
+            .cluster()
+            .nodes
+            .iter()
+            .any(|node| node.running().is_some_and(|it| it.replica.wakes_in() > Some(span)))
+    }
+
     fn pass_idle_time(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> bool {
         self.host(env, clients).pass_quiet_time()
     }

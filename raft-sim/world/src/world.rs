@@ -31,6 +31,8 @@ const STEPS_AT_ONCE_MAX: u64 = 100_000;
 const STEPS_MAX: u64 = 50_000_000;
 /// Steps between two looks at the healed nodes; in the chaos there are four times as many. A look costs more than an event.
 const LOOK_EVERY: u64 = 16;
+/// A sleep of more election timeouts passes in steps, with a look at each.
+const LONG_SLEEP_TIMEOUTS: u64 = 2;
 
 /// The trial of a power loss ends after so many events, even if other faults keep the node from running.
 const START_EVENTS_MAX: u64 = 200;
@@ -102,7 +104,12 @@ pub(crate) trait Hosts<'s>: Servers + Processes<'s> + Sized {
     /// Now and then after the healing. Returns whether the healed nodes have done all that they must.
     fn has_settled(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<bool, Breach>;
 
-    /// Nothing is planned. Returns whether the time goes on nevertheless.
+    /// Whether a state machine has asked to be woken after more than so many microseconds.
+    fn has_wake_up_after(&self, _: u64) -> bool {
+        false
+    }
+
+    /// Nothing is planned soon. Returns whether the time goes on nevertheless.
     fn pass_idle_time(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> bool;
 
     /// Whether an [exemption](crate::exemptions) covers a breach.
@@ -230,10 +237,16 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         self.hosts.excuses(&mut self.env, &mut self.clients, breach)
     }
 
+    /// Whether the cluster sleeps, and has a wake-up far ahead. A jump to that could pass a deadline, and find the cluster at work.
+    fn sleeps_long(&self) -> bool {
+        let span = LONG_SLEEP_TIMEOUTS * self.env.setup.settings.election_timeout;
+        !self.env.queue.has_event_by(self.env.now + span) && self.hosts.has_wake_up_after(span)
+    }
+
     fn take_step(&mut self) -> Result<bool, Breach> {
         if self.env.is_healed() {
             self.steps += 1;
-            if self.steps.is_multiple_of(LOOK_EVERY)
+            if (self.steps.is_multiple_of(LOOK_EVERY) || self.sleeps_long())
                 && self.hosts.has_settled(&mut self.env, &mut self.clients)?
             {
                 if self.resumes.is_some() {
@@ -245,7 +258,8 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
                 let what = format!("the run has not ended after {STEPS_MAX} steps");
                 return Err(Breach::new(FailureKind::Liveness, "liveness", what));
             }
-            if !self.step()? {
+            let has_idled = self.sleeps_long() && self.hosts.pass_idle_time(&mut self.env, &mut self.clients);
+            if !has_idled && !self.step()? {
                 let what = "nothing is left to happen, and the core has not converged".to_owned();
                 return Err(Breach::new(FailureKind::Liveness, "liveness", what));
             }

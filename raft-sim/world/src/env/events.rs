@@ -39,6 +39,11 @@ impl Queue {
         self.heap.push(Planned { at, number: self.planned, event });
     }
 
+    /// Whether an event is planned for this time or before.
+    pub(crate) fn has_event_by(&self, time: u64) -> bool {
+        self.heap.peek().is_some_and(|next| next.at <= time)
+    }
+
     /// The next event, and its time.
     pub(crate) fn pop(&mut self) -> Option<(u64, Event)> {
         self.heap.pop().map(|Planned { at, event, .. }| (at, event))
