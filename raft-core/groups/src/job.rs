@@ -8,9 +8,10 @@ use core::mem;
 
 use raft_core::journal::read::snapshot_name;
 use raft_core::journal::{Directory, DiskOp, ReadFailed, SnapshotWriteError, WrittenSnapshot};
-use raft_core::replica::store::StoreError;
+use raft_core::replica::store::{Misfit, StoreError};
 use raft_core::replica::{
-    Applier, LoadJob, LoadOutcome, Replica, ReplicaConfig, SnapshotJob, StateMachine, Work, Worked,
+    Applier, DetachError, LoadJob, LoadOutcome, Replica, ReplicaConfig, SnapshotJob, StateMachine, Work,
+    Worked,
 };
 use raft_core::shared::{SharedStart, snapshot_serial};
 use raft_core::{Instant, LoadRequest, RestoreError};
@@ -109,6 +110,8 @@ pub(crate) enum Task<S: StateMachine> {
 pub(crate) enum Done<S: StateMachine> {
     Started(Box<Replica<S>>, Box<Applier<S>>),
     SnapshotDamaged(String),
+    /// A store gets only what is durable in the log. This one has more, and no damage explains that.
+    StoreAhead,
     Worked(Box<Applier<S>>, Option<Worked<S>>),
     Written(Box<WrittenSnapshot>),
     Received,
@@ -225,10 +228,19 @@ impl<S: StateMachine> Scope<'_, S> {
             .host
             .open_state(&self.seat)
             .map_err(|error| format!("its state can't be opened: {error}"))?;
-        let started = Replica::detached(config, journal, disk, state, Instant(0), seed);
-        started
-            .map(|(replica, applier)| Done::Started(Box::new(replica), Box::new(applier)))
-            .map_err(|error| error.to_string())
+        let is_trusted = !disk.hard_state().abstaining;
+        match Replica::detached(config, journal, disk, state, Instant(0), seed) {
+            Ok((replica, _)) if is_trusted && matches!(replica.misfit(), Some(Misfit::Ahead { .. })) => {
+                Ok(Done::StoreAhead)
+            }
+            Ok((replica, applier)) => Ok(Done::Started(Box::new(replica), Box::new(applier))),
+            Err(DetachError::Misfit(Misfit::Ahead { .. })) if is_trusted => Ok(Done::StoreAhead),
+            // Its own text advises a forced bootstrap, which groups do not have.
+            Err(DetachError::Misfit(Misfit::Ahead { state, log, .. })) => Err(format!(
+                "its store has the entry {state}, its log ends at {log}, and no other voter can repair it"
+            )),
+            Err(error) => Err(error.to_string()),
+        }
     }
 
     fn remove(&mut self, files: &[u64], kept: Option<u64>) -> Result<(), String> {

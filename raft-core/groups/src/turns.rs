@@ -6,6 +6,9 @@ use raft_core::{Instant, Span};
 
 use crate::action::GroupId;
 
+/// A group in line waits so many times as long for turns that don't end as one that overtakes.
+const LINE_PATIENCE: u64 = 256;
+
 #[derive(Debug)]
 pub(crate) struct Turns {
     most: usize,
@@ -29,10 +32,13 @@ impl Turns {
         self.holders.contains_key(&group)
     }
 
+    pub(crate) fn is_open_to(&self, group: GroupId) -> bool {
+        self.is_held_by(group) || (self.holders.len() < self.most && self.line.is_empty())
+    }
+
     /// Whether it is the group's turn now.
     pub(crate) fn try_take(&mut self, now: Instant, group: GroupId) -> bool {
-        let may =
-            self.holders.contains_key(&group) || (self.holders.len() < self.most && self.line.is_empty());
+        let may = self.is_open_to(group);
         if may {
             self.holders.insert(group, now);
         }
@@ -63,16 +69,17 @@ impl Turns {
         self.kept.insert(group, now);
     }
 
-    /// Takes a turn beyond the most, if all are kept for `patience` times the usual time. Nobody knows whether their groups are stuck or slow,
-    /// so the patience doubles with each such turn.
-    pub(crate) fn overtake(&mut self, now: Instant, group: GroupId, patience: u64) -> bool {
-        let excess = self.holders.len().saturating_sub(self.most).min(32);
-        let wait = Span(self.lasts.0.saturating_mul(patience << excess));
-        let may = self
-            .holders
-            .keys()
-            .all(|holder| self.kept.get(holder).is_some_and(|since| now.since(*since) >= wait));
-        let may = may && self.holders.len() >= self.most;
+    /// Whether all turns are kept for `patience` times the usual time. Nobody knows whether their groups are stuck or slow, so the patience
+    /// doubles with each turn beyond the most.
+    fn is_stuck(&self, now: Instant, patience: u64) -> bool {
+        let Some(excess) = self.holders.len().checked_sub(self.most) else { return false };
+        let wait = Span(self.lasts.0.saturating_mul(patience << excess.min(32)));
+        self.kept.len() == self.holders.len() && self.kept.values().all(|since| now.since(*since) >= wait)
+    }
+
+    /// Takes a turn beyond the most for an urgent need, if the others are stuck.
+    pub(crate) fn overtake(&mut self, now: Instant, group: GroupId) -> bool {
+        let may = self.is_stuck(now, 1);
         if may {
             self.holders.insert(group, now);
         }
@@ -91,7 +98,8 @@ impl Turns {
 
     /// A group whose turn has come.
     pub(crate) fn poll(&mut self, now: Instant) -> Option<GroupId> {
-        let group = if self.holders.len() < self.most { self.line.pop_front()? } else { return None };
+        let has_room = || self.holders.len() < self.most || self.is_stuck(now, LINE_PATIENCE);
+        let group = if self.has_line() && has_room() { self.line.pop_front()? } else { return None };
         self.waiting.remove(&group);
         self.holders.insert(group, now);
         Some(group)

@@ -13,14 +13,12 @@ use super::lifecycle::Phase;
 use super::moves::Moves;
 use super::node::Node;
 use crate::action::{Action, Event, Seat};
-use crate::job::{Inspection, Job, Task};
+use crate::job::{Inspection, Job, JobKind, Task};
 use crate::log::Slot;
 use crate::memory::Use;
 
 /// After so many actions a group goes to the end of the line.
 const TURN_ACTIONS_MAX: usize = 64;
-/// A snapshot that no follower needs waits so many times as long for those that don't end.
-const UNASKED_PATIENCE: u64 = 256;
 
 pub(super) struct Group<S: StateMachine> {
     pub(super) seat: Seat,
@@ -160,6 +158,12 @@ impl<S: StateMachine> Group<S> {
     fn hand_out(&mut self, node: &mut Node<S>, job: Job<S>) {
         self.pending += 1;
         self.loading += job.0.bytes;
+        if job.kind() == JobKind::Read {
+            if node.reads == 0 {
+                node.reads_since = node.now;
+            }
+            node.reads += 1;
+        }
         node.out.push_back(Action::Job(job));
     }
 
@@ -224,8 +228,8 @@ impl<S: StateMachine> Group<S> {
             return self.handle_stop(node, reason);
         }
         let job = running.poll_job((self.seat, self.slot), |replica| {
-            let patience = if replica.raft().requested_snapshot().is_some() { 1 } else { UNASKED_PATIENCE };
-            node.writing.take(now, id) || node.writing.overtake(now, id, patience)
+            node.writing.take(now, id)
+                || (replica.raft().requested_snapshot().is_some() && node.writing.overtake(now, id))
         });
         let (loads, is_idle) = (mem::take(&mut running.loads), running.applier.is_some());
         node.loading.end_if(id, || {

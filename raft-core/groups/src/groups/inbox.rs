@@ -14,6 +14,7 @@ use raft_core::{Instant, Member, Span};
 use super::group::Group;
 use super::node::Node;
 use crate::action::{Event, Tapped};
+use crate::memory::Use;
 
 /// A request that was refused counts for so many election timeouts.
 const WANTED_TIMEOUTS: u64 = 4;
@@ -71,6 +72,10 @@ impl<S: StateMachine> Group<S> {
         inbox.bytes = 0;
         if mem::take(&mut inbox.is_batch_done) {
             replica.handle_batch_done(node.now);
+            // The room for replication is only lent: a stuck state machine would keep these entries for ever. It gets them by loads.
+            if node.memory.room(Use::Forward, self.held) == 0 {
+                replica.shrink_to_fit();
+            }
         }
         if inbox.is_tick_due && inbox.may_tick(node, replica) {
             inbox.is_tick_due = false;

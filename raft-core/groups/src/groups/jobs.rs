@@ -50,6 +50,9 @@ impl<S: StateMachine> Groups<S> {
         }
         let group = self.groups.get_mut(&seat.group).expect("a group stays until its jobs are done");
         group.pending -= 1;
+        if kind == JobKind::Read {
+            (node.reads, node.reads_since) = (node.reads - 1, node.now);
+        }
         for (serial, is_created) in effects.files {
             group.files.retain(|known| *known != serial);
             group.files.extend(is_created.then_some(serial));
@@ -121,6 +124,11 @@ impl<S: StateMachine> Group<S> {
                     tapped.extend(node.log.start(self.slot).map(|start| Tapped::Started(Box::new(start))));
                 }
                 node.tell(id, Event::Started(self.seat.member));
+            }
+            (Phase::Starting, Done::StoreAhead) => {
+                // An only voter abstains too, or each start of the node would find the same rollback.
+                node.log.force_abstention(self.slot);
+                self.handle_rollback(node, "a store has entries that it lacks");
             }
             (Phase::Starting, Done::SnapshotDamaged(what)) => {
                 if !node.log.lose_snapshot(self.slot) {

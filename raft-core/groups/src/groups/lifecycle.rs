@@ -6,6 +6,7 @@
 //! ```
 
 use alloc::boxed::Box;
+use alloc::format;
 use alloc::string::String;
 use core::mem;
 
@@ -235,14 +236,19 @@ impl<S: StateMachine> Group<S> {
         }
     }
 
+    /// The log lacks something of this replica that was durable, and shows no damage. It may lack more.
+    pub(super) fn handle_rollback(&mut self, node: &mut Node<S>, proof: &str) {
+        node.is_set_back |= mem::take(&mut self.is_from_disk);
+        self.handle_damage(
+            node,
+            format!("the directory was rolled back, or has lost its last writes: {proof}"),
+        );
+    }
+
     /// The replica has stopped itself.
     pub(super) fn handle_stop(&mut self, node: &mut Node<S>, reason: StopReason) {
         if let StopReason::SetBack { witness } = reason {
-            node.is_set_back |= mem::take(&mut self.is_from_disk);
-            self.handle_damage(
-                node,
-                alloc::format!("the directory was rolled back: {witness} has heard more than it holds"),
-            );
+            self.handle_rollback(node, &format!("{witness} has heard more than it holds"));
         } else if reason == StopReason::Damaged {
             self.restart(node, false); // The start checks the snapshot.
         } else {

@@ -96,12 +96,11 @@ impl<S: StateMachine> Group<S> {
     fn has_room(&mut self, node: &mut Node<S>, message: &Message) -> bool {
         match message {
             Message::Append(m) => {
-                // What a stuck state machine gets may stay for ever.
-                let is_stuck = self.replica().is_some_and(|replica| replica.apply_wait() > node.timeout());
-                let what = if is_stuck { Use::Forward } else { Use::Replication };
-                node.memory.take(what, &mut self.held, m.entries.iter().map(Entry::size).sum())
+                node.memory.take(Use::Replication, &mut self.held, m.entries.iter().map(Entry::size).sum())
             }
             Message::Forward(m) => node.memory.take(Use::Forward, &mut self.held, m.command.len() as u64),
+            // It only asks what has arrived. If that renewed the turn, a transfer that stands still would keep it for ever.
+            Message::SnapshotChunk(m) if m.bytes.is_empty() => node.receiving.is_open_to(self.seat.group),
             Message::SnapshotChunk(m) => {
                 node.receiving.try_take(node.now, self.seat.group)
                     && node.memory.take(Use::Replication, &mut self.held, m.bytes.len() as u64)

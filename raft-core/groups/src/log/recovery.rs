@@ -19,6 +19,10 @@ use super::{Log, read_file};
 use crate::error::OpenError;
 use crate::record;
 
+/// Damage within so many sectors after the last batch may have been a later one, even if zeros lie between. Further on it is taken for damage to
+/// free space: that is most of a segment, and would hit all groups.
+const TRACE_SECTORS: u32 = 128;
+
 /// A log that counts once its operations are performed. A new recovery can follow a crash at any point.
 #[derive(Debug)]
 pub struct Recovered {
@@ -179,7 +183,8 @@ impl Recovered {
             // Each batch has two sectors at least. With an unwritten one, it was not synced.
             let is_damaged = |sector| sector < segment.sectors && *frames.sector(sector) == Sector::Damaged;
             // No crash shortens a file, so the zeros before such an end prove nothing.
-            let has_successor = (is_damaged(last.end) && is_damaged(last.end + 1))
+            let has_successor = (last.end..last.end.saturating_add(TRACE_SECTORS))
+                .any(|at| is_damaged(at) && is_damaged(at + 1))
                 || frames.end().max(last.end).saturating_add(2) <= segment.sectors;
             segment.used = if frames.is_torn(&last) && !has_successor { last.start } else { last.end };
             (tail.listed, tail.unlisted) = (sealed, if has_successor { u32::MAX } else { 0 });

@@ -1,7 +1,7 @@
 //! Moves, removals, limits and damage, one story each.
 
 use raft_core::replica::Outcome;
-use raft_core::{ClusterId, Limit, NodeId, Refused};
+use raft_core::{ClusterId, Incarnation, Limit, Member, NodeId, Refused, Target};
 use raft_groups::{Event, GroupError, GroupId, Options, Stop};
 
 use crate::cluster::{Cluster, MS};
@@ -214,6 +214,29 @@ fn a_newcomer_that_has_stopped_does_not_hold_up_the_next_one() {
 }
 
 #[test]
+fn a_replacement_that_its_leader_has_left_unfinished_does_not_hold_up_the_next_newcomer() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    let leader = cluster.leader_of(id);
+    cluster.commit(leader, &[id], "a");
+    cluster.call(leader, |groups, now| {
+        let voters = groups.replica(id).unwrap().raft().configuration().voters.iter();
+        let renew = |it: Member| if it.id.0 == 2 { Member { incarnation: Incarnation(1), ..it } } else { it };
+        let target = Target::of_voters(voters.map(renew));
+        groups.change_membership(now, id, target).unwrap();
+    });
+    cluster.pass(20 * MS);
+    cluster.start(leader);
+    cluster.pass(2_000 * MS);
+    assert_eq!(
+        cluster.call(1, |groups, _| groups.replica(id).unwrap().raft().configuration().members().count()),
+        4
+    );
+    replace(&mut cluster, id, 0, 3);
+    assert_eq!(voters(&mut cluster, id), [1, 2, 3]);
+}
+
+#[test]
 fn enter_ends_at_a_leader_that_is_falling_quiet() {
     let mut cluster = Cluster::new(3, small());
     let id = cluster.found(1)[0];
@@ -245,4 +268,35 @@ fn a_short_file_in_use_is_damaged_though_it_ends_in_zeros() {
     cluster.start(0);
     cluster.rest();
     assert_eq!(damaged(&cluster, 0), ids);
+}
+
+#[test]
+fn damage_behind_zeros_at_the_end_of_the_log_may_be_a_lost_batch_unless_it_is_far_away() {
+    for (zeros, is_hit) in [(0, true), (3, true), (127, true), (128, false)] {
+        let mut cluster = Cluster::new(3, Options::default());
+        cluster.found(1);
+        let file = cluster.machines[0].disk.files.get_mut("log-00000000000000000001").unwrap();
+        let end = file.chunks(512).position(|sector| sector == [0; 512]).unwrap();
+        file[(end + zeros) * 512..][..1_024].fill(7);
+        cluster.start(0);
+        cluster.rest();
+        assert_eq!(damaged(&cluster, 0).len(), usize::from(is_hit), "{zeros}");
+    }
+}
+
+#[test]
+fn a_state_machine_that_is_stuck_amid_catching_up_leaves_memory_for_the_other_groups() {
+    let mut options = Options::default();
+    let raft = &mut options.replica.raft;
+    (raft.command_bytes_max, raft.append_bytes_max, raft.chunk_bytes_max) = (2_048, 2_048, 2_048);
+    options.memory_bytes_max = 16 << 10;
+    let mut cluster = Cluster::new(3, options);
+    let ids = cluster.found(6);
+    (cluster.machines[2].stuck, cluster.machines[2].is_cut_off) = (Some(ids[0]), true);
+    cluster.pass(1_000 * MS);
+    (0..20).for_each(|_| _ = cluster.commit(0, &ids[..1], &"a".repeat(1_000)));
+    cluster.machines[2].is_cut_off = false;
+    cluster.pass(1_000 * MS);
+    cluster.machines[1].is_cut_off = true;
+    assert_eq!(cluster.commit(0, &ids[3..4], &"b".repeat(1_500))[0].0, 1_500);
 }

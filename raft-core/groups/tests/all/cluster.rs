@@ -109,6 +109,9 @@ pub(crate) struct Machine {
     pub(crate) panics: bool,
     /// The jobs on files of these groups never end.
     pub(crate) hung: Vec<GroupId>,
+    pub(crate) reads_hang: bool,
+    /// The state machine of this group never returns.
+    pub(crate) stuck: Option<GroupId>,
     /// Its line takes so many more microseconds for a byte.
     pub(crate) slowness: u64,
     /// The same for a datagram.
@@ -278,6 +281,8 @@ impl Machine {
                 Action::Job(job)
                     if job.kind() == JobKind::Files
                         && job.group().is_some_and(|id| self.hung.contains(&id)) => {}
+                Action::Job(job) if job.kind() == JobKind::Read && self.reads_hang => {}
+                Action::Job(job) if job.kind() == JobKind::Apply && job.group() == self.stuck => {}
                 Action::Job(mut job) => {
                     if self.panics && job.kind() == JobKind::Apply {
                         job.fail("a panic");

@@ -100,9 +100,12 @@ fn snapshots_that_hang_hold_up_the_others_for_a_time_that_doubles() {
     options.copies_max = 1;
     let (mut cluster, ids) = alone(3, options);
     cluster.machines[0].hung = ids[..2].to_vec();
+    for id in &ids {
+        cluster.call(0, |groups, now| groups.take_snapshot(now, *id)).unwrap();
+        cluster.pass(300 * MS);
+    }
     let mut begins_after = |timeouts: u64, id| {
         cluster.now.0 += timeouts * 300 * MS;
-        cluster.call(0, |groups, now| groups.take_snapshot(now, id)).unwrap();
         cluster.pass(10 * MS);
         cluster.call(0, |groups, _| !groups.replica(id).unwrap().wants_snapshot())
     };
@@ -110,4 +113,38 @@ fn snapshots_that_hang_hold_up_the_others_for_a_time_that_doubles() {
         [(0, 0), (760, 1), (10, 1), (1_530, 2), (10, 2)].map(|(wait, at)| begins_after(wait, ids[at]));
     assert_eq!(tries, [true, false, true, false, true]);
     assert!(cluster.machines[0].disk.files.keys().any(|name| name.contains("snapshot")));
+}
+
+#[test]
+fn a_snapshot_that_hangs_at_its_receiver_does_not_keep_the_next_one_out() {
+    let mut options = small();
+    options.copies_max = 1;
+    let mut cluster = Cluster::new(4, options);
+    let ids = cluster.found(2);
+    for id in &ids {
+        (0..3).for_each(|at| cluster.call(at, |groups, now| groups.take_snapshot(now, *id)).unwrap());
+        cluster.call(3, |groups, now| groups.join(now, *id, 0)).unwrap();
+    }
+    cluster.pass(1_000 * MS);
+    cluster.machines[3].hung = vec![ids[0]];
+    for id in &ids {
+        cluster.call(3, |groups, now| groups.enter(now, *id, None)).unwrap();
+        cluster.pass(1_000 * MS);
+    }
+    assert!(cluster.call(3, |groups, _| groups.replica(ids[0]).unwrap().raft().is_receiving_snapshot()));
+    assert_eq!(cluster.commit(3, &ids[1..], "a")[0].0, 1);
+}
+
+#[test]
+fn a_leader_whose_reads_hang_is_replaced() {
+    let mut cluster = Cluster::new(3, small());
+    let ids = cluster.found(1);
+    cluster.machines[2].is_cut_off = true;
+    cluster.pass(1_000 * MS);
+    cluster.commit(0, &ids, "a");
+    cluster.rest();
+    let leader = cluster.leader_of(ids[0]);
+    (cluster.machines[leader].reads_hang, cluster.machines[2].is_cut_off) = (true, false);
+    cluster.pass(4_000 * MS);
+    assert_eq!(cluster.commit(2, &ids, "b")[0].0, 2);
 }
