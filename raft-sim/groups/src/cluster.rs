@@ -80,10 +80,14 @@ pub(crate) enum Trouble {
     Paused,
     HungDisk,
     SlowDisk,
+    /// The jobs of this kind find no thread, but for those of the log as a whole.
+    Starved(JobKind),
     /// Its datagrams are lost, doubled and late.
     BadLinks,
     /// Its links carry only so much.
     Narrow(Rate),
+    /// They are wide again, and what their queues have taken before is still as slow. No healing ends that early.
+    Backlog,
     /// Nothing passes to or from the nodes with these bits.
     Cut {
         to: u8,
@@ -219,6 +223,13 @@ impl<'a> Cluster<'a> {
             self.env.count("fault: the writing of a snapshot hangs");
             return machine.parked.push(event);
         }
+        if let Event::Run(job, _) = &event
+            && job.group().is_some()
+            && machine.has(Trouble::Starved(job.kind()))
+        {
+            self.env.count("fault: a job waits for a thread");
+            return machine.parked.push(event);
+        }
         match event {
             Event::Start => self.start(node),
             Event::Datagram(from, bytes) => {
@@ -237,9 +248,15 @@ impl<'a> Cluster<'a> {
     /// Ends the troubles that are due by this time.
     pub(crate) fn heal(&mut self, due: u64) {
         for node in 0..self.machines.len() {
-            let ended: Vec<_> =
-                self.machines[node].troubles.extract_if(.., |(_, until)| *until <= due).collect();
+            let is_due = |(trouble, until): &mut (Trouble, u64)| {
+                *until <= if *trouble == Trouble::Backlog { self.env.now } else { due }
+            };
+            let ended: Vec<_> = self.machines[node].troubles.extract_if(.., is_due).collect();
             for (trouble, _) in ended {
+                if let Trouble::Narrow(_) = trouble {
+                    let until = self.drained_at(node);
+                    self.machines[node].troubles.push((Trouble::Backlog, until));
+                }
                 self.env.tell(format_args!("n{} is rid of {trouble:?}", node + 1));
                 std::mem::take(&mut self.machines[node].parked)
                     .into_iter()
@@ -273,6 +290,14 @@ impl<'a> Cluster<'a> {
             Some((self.replica(node, group).filter(|it| it.raft().is_leader())?.raft().term(), node))
         });
         leaders.max().map(|(_, node)| node)
+    }
+
+    /// Tells the judge that a group has come to rest.
+    pub(crate) fn note_rest(&mut self, group: usize) {
+        let node = self.leader(group).expect("a group at rest has a leader");
+        let record = &mut self.judge.groups[group];
+        let leader = self.machines[node].process.as_ref().and_then(|it| it.groups.replica(record.id).ok());
+        record.rested(&mut self.env, node, leader.expect("a leader runs").raft());
     }
 
     pub(crate) fn has_majority(&self, group: usize) -> bool {

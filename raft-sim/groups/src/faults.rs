@@ -2,6 +2,7 @@
 
 mod damage;
 
+use raft_groups::JobKind;
 use raft_sim_world::disk::VirtualDisk;
 
 pub(crate) use self::damage::uncover;
@@ -15,6 +16,7 @@ enum Kind {
     Fuse,
     Blackout,
     Machine,
+    Threads,
     Links,
     State,
     RefusedRead,
@@ -24,12 +26,13 @@ enum Kind {
 }
 
 /// Each kind is on in one run of so many. One that is here twice strikes more often.
-const KINDS: [(Kind, u64); 13] = [
+const KINDS: [(Kind, u64); 14] = [
     (Kind::Crash, 2),
     (Kind::Fuse, 1),
     (Kind::Fuse, 2),
     (Kind::Blackout, 6),
     (Kind::Machine, 2),
+    (Kind::Threads, 2),
     (Kind::Links, 2),
     (Kind::Links, 2),
     (Kind::State, 2),
@@ -39,6 +42,9 @@ const KINDS: [(Kind, u64); 13] = [
     (Kind::Damage, 3),
     (Kind::Rollback, 5),
 ];
+
+/// No run reaches this time. A healing through it ends the lasting fault of a node, and not those of groups.
+pub(crate) const NODE_FAULT_ENDS: u64 = u64::MAX - 1;
 
 pub(crate) struct Faults {
     kinds: Vec<Kind>,
@@ -93,7 +99,9 @@ impl Faults {
                 }
             }
             Kind::Blackout => (0..nodes).for_each(|node| cluster.crash(node, Mishap::PowerLoss)),
-            kind @ (Kind::Machine | Kind::Links | Kind::State) => draw_trouble(cluster, kind, node, until),
+            kind @ (Kind::Machine | Kind::Threads | Kind::Links | Kind::State) => {
+                draw_trouble(cluster, kind, node, until)
+            }
             Kind::RefusedRead => cluster.machines[node].disk.refuses_read = true,
             Kind::DamageAtRest => {
                 cluster.crash(frail, Mishap::PowerLoss);
@@ -129,12 +137,14 @@ pub(crate) fn heal(cluster: &mut Cluster<'_>) {
 /// Until the next healing, one node has a fault, and some groups are stuck on all nodes, in a command or in a snapshot.
 pub(crate) fn begin_lasting(cluster: &mut Cluster<'_>) {
     let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes);
-    let (kind, node) = (dice.pick(&[Kind::Machine, Kind::Links, Kind::State]), dice.place(nodes));
-    draw_trouble(cluster, kind, node, u64::MAX);
+    let (kind, node) =
+        (dice.pick(&[Kind::Machine, Kind::Threads, Kind::Links, Kind::State]), dice.place(nodes));
+    draw_trouble(cluster, kind, node, NODE_FAULT_ENDS);
+    let hung = cluster.env.dice.pick(&[12, 3]);
     for group in 0..cluster.judge.groups.len() {
         if cluster.env.dice.one_in(6) {
             (0..nodes).for_each(|node| afflict(cluster, node, Trouble::Stuck(group), u64::MAX));
-        } else if cluster.env.dice.one_in(12) {
+        } else if cluster.env.dice.one_in(hung) {
             let id = cluster.judge.groups[group].id;
             for node in 0..nodes {
                 afflict(cluster, node, Trouble::HungWriter(group), u64::MAX);
@@ -150,6 +160,8 @@ fn draw_trouble(cluster: &mut Cluster<'_>, kind: Kind, node: usize, until: u64) 
         (if dice.one_in(2) { u8::MAX } else { dice.roll() as u8 }, dice.place(cluster.judge.groups.len()));
     let trouble = if kind == Kind::Machine {
         dice.pick(&[Trouble::Down, Trouble::Paused, Trouble::HungDisk, Trouble::SlowDisk])
+    } else if kind == Kind::Threads {
+        Trouble::Starved(dice.pick(&[JobKind::Read, JobKind::Files, JobKind::Apply]))
     } else if kind == Kind::Links {
         let rate = Rate { bytes_per_second: 1_000 * dice.octaves(6), queue_bytes: 500 * dice.octaves(4) };
         dice.pick(&[

@@ -30,8 +30,10 @@ pub(crate) struct Visit {
     pub(crate) panics: bool,
     /// It is added to each digest.
     pub(crate) difference: u64,
-    /// Wake-ups are a load, and pause with that of the clients.
-    pub(crate) is_resting: bool,
+    /// Wake-ups are a load, and end with that of the clients: a state with a later time asks for none. So all replicas agree on the last one.
+    pub(crate) rests_after: Option<Time>,
+    /// The latest time of the state.
+    pub(crate) time: Time,
     /// An index, with the hash of its command; or without, if the state was replaced.
     pub(crate) steps: Vec<(Index, Option<u64>)>,
     pub(crate) image: Option<Weak<Frozen>>,
@@ -137,7 +139,11 @@ impl StateMachine for Hosted {
     }
 
     fn wake_at(&self) -> Option<Time> {
-        self.inner().wake_at().filter(|_| !VISIT.with_borrow(|visit| visit.is_resting))
+        let (time, at) = (self.time().unwrap_or_default(), self.inner().wake_at());
+        VISIT.with_borrow_mut(|visit| {
+            visit.time = visit.time.max(time);
+            at.filter(|_| visit.rests_after.is_none_or(|last| time <= last))
+        })
     }
 
     fn store(&mut self) -> Option<&mut dyn Store<Hosted>> {

@@ -7,8 +7,8 @@ mod excuses;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
 
-use raft_core::message::{Envelope, Message, VoteDecision};
-use raft_core::replica::{SessionId, StopReason, Ticket};
+use raft_core::message::{Envelope, Message, SnapshotChunk, VoteDecision};
+use raft_core::replica::{SessionId, StopReason, Ticket, Time};
 use raft_core::{Configuration, FeatureLevel, Incarnation, Index, Member, NodeId, Severity, Violation};
 use raft_groups::{Event, GroupId, Stop, Tapped};
 use raft_sim_oracles::failure::{Failure, FailureKind};
@@ -36,6 +36,8 @@ pub(crate) struct GroupRecord {
     pub(crate) session: Option<SessionId>,
     /// By the hash of each command in a session: where it was applied.
     pub(crate) once: BTreeMap<u64, Option<Index>>,
+    /// The latest time of its states under load.
+    pub(crate) time: Time,
     /// A fault has made a digest wrong.
     pub(crate) diverges: bool,
     /// A member has broken a promise, and could not know it.
@@ -68,6 +70,8 @@ pub(crate) struct SeatRecord {
     must_abstain: bool,
     /// A fault has struck its state machine or one of its reads since it last stopped.
     pub(crate) may_stop: bool,
+    /// A fault has made its digests wrong since its start.
+    pub(crate) is_wrong: bool,
     pub(crate) has_store: bool,
     /// Its store has opened at this index.
     opened_at: Index,
@@ -107,6 +111,7 @@ impl Judge {
                 seats,
                 session: None,
                 once: BTreeMap::new(),
+                time: Time::default(),
                 diverges: false,
                 exemption: None,
                 has_rested: false,
@@ -145,8 +150,10 @@ impl Judge {
                 {
                     group.note_witness(node, row, envelope);
                 }
-                if let (Message::SnapshotChunk(_), Some(seat)) = (&envelope.message, &mut group.seats[node]) {
-                    seat.chunks[0] = Some(env.now);
+                if let (Message::SnapshotChunk(chunk), Some(seat)) =
+                    (&envelope.message, &mut group.seats[node])
+                {
+                    seat.note_chunk(0, env.now, chunk);
                 }
             }
         }
@@ -209,6 +216,12 @@ impl Judge {
 }
 
 impl SeatRecord {
+    /// An empty piece only asks what the receiver has. A transfer begins so, and needs no turn for that.
+    fn note_chunk(&mut self, direction: usize, now: u64, chunk: &SnapshotChunk) {
+        let known = &mut self.chunks[direction];
+        *known = if chunk.bytes.is_empty() { known.filter(|_| chunk.offset > 0) } else { Some(now) };
+    }
+
     /// Whether its state is frozen for a snapshot.
     pub(crate) fn has_image(&self) -> bool {
         self.image.as_ref().is_some_and(|image| image.strong_count() > 0)
@@ -232,6 +245,7 @@ impl GroupRecord {
             unaware: None,
             must_abstain: false,
             may_stop: false,
+            is_wrong: false,
             has_store: false,
             opened_at: Index(0),
             tickets: BTreeMap::new(),
@@ -284,7 +298,7 @@ impl GroupRecord {
     pub(crate) fn ended(&mut self, node: usize) {
         self.oracles.crashed(node);
         if let Some(seat) = self.seats[node].as_mut().filter(|seat| seat.phase == Phase::Running) {
-            (seat.phase, seat.image, seat.chunks) = (Phase::Waiting, None, [None; 2]);
+            (seat.phase, seat.image, seat.chunks, seat.is_wrong) = (Phase::Waiting, None, [None; 2], false);
         }
     }
 
@@ -295,10 +309,11 @@ impl GroupRecord {
             return self.demand(env, false, "removed", node, || format!("sends as {}", envelope.from));
         };
         seat.spoke = env.now;
-        // An empty piece only asks what the receiver has.
-        if matches!(message, Message::SnapshotChunk(chunk) if !chunk.bytes.is_empty()) {
-            env.count("seen: a piece of a snapshot is sent");
-            seat.chunks[1] = Some(env.now);
+        if let Message::SnapshotChunk(chunk) = message {
+            seat.note_chunk(1, env.now, chunk);
+            if !chunk.bytes.is_empty() {
+                env.count("seen: a piece of a snapshot is sent");
+            }
         }
         if seat.must_abstain && matches!(message, Message::AppendAcknowledgement(_) | Message::RequestVote(_))
         {

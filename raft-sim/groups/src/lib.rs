@@ -33,3 +33,32 @@ pub use service::{Ended, Request, Service, Wish};
 pub fn run_seed(seed: u64, detailed: Option<std::ops::Range<u64>>) -> Report {
     run(&Plan::built_in(seed), &mut keys::Keys::new(seed), detailed)
 }
+
+/// The names of the rules that this world adds to the oracles.
+pub const RULES: &[&str] = &[
+    "availability",
+    "busy-loop",
+    "catching-up",
+    "copies",
+    "core",
+    "disk-operation",
+    "drain",
+    "exactly-once",
+    "intact-datagram",
+    "log-length",
+    "memory",
+    "moves",
+    "needless-waking",
+    "only-the-hit",
+    "quiet",
+    "recovery-refused",
+    "removed",
+    "repair",
+    "set-back",
+    "spread",
+    "stopped",
+    "store-calls",
+    "succession",
+    "tickets",
+    "violation",
+];

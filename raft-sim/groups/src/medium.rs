@@ -237,6 +237,18 @@ impl Medium {
                 _ => {}
             }
         }
+        // Damage to a sector that a crash has left unwritten makes a torn batch look like a damaged one.
+        for (sector, _) in before
+            .chunks(SECTOR)
+            .enumerate()
+            .skip(tail)
+            .filter(|(at, old)| *old == [0; SECTOR] && !is_blank(*at))
+        {
+            match new.iter().find(|it| it.kind == SLOTS && it.batch.contains(&sector)) {
+                Some(list) => harm.hit.extend(next::<Vec<u64>>(&mut &list.body[..])),
+                None => hits_all = true,
+            }
+        }
         Harm { hits_all, ..harm }
     }
 }

@@ -87,10 +87,28 @@ impl Operator {
         let (record, wanted) = (&cluster.judge.groups[group], &self.wanted[group]);
         let members = || record.seats.iter().flatten().map(|seat| seat.member);
         members().map(node_of).eq(wanted.iter().copied())
+            && record.seats.iter().flatten().all(|seat| seat.phase != Phase::Removing)
             && record
                 .oracles
                 .live_configurations()
                 .all(|it| !it.is_joint() && it.learners.is_empty() && it.voters.iter().eq(members()))
+    }
+
+    /// Removes a replica by force, if its group has all its members on fit nodes, and can spare one. Later rounds replace it.
+    pub(crate) fn replace_healthy(&self, cluster: &mut Cluster<'_>, group: usize) -> bool {
+        let nodes = Vec::from_iter(self.wanted[group].iter().copied());
+        if !self.is_placed(cluster, group)
+            || !nodes.iter().all(|node| cluster.machines[*node].is_fit_for(group))
+        {
+            return false;
+        }
+        let node = cluster.env.dice.pick(&nodes);
+        let is_done =
+            cluster.judge.groups[group].has_majority(&|other| other != node) && remove(cluster, group, node);
+        if is_done {
+            note(cluster, group, node, "judged: a replacement beside lasting faults");
+        }
+        is_done
     }
 
     pub(crate) fn round(&mut self, cluster: &mut Cluster<'_>) {
@@ -121,6 +139,20 @@ impl Operator {
             *restarts += 1;
             restart(cluster, group, node);
         } else if *restarts == RESTARTS_MAX && cluster.has_majority(group) {
+            // An only voter with a wrong state outvotes each newcomer. Somebody has to find out who is right.
+            let only_voters = record.oracles.live_configurations().filter(|it| it.voters.len() == 1);
+            let wrong = only_voters
+                .flat_map(|it| it.voters.iter())
+                .find(|it| record.seat_of(*it).is_some_and(|seat| seat.is_wrong));
+            if let Some(wrong) = wrong.map(node_of) {
+                note(
+                    cluster,
+                    group,
+                    wrong,
+                    "exempt: an only voter with a wrong state, which the operator restarts",
+                );
+                restart(cluster, group, wrong);
+            }
             remove(cluster, group, node);
         }
     }

@@ -78,9 +78,8 @@ pub(crate) fn at_rest(cluster: &Cluster<'_>) -> Result<(), Lack> {
     })
 }
 
-pub(crate) fn placed(cluster: &Cluster<'_>, operator: &Operator) -> Result<(), Lack> {
-    let mut groups = viable(cluster).into_iter();
-    groups.try_for_each(|group| {
+pub(crate) fn placed(cluster: &Cluster<'_>, operator: &Operator, groups: &[usize]) -> Result<(), Lack> {
+    groups.iter().copied().filter(|group| cluster.has_majority(*group)).try_for_each(|group| {
         need(
             operator.is_placed(cluster, group),
             "moves",

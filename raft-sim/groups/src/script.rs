@@ -54,7 +54,7 @@ impl Run<'_> {
         self.storm()?;
         self.lasting()?;
         self.stage("all is healed, and the load ends");
-        faults::heal(&mut self.cluster);
+        self.heal(u64::MAX)?;
         self.cluster.is_resting = true;
         self.operator.forget_restarts();
         self.drain(None)?;
@@ -101,7 +101,34 @@ impl Run<'_> {
         faults::begin_lasting(&mut self.cluster);
         self.load.is_flood_due = self.cluster.env.dice.one_in(4);
         (0..self.cluster.env.dice.octaves(6)).try_for_each(|_| self.busy_round())?;
-        self.serve(Wish::Write, Run::busy_round)
+        self.serve(Wish::Write, Run::busy_round)?;
+        if self.cluster.env.dice.one_in(2) {
+            self.repair_beside_faults()?;
+        }
+        self.stage("only the groups stay stuck");
+        self.heal(faults::NODE_FAULT_ENDS)?;
+        self.serve(Wish::Write, Run::round)?;
+        self.repair_beside_faults()
+    }
+
+    /// Groups that have no fault at any member lose a replica, and must get a new one while the faults of the others last.
+    fn repair_beside_faults(&mut self) -> Option<()> {
+        self.stage("replicas of healthy groups are replaced");
+        self.operator.forget_restarts();
+        let groups = progress::viable(&self.cluster)
+            .into_iter()
+            .filter(|group| self.operator.replace_healthy(&mut self.cluster, *group));
+        let groups: Vec<usize> = groups.collect();
+        self.wait(REST_TIMEOUTS, &|run| progress::placed(&run.cluster, &run.operator, &groups))
+    }
+
+    /// Ends the troubles that are due by this time, and waits for the queues that they have filled.
+    fn heal(&mut self, due: u64) -> Option<()> {
+        self.cluster.heal(due);
+        while self.cluster.machines.iter().any(|machine| machine.has(Trouble::Backlog)) {
+            self.round()?;
+        }
+        Some(())
     }
 
     /// Drains one node or none, and waits for rest.
@@ -112,13 +139,11 @@ impl Run<'_> {
         self.load.forget_demands();
         self.wait(REST_TIMEOUTS, &|run| {
             progress::led(&run.cluster)?;
-            progress::placed(&run.cluster, &run.operator)?;
+            progress::placed(&run.cluster, &run.operator, &progress::viable(&run.cluster))?;
             progress::at_rest(&run.cluster)?;
             progress::spread(&run.cluster, drained)
         })?;
-        progress::viable(&self.cluster)
-            .into_iter()
-            .for_each(|group| self.cluster.judge.groups[group].rested());
+        progress::viable(&self.cluster).into_iter().for_each(|group| self.cluster.note_rest(group));
         let Cluster { plan, env, judge, machines, .. } = &mut self.cluster;
         (0..plan.nodes)
             .for_each(|node| judge.check_files(env, node, &machines[node].disk.files, &plan.options));

@@ -55,13 +55,20 @@ impl<S: Machine + Send + 'static, C: Clients<S>> Check<S, C> {
     /// `groups`.
     ///
     /// [`Clients::closing`] and [`Clients::check`] are not called. [`events`](Check::events), [`faults`](Check::faults) and
-    /// [`shrink_for`](Check::shrink_for) have no effect.
+    /// [`shrink_for`](Check::shrink_for) have no effect. A store loses unsynced data at a crash, but none of its operations fails.
+    /// An invariant gets the last state of each node, also of a replica that has crashed or left.
     #[must_use]
     pub fn in_groups<'c>(self) -> InGroups<'c>
     where
         C: 'c,
     {
-        let rehearse = || sizes::rehearse(self.prototype.clone(), self.clients.clone());
+        let rehearse = || {
+            sizes::rehearse(
+                self.prototype.clone(),
+                self.clients.clone(),
+                self.wishes.clients.unwrap_or(CLIENTS),
+            )
+        };
         let (command_bytes, state_bytes) =
             quietly(|| catch_unwind(AssertUnwindSafe(rehearse))).unwrap_or_default();
         let wishes = Wishes { nodes: self.wishes.voters, command_bytes, state_bytes };

@@ -19,19 +19,20 @@ const LONGER: u64 = 8;
 
 /// The scale of the worlds for this state machine: see `swarm/scale.rs`.
 pub(super) fn scale_for<S: Machine, C: Clients<S>>(machine: S, clients: C) -> u64 {
-    let (longest, state) = rehearse(machine, clients);
+    let (longest, state) = rehearse(machine, clients, 1);
     scale_of(longest, state)
 }
 
-/// The length of the longest command or response, and that of the state at the end of a run.
-pub(super) fn rehearse<S: Machine, C: Clients<S>>(mut machine: S, mut clients: C) -> (u64, u64) {
+/// The length of the longest command or response, and that of the state at the end of a run. So many clients take turns.
+pub(super) fn rehearse<S: Machine, C: Clients<S>>(mut machine: S, mut clients: C, count: u32) -> (u64, u64) {
     let mut choices = Choices::seeded(0);
     let stream = choices.stream("rehearsal", 0, 0);
     let mut draw = Draw::new(&mut choices, stream);
     let before = snapshot_of(&machine).len() as u64;
     let mut longest = 0;
     for number in 1..=OPERATIONS {
-        let ask = clients.next(&mut draw, 0);
+        let client = (number - 1) as u32 % count.max(1);
+        let ask = clients.next(&mut draw, client);
         let answer = match &ask {
             Ask::Command(command) => {
                 if let Some(time) = machine.time() {
@@ -45,7 +46,10 @@ pub(super) fn rehearse<S: Machine, C: Clients<S>>(mut machine: S, mut clients: C
         };
         let (call, at) = (Stamp::at(2 * number), Stamp::at(2 * number + 1));
         let outcome = Outcome::Ok { answer, at };
-        clients.ended(0, &Operation::<S> { process: ProcessId(0), operation: ask, call, outcome });
+        clients.ended(
+            client,
+            &Operation::<S> { process: ProcessId(client.into()), operation: ask, call, outcome },
+        );
     }
     let after = snapshot_of(&machine).len() as u64;
     (longest, before + LONGER * after.saturating_sub(before))

@@ -20,3 +20,14 @@ fn wrong_machines_and_broken_invariants_are_found_in_groups() {
         assert!(found.rule.contains(words) || found.what.contains(words), "{found}");
     }
 }
+
+#[test]
+fn each_rule_in_the_manual_of_groups_can_be_turned_off() {
+    let page = include_str!("../../../docs/groups-testing.md");
+    let rows =
+        page.lines().skip_while(|line| !line.starts_with("| rule |")).take_while(|line| !line.is_empty());
+    let names: Vec<&str> =
+        rows.flat_map(|row| row.split('|').nth(1).unwrap().split('`').skip(1).step_by(2)).collect();
+    assert!(names.contains(&"moves"));
+    names.into_iter().for_each(|name| drop(check(Flaw::None, add_or_ask).without_rule(name)));
+}

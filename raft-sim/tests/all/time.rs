@@ -52,6 +52,7 @@ impl PlainMachine for Locks {
 struct Holders {
     /// None if the clocks are not trusted at all.
     percent: Option<u64>,
+    ttl_ms_max: u64,
     asked_at: BTreeMap<u32, Duration>,
     /// By lock and token: until when its holder trusts it, and when it learned that it has it.
     grants: BTreeMap<(u8, u64), (Duration, Duration)>,
@@ -60,7 +61,7 @@ struct Holders {
 impl Clients<Plain<Locks>> for Holders {
     fn next(&mut self, draw: &mut Draw<'_>, client: u32) -> Ask<(u8, Duration), u8> {
         self.asked_at.insert(client, draw.now());
-        let (lock, ttl) = (draw.below(3) as u8, Duration::from_millis(draw.between(1, 400)));
+        let (lock, ttl) = (draw.below(3) as u8, Duration::from_millis(draw.between(1, self.ttl_ms_max)));
         if draw.below(2) == 0 { Ask::Query(lock) } else { Ask::Command((lock, ttl)) }
     }
 
@@ -88,12 +89,27 @@ impl Clients<Plain<Locks>> for Holders {
 }
 
 fn check(locks: Locks, percent: Option<u64>) -> Check<Plain<Locks>, Holders> {
-    Check::with_clients(Plain(locks), Holders { percent, ..Holders::default() }).events(5_000)
+    check_with_ttl(locks, percent, 400)
+}
+
+fn check_with_ttl(locks: Locks, percent: Option<u64>, ttl_ms_max: u64) -> Check<Plain<Locks>, Holders> {
+    Check::with_clients(Plain(locks), Holders { percent, ttl_ms_max, ..Holders::default() }).events(5_000)
+}
+
+/// In this seed a quiet only voter has its next event after the deadline of a stage.
+#[test]
+fn a_sleep_until_a_far_wake_up_is_no_lack_of_progress() {
+    check_with_ttl(Locks::default(), None, 10_000).faults(Faults::All).seeds(76..77).run();
 }
 
 #[test]
 fn locks_are_linearizable_whatever_the_clocks_do() {
     check(Locks::default(), None).seeds(0..12).run();
+}
+
+#[test]
+fn long_groups_with_locks_come_to_rest() {
+    check(Locks::default(), None).seeds(0..crate::length::short_or_full(3, 100)).in_groups().run();
 }
 
 #[test]

@@ -35,7 +35,7 @@ impl Cluster<'_> {
                 .and_then(Weak::upgrade),
             panics: has(Trouble::Panics),
             difference: u64::from(has(Trouble::Diverges)) << node,
-            is_resting: self.is_resting,
+            rests_after: group.filter(|_| self.is_resting).map(|group| self.judge.groups[group].time),
             ..Visit::default()
         });
         let mut hand = Hand {
@@ -73,11 +73,15 @@ impl Cluster<'_> {
 
     fn visited(&mut self, node: usize, number: usize, visit: Visit, may_stop: bool) {
         let (group, env) = (&mut self.judge.groups[number], &mut self.env);
+        if !self.is_resting {
+            group.time = group.time.max(visit.time);
+        }
         if visit.difference != 0 && !std::mem::replace(&mut group.diverges, true) {
             env.count("fault: a state diverges");
         }
         if let Some(seat) = &mut group.seats[node] {
             seat.may_stop |= may_stop;
+            seat.is_wrong |= visit.difference != 0;
             if visit.image.is_some() {
                 seat.frozen_at = env.now;
             }

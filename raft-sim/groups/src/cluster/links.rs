@@ -38,6 +38,13 @@ impl Cluster<'_> {
         self.schedule_after(left, to, delay, Event::Datagram(from, bytes.to_vec()));
     }
 
+    /// When all that is in the queues to and from a node has left them.
+    pub(super) fn drained_at(&self, node: usize) -> u64 {
+        let nodes = self.plan.nodes;
+        let links = (0..nodes).flat_map(|other| [node * nodes + other, other * nodes + node]);
+        links.map(|link| self.busy_until[link]).fold(0, u64::max)
+    }
+
     /// When a datagram has left the queue of its link, unless that is full. The lowest rate counts.
     fn leave(&mut self, from: usize, to: usize, bytes: u64) -> Option<u64> {
         let troubles = self.machines[from].troubles.iter().chain(&self.machines[to].troubles);

@@ -163,7 +163,7 @@ impl Judge {
     pub(super) fn started(&mut self, env: &mut Env, node: usize, start: &SharedStart) {
         let (group, disk) = (&mut self.groups[self.numbers[&start.identity.cluster]], &self.disks[node]);
         let seat = group.seats[node].as_mut().filter(|seat| seat.member == start.identity.member);
-        let (Some(seat), Some((slot, _))) = (seat, disk.medium.find(start.identity.member)) else {
+        let (Some(seat), Some((slot, row))) = (seat, disk.medium.find(start.identity.member)) else {
             return env.breach(
                 "removed",
                 node,
@@ -177,6 +177,9 @@ impl Judge {
             disk.medium.show(slot, |medium| oracles.shared_started(node, start, medium, is_hit))
         });
         group.oracles.has_state(node, opened_at);
+        group.demand(env, opened_at <= row.last.index || row.state.abstaining, "set-back", node, || {
+            "has a store that is ahead of its log, and its disk does not say that it abstains".into()
+        });
     }
 
     /// A fault has changed the bytes of a file.

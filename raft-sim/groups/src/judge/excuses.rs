@@ -1,7 +1,7 @@
 //! What no Raft survives: a member has lost a promise, can't know it, and goes on.
 
-use raft_core::Nonce;
 use raft_core::message::{Envelope, Message};
+use raft_core::{Index, Nonce, Raft};
 use raft_sim_oracles::failure::{Failure, FailureKind};
 
 use super::GroupRecord;
@@ -30,7 +30,9 @@ impl GroupRecord {
     pub(super) fn lose_promise(&mut self, node: usize, row: &Row, exemption: &'static str) {
         let unaware = Unaware { exemption, nonce: None, is_told: false, has_gone_on: false };
         self.seats[node].iter_mut().for_each(|seat| seat.unaware = Some(unaware));
-        if !row.knowledge.has_other_voters {
+        let is_alone =
+            self.oracles.live_configurations().any(|it| it.voters.iter().eq([row.identity.member]));
+        if is_alone || !row.knowledge.has_other_voters {
             (self.exemption, self.has_rested) = (Some(exemption), false);
         }
     }
@@ -64,8 +66,14 @@ impl GroupRecord {
         }
     }
 
-    /// All members have the same log, and nothing is under way. So no lost promise can do further harm.
-    pub(crate) fn rested(&mut self) {
+    /// All members have the same log, and nothing is under way. So no lost promise can do further harm, but it may have done some.
+    pub(crate) fn rested(&mut self, env: &mut Env, node: usize, leader: &Raft) {
+        self.ask(env, |oracles| oracles.survey());
+        let mut ids = (1..=self.oracles.committed().0).filter_map(|index| leader.id_at(Index(index)));
+        let has_all = ids.all(|id| self.oracles.committed_term(id.index) == Some(id.term));
+        self.demand(env, has_all, "committed-never-lost", node, || {
+            "leads at rest, with other entries than were committed".into()
+        });
         self.has_rested = true;
         self.seats.iter_mut().flatten().for_each(|seat| seat.unaware = None);
     }
