@@ -8,6 +8,7 @@ mod lifecycle;
 mod messages;
 mod moves;
 mod node;
+mod reads;
 mod recovery;
 mod upkeep;
 mod writes;

@@ -235,10 +235,6 @@ impl<S: StateMachine> Scope<'_, S> {
             }
             Ok((replica, applier)) => Ok(Done::Started(Box::new(replica), Box::new(applier))),
             Err(DetachError::Misfit(Misfit::Ahead { .. })) if is_trusted => Ok(Done::StoreAhead),
-            // Its own text advises a forced bootstrap, which groups do not have.
-            Err(DetachError::Misfit(Misfit::Ahead { state, log, .. })) => Err(format!(
-                "its store has the entry {state}, its log ends at {log}, and no other voter can repair it"
-            )),
             Err(error) => Err(error.to_string()),
         }
     }

@@ -141,11 +141,6 @@ impl Log {
         row.head.knowledge.has_other_voters
     }
 
-    /// The same, even if nobody can.
-    pub(crate) fn force_abstention(&mut self, slot: Slot) {
-        self.change(slot, Unsaved::Row).0.row.hard_state.abstaining = true;
-    }
-
     /// Gives up the damaged snapshot of a replica that does not run, if others can repair it. Returns whether they can.
     pub fn lose_snapshot(&mut self, slot: Slot) -> bool {
         let can_be_repaired = self.abstain(slot);

@@ -12,6 +12,7 @@ use super::inbox::Inbox;
 use super::lifecycle::Phase;
 use super::moves::Moves;
 use super::node::Node;
+use super::reads::Reads;
 use crate::action::{Action, Event, Seat};
 use crate::job::{Inspection, Job, JobKind, Task};
 use crate::log::Slot;
@@ -31,6 +32,7 @@ pub(super) struct Group<S: StateMachine> {
     /// Its part of the node's memory, and how much of that its loads have.
     pub(super) held: u64,
     pub(super) loading: u64,
+    pub(super) reads: Reads,
     pub(super) moves: Moves,
     /// It was there when the node started, and nothing has shown a rollback since.
     pub(super) is_from_disk: bool,
@@ -119,6 +121,7 @@ impl<S: StateMachine> Group<S> {
             timer,
             has_failed_restore: false,
             inbox: Inbox::default(),
+            reads: Reads::default(),
         }
     }
 
@@ -159,10 +162,7 @@ impl<S: StateMachine> Group<S> {
         self.pending += 1;
         self.loading += job.0.bytes;
         if job.kind() == JobKind::Read {
-            if node.reads == 0 {
-                node.reads_since = node.now;
-            }
-            node.reads += 1;
+            self.reads.note_begun();
         }
         node.out.push_back(Action::Job(job));
     }

@@ -54,6 +54,9 @@ impl<S: StateMachine> Group<S> {
     pub(super) fn take_events(&mut self, node: &mut Node<S>) {
         let (inbox, Some(running)) = (&mut self.inbox, self.phase.running()) else { return };
         let replica = &mut running.replica;
+        if self.reads.review(node.now, node.timeout(), replica.raft()) {
+            inbox.envelopes.clear();
+        }
         // A campaign whose time is over must not win with late votes.
         let is_overdue =
             inbox.is_tick_due && replica.raft().leader().is_none() && !inbox.may_tick(node, replica);

@@ -51,7 +51,7 @@ impl<S: StateMachine> Groups<S> {
         let group = self.groups.get_mut(&seat.group).expect("a group stays until its jobs are done");
         group.pending -= 1;
         if kind == JobKind::Read {
-            (node.reads, node.reads_since) = (node.reads - 1, node.now);
+            group.reads.note_ended();
         }
         for (serial, is_created) in effects.files {
             group.files.retain(|known| *known != serial);
@@ -126,8 +126,12 @@ impl<S: StateMachine> Group<S> {
                 node.tell(id, Event::Started(self.seat.member));
             }
             (Phase::Starting, Done::StoreAhead) => {
-                // An only voter abstains too, or each start of the node would find the same rollback.
-                node.log.force_abstention(self.slot);
+                if !node.log.abstain(self.slot) {
+                    self.stop(
+                        node,
+                        Stop::Failed("its store is ahead of its log, and it has no other voter".into()),
+                    );
+                }
                 self.handle_rollback(node, "a store has entries that it lacks");
             }
             (Phase::Starting, Done::SnapshotDamaged(what)) => {

@@ -38,9 +38,6 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) dice: Dice,
     pub(super) log: Log,
     pub(super) writes: Writes,
-    /// The reads of groups that are under way, and since when they have waited without the end of any.
-    pub(super) reads: usize,
-    pub(super) reads_since: Instant,
     pub(super) peers: Peers,
     /// Empty between two calls.
     pub(super) arrivals: Vec<Arrival>,
@@ -78,8 +75,6 @@ impl<S: StateMachine> Node<S> {
             dice: Dice { seed: xxh3_64_with_seed(&id.0.to_le_bytes(), seed), drawn: 0 },
             log,
             writes: Writes::default(),
-            reads: 0,
-            reads_since: now,
             peers: Peers::new(&options),
             arrivals: Vec::new(),
             memory: Memory { bytes_max: options.memory_bytes_max, bytes: 0, groups: 0 },

@@ -10,7 +10,6 @@ use crate::action::GroupId;
 use crate::peers::Ping;
 
 /// A batch that takes so many election timeouts makes the node absent. By then each leader that has written has stepped down.
-/// So do reads of which none ends: a leader may be unable to send its followers what they lack.
 const STALL_TIMEOUTS: u64 = 4;
 /// The log is sealed after so many election timeouts.
 const SEAL_TIMEOUTS: u64 = 2;
@@ -82,9 +81,8 @@ impl<S: StateMachine> Groups<S> {
 
     pub(super) fn ping(&mut self) {
         let node = &mut self.node;
-        let is_long_ago = |time| node.now.since(time) >= Span(STALL_TIMEOUTS * node.timeout().0);
-        let is_stalled = (node.log.is_writing() && is_long_ago(node.writes.began))
-            || (node.reads > 0 && is_long_ago(node.reads_since));
+        let is_stalled = node.log.is_writing()
+            && node.now.since(node.writes.began) >= Span(STALL_TIMEOUTS * node.timeout().0);
         let takes_leaders = !self.upkeep.is_draining && !node.waking.has_line();
         node.peers.ping(
             node.now,

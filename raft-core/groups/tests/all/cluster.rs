@@ -7,7 +7,7 @@ use raft_core::replica::store::StoreError;
 use raft_core::replica::{Outcome, OutcomeOf, StateMachine, Ticket};
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::{Incarnation, Index, Instant, Member, NodeId};
-use raft_groups::{Action, Event, GroupId, Groups, Host, JobKind, Options, Recovery, Seat};
+use raft_groups::{Action, Event, GroupId, Groups, Host, Job, JobKind, Options, Recovery, Seat};
 
 pub(crate) const MS: u64 = 1_000;
 
@@ -109,7 +109,9 @@ pub(crate) struct Machine {
     pub(crate) panics: bool,
     /// The jobs on files of these groups never end.
     pub(crate) hung: Vec<GroupId>,
-    pub(crate) reads_hang: bool,
+    /// A read takes so many microseconds.
+    pub(crate) read_time: u64,
+    reads: Vec<(u64, Job<Sum>)>,
     /// The state machine of this group never returns.
     pub(crate) stuck: Option<GroupId>,
     /// Its line takes so many more microseconds for a byte.
@@ -148,7 +150,7 @@ impl Cluster {
             Recovery::start(self.options.clone(), owner(at), &machine.disk.files).expect("it opens");
         machine.disk.perform_all(recovery.ops());
         machine.groups.insert(recovery.finish(self.now, self.now.0)).set_peers(self.now, &nodes);
-        (machine.batch, machine.events, machine.replies) = Default::default();
+        (machine.batch, machine.reads, machine.events, machine.replies) = Default::default();
     }
 
     pub(crate) fn call<T>(&mut self, at: usize, call: impl FnOnce(&mut Groups<Sum>, Instant) -> T) -> T {
@@ -273,6 +275,10 @@ impl Machine {
             self.disk.perform_all(&batch.ops);
             groups.handle_batch_done(now);
         }
+        for (_, mut job) in self.reads.extract_if(.., |(at, _)| *at <= now.0) {
+            job.run(&mut self.disk);
+            groups.handle_job(now, job);
+        }
         while let Some(action) = groups.poll_action() {
             match action {
                 Action::Disk(batch) => {
@@ -281,7 +287,9 @@ impl Machine {
                 Action::Job(job)
                     if job.kind() == JobKind::Files
                         && job.group().is_some_and(|id| self.hung.contains(&id)) => {}
-                Action::Job(job) if job.kind() == JobKind::Read && self.reads_hang => {}
+                Action::Job(job) if job.kind() == JobKind::Read && self.read_time > 0 => {
+                    self.reads.push((now.0.saturating_add(self.read_time), job))
+                }
                 Action::Job(job) if job.kind() == JobKind::Apply && job.group() == self.stuck => {}
                 Action::Job(mut job) => {
                     if self.panics && job.kind() == JobKind::Apply {

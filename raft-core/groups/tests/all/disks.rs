@@ -135,16 +135,34 @@ fn a_snapshot_that_hangs_at_its_receiver_does_not_keep_the_next_one_out() {
     assert_eq!(cluster.commit(3, &ids[1..], "a")[0].0, 1);
 }
 
-#[test]
-fn a_leader_whose_reads_hang_is_replaced() {
+/// Node 0 leads the first of two groups, and must read an entry of it back for node 2. Node 1 is cut off.
+fn with_laggard() -> (Cluster, Vec<GroupId>) {
     let mut cluster = Cluster::new(3, small());
-    let ids = cluster.found(1);
+    let ids = cluster.found(2);
     cluster.machines[2].is_cut_off = true;
     cluster.pass(1_000 * MS);
-    cluster.commit(0, &ids, "a");
+    cluster.commit(0, &ids[..1], "a");
     cluster.rest();
-    let leader = cluster.leader_of(ids[0]);
-    (cluster.machines[leader].reads_hang, cluster.machines[2].is_cut_off) = (true, false);
+    (cluster.machines[1].is_cut_off, cluster.machines[2].is_cut_off) = (true, false);
+    (cluster, ids)
+}
+
+#[test]
+fn a_leader_that_can_commit_nothing_for_a_hung_read_gives_way_and_its_node_goes_on() {
+    let (mut cluster, ids) = with_laggard();
+    cluster.machines[0].read_time = u64::MAX;
+    cluster.pass(1_000 * MS);
+    cluster.call(0, |groups, now| groups.propose(now, ids[0], None, &String::new())).unwrap();
     cluster.pass(4_000 * MS);
-    assert_eq!(cluster.commit(2, &ids, "b")[0].0, 2);
+    assert!(cluster.call(0, |groups, _| !groups.replica(ids[0]).unwrap().raft().is_leader()));
+    assert_eq!(cluster.commit(0, &ids[1..], "b")[0].0, 1);
+    cluster.machines[1].is_cut_off = false;
+    assert_eq!(cluster.commit(2, &ids[..1], "b")[0].0, 2);
+}
+
+#[test]
+fn a_leader_whose_reads_are_only_slow_gets_the_time_for_them() {
+    let (mut cluster, ids) = with_laggard();
+    cluster.machines[0].read_time = 2_500 * MS;
+    assert_eq!(cluster.commit(0, &ids[..1], "")[0].0, 1);
 }

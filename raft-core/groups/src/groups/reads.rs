@@ -1,0 +1,46 @@
+//! A leader whose read hangs may be unable to send what a majority lacks, while its heartbeats keep the others from electing one that can.
+//! It then takes no message until a read ends. So it loses its office, and wins no election.
+
+use core::mem;
+
+use raft_core::{Index, Instant, Raft, Span};
+
+/// A leader waits so many election timeouts without a commit. That doubles whenever the read was only slow.
+const PATIENCE_TIMEOUTS: u64 = 4;
+const DOUBLINGS_MAX: u8 = 8;
+
+/// The reads of one replica.
+#[derive(Default)]
+pub(super) struct Reads {
+    under_way: u32,
+    doublings: u8,
+    is_hung: bool,
+    /// Since when no read has ended, and the leader's entries have waited after this commit index.
+    waiting: Option<(Instant, Index)>,
+}
+
+impl Reads {
+    pub(super) fn note_begun(&mut self) {
+        self.under_way += 1;
+    }
+
+    pub(super) fn note_ended(&mut self) {
+        (self.under_way, self.waiting) = (self.under_way - 1, None);
+        self.doublings = (self.doublings + u8::from(mem::take(&mut self.is_hung))).min(DOUBLINGS_MAX);
+    }
+
+    /// Returns whether the replica must take no message.
+    #[inline]
+    pub(super) fn review(&mut self, now: Instant, timeout: Span, raft: &Raft) -> bool {
+        if self.under_way > 0 {
+            let standing = raft.standing();
+            let waits = raft.is_leader() && standing.commit < standing.last.index;
+            let known = self.waiting.filter(|(_, commit)| waits && *commit == standing.commit);
+            let since = known.map_or(now, |(since, _)| since);
+            self.waiting = waits.then_some((since, standing.commit));
+            self.is_hung |=
+                now.since(since).0 >= timeout.0.saturating_mul(PATIENCE_TIMEOUTS << self.doublings);
+        }
+        self.is_hung
+    }
+}
