@@ -88,6 +88,8 @@ impl<S: StateMachine> Group<S> {
             self.inbox.bytes += self.held - before;
             self.inbox.envelopes.push(envelope);
             self.touch(node);
+        } else if let Message::Forward(_) = envelope.message {
+            self.reads.note_refusal();
         }
     }
 

@@ -15,13 +15,19 @@ pub(super) struct Reads {
     under_way: u32,
     doublings: u8,
     is_hung: bool,
-    /// Since when no read has ended, and the leader's entries have waited after this commit index.
+    /// A forwarded command has found no memory since the last review. The reads may have that.
+    has_refused: bool,
+    /// Since when no read has ended, and commands have waited at this leader after this commit index.
     waiting: Option<(Instant, Index)>,
 }
 
 impl Reads {
     pub(super) fn note_begun(&mut self) {
         self.under_way += 1;
+    }
+
+    pub(super) fn note_refusal(&mut self) {
+        self.has_refused = self.under_way > 0;
     }
 
     pub(super) fn note_ended(&mut self) {
@@ -34,10 +40,10 @@ impl Reads {
     pub(super) fn review(&mut self, now: Instant, timeout: Span, raft: &Raft) -> bool {
         if self.under_way > 0 {
             let standing = raft.standing();
-            let waits = raft.is_leader() && standing.commit < standing.last.index;
-            let known = self.waiting.filter(|(_, commit)| waits && *commit == standing.commit);
-            let since = known.map_or(now, |(since, _)| since);
-            self.waiting = waits.then_some((since, standing.commit));
+            let waits = mem::take(&mut self.has_refused) || standing.commit < standing.last.index;
+            let known = self.waiting.filter(|(_, commit)| *commit == standing.commit);
+            self.waiting = known.or(waits.then_some((now, standing.commit))).filter(|_| raft.is_leader());
+            let since = self.waiting.map_or(now, |(since, _)| since);
             self.is_hung |=
                 now.since(since).0 >= timeout.0.saturating_mul(PATIENCE_TIMEOUTS << self.doublings);
         }
