@@ -57,11 +57,11 @@ fn verdict(report: &Report) -> (String, u8) {
 }
 
 fn hunt(seeds: Range<u64>, jobs: Option<NonZeroUsize>, until_caught: bool) -> u8 {
-    let (mut counts, mut failed, mut all) = (BTreeMap::<&str, (u64, u64)>::new(), BTreeMap::new(), 0);
+    let (mut counts, mut failed, mut all) = (BTreeMap::<&str, (u64, u64, u64)>::new(), BTreeMap::new(), 0);
     run_seeds_on(jobs, seeds, &|seed| run_seed(seed, None), &mut |seed, report| {
         for (what, count) in &report.counts {
-            let (times, runs) = counts.entry(what).or_default();
-            (*times, *runs) = (*times + count, *runs + 1);
+            let (times, runs, first) = counts.entry(what).or_insert((0, 0, seed));
+            (*times, *runs, *first) = (*times + count, *runs + 1, seed.min(*first));
         }
         if let (text, code @ 1..) = verdict(&report) {
             out!("seed {seed} {text}");
@@ -70,8 +70,8 @@ fn hunt(seeds: Range<u64>, jobs: Option<NonZeroUsize>, until_caught: bool) -> u8
         all += 1;
         failed.is_empty() || !until_caught
     });
-    out!("{:>10} {:>8}", "times", "runs");
-    counts.iter().for_each(|(what, (times, runs))| out!("{times:>10} {runs:>8}  {what}"));
+    out!("{:>10} {:>8} {:>11}", "times", "runs", "first seed");
+    counts.iter().for_each(|(what, (times, runs, first))| out!("{times:>10} {runs:>8} {first:>11}  {what}"));
     out!("{all} seeds: {} pass, {} fail", all - failed.len(), failed.len());
     failed.first_key_value().map_or(0, |(seed, code)| {
         out!("to see why: cargo groups replay {seed}");

@@ -81,6 +81,9 @@ impl<S: StateMachine> Groups<S> {
 
 impl<S: StateMachine> Group<S> {
     fn handle_envelope(&mut self, node: &mut Node<S>, envelope: Envelope) {
+        if let Message::Forward(_) = envelope.message {
+            self.reads.note_command();
+        }
         let before = self.held;
         if self.replica().is_none() {
             self.wake(node);
@@ -88,8 +91,6 @@ impl<S: StateMachine> Group<S> {
             self.inbox.bytes += self.held - before;
             self.inbox.envelopes.push(envelope);
             self.touch(node);
-        } else if let Message::Forward(_) = envelope.message {
-            self.reads.note_refusal();
         }
     }
 

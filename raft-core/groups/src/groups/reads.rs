@@ -15,8 +15,8 @@ pub(super) struct Reads {
     under_way: u32,
     doublings: u8,
     is_hung: bool,
-    /// A forwarded command has found no memory since the last review. The reads may have that.
-    has_refused: bool,
+    /// A forwarded command has come since the last review. The reads may be why it never enters the log.
+    has_command: bool,
     /// Since when no read has ended, and commands have waited at this leader after this commit index.
     waiting: Option<(Instant, Index)>,
 }
@@ -26,8 +26,8 @@ impl Reads {
         self.under_way += 1;
     }
 
-    pub(super) fn note_refusal(&mut self) {
-        self.has_refused = self.under_way > 0;
+    pub(super) fn note_command(&mut self) {
+        self.has_command = self.under_way > 0;
     }
 
     pub(super) fn note_ended(&mut self) {
@@ -40,7 +40,7 @@ impl Reads {
     pub(super) fn review(&mut self, now: Instant, timeout: Span, raft: &Raft) -> bool {
         if self.under_way > 0 {
             let standing = raft.standing();
-            let waits = mem::take(&mut self.has_refused) || standing.commit < standing.last.index;
+            let waits = mem::take(&mut self.has_command) || standing.commit < standing.last.index;
             let known = self.waiting.filter(|(_, commit)| *commit == standing.commit);
             self.waiting = known.or(waits.then_some((now, standing.commit))).filter(|_| raft.is_leader());
             let since = self.waiting.map_or(now, |(since, _)| since);
