@@ -39,7 +39,7 @@ where
     where
         C: 'c,
     {
-        let rehearse = || sizes::rehearse(self.prototype.clone(), self.clients.clone()).1;
+        let rehearse = || sizes::rehearse(self.prototype.clone(), self.clients.clone(), 1).1;
         let state =
             (quietly(|| catch_unwind(AssertUnwindSafe(rehearse))).unwrap_or(0), self.wishes.has_store);
         let (seeds, voters, check) = (self.seeds.clone(), self.wishes.voters, Mutex::new(self));
