@@ -31,7 +31,7 @@ impl Reads {
     }
 
     pub(super) fn note_ended(&mut self) {
-        (self.under_way, self.waiting) = (self.under_way - 1, None);
+        (self.under_way, self.waiting, self.has_command) = (self.under_way - 1, None, false);
         self.doublings = (self.doublings + u8::from(mem::take(&mut self.is_hung))).min(DOUBLINGS_MAX);
     }
 
