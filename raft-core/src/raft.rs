@@ -5,6 +5,7 @@ mod abstention;
 mod admit;
 mod advice;
 mod applying;
+mod ballot;
 mod candidate;
 mod checkpoints;
 mod commit_lag;
@@ -178,7 +179,7 @@ impl Raft {
             config,
             identity,
             boot: disk.boot,
-            hard_state,
+            hard_state: ballot::Ballot::restored(hard_state),
             log,
             configurations,
             pre_votes: PreVotes::default(),

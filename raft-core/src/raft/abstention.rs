@@ -19,7 +19,6 @@ use serde::{Deserialize, Serialize};
 use super::follower::Follower;
 use super::leader::Leader;
 use super::{Node, Raft, Sender};
-use crate::heard::FORGOTTEN_CANDIDATE;
 use crate::message::{Abstention, AbstentionAnswer, Message};
 use crate::types::{Index, Instant, Member, Term};
 use crate::write::WriteNumber;
@@ -78,9 +77,8 @@ impl Raft {
     /// At a start: the host has proof that the log has lost a committed entry of this term. Only a leader of that term or a later one can repair it.
     pub(crate) fn abstain(&mut self, term: Term) {
         if !self.node.hard_state.abstaining {
-            self.node.hard_state.abstaining = true;
+            self.node.set_abstaining(true);
             self.node.repair.abstaining = Some(Box::default());
-            self.node.durability.hard_state_changed(false);
         }
         if term > self.node.hard_state.term {
             self.use_up_vote(term);
@@ -134,10 +132,9 @@ impl Node {
                 "a repair is of a damage that was marked at the start"
             );
             self.repair.abstaining = None;
-            self.hard_state.abstaining = false;
+            self.set_abstaining(false);
             // A disk that was set back may lack a vote of this term. The term has its leader, so nobody needs another vote.
-            self.hard_state.vote = self.hard_state.vote.or(Some(FORGOTTEN_CANDIDATE));
-            self.durability.hard_state_changed(false);
+            self.forfeit_vote();
             self.repair.write = self.durability.hard_state_write();
         }
     }

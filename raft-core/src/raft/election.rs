@@ -18,11 +18,7 @@ use crate::types::{Index, Instant, LogId, Member, Span, Term};
 impl Raft {
     /// Becomes a follower in a higher term, in which it has not voted. The leader of that term is not known yet.
     pub(super) fn adopt_term(&mut self, term: Term) {
-        assert!(term > self.node.hard_state.term, "terms only grow");
-        self.node.note_next_term(term);
-        self.node.hard_state.term = term;
-        self.node.hard_state.vote = None;
-        self.node.durability.hard_state_changed(true);
+        self.node.enter_term(term);
         self.become_follower(None);
         self.role.expect_follower().confirmed = Index(0); // Only this term's leader can confirm entries now.
         self.node.repair.forget_target();
@@ -190,10 +186,8 @@ impl Raft {
     pub(super) fn start_election(&mut self, is_transfer: bool) {
         let node = &mut self.node;
         assert!(!node.hard_state.abstaining, "a damaged node does not campaign");
-        node.note_next_term(node.hard_state.term.next());
-        node.hard_state.term = node.hard_state.term.next();
-        node.hard_state.vote = Some(node.identity.member);
-        node.durability.hard_state_changed(true);
+        node.enter_term(node.hard_state.term.next());
+        node.vote_for(node.identity.member);
         self.role = Role::Candidate(Candidate {
             election_deadline: None,
             asked: None,
@@ -209,8 +203,7 @@ impl Raft {
         let is_free = vote.is_none_or(|vote| vote == from.member);
         let decision = if is_free { self.node.decide(m.last) } else { VoteDecision::Refused };
         if decision.is_granted() && vote.is_none() {
-            self.node.hard_state.vote = Some(from.member);
-            self.node.durability.hard_state_changed(false);
+            self.node.vote_for(from.member);
         }
         if decision.is_granted() {
             if !matches!(self.role, Role::Follower(_)) {
@@ -302,7 +295,7 @@ impl Node {
 
     /// The conditions of a vote, in the words of Raft §5.2 and §5.4.1.
     fn assert_vote(&self, candidate: Member, m: &RequestVote, decision: VoteDecision) {
-        let (state, own) = (self.hard_state, self.log.last());
+        let (state, own) = (*self.hard_state, self.log.last());
         assert!(state.term == m.term && state.vote == Some(candidate), "a term has one vote");
         let is_up_to_date = m.last.term > own.term || (m.last.term == own.term && m.last.index >= own.index);
         let is_checked = decision == VoteDecision::Granted;

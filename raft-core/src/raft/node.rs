@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::Sender;
 use super::abstention::Repair;
 use super::applying::Applying;
+use super::ballot::Ballot;
 use super::configurations::Configurations;
 use super::decay::Decay;
 use super::durability::Durability;
@@ -33,7 +34,7 @@ use crate::membership::Configuration;
 use crate::message::{Envelope, Message};
 use crate::snapshot::SnapshotMeta;
 use crate::types::{Boot, Index, Instant, LogId, Member, Nonce, Round, Span};
-use crate::write::{HardState, Identity, WriteNumber};
+use crate::write::{Identity, WriteNumber};
 
 /// The state that all roles share: log, disk, time. The methods of the roles take it as a parameter.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -41,7 +42,7 @@ pub(super) struct Node {
     pub(super) config: Arc<Config>,
     pub(super) identity: Identity,
     pub(super) boot: Boot,
-    pub(super) hard_state: HardState,
+    pub(super) hard_state: Ballot,
     pub(super) log: Log,
     /// The peers that have a link, each with its room: see `link.rs`.
     pub(super) links: Vec<(Member, u64)>,
@@ -207,7 +208,7 @@ impl Node {
             heard: self.promises.take_news(),
         };
         let used_boot = self.set_back.map(|set_back| set_back.boot);
-        let persist = self.durability.next_write(self.now, self.hard_state, &mut self.log, used_boot, news);
+        let persist = self.durability.next_write(self.now, *self.hard_state, &mut self.log, used_boot, news);
         Some(Action::Persist(persist))
     }
 

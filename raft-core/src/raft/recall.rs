@@ -206,7 +206,7 @@ impl Node {
     pub(super) fn note_next_term(&mut self, next: Term) {
         if let Some(recall) = &mut self.recall {
             recall.left.get_or_insert(Left {
-                hard_state: self.hard_state,
+                hard_state: *self.hard_state,
                 last: self.log.last().index,
                 next,
             });
@@ -350,7 +350,7 @@ impl Node {
             None => {
                 let has_entry =
                     entry.index <= self.commit.max(self.log.base().index) || self.log.holds(entry);
-                (self.hard_state, has_entry)
+                (*self.hard_state, has_entry)
             }
         };
         // A node that was set back has marked its vote as used.
@@ -457,10 +457,7 @@ impl Raft {
         if promised > self.node.hard_state.term {
             self.adopt_term(promised);
         }
-        if self.node.hard_state.vote.is_none() {
-            self.node.hard_state.vote = Some(FORGOTTEN_CANDIDATE);
-            self.node.durability.hard_state_changed(false);
-        }
+        self.node.forfeit_vote();
     }
 
     /// The disk of this node was set back, or another process runs on a copy of it.
@@ -479,9 +476,8 @@ impl Raft {
             self.node.expect_anything(); // `admit` is no event of the core.
             self.node.set_back = Some(now);
             // Also if this node is the only voter that it knows of: its configuration may be as old as the rest.
-            self.node.hard_state.abstaining = true;
+            self.node.set_abstaining(true);
             self.node.repair.give_up(); // A repair that ends now ends too early.
-            self.node.durability.hard_state_changed(false);
         }
     }
 
