@@ -28,6 +28,7 @@ mod index;
 mod layout;
 mod log_builder;
 mod migration;
+mod possible;
 mod queue;
 pub mod read;
 mod record;

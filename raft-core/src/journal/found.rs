@@ -157,14 +157,16 @@ fn build_log(
         Ok(snapshot) => snapshot,
         Err(damage) => return Ok((Built::default(), None, Some(damage))),
     };
-    Ok(match reading.log.take_log() {
-        Some(built) => (built, snapshot, None),
-        None => {
-            let first = reading.live.first().copied().unwrap_or(0);
-            let what = "entries are missing between what the snapshot covers and the first segment";
-            (Built::default(), None, Some(Damage::at(first, 0, what)))
-        }
-    })
+    let segment::Base { file, last, through } = reading.log.base();
+    let is_covered = through.index <= last.index && (file > 0 || [last, through] == [LogId::default(); 2]);
+    let what = match reading.log.take_log() {
+        None => "entries are missing between what the snapshot covers and the first segment",
+        Some(_) if !is_covered => "the log has discarded entries that no snapshot covers",
+        Some(built) if !built.has_rising_terms() => "an entry has a lower term than the one before it",
+        Some(built) => return Ok((built, snapshot, None)),
+    };
+    let first = reading.live.first().copied().unwrap_or(0);
+    Ok((Built::default(), None, Some(Damage::at(first, 0, what))))
 }
 
 /// The snapshot that the log names, checked whole; none if it names none.

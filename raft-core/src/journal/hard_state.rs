@@ -203,6 +203,9 @@ pub(super) fn read(files: &View<'_>, identity_digest: u64) -> Result<Both, Resto
                     let what = format!("slot {number} belongs to another data directory");
                     return Err(RestoreError::WrongIdentity { file: FILES[copy].to_owned(), what });
                 }
+                Slot::Valid(record) if !record.is_possible() => {
+                    return Err(super::possible::refusal(FILES[copy], &format!("slot {number}")));
+                }
                 Slot::Valid(record) => {
                     if newest.is_none_or(|newest| newest.sequence < record.sequence) {
                         newest = Some(record);

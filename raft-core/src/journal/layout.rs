@@ -31,20 +31,22 @@ impl Layout {
 
     /// All records of a batch's payload; none if it holds anything else.
     pub(super) fn records(self, payload: &[u8]) -> Option<Vec<Record>> {
-        match self {
+        let records = match self {
             Layout::Current => record::decode(payload),
             Layout::Early => early::records(payload),
-        }
+        };
+        records.filter(|records| records.iter().all(Record::is_possible))
     }
 
     /// The metadata in the head of a snapshot; none if the bytes hold anything else.
     pub(super) fn snapshot(self, bytes: &[u8]) -> Option<SnapshotMeta> {
-        match self {
+        let snapshot = match self {
             Layout::Current => decode_whole(bytes),
             // A migration that was interrupted may have replaced the snapshot. The current layout has two
             // more numbers, so no bytes are whole in both.
             Layout::Early => early::snapshot(bytes).or_else(|| decode_whole(bytes)),
-        }
+        };
+        snapshot.filter(|snapshot| snapshot.last.is_possible())
     }
 }
 

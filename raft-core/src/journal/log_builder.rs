@@ -45,6 +45,12 @@ pub(super) struct Built {
     pub(super) is_overtaken: bool,
 }
 
+impl Built {
+    pub(super) fn has_rising_terms(&self) -> bool {
+        [&self.base].into_iter().chain(&self.term_starts).is_sorted_by_key(|start| start.term)
+    }
+}
+
 impl LogBuilder {
     pub(super) fn new(start: Index, bytes_max: u64) -> LogBuilder {
         LogBuilder {

@@ -3,12 +3,11 @@
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::found::Found;
-use super::hard_state::{self, HardStateRecord, LogMark};
+use super::hard_state::{HardStateRecord, LogMark};
 use super::layout::Layout;
 use super::queue::{Journal, LiveSegment, LogFiles, Position};
 use super::replay::{self, Damage, Segment, Tail};
@@ -162,7 +161,7 @@ impl Recovery {
         let resumed_file = incoming.as_ref().map(|incoming| snapshot::file_name(incoming.serial));
         let mut repairs = work.map_or(Vec::new(), Unfinished::begin);
         repairs.append(&mut found.repairs);
-        let mut plan = Plan::new(&found, repairs, incoming.as_ref().map(|incoming| incoming.serial))?;
+        let mut plan = Plan::new(&found, repairs, incoming.as_ref().map(|incoming| incoming.serial));
         if let Some(damage) = &found.damage {
             // A salvage that is repeated must know which segments were in use.
             let is_salvage = work.is_some() || found.is_salvaged;
@@ -296,7 +295,7 @@ struct Plan<'a> {
 
 impl Plan<'_> {
     /// Begins with the repair of damaged copies.
-    fn new(found: &Found, repairs: Vec<DiskOp>, resumed: Option<u64>) -> Result<Plan<'_>, RestoreError> {
+    fn new(found: &Found, repairs: Vec<DiskOp>, resumed: Option<u64>) -> Plan<'_> {
         let reading = &found.reading;
         let report = RecoveryReport {
             torn: u64::from(reading.is_torn),
@@ -305,8 +304,8 @@ impl Plan<'_> {
             copies_repaired: found.copies_damaged,
             ..RecoveryReport::default()
         };
-        let hard_state = next_hard_state(found.hard_state, found.last())?;
-        Ok(Plan { found, ops: repairs, report, removed: Vec::new(), resumed, hard_state })
+        let hard_state = next_hard_state(found.hard_state, found.last());
+        Plan { found, ops: repairs, report, removed: Vec::new(), resumed, hard_state }
     }
 
     /// Writes an abstaining hard state. It is durable before anything is cut: otherwise a crash in between would leave a shorter
@@ -442,18 +441,13 @@ impl Plan<'_> {
 }
 
 /// The hard state of the next boot. If the log ends in a later term, the node adopts that term; no vote in it is known.
-fn next_hard_state(newest: HardStateRecord, last: LogId) -> Result<HardStateRecord, RestoreError> {
-    const FAR: u64 = 1 << 62;
-    if newest.sequence.max(newest.boot.0).max(newest.mark.segment).max(newest.mark.synced_to) > FAR {
-        let what = format!("record {} counts beyond what any disk lives to see", newest.sequence);
-        return Err(RestoreError::Unsupported { file: hard_state::FILES[0].to_owned(), what });
-    }
+fn next_hard_state(newest: HardStateRecord, last: LogId) -> HardStateRecord {
     let mut next = newest;
     next.boot = Boot(newest.boot.0 + 1);
     if last.term > newest.hard_state.term {
         next.hard_state = HardState { term: last.term, vote: None, ..newest.hard_state };
     }
-    Ok(next)
+    next
 }
 
 /// All segments of the log but the last, which its copy supersedes.

@@ -110,6 +110,9 @@ pub(super) fn segments(
                 let what = format!("it is segment {} under another name; rename it back", header.number);
                 return Err(unsupported(what));
             }
+            HeaderState::Valid { header, .. } if !header.is_possible() => {
+                return Err(super::possible::refusal(name, "its header"));
+            }
             HeaderState::Valid { .. } | HeaderState::Void | HeaderState::Damaged => {}
         }
         segments.insert(number, Segment { state });

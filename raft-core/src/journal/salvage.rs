@@ -24,7 +24,7 @@ use super::found::Found;
 use super::hard_state::{self, HardStateRecord, LogMark};
 use super::index::Sample;
 use super::layout::Layout;
-use super::record::{self, Record};
+use super::record::Record;
 use super::replay::{Damage, Segment};
 use super::sector::{self, SECTOR, identity_digest};
 use super::segment::{self, Base, HEADER_BYTES, HeaderState, Parsed, Place};
@@ -356,7 +356,7 @@ fn intact_batches(directory: &dyn Directory, place: Place) -> Result<Vec<(u64, V
         let parsed =
             header.map(|header| segment::parse(&file, file.len() as u64, place, offset, header.number));
         if let Some(Parsed::Batch(header, bytes)) = parsed {
-            let records = record::decode(segment::payload(header, bytes, &mut scratch));
+            let records = Layout::Current.records(segment::payload(header, bytes, &mut scratch));
             batches.push((header.number, records.ok_or_else(|| super::unknown_format(&name, "a record"))?));
         }
     }
@@ -451,7 +451,8 @@ impl Remains {
                 last.index == entry.index.previous() && (!run.is_doubtful || last.term == entry.term)
             })
         };
-        match self.runs.last_mut().filter(follows) {
+        let rises = |run: &&mut Run| run.entries.last().is_some_and(|last| last.term <= entry.term);
+        match self.runs.last_mut().filter(follows).filter(rises) {
             Some(run) => {
                 run.entries.push(entry);
                 run.is_doubtful = false;

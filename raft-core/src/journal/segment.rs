@@ -188,7 +188,7 @@ fn mark(number: u64, ordinal: u64) -> u32 {
 
 /// Bytes that a batch occupies.
 pub(super) fn batch_bytes(payload: usize) -> usize {
-    SECTOR + payload.saturating_sub(FIRST_PAYLOAD).div_ceil(NEXT_PAYLOAD) * SECTOR
+    (1 + payload.saturating_sub(FIRST_PAYLOAD).div_ceil(NEXT_PAYLOAD)).saturating_mul(SECTOR)
 }
 
 pub(super) fn encode_batch(
@@ -232,12 +232,13 @@ pub(super) fn batch_header(sector: &[u8; SECTOR], place: Place, offset: usize) -
         return None;
     }
     let checksum = xxh3_64_with_seed(&sector[..HEADER_CHECKSUM_AT], place.seed(offset));
-    (u64_at(sector, HEADER_CHECKSUM_AT) == checksum).then(|| BatchHeader {
+    let header = BatchHeader {
         number,
         synced_to: u64_at(sector, 16),
         payload: u64_at(sector, 24),
         checksum: u64_at(sector, 32),
-    })
+    };
+    (u64_at(sector, HEADER_CHECKSUM_AT) == checksum && header.is_possible()).then_some(header)
 }
 
 /// What was found where a batch should start.

@@ -107,7 +107,8 @@ impl Raft {
                     self.forget_fetch(purpose, request.number)
                 }
             }
-            (Wanted::Entries { from, .. }, Loaded::Entries(entries)) => {
+            (Wanted::Entries { from, through, .. }, Loaded::Entries(mut entries)) => {
+                entries.retain(|entry| entry.index <= *through);
                 let entries = self.node.agreeing(*from, entries);
                 self.take_entries(purpose, request.number, *from, entries);
             }

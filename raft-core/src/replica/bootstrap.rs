@@ -232,7 +232,9 @@ pub(super) fn open<S: StateMachine>(
         }
         let unreadable =
             || misfit(Misfit::Unreadable("its session table is damaged, or above the limits".into()));
-        sessions = Sessions::from_notes(stored.others(), sessions_max, bytes_max).ok_or_else(unreadable)?;
+        sessions = Sessions::from_notes(stored.others(), sessions_max, bytes_max)
+            .filter(|sessions| sessions.last_use() <= last.index)
+            .ok_or_else(unreadable)?;
     }
     Ok(Applier::new(RestoredState { state, sessions }, last, ours))
 }

@@ -210,7 +210,7 @@ impl Sessions {
     }
 
     /// Decodes the bytes of [`encode`](Sessions::encode). None if they are not a table, or break its invariant: two sessions
-    /// with the same last use, or too many sessions.
+    /// with the same last use, one that was used before it was opened, or too many sessions.
     pub(super) fn decode(bytes: &[u8], sessions_max: usize, bytes_max: u64) -> Option<Sessions> {
         let table: Vec<(SessionId, Session)> = super::command::decode_all(bytes).ok()?;
         Sessions::from_table(table, sessions_max, bytes_max)
@@ -229,7 +229,8 @@ impl Sessions {
                 sessions.digest = sessions.digest.wrapping_add(response_digest(id, *sequence, response));
             }
             let is_first = sessions.by_use.insert(session.last_use, id).is_none();
-            if !is_first || sessions.open.insert(id, session).is_some() {
+            // A session has the index of the entry that has opened it.
+            if !is_first || id.0 > session.last_use.0 || sessions.open.insert(id, session).is_some() {
                 return None;
             }
         }

@@ -148,6 +148,12 @@ pub struct RestoredState<S> {
 }
 
 impl RestoreJob {
+    /// The last entry that the snapshot covers.
+    #[must_use]
+    pub fn last(&self) -> LogId {
+        self.last
+    }
+
     /// Reads the beginning of the content.
     pub(in crate::replica) fn read_sessions(&self, source: &mut dyn Source) -> Result<Sessions, SourceError> {
         let limits = (self.sessions_max, self.session_bytes_max);

@@ -105,6 +105,9 @@ impl Stored {
         if last.index != index {
             return Err(format!("it has index {index}, and notes of index {}", last.index));
         }
+        if !last.is_possible() {
+            return Err(format!("it ends at {last}, which no log reaches"));
+        }
         Ok(Some((owner, last)))
     }
 
