@@ -15,11 +15,13 @@ pub(crate) use catalogue::read_catalogue;
 use simulator::Catch;
 pub(crate) use simulator::check_ended;
 use table::{Row, Table};
+use witnesses::Witnesses;
 
 mod catalogue;
 mod outside;
 mod simulator;
 mod table;
+mod witnesses;
 
 /// The first seeds of the three hunts for each bug. The median of the three is reported.
 const RANGES: [u64; 3] = [0, 1_000_000, 2_000_000];
@@ -56,6 +58,9 @@ pub(crate) struct BugsArguments {
     /// Put the results into the table of this Markdown file; its other rows and its text stay
     #[arg(long, value_name = "FILE", conflicts_with = "explore")]
     table: Option<PathBuf>,
+    /// Keep the seeds that catch each bug in this file, and hunt only the bugs that their seeds no longer catch
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["explore", "shrink", "outside", "groups"])]
+    witnesses: Option<PathBuf>,
 }
 
 pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
@@ -73,6 +78,8 @@ pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
     } else if let Some(bug) = bugs.iter().find(|bug| needs_outside(bug) && !arguments.outside) {
         return Err(format!("{} needs faults that last; add --outside", bug.name));
     }
+    crate::output::check_distinct([arguments.table.as_deref(), arguments.witnesses.as_deref()])?;
+    let witnesses = arguments.witnesses.as_deref().map(Witnesses::at).transpose()?;
     let table = arguments.table.as_deref().map(Table::at).transpose()?;
     if arguments.explore {
         bugs.retain(|bug| bug.world.is_some());
@@ -98,7 +105,7 @@ pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
     } else if arguments.explore && arguments.shrink.is_none() {
         explore_all(build, &bugs)?
     } else {
-        hunt_all(build, &bugs, arguments, table.as_ref())?
+        hunt_all(build, &bugs, arguments, table.as_ref(), witnesses)?
     };
     Ok(if all_good { EXIT_OK } else { FailureKind::Gate.exit_code() })
 }
@@ -138,20 +145,44 @@ fn hunt_all(
     bugs: &[Bug],
     arguments: &BugsArguments,
     table: Option<&Table>,
+    mut witnesses: Option<Witnesses>,
 ) -> Result<bool, String> {
     out!("{:<6} {:<72} {:<22} {:>6} {:>8}  verdict", "bug", "mistake", "caught by", "seeds", "seconds");
     let control = build.control();
     let mut all_good = check_control(&control)?;
     let mut smalls = Vec::new();
+    // The control has seen only the first range.
+    let mut clean: Vec<u64> = (RANGES[0]..RANGES[0] + SEEDS_MEDIAN_MAX).filter(|_| all_good).collect();
+    let mut passes = |seed: u64| -> Result<bool, String> {
+        if !clean.contains(&seed) && control.passes(seed.to_string())? {
+            clean.push(seed);
+        }
+        Ok(clean.contains(&seed))
+    };
     plant_all(build, bugs, |bug, planted| {
         let is_explored = arguments.explore && explore(bug, planted)?;
         all_good &= is_explored == arguments.explore;
+        let known = witnesses.as_ref().map_or(&[][..], |witnesses| witnesses.of(&bug.name));
+        if let Some((seed, by)) = catch_again(planted, known)?
+            && passes(seed)?
+        {
+            out!(
+                "{:<6} {:<72} {by:<22} {:>6} {:>8}  caught again, by its witnesses",
+                bug.name,
+                bug.title,
+                "-",
+                "-"
+            );
+            return Ok(());
+        }
         let mut catches = hunt(planted)?;
+        if let Some(witnesses) = &mut witnesses {
+            witnesses.put(&bug.name, catches.iter().filter_map(|catch| catch.caught).take(2).collect())?;
+        }
         all_good &= report(bug, &catches);
         let median = catches.swap_remove(1);
-        // The control has seen only the first range.
         if let Some(seed) = median.caught
-            && !control.passes(seed.to_string())?
+            && !passes(seed)?
         {
             out!("       seed {seed} FAILS WITHOUT THE BUG: {} replay {seed}", hint::program());
             all_good = false;
@@ -182,6 +213,28 @@ fn hunt_all(
         );
     }
     Ok(all_good)
+}
+
+/// Whether catches by these seeds prove that the median hunt is short enough.
+fn prove_median(seeds: [u64; 2]) -> bool {
+    let [first, second] =
+        seeds.map(|seed| RANGES.iter().position(|start| (*start..start + SEEDS_MEDIAN_MAX).contains(&seed)));
+    first.is_some() && second.is_some() && first != second
+}
+
+/// If the witnesses of a bug still catch it: the second of them, and its rule.
+fn catch_again(planted: &Planted<'_>, witnesses: &[u64]) -> Result<Option<(u64, String)>, String> {
+    let Some(seeds) = witnesses.first_chunk().filter(|seeds| prove_median(**seeds)) else { return Ok(None) };
+    let mut caught = None;
+    for seed in *seeds {
+        let mut catch = Catch::default();
+        planted.hunt(seed..seed + 1, &mut catch)?;
+        caught = catch.caught.zip(catch.oracle);
+        if caught.is_none() {
+            break;
+        }
+    }
+    Ok(caught)
 }
 
 /// Hunts in the three ranges by turns, until two of them have a catch: a later one could not be the median. Returns the hunts, the shortest
@@ -306,4 +359,15 @@ fn row(bug: &Bug, median: &Catch, small: Option<&Small>) -> Row {
         cell(|small| small.first_mistake),
         cell(|small| small.lost_at),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn witnesses_are_early_seeds_of_two_hunts() {
+        assert!(prove_median([199, 2_000_000]));
+        assert_eq!([[3, 4], [200, 1_000_000], [0, u64::MAX]].map(prove_median), [false; 3]);
+    }
 }
