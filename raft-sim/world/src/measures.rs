@@ -21,7 +21,7 @@ pub enum Measure {
     Overflow,
     /// Answers to clients before losses, compared with answers long after the losses.
     Throughput,
-    /// The memory of a node.
+    /// The part of a node's memory that is nearest to its bound.
     Memory,
     /// From the beginning to the first leader, in a run without a fault.
     FirstLeader,

@@ -87,6 +87,7 @@ rules! {
     lost_states: replica::lost_state::LostStates,
     due_snapshots: progress::due_snapshots::DueSnapshots,
     room: progress::room::Room,
+    footprints: progress::footprint::Footprints [due_snapshots],
     rehearsals: replica::rehearsals::Rehearsals [office, versions],
     replays: replica::replays::Replays,
     time: replica::time::Times,

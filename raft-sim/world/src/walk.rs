@@ -21,6 +21,7 @@ mod ledger;
 mod log;
 mod moves;
 mod pair;
+mod read_back;
 mod recordings;
 mod reflexes;
 mod rules;

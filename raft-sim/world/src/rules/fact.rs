@@ -75,7 +75,7 @@ facts! {
         /// Recoveries have read a damaged copy of the disk.
         Reread { node, drill: &'a Reread },
         /// A recovery has read a directory of an early layout, whose log ends at `last` and whose snapshot at `covered`.
-        ReadEarly { node, last: LogId, covered: Index, found: &'a Result<Restored, RestoreError> },
+        ReadEarly { node, last: LogId, covered: Index, command_bytes: usize, found: &'a Result<Restored, RestoreError> },
         /// A recovery has read the disk, and begins to repair it.
         Repairs { node, report: &'a RecoveryReport },
         /// The recovery of a disk is done. The oracles have not seen it yet. `is_resumed`: it has kept a part of a snapshot.
@@ -271,7 +271,7 @@ facts! {
         /// After that, all actions are performed.
         Sealed { node },
         /// Entries or a piece of a snapshot were read back. `asked_in` is the term in which the node led when it asked for them.
-        Loaded { node, reads: &'a Reads, loaded: &'a Loaded, asked_in: Option<Term> },
+        Loaded { node, reads: &'a Reads, loaded: &'a Loaded, asked_in: Option<Term>, has_failed: bool },
         /// A scrubber has reported a file that is in use.
         FoundDamage { node, damaged: &'a DamagedFile, has_failed: bool },
         /// A scrubber has neither a job under way nor a time for the next one.
@@ -326,6 +326,8 @@ facts! {
         FoundedAtLast { node, epoch: Epoch },
         /// A node is outside of the healed core from now on.
         Outside { node },
+        /// A process could not read the snapshot that ends at `last` into its state.
+        RestoreFailed { node, last: LogId },
     }
     of_cluster {
         /// The operator has raised the limit for snapshots.

@@ -6,6 +6,7 @@ pub(crate) mod busy_loop;
 pub(crate) mod catching_up;
 pub(super) mod due_snapshots;
 pub(crate) mod elections;
+pub(super) mod footprint;
 pub(crate) mod handover;
 pub(crate) mod headway;
 pub(crate) mod liveness;

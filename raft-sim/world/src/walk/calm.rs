@@ -39,6 +39,7 @@ impl Cluster<'_> {
         self.flow(u64::MAX)?;
         self.settle(entry)?;
         self.rules.settled();
+        self.read_back(entry)?;
         self.log.figures.calms += 1;
         [Move::Query, Move::Commands].into_iter().try_for_each(|what| self.serve(what, entry))
     }

@@ -330,7 +330,7 @@ impl Cluster<'_> {
         self.log.figures.restores += u64::from(work.is_restore());
         let mut read = |file: &str, offset, bytes| Directory::read(disk, file, offset, bytes);
         let unsynced = |applier: &mut AnyApplier| Store::of(applier).map_or(0, |store| store.unsynced_bytes);
-        let before = unsynced(&mut process.applier);
+        let (before, from) = (unsynced(&mut process.applier), process.applier.applied());
         let worked = process.applier.run(work, &mut read, &mut || self.dice.one_in(6));
         if before >= self.settings.replica.snapshot_after_bytes && unsynced(&mut process.applier) > before {
             return broken(
@@ -341,6 +341,14 @@ impl Cluster<'_> {
         }
         let is_whole = Store::of(&mut process.applier).is_none_or(|store| !store.is_failing());
         let index = is_whole.then(|| process.applier.applied());
+        if let Some(to) = index {
+            super::read_back::check_work(
+                node,
+                &worked,
+                [from, to],
+                Ledger::of(&mut process.applier).applied.len(),
+            )?;
+        }
         self.rules.requests.worked(node, index, Ledger::of(&mut process.applier), self.log.now)?;
         self.report(node, Input::Worked(Box::new(worked)))
     }

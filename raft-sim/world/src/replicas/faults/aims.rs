@@ -77,6 +77,7 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
             | Fact::RehearsalEnded { .. }
             | Fact::Reread { .. }
             | Fact::ReadEarly { .. }
+            | Fact::RestoreFailed { .. }
             | Fact::Replayed { .. }
             | Fact::Acts { .. }
             | Fact::Exhausted { .. }

@@ -92,6 +92,7 @@ fn migrate(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     let batch_bytes_max = d.log_uniform(64, 4_096);
     let config = JournalConfig { segment_bytes: 4_096, batch_bytes_max, ..JournalConfig::default() };
     let found = Recovery::start(config.clone(), &disk, OnDamage::Refuse).map(|recovery| recovery.finish().1);
+    let translated = early::translate(disk.clone(), &config);
     let steps = vec![format!("an early layout with a log through {last}")];
     let mut copy =
         Spare { disk, config, d, counts: &mut host.env.counts, steps, newest_record: 0, overwritten: None };
@@ -99,7 +100,9 @@ fn migrate(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     let may_refuse =
         may_abstain && if copy.d.below(16) == 15 { copy.ruin_hard_state() } else { copy.damage(|_| true) };
     let (after, steps) = (copy.start_with_crashes(may_abstain), copy.steps);
-    host.tell(Fact::ReadEarly { node, last, covered, found: &found })?;
+    for (command_bytes, found) in [(early::COMMAND_BYTES, &found), (1, &translated)] {
+        host.tell(Fact::ReadEarly { node, last, covered, command_bytes, found })?;
+    }
     let Ok(before) = found else { return Ok(()) };
     let drill =
         &Reread { may_refuse, may_abstain, is_of_cluster: false, ..Reread::new(before, after, &steps) };

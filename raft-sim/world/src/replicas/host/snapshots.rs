@@ -172,6 +172,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         running.replica.run_work(&disk, 0);
         running.replica.end_work(now);
         let has_failed = disk.has_failed();
+        if let Some(job) = job.filter(|_| has_failed || !is_whole) {
+            self.note(Fact::RestoreFailed { node, last: job.last() });
+        }
         self.prepare_state(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(has_failed) };
         let replica = &running.replica;
@@ -204,7 +207,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             read.inspect(|read| reads.note(file, offset, read.len() as u64))
         });
         let has_failed = disk.has_failed();
-        self.tell(Fact::Loaded { node, reads: &reads, loaded: outcome.loaded(), asked_in })?;
+        self.tell(Fact::Loaded { node, reads: &reads, loaded: outcome.loaded(), asked_in, has_failed })?;
         if let Some(running) = self.cluster.nodes[node].running_mut() {
             running.replica.handle_loaded(now, outcome);
         }

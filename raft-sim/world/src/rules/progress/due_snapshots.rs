@@ -4,7 +4,7 @@
 use raft_core::journal::DiskOp;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
-use crate::cluster::node::Reading;
+use crate::cluster::node::{Reading, Running};
 use crate::cluster::{ByNode, Scene};
 use crate::disk_ops::SNAPSHOTS;
 use crate::machine::ESTIMATE_MAX;
@@ -12,7 +12,7 @@ use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
 /// No entry counts for fewer bytes.
-const ENTRY_BYTES_LEAST: u64 = 32;
+pub(super) const ENTRY_BYTES_LEAST: u64 = 32;
 
 /// What each process has applied since its last snapshot.
 #[derive(Clone, Debug, Default)]
@@ -84,6 +84,11 @@ impl DueSnapshots {
         }
     }
 
+    /// The log behind the copy of a state on disk may grow as long as that copy.
+    pub(super) fn copy_bytes(&self, running: &Running<'_>) -> u64 {
+        if running.replica.is_on_disk() { self.longest } else { 0 }
+    }
+
     /// A node has nothing left to do.
     fn check_waiting(&self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
         let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
@@ -100,15 +105,8 @@ impl DueSnapshots {
         let restores = running.reads.iter().any(|(_, (_, reading))| matches!(reading, Reading::Restore(_)));
         let is_busy =
             running.writing.is_some() || running.work.is_some() || restores || awaits_batch(scene, node);
-        // The log behind the copy of a state on disk may grow as long as that copy.
-        let is_pinned =
-            raft.is_leader() && bytes <= due.pinned.max(if replica.is_on_disk() { self.longest } else { 0 });
-        let is_impossible = replica.is_damaged()
-            || replica.stopped().is_some()
-            || running.put_off.is_some()
-            || raft.configuration_at(replica.applied()).is_none_or(|then| then.voters.is_empty())
-            || scene.env.setup.may_overfill(2 * scene.cluster.nodes.len() as u64);
-        if is_busy || is_pinned || is_impossible {
+        let is_pinned = raft.is_leader() && bytes <= due.pinned.max(self.copy_bytes(running));
+        if is_busy || is_pinned || is_impossible(scene, running) {
             return Ok(());
         }
         let what = format!(
@@ -119,8 +117,18 @@ impl DueSnapshots {
     }
 }
 
+/// Whether a process can't take a snapshot, however idle its disk is.
+pub(super) fn is_impossible(scene: Scene<'_>, running: &Running<'_>) -> bool {
+    let replica = &running.replica;
+    replica.is_damaged()
+        || replica.stopped().is_some()
+        || running.put_off.is_some()
+        || replica.raft().configuration_at(replica.applied()).is_none_or(|then| then.voters.is_empty())
+        || scene.env.setup.may_overfill(2 * scene.cluster.nodes.len() as u64)
+}
+
 /// Whether two snapshots may wait for a batch.
-fn awaits_batch(scene: Scene<'_>, node: usize) -> bool {
+pub(super) fn awaits_batch(scene: Scene<'_>, node: usize) -> bool {
     let Some(job) = &scene.cluster.nodes[node].job else { return false };
     let is_removal = |op: &&DiskOp| matches!(op, DiskOp::Remove { file } if file.starts_with(SNAPSHOTS));
     let files = scene.env.machines[node].disk.names().filter(|name| name.starts_with(SNAPSHOTS)).count();

@@ -44,7 +44,7 @@ const COPIES: u64 = 3;
 /// A note about an entry, an append, a term or a request.
 const NOTE: u64 = 48;
 
-/// The memory that a node of this setup may use, if its log has this many terms.
+/// The memory that a node of this setup may use, if this many terms may have entries that it has not applied.
 fn allowed(setup: &Spec, has_links: bool, terms: u64) -> Memory {
     let settings = &setup.settings;
     // A command with its overhead.
@@ -79,14 +79,18 @@ fn allowed(setup: &Spec, has_links: bool, terms: u64) -> Memory {
 
 /// The first part that exceeds its bound.
 fn excess(has: &Memory, allowed: &Memory) -> Option<(&'static str, u64, u64)> {
-    let parts = [
+    parts(has, allowed).into_iter().find(|(_, bytes, most)| bytes > most)
+}
+
+#[inline(always)]
+fn parts(has: &Memory, allowed: &Memory) -> [(&'static str, u64, u64); 5] {
+    [
         ("entries of the log", has.log, allowed.log),
         ("writes that are not durable", has.unsynced, allowed.unsynced),
         ("entries that came early", has.early, allowed.early),
         ("pieces of a snapshot", has.incoming, allowed.incoming),
         ("what was read back", has.read_back, allowed.read_back),
-    ];
-    parts.into_iter().find(|(_, bytes, most)| bytes > most)
+    ]
 }
 
 /// The memory of each node keeps its bounds.
@@ -133,10 +137,12 @@ fn check_responses(scene: Scene<'_>) -> Result<(), Breach> {
 fn check_memory(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<(), Breach> {
     let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
     let raft = running.replica.raft();
-    let (has, allowed) =
-        (raft.memory(), allowed(&scene.env.setup, scene.env.setup.linked != 0, raft.term().0));
+    let terms = raft.term().0 + 1
+        - raft.id_at(running.replica.applied()).map_or(0, |applied| applied.term.min(raft.term()).0);
+    let (has, allowed) = (raft.memory(), allowed(&scene.env.setup, scene.env.setup.linked != 0, terms));
     let (open, open_max) = (running.tickets.len() as u64, scene.env.setup.settings.tickets_max);
-    notes.measure(Measure::Memory, has.total() * 100 / allowed.total());
+    let used = parts(&has, &allowed).into_iter().filter(|(_, bytes, _)| *bytes > 0);
+    notes.measure(Measure::Memory, used.map(|(_, bytes, most)| bytes * 100 / most.max(1)).max().unwrap_or(0));
     let (settings, sessions) = (&scene.env.setup.settings, running.replica.sessions());
     // Until it applies its first entry after a snapshot, a node keeps what recovery left.
     let applied = running.replica.applied();

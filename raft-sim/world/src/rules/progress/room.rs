@@ -1,16 +1,13 @@
 //! Files take room, and only a removal frees it.
 //!
-//! 1. A node uses no more of its disk than its state and its settings explain, at any time.
-//! 2. A full disk keeps a node from starting only if the node needs all that is on it. What an earlier process left unfinished may be
+//! 1. A full disk keeps a node from starting only if the node needs all that is on it. What an earlier process left unfinished may be
 //!    what filled the disk, and then the node would never start again.
-//! 3. The segments that a process makes are twice as long as what it writes into them, at most. Each repair may cost one more.
-//! 4. Once a snapshot is recorded, no segment stays that has only entries before its trailing ones. A leader may keep all since the
+//! 2. The segments that a process makes are twice as long as what it writes into them, at most. Each repair may cost one more.
+//! 3. Once a snapshot is recorded, no segment stays that has only entries before its trailing ones. A leader may keep all since the
 //!    snapshot before, and more if its state is on disk.
-//! 5. Then the node also tells its host truly how long that snapshot is, and how much its log can grow without another file.
+//! 4. Then the node also tells its host truly how long that snapshot is, and how much its log can grow without another file.
 //!
-//! **The bound.** There are four snapshots at most: the current one, the one before it, one being written and one coming in. The log
-//! has what lies between two snapshots twice, since a follower may need it, and the trailing entries; and whatever the node has not
-//! applied yet, or has applied while its disk wrote one of the last three snapshots. In the worst case each entry of 32 bytes has a batch of its own, of three sectors.
+//! `footprint.rs` bounds the whole disk.
 
 use raft_core::Index;
 use raft_core::journal::DiskOp;
@@ -25,22 +22,13 @@ use crate::disk_ops::SEGMENTS;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
-/// Identity, founding configuration and hard state.
-const SMALL_FILES: u64 = 96 << 10;
-/// What a batch adds to its entries, at most.
-const BATCH: u64 = 3 * SECTOR as u64;
-
 /// The use of all disks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Room {
-    /// The longest snapshot that a node has written.
-    longest_snapshot: u64,
     /// By process: the bytes of segments that it may still make.
     credit: ByNode<i64>,
     /// By process: its new snapshot makes the log through this entry needless.
     needless: ByNode<Option<Index>>,
-    /// By node: the entries that it has applied while it wrote its last snapshots, the newest first.
-    overruns: ByNode<[u64; 2]>,
 }
 
 impl Room {
@@ -52,15 +40,8 @@ impl Room {
         notes: &mut Notes<'_>,
     ) -> Result<(), Breach> {
         match fact {
-            Fact::SnapshotBegun { length, .. } => {
-                self.longest_snapshot = self.longest_snapshot.max(length * 9 / 8 + (16 << 10))
-            }
             Fact::SnapshotReplaced { node, before } => {
-                self.needless[node] = needless(scene, node, before.index);
-                let overrun = scene.cluster.nodes[node].running().map_or(0, |running| {
-                    running.replica.applied().0.saturating_sub(running.replica.raft().snapshot_last().index.0)
-                });
-                self.overruns[node] = [overrun, self.overruns[node][0]];
+                self.needless[node] = needless(scene, node, before.index)
             }
             Fact::Rests { node, .. }
                 if self.needless[node].is_some() && scene.cluster.nodes[node].job.is_none() =>
@@ -78,9 +59,6 @@ impl Room {
             }
             Fact::BatchBegun { node, ops, is_of_log: true } => self.check_segments(node, ops)?,
             Fact::DiskFull { node, shortfall } => check_full_start(scene, notes, node, shortfall)?,
-            Fact::Performed { node, op: DiskOp::Create { .. }, has_failed: false, .. } => {
-                self.check_disk_use(scene, node)?
-            }
             _ => {}
         }
         Ok(())
@@ -101,33 +79,6 @@ impl Room {
             "n{} makes segments of more than twice the bytes that it writes into them",
             node + 1
         )))
-    }
-
-    /// A running node has created a file.
-    fn check_disk_use(&self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
-        let (settings, Some(running)) = (&scene.env.setup.settings, scene.cluster.nodes[node].running())
-        else {
-            return Ok(());
-        };
-        // Without snapshots the log grows, and the node says so.
-        let between = settings.snapshot_after_bytes.max(settings.pinned_bytes_max);
-        if between > u64::from(u32::MAX) || scene.env.setup.snapshot_bytes_max.is_some() {
-            return Ok(());
-        }
-        let entry = scene.env.setup.entry_bytes_max() + BATCH;
-        let frozen =
-            running.writing.as_ref().map_or(running.replica.applied(), |it| it.written.meta().last.index);
-        let waiting = scene.cluster.oracles.durable_end(node).0.saturating_sub(frozen.0)
-            + self.overruns[node].iter().sum::<u64>();
-        let log = 2 * between * (1 + BATCH / 32) + (settings.trailing_entries + waiting) * entry;
-        let batch =
-            settings.segment_bytes + settings.batch_bytes_max + settings.uncommitted_bytes_max + entry;
-        let (used, allowed) =
-            (scene.env.machines[node].disk.used(), SMALL_FILES + 4 * self.longest_snapshot + log + 4 * batch);
-        if used <= allowed {
-            return Ok(());
-        }
-        Err(broken(format!("n{} uses {used} bytes of its disk; {allowed} will do", node + 1)))
     }
 }
 
@@ -200,6 +151,6 @@ fn check_full_start(
     )))
 }
 
-fn broken(what: String) -> Breach {
+pub(super) fn broken(what: String) -> Breach {
     Breach::new(FailureKind::Liveness, "disk-use", what)
 }

@@ -40,7 +40,15 @@ impl Damage {
             {
                 ("intact-datagram", node, format!("refuses a datagram that is whole: {error}"))
             }
-            Fact::Loaded { node, loaded: Loaded::Damaged, .. } => {
+            // A later snapshot may have replaced its file.
+            Fact::RestoreFailed { node, last }
+                if nodes[node].running().is_some_and(|it| it.replica.raft().snapshot_last() > last) =>
+            {
+                return Ok(());
+            }
+            Fact::Loaded { node, loaded: Loaded::Damaged, .. }
+            | Fact::Loaded { node, has_failed: true, .. }
+            | Fact::RestoreFailed { node, .. } => {
                 self.reader = Some(node);
                 return Ok(());
             }
@@ -63,8 +71,8 @@ impl Damage {
                 return Ok(());
             }
             Fact::Reread { node, drill } => return super::damaged_start::check(scene, node, drill),
-            Fact::ReadEarly { node, last, covered, found } => {
-                return super::damaged_start::check_early(node, (last, covered), found);
+            Fact::ReadEarly { node, last, covered, command_bytes, found } => {
+                return super::damaged_start::check_early(node, (last, covered), command_bytes, found);
             }
             Fact::WentBack { node, finding } => return super::restore::check(node, finding),
             Fact::Misled { node, by, refusal: None } => ("restore", node, format!("begins from {by}")),

@@ -85,12 +85,13 @@ fn epoch_of(disk: &Restored) -> Option<Epoch> {
 pub(super) fn check_early(
     node: usize,
     written: (LogId, Index),
+    command_bytes: usize,
     found: &Result<Restored, RestoreError>,
 ) -> Result<(), Breach> {
     let is_same = |found: &Restored| {
         let covered = found.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);
         let has_commands = found.entries().iter().all(|entry| match &entry.payload {
-            Payload::Command(bytes) => **bytes == [entry.index.0 as u8; 100],
+            Payload::Command(bytes) => **bytes == vec![entry.index.0 as u8; command_bytes],
             other => *other == Payload::Noop,
         });
         (found.last(), covered) == written && found.hard_state().term == written.0.term && has_commands

@@ -97,6 +97,10 @@ impl Requests {
         (attempt, request)
     }
 
+    pub(in crate::walk) fn has_attempt(&self, attempt: usize, request: Option<SessionRequest>) -> bool {
+        self.attempts.get(attempt).is_some_and(|attempt| attempt.request == request)
+    }
+
     pub(in crate::walk) fn asked(&mut self, node: usize, ticket: Ticket, asked: Asked, now: u64) {
         if let Asked::Close(id) = asked {
             self.sessions.iter_mut().for_each(|session| session.may_be_closed |= session.id == id);

@@ -1,11 +1,18 @@
 //! Directories of early version 1. The journal of commit b2acc02 wrote `early.bin`, for one of three voters: appends, truncations, two
 //! snapshots of its own and one of a leader, each followed by a seal. The file is a list of [`Step`]s in postcard.
 
-use raft_core::{Index, LogId, Term};
+use raft_core::compat::{Translate, recover_translating};
+use raft_core::journal::{JournalConfig, OnDamage, Recovery};
+use raft_core::{Index, LogId, RestoreError, Restored, Term};
 use serde::Deserialize;
 
 use crate::choices::Draw;
+use crate::dice::Dice;
 use crate::disk::VirtualDisk;
+use crate::disk_ops::perform;
+
+/// Each command repeats the lowest byte of its index so often.
+pub(super) const COMMAND_BYTES: usize = 100;
 
 /// One write of the journal, and what the directory has after it.
 #[derive(Deserialize)]
@@ -43,4 +50,19 @@ pub(super) fn directory(d: &mut Draw<'_>) -> (VirtualDisk, LogId, Index) {
     disk.sync_directory();
     let Step { term, last, covered, .. } = steps[through];
     (disk, LogId { term, index: last }, covered)
+}
+
+/// A migration that cuts each command to one byte loses its power, and a second one ends. Returns what a plain start finds then.
+pub(super) fn translate(mut disk: VirtualDisk, config: &JournalConfig) -> Result<Restored, RestoreError> {
+    let cut: Translate = |command| (command.len() > 1).then(|| command[..1].to_vec());
+    let mut d = Dice(config.batch_bytes_max);
+    for ends in [false, true] {
+        let recovery = recover_translating(config.clone(), &disk, OnDamage::Refuse, Some(cut))?;
+        let ops = recovery.ops();
+        for op in if ends { ops } else { &ops[..d.place(ops.len())] } {
+            perform(&mut disk, op).expect("a recovery asks for valid operations");
+        }
+        disk.power_loss(&mut || d.one_in(2));
+    }
+    Recovery::start(config.clone(), &disk, OnDamage::Refuse).map(|recovery| recovery.finish().1)
 }

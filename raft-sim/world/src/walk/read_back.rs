@@ -1,0 +1,79 @@
+//! What a replica tells a feed: the entries that each work has applied, and the commands that its log has.
+
+use raft_core::journal::Directory;
+use raft_core::replica::command::{ReplicaCommand, split_stamp};
+use raft_core::replica::erased::{Erased, decode_command};
+use raft_core::replica::{Plain, Worked};
+use raft_core::{Entry, Index, Loaded, Payload};
+
+use super::host::{Cluster, Node};
+use super::ledger::Ledger;
+use super::rules::{Verdict, broken};
+
+/// So many of the last entries are read.
+const ENTRIES: u64 = 16;
+
+/// A work has brought a state from one index to another, with so many commands.
+pub(super) fn check_work(
+    node: usize,
+    worked: &Worked<Erased>,
+    [from, to]: [Index; 2],
+    commands: usize,
+) -> Verdict {
+    let is_true = match worked.restored() {
+        Some(last) => last == to,
+        None => {
+            worked.entries().map(|(index, _)| index.0).eq(from.0 + 1..=to.0)
+                && worked.entries().filter(|(_, is_skipped)| !is_skipped).count() >= commands
+        }
+    };
+    if is_true {
+        return Ok(());
+    }
+    broken(
+        "stored-log",
+        node,
+        format_args!("reports other entries than it has applied, from index {from} to {to}"),
+    )
+}
+
+impl Cluster<'_> {
+    /// The applied end of a log on its disk has the commands as clients have asked for them.
+    pub(super) fn read_back(&self, node: usize) -> Verdict {
+        let Node { process: Some(process), disk, .. } = &self.nodes[node] else { return Ok(()) };
+        let (replica, through) = (&process.replica, process.replica.applied());
+        if process.applier.session_count() > self.settings.replica.sessions_max {
+            return broken("session-table", node, format_args!("has more sessions than its limit"));
+        }
+        let from = replica.raft().standing().log_start.max(Index(through.0.saturating_sub(ENTRIES)));
+        if from > through || !self.rules.is_whole() {
+            return Ok(());
+        }
+        let read = replica
+            .read_back(from, through, u64::MAX)
+            .run(&mut |file, offset, bytes| Directory::read(disk, file, offset, bytes));
+        if let Loaded::Entries(entries) = read.loaded()
+            && entries.iter().map(|entry| entry.index.0).eq(from.0..=through.0)
+            && entries.iter().all(|entry| self.was_asked(entry))
+        {
+            return Ok(());
+        }
+        broken(
+            "stored-log",
+            node,
+            format_args!("reads other entries from {from} on than clients have asked for"),
+        )
+    }
+
+    fn was_asked(&self, entry: &Entry) -> bool {
+        let Payload::Command(bytes) = &entry.payload else { return true };
+        let Ok((_, command)) = split_stamp(bytes) else { return false };
+        match ReplicaCommand::decode(command) {
+            Ok(ReplicaCommand::Command { session, body, .. }) => decode_command::<Plain<Ledger>>(body)
+                .is_ok_and(|command| self.rules.requests.has_attempt(command.attempt, session)),
+            Ok(ReplicaCommand::Open { .. } | ReplicaCommand::Close { .. }) => true,
+            // An entry may have only a stamp.
+            Err(_) => command.is_empty(),
+        }
+    }
+}
