@@ -1,6 +1,7 @@
 //! A checksum shows that bytes are as they were written, and not that their writer was right. So each stored number from which a node counts
 //! on has a bound here, far above all that a node reaches or takes from a peer, and far below an overflow.
 
+use super::found::Found;
 use super::hard_state::HardStateRecord;
 use super::record::Record;
 use super::sector::FILE_NUMBER_MAX;
@@ -18,6 +19,16 @@ pub(super) fn refusal(file: &str, part: &str) -> RestoreError {
         "{part} counts beyond what any disk lives to see; replace this member, or restore a backup"
     );
     RestoreError::Unsupported { file: file.into(), what }
+}
+
+impl Found {
+    /// A recovery numbers new batches and reads them back, so it must begin far below the bound.
+    pub(super) fn check_batches_left(&self) -> Result<(), RestoreError> {
+        if self.reading.last_batch.max(self.reading.synced_to) > 1 << 62 {
+            return Err(refusal("the data directory", "its log"));
+        }
+        Ok(())
+    }
 }
 
 impl LogId {

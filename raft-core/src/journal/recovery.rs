@@ -157,6 +157,7 @@ impl Recovery {
         work: Option<Unfinished>,
         resumed: Option<(Incoming, Resumed)>,
     ) -> Result<Recovery, RestoreError> {
+        found.check_batches_left()?;
         let (incoming, resumed) = resumed.unzip();
         let resumed_file = incoming.as_ref().map(|incoming| snapshot::file_name(incoming.serial));
         let mut repairs = work.map_or(Vec::new(), Unfinished::begin);
