@@ -3,6 +3,7 @@
 mod abstaining_votes;
 mod deployments;
 mod length;
+mod odd_input;
 mod quorum;
 mod readme;
 mod replica;

@@ -1,0 +1,195 @@
+//! Files, stores and snapshots with right checksums, and with content that no node writes.
+
+mod fields;
+mod host;
+
+use std::time::Duration;
+
+use raft_core::journal::{Directory, Files, read};
+use raft_core::message::{AppendAcknowledgement, Message, TimeoutNow, VoteAnswer, VoteDecision};
+use raft_core::replica::command::ReplicaCommand;
+use raft_core::replica::store::{Misfit, Stored};
+use raft_core::replica::{Bootstrap, BootstrapError, Replica, ReplicaConfig, Scrubber, StopReason};
+use raft_core::*;
+
+use self::fields::Field;
+use self::host::{Empty, Host, JOURNAL, NOW, member, perform, recover, voters};
+
+const SEGMENT: &str = "segment-00000000000000000001";
+
+/// Two entries of term 2, each in its own batch. The first one is committed.
+fn short_log() -> Files {
+    let mut host = Host::new();
+    (0..2).for_each(|_| host.append(Term(2), Payload::Noop));
+    host.files
+}
+
+/// Logs without a snapshot, after one from a leader, and after an own one while another one arrives.
+fn directories() -> [Files; 4] {
+    let mut host = Host::new();
+    host.install(Term(2), 5, &[0], 3);
+    let installed = host.files.clone();
+    host.append(
+        Term(2),
+        Payload::Command(ReplicaCommand::Open { origin: None }.encode().expect("it is short").into()),
+    );
+    host.append(Term(2), Payload::Noop);
+    host.replica.take_snapshot();
+    host.drain();
+    host.append(Term(3), Payload::Configuration(voters().into()));
+    host.install(Term(5), 20, &[0], 2);
+    [Host::new().files, short_log(), installed, host.files]
+}
+
+/// Starts a node, which then scrubs, leads, follows, takes a snapshot and installs one, as far as it will.
+fn outcome(files: Files) -> Result<&'static str, RestoreError> {
+    let mut host = Host::start(files)?;
+    host.drain();
+    let mut scrubber = Scrubber::new(NOW);
+    scrubber.set_pace(NOW, 1 << 30, Span(0));
+    for now in (0..4).map(|step| Instant(step << 40)) {
+        let Some(job) = scrubber.poll(now, &host.replica) else { continue };
+        let scrubbed = job.run(&mut |file, offset, bytes| host.files.read(file, offset, bytes));
+        scrubber.finish(now, scrubbed, &host.replica).inspect(|damaged| host.replica.repair(damaged));
+    }
+    let Status { term, last, abstaining, .. } = host.replica.status();
+    host.hear(Message::TimeoutNow(TimeoutNow { term }));
+    let (term, round, feature_level) = (term.next(), Round(1), FeatureLevel::LATEST);
+    host.hear(Message::VoteAnswer(VoteAnswer { term, decision: VoteDecision::Granted }));
+    for matched in [last.index, last.index.next()] {
+        host.hear(Message::AppendAcknowledgement(AppendAcknowledgement {
+            term,
+            round,
+            matched,
+            feature_level,
+        }));
+    }
+    host.replica.take_snapshot();
+    host.append(term.next(), Payload::Noop);
+    host.install(term.next(), 20, &[0], 3);
+    Ok(match host.replica.stopped() {
+        _ if abstaining => "abstains",
+        Some(_) => "stops",
+        None if host.replica.applied() == Index(20) => "follows",
+        None => "ignores the leader",
+    })
+}
+
+/// Whether a forced bootstrap makes a node that starts. Such a node must commit.
+fn is_salvaged(mut files: Files) -> bool {
+    let ahead = Index(1 << 40);
+    let plan = Bootstrap::plan((&JOURNAL, &files), (Empty(None), &ReplicaConfig::default()), 1);
+    let done = plan.and_then(|plan| plan.perform((ahead, Duration::ZERO), &mut files, &mut perform));
+    let Ok(Ok(mut host)) = done.map(|()| Host::start(files)) else { return false };
+    host.replica.tick(Instant(1 << 40));
+    host.drain();
+    assert!(host.replica.applied() > ahead);
+    true
+}
+
+/// A node does what the tools say of its files.
+fn check(files: Files) {
+    let damage = read::contents(&read::view(&files)).map(|contents| contents.damage);
+    match (damage, outcome(files.clone()), is_salvaged(files)) {
+        (Err(refusal), outcome, _) => assert_eq!(outcome, Err(refusal)),
+        (Ok(damage), Ok(outcome), _) => assert_eq!(outcome == "abstains", damage.is_some()),
+        (Ok(_), Err(RestoreError::OldVersion { .. }), _)
+        | (Ok(_), Err(RestoreError::Unsupported { .. }), false) => {}
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn each_number_in_a_directory_may_be_odd() {
+    let changes: [fn(u64) -> u64; 5] =
+        [|_| 0, |old| old.wrapping_sub(1), |old| old + 1, |_| u64::MAX >> 1, |_| u64::MAX];
+    let mut failures = Vec::new();
+    for (directory, files) in directories().iter().enumerate() {
+        assert_eq!((outcome(files.clone()), is_salvaged(files.clone())), (Ok("follows"), true));
+        for field in fields::all(files) {
+            assert!(field.changed(files, &|old| old) == *files, "{field:?} has another layout");
+            for (number, change) in changes.iter().enumerate() {
+                let files = field.changed(files, change);
+                if std::panic::catch_unwind(|| check(files)).is_err() {
+                    failures.push(format!("directory {directory}, {field:?}, change {number}"));
+                }
+            }
+        }
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
+}
+
+#[test]
+fn a_number_that_could_overflow_is_refused_with_the_name_of_its_file() {
+    let files = short_log();
+    // The counters of a hard state and of a segment's header, and the term and the index of an entry.
+    let parts: [(_, _, &[_]); 3] = [
+        ("hard-state-a", 512, &[24, 32, 40, 64, 72]),
+        (SEGMENT, 0, &[64, 72, 80, 88, 96, 104, 112, 120, 128]),
+        (SEGMENT, 1_024, &[50, 51]),
+    ];
+    for (file, start, places) in parts {
+        for field in places.iter().map(|&at| Field { file, start, at }) {
+            let outcome = outcome(field.changed(&files, &|_| 1 << 63));
+            let is_refused =
+                matches!(&outcome, Err(RestoreError::Unsupported { file, .. }) if file == field.file);
+            assert!(is_refused, "{field:?}: {outcome:?}");
+        }
+    }
+}
+
+#[test]
+fn a_log_that_contradicts_itself_is_damaged() {
+    // The last index of the snapshot, the last discarded index, and the term of the second entry.
+    for (start, at, what) in
+        [(0, 112, "no snapshot covers"), (0, 128, "no snapshot covers"), (1_536, 50, "a lower term")]
+    {
+        let files = Field { file: SEGMENT, start, at }.changed(&short_log(), &|_| 1);
+        assert!(read::durable_log(&read::view(&files)).unwrap_err().to_string().contains(what));
+        assert_eq!((outcome(files.clone()), is_salvaged(files)), (Ok("abstains"), true));
+    }
+}
+
+#[test]
+fn a_snapshot_with_a_session_of_a_later_entry_is_not_restored() {
+    let mut host = Host::new();
+    host.install(Term(1), 5, &[1, 6, 5, 0, 0], 3); // Session 6 was last used by entry 5.
+    let stopped = host.replica.stopped();
+    assert!(
+        matches!(stopped, Some(StopReason::Snapshot { what }) if what.contains("session table")),
+        "{stopped:?}"
+    );
+}
+
+#[test]
+fn a_store_with_a_session_of_a_later_entry_or_with_the_highest_term_is_refused() {
+    for (term, session, used, is_odd) in
+        [(2, 1, 1, false), (2, 1, 2, true), (2, 2, 1, true), (u64::MAX, 1, 1, true)]
+    {
+        let head = postcard::to_allocvec(&(1_u8, ClusterId(1), member(1), Term(term), Index(1))).unwrap();
+        let notes = [(vec![b'h'], head), (vec![b's', 0, 0, 0, 0, 0, 0, 0, session], vec![used, 0])];
+        let state = || Empty(Some(Stored::new(Index(1), notes.clone())));
+        let (mut files, config) = (short_log(), ReplicaConfig::default());
+        let plan = Bootstrap::plan((&JOURNAL, &files), (state(), &config), 1);
+        assert_eq!(matches!(plan, Err(BootstrapError::Misfit(Misfit::Unreadable(_)))), is_odd);
+        let (journal, disk) = recover(&mut files).unwrap();
+        let error = Replica::detached(config, journal, disk, state(), NOW, 1).err();
+        assert_eq!(error.is_some_and(|error| error.to_string().contains("notes can't be read")), is_odd);
+    }
+}
+
+#[test]
+fn entries_that_are_read_back_unasked_are_not_applied() {
+    let mut files = short_log();
+    let entries = read::contents(&read::view(&files)).unwrap().entries;
+    let mut raft = Raft::new(Config::default(), recover(&mut files).unwrap().1, NOW, 1).unwrap();
+    let mut applied = Vec::new();
+    while let Some(action) = raft.poll_action() {
+        if let Action::Load(request) = action {
+            raft.handle_loaded(NOW, request, Loaded::Entries(entries.clone()));
+        } else if let Action::Apply(entries) = action {
+            applied.extend(entries.iter().map(|entry| entry.index));
+        }
+    }
+    assert_eq!(applied, [Index(1)]);
+}
