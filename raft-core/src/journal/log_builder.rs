@@ -106,7 +106,18 @@ impl LogBuilder {
     /// Whether a snapshot file is the one that the log names. If the record that names it is gone with its segment, only the last
     /// entry is compared.
     pub(super) fn agrees_with(&self, snapshot: &SnapshotMeta) -> bool {
-        self.base.last == snapshot.last && self.snapshot.as_ref().is_none_or(|named| named == snapshot)
+        self.base.last == snapshot.last
+            && self.snapshot.as_ref().is_none_or(|named| named == snapshot)
+            && !self.contradicts(snapshot.last)
+    }
+
+    /// Whether the log has another term at the index of this entry.
+    fn contradicts(&self, id: LogId) -> bool {
+        if id.index == self.base.through.index {
+            return id != self.base.through;
+        }
+        let start = self.term_starts.iter().rfind(|start| start.index <= id.index);
+        id.index <= self.end && start.is_some_and(|start| start.term != id.term)
     }
 
     /// Checks that all records of a batch fit the log before it.

@@ -151,6 +151,15 @@ fn a_log_that_contradicts_itself_is_damaged() {
 }
 
 #[test]
+fn a_snapshot_that_ends_in_another_term_than_the_log_has_there_is_damage() {
+    let [.., mut files] = directories();
+    for (file, at) in [("segment-00000000000000000002", 112), ("snapshot-00000000000000000002", 41)] {
+        files = Field { file, start: 0, at }.changed(&files, &|_| 8);
+    }
+    assert_eq!(outcome(files), Ok("abstains"));
+}
+
+#[test]
 fn a_snapshot_with_a_session_of_a_later_entry_is_not_restored() {
     let mut host = Host::new();
     host.install(Term(1), 5, &[1, 6, 5, 0, 0], 3); // Session 6 was last used by entry 5.
