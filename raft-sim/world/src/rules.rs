@@ -85,6 +85,7 @@ rules! {
     sessions: replica::sessions::EqualSessions,
     throughput: progress::throughput::Throughput [waste],
     lost_states: replica::lost_state::LostStates,
+    stops: replica::stops::Stops [lost_states],
     due_snapshots: progress::due_snapshots::DueSnapshots,
     room: progress::room::Room,
     footprints: progress::footprint::Footprints [due_snapshots],

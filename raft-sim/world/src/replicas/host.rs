@@ -1,6 +1,8 @@
 //! The host of our replicas: it performs their actions, keeps the [`Cluster`] up to date, and tells the observers what happens.
 //!
 //! Architecture Invariant: it judges, counts and records nothing. It names no stage.
+//! Two things come near: it ends a run if a call fails without which it can't go on, and it withholds a stale answer where clocks
+//! break the bound of leases.
 
 mod actions;
 mod applying;

@@ -102,7 +102,7 @@ facts! {
         Replayed { node, tape: Tape, replay: &'a Result<Replay, FormatError> },
         /// A process has stopped by itself. Further facts say what explains that.
         Stops { node, reason: &'a StopReason },
-        /// It has stopped, or does not start, for a cause that the host has checked.
+        /// It has stopped, or does not start, and names a cause for which its operator has a remedy.
         StopExplained { node, by: StopCause },
         /// A process has stopped for a reason that neither its version, its epoch nor its state explains.
         Stopped { node, reason: &'a StopReason },
@@ -328,6 +328,8 @@ facts! {
         Outside { node },
         /// A process could not read the snapshot that ends at `last` into its state.
         RestoreFailed { node, last: LogId },
+        /// A recovery has refused a disk. `has_failed`: one of its reads has failed.
+        DiskRefused { node, error: &'a RestoreError, has_failed: bool },
     }
     of_cluster {
         /// The operator has raised the limit for snapshots.
@@ -447,8 +449,10 @@ pub(crate) enum Order<'a> {
 pub(crate) enum StopCause {
     /// It leads, and nobody can send it a state.
     NoState,
-    EpochOver,
+    EpochOver(Epoch),
     OldVersion,
+    /// It can't read a command.
+    Undecodable,
 }
 
 /// How long a disk counts as damaged at least.
@@ -491,9 +495,10 @@ impl Fact<'_> {
             Fact::Elected { term, .. } => Act::new("role").term(term.0),
             Fact::SnapshotBegun { last, .. } => Act::new("froze").term(last.term.0).index(last.index.0),
             Fact::Replied { .. } | Fact::Answers { .. } => Act::new("answered"),
-            Fact::Stopped { .. } | Fact::StoppedAtRead { .. } | Fact::StoppedForDifference { .. } => {
-                Act::new("stopped")
-            }
+            Fact::StopExplained { .. }
+            | Fact::Stopped { .. }
+            | Fact::StoppedAtRead { .. }
+            | Fact::StoppedForDifference { .. } => Act::new("stopped"),
             Fact::BatchBegun { .. } => Act::new("wrote"),
             Fact::Decoded { .. } => Act::new("received"),
             _ => return None,

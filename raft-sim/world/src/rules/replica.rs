@@ -23,6 +23,7 @@ pub(crate) mod sessions;
 pub(crate) mod set_back;
 pub(crate) mod stalls;
 pub(crate) mod step_down;
+pub(super) mod stops;
 pub(crate) mod stores;
 pub(crate) mod time;
 pub(crate) mod versions;

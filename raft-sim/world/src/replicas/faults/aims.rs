@@ -78,6 +78,7 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
             | Fact::Reread { .. }
             | Fact::ReadEarly { .. }
             | Fact::RestoreFailed { .. }
+            | Fact::DiskRefused { .. }
             | Fact::Replayed { .. }
             | Fact::Acts { .. }
             | Fact::Exhausted { .. }

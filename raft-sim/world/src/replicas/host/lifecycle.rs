@@ -15,7 +15,7 @@ use crate::disk_ops::Unreadable;
 use crate::env::{Crash, Event};
 use crate::erased::Remembered;
 use crate::machine::timer::Timer;
-use crate::rules::fact::Fact;
+use crate::rules::fact::{Fact, StopCause};
 use crate::rules::replica::errors;
 use crate::store::Disk;
 
@@ -78,24 +78,26 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let files =
             Unreadable::after(&self.env.machines[node].disk, reads).with_room(self.env.free_bytes(node));
         let config = self.env.setup.settings.journal();
-        let recovery = match Recovery::start(config.clone(), &files, OnDamage::Refuse) {
+        let mut recovery = Recovery::start(config.clone(), &files, OnDamage::Refuse);
+        let has_failed = files.has_failed();
+        if let Err(error @ RestoreError::Damaged { .. }) = &recovery {
+            self.tell(Fact::DiskRefused { node, error, has_failed })?;
+            self.tell(Fact::MetDamage { node })?;
+            recovery = Recovery::start(config, &self.env.machines[node].disk, OnDamage::Abstain);
+        }
+        if let Err(error) = &recovery {
+            self.tell(Fact::DiskRefused { node, error, has_failed })?;
+        }
+        let recovery = match recovery {
             Ok(recovery) => recovery,
-            Err(RestoreError::Damaged { .. }) if self.cluster.nodes[node].damaged => {
-                self.tell(Fact::MetDamage { node })?;
-                match Recovery::start(config, &self.env.machines[node].disk, OnDamage::Abstain) {
-                    // The rest of its log ends when it was alone. The operator does what the error says, and gives it a new disk.
-                    Err(RestoreError::SoleVoterDamaged { .. })
-                        if self.env.has_changes || self.env.setup.voters == 1 =>
-                    {
-                        self.replace_disk(node);
-                        self.tell(Fact::Wiped { node })?;
-                        return self.start(node);
-                    }
-                    again => again.map_err(|error| errors::refused(node, &error))?,
-                }
+            // The operator does what the error says, and gives it a new disk.
+            Err(RestoreError::SoleVoterDamaged { .. }) => {
+                self.replace_disk(node);
+                self.tell(Fact::Wiped { node })?;
+                return self.start(node);
             }
             // The process ends, and its supervisor starts it again.
-            Err(RestoreError::Unreadable { .. }) if files.has_failed() => {
+            Err(RestoreError::Unreadable { .. }) => {
                 self.tell(Fact::Unreadable { node })?;
                 let down = self.env.draw_down(node);
                 self.env.plan_start(node, down);
@@ -188,7 +190,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
                 self.tell(Fact::StoreStruck { node, mishap })?;
                 self.env.draw_crash(node, Crash::Drawn).0
             }
-            (DetachError::Restore(RestoreError::OldVersion { .. }), _) if self.is_too_old(node)? => false,
+            (DetachError::Restore(RestoreError::OldVersion { .. }), _) => {
+                self.ask_for_upgrade(node, StopCause::OldVersion).map(|()| false)?
+            }
             _ => return self.tell(Fact::Refuses { node, error }).and(Err(errors::refused(node, error))),
         };
         self.close_store(node, loses_power);

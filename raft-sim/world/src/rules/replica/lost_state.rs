@@ -1,10 +1,10 @@
-//! A state that its host has declared damaged is not used: no client hears of it, and no snapshot keeps it. No other state counts as damaged.
+//! A state that its host has declared damaged is not used: no client hears of it, and no snapshot keeps it.
 
 use raft_core::replica::Outcome;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::{ByNode, Scene};
-use crate::rules::fact::{Fact, StopCause};
+use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
 /// The processes that wait for another state.
@@ -29,14 +29,6 @@ impl LostStates {
             Fact::Replied { node, outcome: Outcome::Done(_) | Outcome::Answer(..), .. } => {
                 self.check(node, "answers a client")?
             }
-            Fact::StopExplained { node, by: StopCause::NoState } if !self.is_lost[node] => {
-                let one = &scene.cluster.nodes[node];
-                if !(one.has_lost_store || one.has_lost_log || one.repeats_boots) {
-                    let what =
-                        format!("n{} stops for lack of a state, and no fault has struck that", node + 1);
-                    return Err(Breach::new(FailureKind::Invariant, "stopped", what));
-                }
-            }
             Fact::SnapshotBegun { node, .. } => self.check(node, "begins a snapshot")?,
             // The leader's snapshot may have come first, and end at the same entry.
             Fact::SnapshotReplaced { node, before }
@@ -49,6 +41,10 @@ impl LostStates {
             _ => {}
         }
         Ok(())
+    }
+
+    pub(super) fn is_lost(&self, node: usize) -> bool {
+        self.is_lost[node]
     }
 
     #[inline]

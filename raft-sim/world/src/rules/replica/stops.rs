@@ -1,0 +1,77 @@
+//! A node that stops, or does not start, names a cause. A fault must have brought that about.
+
+use raft_core::{Index, Raft, RestoreError};
+use raft_sim_oracles::failure::{Breach, FailureKind};
+
+use super::errors;
+use super::lost_state::LostStates;
+use crate::cluster::Scene;
+use crate::cluster::versions::EARLIER;
+use crate::rules::fact::{Fact, StopCause};
+use crate::rules::notes::Notes;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Stops;
+
+impl Stops {
+    #[inline(always)]
+    pub(in crate::rules) fn see(
+        &mut self,
+        fact: Fact<'_>,
+        scene: Scene<'_>,
+        _: &mut Notes<'_>,
+        states: &LostStates,
+    ) -> Result<(), Breach> {
+        match fact {
+            Fact::StopExplained { node, by } => check_stop(scene, node, by, states.is_lost(node)),
+            Fact::DiskRefused { node, error, has_failed } => check_refusal(scene, node, error, has_failed),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cold]
+fn check_stop(scene: Scene<'_>, node: usize, by: StopCause, is_lost: bool) -> Result<(), Breach> {
+    let (cluster, one) = (scene.cluster, &scene.cluster.nodes[node]);
+    let is_old = cluster.versions.is_raised && cluster.versions.of(node) == EARLIER;
+    // It has joined, or had lost its log. So it can meet a newer command before it learns of the feature level.
+    let gets_whole_log = |raft: &Raft| {
+        let (at, known) = &raft.configurations()[0];
+        *at == Index(0) && (known.voters.is_empty() || one.damaged)
+    };
+    let is_true = match by {
+        StopCause::NoState => is_lost || one.has_lost_store || one.has_lost_log || one.repeats_boots,
+        StopCause::EpochOver(epoch) => cluster.lost_quorum.as_ref().is_some_and(|lost| lost.epoch == epoch),
+        StopCause::OldVersion => is_old,
+        StopCause::Undecodable => is_old && one.running().is_some_and(|it| gets_whole_log(it.replica.raft())),
+    };
+    if is_true {
+        return Ok(());
+    }
+    Err(match one.running().and_then(|running| running.replica.stopped()) {
+        Some(reason) => {
+            Breach::new(FailureKind::Invariant, "stopped", format!("n{} stopped: {reason}", node + 1))
+        }
+        None => errors::refused(node, &"it takes its version for too old"),
+    })
+}
+
+#[cold]
+fn check_refusal(
+    scene: Scene<'_>,
+    node: usize,
+    error: &RestoreError,
+    has_failed: bool,
+) -> Result<(), Breach> {
+    let is_damaged = scene.cluster.nodes[node].damaged;
+    let is_true = match error {
+        RestoreError::Damaged { .. } => is_damaged,
+        // The rest of its log ends when it was alone.
+        RestoreError::SoleVoterDamaged { .. } => {
+            is_damaged && (scene.env.has_changes || scene.env.setup.voters == 1)
+        }
+        RestoreError::Unreadable { .. } => has_failed,
+        _ => false,
+    };
+    if is_true { Ok(()) } else { Err(errors::refused(node, error)) }
+}
