@@ -58,6 +58,8 @@ pub(crate) struct Rejoinings {
     is_too_long: ByNode<bool>,
     /// An append from before this time may be lost, and only a later heartbeat shows that.
     healed: u64,
+    /// By process: its last read from before that time. A fault may delay it for many election timeouts.
+    old_reads: ByNode<u32>,
 }
 
 impl Rejoinings {
@@ -69,13 +71,18 @@ impl Rejoinings {
         notes: &mut Notes<'_>,
     ) -> Result<(), Breach> {
         match fact {
-            Fact::Started { node, .. } => self.nodes[node] = rejoining(scene),
+            Fact::Started { node, .. } => (self.nodes[node], self.old_reads[node]) = (rejoining(scene), 0),
             Fact::Took { from, node, envelope, .. } => {
                 self.check_rejoining(scene, notes, (from, node), envelope)?
             }
             Fact::SnapshotReplaced { node, .. } => self.note_copied(scene, node),
             Fact::SnapshotTooLong { node, .. } => self.is_too_long[node] = true,
-            Fact::Healed => self.healed = scene.env.now,
+            Fact::Healed => {
+                self.healed = scene.env.now;
+                for (node, one) in scene.cluster.nodes.iter().enumerate() {
+                    self.old_reads[node] = one.running().map_or(0, |running| running.last_read);
+                }
+            }
             _ => {}
         }
         Ok(())
@@ -92,6 +99,12 @@ impl Rejoinings {
                 *since = scene.env.now;
             }
         }
+    }
+
+    fn awaits_old_read(&self, scene: Scene<'_>, node: usize) -> bool {
+        scene.cluster.nodes[node]
+            .running()
+            .is_some_and(|it| it.reads.iter().any(|(read, _)| *read <= self.old_reads[node]))
     }
 
     /// Whether the rule reads the view of a node that has handled this message.
@@ -136,13 +149,14 @@ impl Rejoinings {
             }
             (Rejoining::Follows { term: before, .. }, _) if before != term => None,
             (Rejoining::Follows { since: before, end: had, .. }, kind) => {
-                if !is_copying(scene, from) && !is_held_up(scene, from) {
+                let is_held_up = is_held_up(scene, from) || self.awaits_old_read(scene, from);
+                if !is_copying(scene, from) && !is_held_up {
                     check_unfed(scene, to, since - before)?;
                 }
                 let is_fed = kind == Kind::Piece || end != had;
                 notes.tally_many(Tally::Rejoined, is_fed.into());
                 // A probe that brings nothing is a step too.
-                let since = if kind == Kind::Heartbeat && !is_held_up(scene, from) { before } else { since };
+                let since = if kind == Kind::Heartbeat && !is_held_up { before } else { since };
                 (!is_fed).then_some(Rejoining::Follows { term, since, end })
             }
             (Rejoining::Started, Kind::Heartbeat) => {
