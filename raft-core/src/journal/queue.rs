@@ -235,6 +235,11 @@ impl Journal {
         self.queued_snapshots() + self.under_way.as_ref().map_or(0, |batch| batch.snapshots)
     }
 
+    /// Whether a needless snapshot stays on the disk until an earlier job has ended. Each further one might stay too.
+    pub(crate) fn is_removal_late(&self) -> bool {
+        self.snapshots.is_removal_late()
+    }
+
     fn queued_snapshots(&self) -> usize {
         self.queue
             .iter()

@@ -110,6 +110,11 @@ impl SnapshotFiles {
         }
     }
 
+    /// Whether the removal of a file waits for the job under way.
+    pub(super) fn is_removal_late(&self) -> bool {
+        self.under_way.is_some() && matches!(self.ops.first(), Some(DiskOp::Remove { .. }))
+    }
+
     /// The next job, unless one is under way, or there is nothing to do.
     pub(super) fn poll_job(&mut self) -> Option<ReceiveJob> {
         if self.under_way.is_some() || (self.ops.is_empty() && !self.has_news) {

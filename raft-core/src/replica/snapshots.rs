@@ -124,6 +124,7 @@ impl<S: StateMachine> Replica<S> {
             || self.restoring.is_some()
             || self.raft.must_snapshot_wait(form == Form::Copy)
             || self.journal.unrecorded_snapshots() >= UNRECORDED_MAX
+            || self.journal.is_removal_late()
         {
             return None;
         }

@@ -6,7 +6,7 @@ use raft_core::message::{
     PreVoteAnswer, ReadIndexAnswer, VoteAnswer, VoteDecision,
 };
 use raft_core::replica::command::{Origin, ReplicaCommand};
-use raft_core::replica::{Outcome, ReplicaConfig, StopReason};
+use raft_core::replica::{Outcome, ReplicaAction, ReplicaConfig, StopReason};
 use raft_core::{Boot, Configuration, Entry, Index, LogId, Payload, ReadBasis, Refused, Round, Span, Term};
 
 use super::world::{Command, World, identity, is_forward, member};
@@ -374,4 +374,27 @@ fn a_committed_entry_that_can_not_be_read_stops_the_node_and_is_never_skipped() 
         world.pass(Span::from_millis(5_000));
         assert_eq!(world.sent.len(), silent_after);
     }
+}
+
+#[test]
+fn refused_snapshots_do_not_pile_up_behind_a_slow_removal() {
+    let mut config = ReplicaConfig::default();
+    config.raft.snapshot_bytes_max = 1;
+    let mut world = sole_voter(config);
+    world.propose(1, None, 1);
+    let (now, replica) = (world.now, world.at(1));
+    let mut taken = Vec::new();
+    for round in 0..6 {
+        replica.take_snapshot();
+        if round == 4 {
+            replica.handle_receive_done(now);
+        }
+        while let Some(action) = replica.poll_action() {
+            if let ReplicaAction::TakeSnapshot(job) = action {
+                replica.handle_snapshot_written(now, &job.write(&mut |_| Ok::<(), String>(())).unwrap());
+                taken.push(round);
+            }
+        }
+    }
+    assert_eq!(taken, [0, 1, 4], "one is being removed, and one waits for that");
 }

@@ -103,8 +103,11 @@ impl DueSnapshots {
             return Ok(());
         }
         let restores = running.reads.iter().any(|(_, (_, reading))| matches!(reading, Reading::Restore(_)));
-        let is_busy =
-            running.writing.is_some() || running.work.is_some() || restores || awaits_batch(scene, node);
+        let is_busy = running.writing.is_some()
+            || running.work.is_some()
+            || restores
+            || awaits_batch(scene, node)
+            || running.receiving.is_some();
         let is_pinned = raft.is_leader() && bytes <= due.pinned.max(self.copy_bytes(running));
         if is_busy || is_pinned || is_impossible(scene, running) {
             return Ok(());

@@ -153,7 +153,10 @@ impl Footprint {
         }
         self.latest = self.latest.end..next;
         self.records = self.records && awaits_batch(scene, node);
-        self.was_hindered = self.records || running.writing.is_some() || is_impossible(scene, running);
+        self.was_hindered = self.records
+            || running.writing.is_some()
+            || running.receiving.is_some()
+            || is_impossible(scene, running);
     }
 
     /// The entries that a restored snapshot covers were not applied here.
