@@ -53,7 +53,7 @@ pub(super) struct DueSnapshot {
 impl<S: StateMachine> Replica<S> {
     /// Requests a snapshot, even if the policy does not require one yet. The replica takes it as soon as there is something
     /// new to cover, no snapshot is being written or restored, no follower is receiving the current one, and a slow disk
-    /// has not kept two earlier ones from being recorded.
+    /// has not kept two earlier ones from being recorded or removed.
     pub fn take_snapshot(&mut self) {
         self.snapshot_wanted = true;
         self.put_off = None;

@@ -163,8 +163,9 @@ fn hunt_all(
         let is_explored = arguments.explore && explore(bug, planted)?;
         all_good &= is_explored == arguments.explore;
         let known = witnesses.as_ref().map_or(&[][..], |witnesses| witnesses.of(&bug.name));
-        if let Some((seed, by)) = catch_again(planted, known)?
-            && passes(seed)?
+        if let Some(by) = catch_again(planted, known)?
+            && passes(known[0])?
+            && passes(known[1])?
         {
             out!(
                 "{:<6} {:<72} {by:<22} {:>6} {:>8}  caught again, by its witnesses",
@@ -222,14 +223,14 @@ fn prove_median(seeds: [u64; 2]) -> bool {
     first.is_some() && second.is_some() && first != second
 }
 
-/// If the witnesses of a bug still catch it: the second of them, and its rule.
-fn catch_again(planted: &Planted<'_>, witnesses: &[u64]) -> Result<Option<(u64, String)>, String> {
+/// If the witnesses of a bug still catch it: the rule of the second one.
+fn catch_again(planted: &Planted<'_>, witnesses: &[u64]) -> Result<Option<String>, String> {
     let Some(seeds) = witnesses.first_chunk().filter(|seeds| prove_median(**seeds)) else { return Ok(None) };
     let mut caught = None;
     for seed in *seeds {
         let mut catch = Catch::default();
         planted.hunt(seed..seed + 1, &mut catch)?;
-        caught = catch.caught.zip(catch.oracle);
+        caught = catch.oracle;
         if caught.is_none() {
             break;
         }

@@ -79,7 +79,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Unreadable::after(&self.env.machines[node].disk, reads).with_room(self.env.free_bytes(node));
         let config = self.env.setup.settings.journal();
         let mut recovery = Recovery::start(config.clone(), &files, OnDamage::Refuse);
-        let has_failed = files.has_failed();
+        let (has_failed, is_damaged) =
+            (files.has_failed(), matches!(recovery, Err(RestoreError::Damaged { .. })));
         if let Err(error @ RestoreError::Damaged { .. }) = &recovery {
             self.tell(Fact::DiskRefused { node, error, has_failed })?;
             self.tell(Fact::MetDamage { node })?;
@@ -91,7 +92,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let recovery = match recovery {
             Ok(recovery) => recovery,
             // The operator does what the error says, and gives it a new disk.
-            Err(RestoreError::SoleVoterDamaged { .. }) => {
+            Err(RestoreError::SoleVoterDamaged { .. }) if is_damaged => {
                 self.replace_disk(node);
                 self.tell(Fact::Wiped { node })?;
                 return self.start(node);

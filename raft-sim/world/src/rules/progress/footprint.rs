@@ -1,11 +1,11 @@
-//! A disk holds at most twice what the settings say. The rule reads the files whenever they have grown by a quarter.
+//! A disk holds at most twice the entries that the settings name, and little else. The rule reads the files whenever they have grown by a quarter.
 //!
 //! | part | the bound |
 //! |---|---|
 //! | applied entries, beyond the first segment and `trailing_entries` | twice `snapshot_after_bytes`; or twice the limit of a pin, if the node has led since |
 //! | a batch | its entries and an eighth, the names of snapshots, and two sectors |
-//! | segments | twice their batches; the last one, the next one, and one for each repair may be empty |
-//! | snapshots | four: the current one, the one before it, one being written and one coming in |
+//! | segments | twice the batches that change the log; the last one, the next one, and one for each repair may be empty |
+//! | snapshots | six: a recorded one, two later ones, one coming in and two that are being removed |
 //!
 //! Entries that a node applies while its disk is busy with a snapshot do not count: `docs/limits.md` lists that as a defect.
 
@@ -111,7 +111,7 @@ impl Footprints {
         own.least = used;
         let log = read_log(scene, node)?;
         let segments = 2 * log.written + (2 + own.repairs) * settings.segment_bytes + 2 * new;
-        let allowed = SMALL_FILES + 4 * self.longest_snapshot + segments;
+        let allowed = SMALL_FILES + 6 * self.longest_snapshot + segments;
         if used > allowed {
             return Err(broken(format!("n{} uses {used} bytes of its disk; {allowed} will do", node + 1)));
         }
@@ -172,15 +172,18 @@ fn read_log(scene: Scene<'_>, node: usize) -> Result<Log, Breach> {
     for (place, bytes) in segments.enumerate() {
         let Some(mut reader) = SegmentReader::open(bytes) else { continue };
         let mut start = reader.offset();
+        log.written += start;
         while let Some(records) = reader.next(bytes) {
             let content: u64 = records.iter().map(|record| log.take(record, place == 0)).sum();
             let (batch, allowed) = (reader.offset() - start, content * 9 / 8 + 2 * SECTOR as u64);
             if batch > allowed {
                 return Err(broken(format!("n{} has a batch of {batch} bytes; {allowed} will do", node + 1)));
             }
+            let is_needless =
+                records.iter().all(|record| matches!(record, Record::Knowledge { .. } | Record::Seal));
+            log.written += if is_needless { 0 } else { batch };
             start = reader.offset();
         }
-        log.written += start;
     }
     Ok(log)
 }
