@@ -504,7 +504,7 @@ pub(crate) fn of_mark(mark: Mark, ingredient: Ingredient) -> (Needs, u64) {
         Mark::TwoLeaders => 290,
         Mark::TermJumped => 730,
         Mark::ReadBeforeOwnCommit => 997,
-        Mark::ReadAtOldLeader => 37,
+        Mark::ReadAtOldLeader => 16,
         Mark::PeerRestarted => 935,
         Mark::AnswerToEarlierBoot => 818,
         Mark::InstalledOverTail => 492,

@@ -61,6 +61,8 @@ struct Log {
     written: u64,
     /// The index and the size of each entry beyond the first segment.
     entries: Vec<(u64, u64)>,
+    /// Whether the segment that is being read counts as the first. One does that replaces all entries since then: it can't go before the next one begins.
+    is_in_first: bool,
 }
 
 impl Footprints {
@@ -173,8 +175,9 @@ fn read_log(scene: Scene<'_>, node: usize) -> Result<Log, Breach> {
         let Some(mut reader) = SegmentReader::open(bytes) else { continue };
         let mut start = reader.offset();
         log.written += start;
+        log.is_in_first = place == 0;
         while let Some(records) = reader.next(bytes) {
-            let content: u64 = records.iter().map(|record| log.take(record, place == 0)).sum();
+            let content: u64 = records.iter().map(|record| log.take(record)).sum();
             let (batch, allowed) = (reader.offset() - start, content * 9 / 8 + 2 * SECTOR as u64);
             if batch > allowed {
                 return Err(broken(format!("n{} has a batch of {batch} bytes; {allowed} will do", node + 1)));
@@ -190,10 +193,10 @@ fn read_log(scene: Scene<'_>, node: usize) -> Result<Log, Breach> {
 
 impl Log {
     /// Returns the bytes that explain the record.
-    fn take(&mut self, record: &Record, is_in_first: bool) -> u64 {
+    fn take(&mut self, record: &Record) -> u64 {
         match record {
             Record::Append { entries } => {
-                if !is_in_first {
+                if !self.is_in_first {
                     self.entries.extend(entries.iter().map(|entry| (entry.index.0, size(entry))));
                 }
                 let has_members = |entry: &&Entry| matches!(entry.payload, Payload::Configuration(_));
@@ -202,6 +205,7 @@ impl Log {
             }
             Record::Truncate { from } => {
                 self.entries.retain(|(index, _)| *index < from.0);
+                self.is_in_first |= self.entries.is_empty();
                 ENTRY_BYTES_LEAST
             }
             Record::Install { .. } | Record::Discard { .. } => MEMBERS,

@@ -120,7 +120,9 @@ impl Rules {
 
     /// A whole disk never knows less of the commit index, or of the promises of a member, than it once knew.
     pub(in crate::walk) fn check_knowledge(&mut self, node: usize, found: &Restored) -> Verdict {
-        let (record, has) = (&mut self.records[node], found.knowledge());
+        let (record, mut has) = (&mut self.records[node], found.knowledge().clone());
+        // A batch may tell of a commit whose entry is in the next one.
+        has.commit = has.commit.min(found.last().index);
         let Some(had) = std::mem::replace(&mut record.known, record.losses.is_empty().then(|| has.clone()))
         else {
             return Ok(());
