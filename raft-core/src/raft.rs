@@ -6,6 +6,7 @@ mod admit;
 mod advice;
 mod applying;
 mod ballot;
+mod cache;
 mod candidate;
 mod checkpoints;
 mod commit_lag;

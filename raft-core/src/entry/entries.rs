@@ -37,6 +37,13 @@ impl Entries {
         Entries { block: self.block.clone().filter(|_| count > 0), start, end: start + count }
     }
 
+    /// Lets go of the other entries of its block.
+    pub(crate) fn shrink_to_fit(&mut self) {
+        if self.block.as_ref().is_some_and(|block| block.len() > self.len()) {
+            *self = self.iter().cloned().collect();
+        }
+    }
+
     /// A run of just this entry; in the same block, if that has one entry and no other owner.
     #[inline]
     pub(crate) fn replaced_by(mut self, entry: Entry) -> Entries {

@@ -154,6 +154,11 @@ impl Follower {
             }
             // The commands of an append share their memory, and no limit would count those that the log has had.
             let is_whole = entry.index.0 - previous.index.0 == appended as u64 + 1;
+            if is_whole && entries.len() > 1 {
+                node.append_run(entries);
+                appended = entries.len();
+                break;
+            }
             node.append_entry(if is_whole { entry.clone() } else { entry.unshared() });
             appended += 1;
         }

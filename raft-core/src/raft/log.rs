@@ -7,13 +7,13 @@
 //!         entries on disk
 //! ```
 
-use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use crate::entry::{Entries, Entry};
 use crate::invariant::{Checked, check};
+use crate::raft::cache::Cache;
 use crate::raft::recent::Recent;
 use crate::types::{Index, LogId, Term};
 
@@ -25,18 +25,10 @@ pub(crate) struct Log {
     /// Where each term after the base starts. Invariant: both indexes and terms grow from item to item.
     term_starts: Vec<LogId>,
     /// Consecutive entries through `last`.
-    cache: VecDeque<Cached>,
+    cache: Cache,
     /// The sum of the entry before the first one in `cache`.
     sum_before: u64,
     recent: Recent,
-}
-
-/// An entry in memory.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Cached {
-    entry: Entry,
-    /// The size of this entry and of all before it: the bytes of a range are a difference of two sums.
-    sum: u64,
 }
 
 impl Log {
@@ -46,7 +38,7 @@ impl Log {
         let mut sum = 0;
         let cached = newest.into_iter().map(|entry| {
             sum += entry.size();
-            Cached { entry, sum }
+            (entry, sum)
         });
         Log { base, last, term_starts, cache: cached.collect(), sum_before: 0, recent: Recent::default() }
     }
@@ -63,7 +55,7 @@ impl Log {
 
     /// Bytes of the entries in memory.
     pub(crate) fn bytes(&self) -> u64 {
-        self.cache.back().map_or(0, |newest| newest.sum - self.sum_before)
+        self.cache.sums().back().map_or(0, |sum| sum - self.sum_before)
     }
 
     /// How many terms the log has.
@@ -127,7 +119,7 @@ impl Log {
     /// The entries in memory from `from` through `through`, and their bytes: `bytes_max` at most, but at least one entry if there
     /// is one.
     ///
-    /// If all entries through `through` have `ahead_bytes_max` bytes at most, all of them are copied and kept in `recent` for
+    /// If all entries through `through` have `ahead_bytes_max` bytes at most, all of them are kept in `recent` for
     /// later calls.
     #[inline(always)]
     pub(crate) fn slice(
@@ -167,18 +159,18 @@ impl Log {
         let end = if self.sum_of(all) <= most {
             all
         } else {
-            self.cache.partition_point(|cached| cached.sum <= most).clamp(start + 1, all)
+            self.cache.sums().partition_point(|sum| *sum <= most).clamp(start + 1, all)
         };
         let (count, bytes) = (end - start, self.sum_of(end) - before);
         if let Some(run) = self.recent.find(from, count) {
             return (run, bytes);
         }
         if start + 1 == all {
-            return (self.recent.copy_single(&self.cache[start].entry), bytes);
+            return (self.recent.copy_single(self.cache.entry(start)), bytes);
         }
         let is_near = self.sum_of(all) - before <= ahead_bytes_max;
-        let copied = self.cache.range(start..if is_near { all } else { end });
-        let run: Entries = copied.map(|cached| cached.entry.clone()).collect();
+        let end = if is_near { all } else { end };
+        let run = self.cache.run(start, end - start, self.sum_of(end) - before);
         self.recent.remember(&run);
         (if run.len() == count { run } else { run.part(0, count) }, bytes)
     }
@@ -203,8 +195,8 @@ impl Log {
     /// The last entry that more than so many bytes of the log begin with, if the entries in memory show that.
     pub(crate) fn before_last_bytes(&self, bytes: u64) -> Option<Index> {
         let above = self.bytes().checked_sub(bytes).filter(|above| *above > 0)?;
-        let count = self.cache.partition_point(|cached| cached.sum < self.sum_before + above);
-        self.cache.get(count).map(|cached| cached.entry.index)
+        let count = self.cache.sums().partition_point(|sum| *sum < self.sum_before + above);
+        (count < self.cache.len()).then(|| Index(self.cached_from().0 + count as u64))
     }
 
     /// How many of the entries in memory are before an index.
@@ -215,27 +207,38 @@ impl Log {
 
     /// The sum through the first `count` entries in memory.
     fn sum_of(&self, count: usize) -> u64 {
-        count.checked_sub(1).map_or(self.sum_before, |at| self.cache[at].sum)
+        count.checked_sub(1).map_or(self.sum_before, |at| self.cache.sums()[at])
     }
 
     /// Evicts the oldest `count` entries from memory.
     fn drop_oldest(&mut self, count: usize) {
         self.sum_before = self.sum_of(count);
-        self.cache.drain(..count);
+        self.cache.drop_oldest(count);
         self.recent.forget_before(self.cached_from());
     }
 
     /// Adds the next entry.
     #[inline(always)]
     pub(crate) fn append(&mut self, entry: Entry) {
+        self.note_next(&entry);
+        let sum = self.sum_of(self.cache.len()) + entry.size();
+        self.cache.push(entry, sum);
+    }
+
+    /// Adds the next entries.
+    pub(crate) fn append_run(&mut self, run: &Entries) {
+        run.iter().for_each(|entry| self.note_next(entry));
+        self.cache.extend(run, self.sum_of(self.cache.len()));
+    }
+
+    #[inline(always)]
+    fn note_next(&mut self, entry: &Entry) {
         assert!(entry.index == self.last.index.next(), "an append leaves no gap");
         assert!(entry.term >= self.last.term, "terms never fall along a log");
         if self.term_starts.last().is_none_or(|start| start.term < entry.term) {
             self.term_starts.push(entry.id());
         }
         self.last = entry.id();
-        let sum = self.sum_of(self.cache.len()) + entry.size();
-        self.cache.push_back(Cached { entry, sum });
     }
 
     /// Removes the entry at `from` and all after it.
@@ -273,7 +276,7 @@ impl Log {
     pub(crate) fn evict(&mut self, through: Index, bytes_max: u64) {
         let above = self.bytes().saturating_sub(bytes_max);
         if above > 0 {
-            let enough = self.cache.partition_point(|cached| cached.sum < self.sum_before + above) + 1;
+            let enough = self.cache.sums().partition_point(|sum| *sum < self.sum_before + above) + 1;
             self.drop_oldest(enough.min(self.count_before(through.next())));
         }
     }
@@ -281,10 +284,7 @@ impl Log {
     /// Frees spare capacity.
     pub(crate) fn shrink_to_fit(&mut self) {
         self.term_starts.shrink_to_fit();
-        // Without any room, each command after a pause would move all entries to a larger block.
-        if self.cache.capacity() > 2 * self.cache.len() {
-            self.cache.shrink_to_fit();
-        }
+        self.cache.shrink_to_fit();
         self.recent.clear();
     }
 
@@ -295,12 +295,12 @@ impl Log {
 
     /// The entries in memory, in order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Entry> {
-        self.cache.iter().map(|cached| &cached.entry)
+        self.cache.iter_from(0)
     }
 
     /// The entries in memory from an index on. Those before it cost no time.
     pub(crate) fn iter_from(&self, from: Index) -> impl Iterator<Item = &Entry> {
-        self.cache.range(self.count_before(from)..).map(|cached| &cached.entry)
+        self.cache.iter_from(self.count_before(from))
     }
 
     pub(crate) fn check_invariants(&self) -> Checked {
@@ -317,13 +317,13 @@ impl Log {
             "the last entry is of the last term",
         )?;
         check(
-            self.cache.back().is_none_or(|cached| cached.entry.id() == self.last),
+            self.cache.len().checked_sub(1).is_none_or(|at| self.cache.entry(at).id() == self.last),
             "the entries in memory end where the log does",
         )?;
         let mut sum = self.sum_before;
-        self.cache.iter().try_for_each(|cached| {
-            sum += cached.entry.size();
-            check(cached.sum == sum, "the sums are those of the entries in memory")
+        self.cache.iter().try_for_each(|(entry, cached)| {
+            sum += entry.size();
+            check(cached == sum, "the sums are those of the entries in memory")
         })
     }
 }

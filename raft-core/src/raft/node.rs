@@ -27,7 +27,7 @@ use super::receive::Receiving;
 use super::stop::StopCause;
 use crate::action::{Action, RoleChange};
 use crate::config::Config;
-use crate::entry::{Entry, Payload};
+use crate::entry::{Entries, Entry, Payload};
 use crate::error::{Limit, Refused, Violation};
 use crate::heard::News;
 use crate::membership::Configuration;
@@ -257,10 +257,21 @@ impl Node {
     /// Appends an entry. A configuration in it is in force from now on.
     #[inline(always)]
     pub(super) fn append_entry(&mut self, entry: Entry) {
-        if entry.index == Index(1) || matches!(entry.payload, Payload::Configuration(_)) {
-            self.note_configuration(&entry);
-        }
+        self.note_entry(&entry);
         self.log.append(entry);
+    }
+
+    /// The same for several entries.
+    pub(super) fn append_run(&mut self, run: &Entries) {
+        run.iter().for_each(|entry| self.note_entry(entry));
+        self.log.append_run(run);
+    }
+
+    #[inline(always)]
+    fn note_entry(&mut self, entry: &Entry) {
+        if entry.index == Index(1) || matches!(entry.payload, Payload::Configuration(_)) {
+            self.note_configuration(entry);
+        }
     }
 
     /// The log gets its first entry, or one with a configuration.

@@ -151,6 +151,7 @@ impl<S: StateMachine> Applier<S> {
 
     /// Applies the next entry. If this version does not understand it, no part of it is applied. So every member of this version
     /// stops at the same entry, in the same state.
+    #[inline]
     pub(super) fn apply(
         &mut self,
         entry: &Entry,
@@ -167,6 +168,7 @@ impl<S: StateMachine> Applier<S> {
         Ok(Applied { id: self.last, is_command, is_skipped, outcome, digest: self.digest(rules)? })
     }
 
+    #[inline]
     fn apply_bytes(
         &mut self,
         at: LogId,
@@ -225,6 +227,7 @@ impl<S: StateMachine> Applier<S> {
     }
 
     /// Applies a session's command unless it was applied before (thesis §6.3).
+    #[inline(never)]
     fn execute_once(
         &mut self,
         at: LogId,
@@ -281,11 +284,17 @@ impl<S: StateMachine> Applier<S> {
     }
 
     /// The digest of the state, if one is due after its last entry.
+    #[inline]
     pub(super) fn digest(&mut self, rules: Rules) -> Result<Option<StateDigest>, StoreError> {
         // No index is a multiple of 0, which turns the digests off.
         if !self.last.index.0.is_multiple_of(rules.digest_every) {
             return Ok(None);
         }
+        self.digest_now()
+    }
+
+    #[cold]
+    fn digest_now(&mut self) -> Result<Option<StateDigest>, StoreError> {
         self.commit()?;
         Ok(self.state.digest().map(|state| StateDigest {
             last: self.last,

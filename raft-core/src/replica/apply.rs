@@ -11,6 +11,7 @@ use crate::types::{Index, LogId};
 
 impl<S: StateMachine> Replica<S> {
     /// Applies committed entries in order, or leaves that to a detached applier.
+    #[inline(never)]
     pub(super) fn apply(&mut self, entries: &[Entry]) {
         if let Some(backlog) = &mut self.backlog {
             return backlog.push(entries);
@@ -30,6 +31,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Ends the requests that an applied entry decides, and compares its digest.
+    #[inline]
     pub(super) fn note_applied(
         &mut self,
         entry: &Entry,

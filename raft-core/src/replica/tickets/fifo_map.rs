@@ -1,14 +1,14 @@
 //! An ordered map for keys that mostly come in ascending order, and leave in the same order.
 
 use alloc::collections::{BTreeMap, VecDeque};
-use core::fmt;
 use core::panic::{RefUnwindSafe, UnwindSafe};
+use core::{fmt, mem};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::collections::inserted;
 
-/// The room that an empty queue keeps, in items.
+/// The room that an empty queue may always keep, in items.
 const KEPT: usize = 64;
 
 /// Such keys cost as little as in a queue. A key that is out of turn moves itself and all lower keys to a tree, each of them once.
@@ -19,6 +19,8 @@ const KEPT: usize = 64;
 pub(in crate::replica) struct FifoMap<K, V> {
     tree: BTreeMap<K, V>,
     queue: VecDeque<(K, V)>,
+    /// The most items of the queue since it was last empty. It keeps room for a next burst like that.
+    peak: usize,
 }
 
 // The conditions of a tree alone. They are part of the API of `Replica`, to which a queue would add some for the user's queries.
@@ -27,7 +29,7 @@ impl<K: RefUnwindSafe, V: RefUnwindSafe> UnwindSafe for FifoMap<K, V> {}
 
 impl<K: Ord + Copy, V> FifoMap<K, V> {
     pub(in crate::replica) fn new() -> FifoMap<K, V> {
-        FifoMap { tree: BTreeMap::new(), queue: VecDeque::new() }
+        FifoMap { tree: BTreeMap::new(), queue: VecDeque::new(), peak: 0 }
     }
 
     pub(in crate::replica) fn len(&self) -> usize {
@@ -49,17 +51,33 @@ impl<K: Ord + Copy, V> FifoMap<K, V> {
         }
     }
 
+    #[inline]
     pub(in crate::replica) fn insert(&mut self, key: K, value: V) -> Option<V> {
         let highest = self.queue.back().map(|(key, _)| key).or_else(|| self.tree.keys().next_back());
         if highest.is_none_or(|highest| *highest < key) {
             self.queue.push_back((key, value));
+            self.peak = self.peak.max(self.queue.len());
             return None;
         }
+        self.insert_out_of_turn(key, value)
+    }
+
+    #[inline(never)]
+    fn insert_out_of_turn(&mut self, key: K, value: V) -> Option<V> {
         self.move_through(&key);
         self.tree.insert(key, value)
     }
 
+    #[inline]
     pub(in crate::replica) fn remove(&mut self, key: &K) -> Option<V> {
+        if self.queue.len() > 1 && self.queue[0].0 == *key {
+            return self.queue.pop_front().map(|(_, value)| value);
+        }
+        self.remove_any(key)
+    }
+
+    #[inline(never)]
+    fn remove_any(&mut self, key: &K) -> Option<V> {
         let removed = if self.queue.front().is_some_and(|(first, _)| first == key) {
             self.queue.pop_front().map(|(_, value)| value)
         } else {
@@ -67,7 +85,7 @@ impl<K: Ord + Copy, V> FifoMap<K, V> {
             self.tree.remove(key)
         };
         if self.queue.is_empty() {
-            self.queue.shrink_to(KEPT);
+            self.queue.shrink_to(KEPT.max(2 * mem::take(&mut self.peak)));
         }
         removed
     }
@@ -80,7 +98,7 @@ impl<K: Ord + Copy, V> FifoMap<K, V> {
 
 impl<K: Ord + Copy, V> FromIterator<(K, V)> for FifoMap<K, V> {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(items: I) -> FifoMap<K, V> {
-        FifoMap { tree: inserted(items), queue: VecDeque::new() }
+        FifoMap { tree: inserted(items), queue: VecDeque::new(), peak: 0 }
     }
 }
 
@@ -99,7 +117,7 @@ impl<K: Ord + Copy + Serialize, V: Serialize> Serialize for FifoMap<K, V> {
 
 impl<'de, K: Ord + Deserialize<'de>, V: Deserialize<'de>> Deserialize<'de> for FifoMap<K, V> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<FifoMap<K, V>, D::Error> {
-        Ok(FifoMap { tree: BTreeMap::deserialize(deserializer)?, queue: VecDeque::new() })
+        Ok(FifoMap { tree: BTreeMap::deserialize(deserializer)?, queue: VecDeque::new(), peak: 0 })
     }
 }
 
@@ -109,6 +127,16 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn the_room_of_a_burst_stays_until_a_shorter_one() {
+        let mut map = FifoMap::new();
+        for (burst, room) in [(1_000, 1_000..=2_000), (1, 1..=KEPT)] {
+            (0..burst).for_each(|key| _ = map.insert(key, ()));
+            (0..burst).for_each(|key| _ = map.remove(&key));
+            assert!(room.contains(&map.queue.capacity()));
+        }
+    }
 
     proptest! {
         #[test]
