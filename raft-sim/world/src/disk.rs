@@ -11,10 +11,14 @@
 //!
 //! Architecture Invariant: this file names no Raft type.
 
+mod content;
+
 use std::ops::Range;
 use std::sync::Arc;
 
 use raft_sim_oracles::sorted::{Map, Set};
+
+use self::content::Content;
 
 /// The unit that is written completely or not at all.
 pub const SECTOR: usize = 512;
@@ -23,19 +27,18 @@ pub const SECTOR: usize = 512;
 #[derive(Clone, Debug, Default)]
 pub struct VirtualDisk {
     /// The directory as processes see it.
-    names: Map<String, u32>,
+    names: Map<Arc<str>, u32>,
     /// The directory as it is on the medium.
-    durable_names: Map<String, u32>,
+    durable_names: Map<Arc<str>, u32>,
     /// The names in which the two may differ.
-    unsynced_names: Set<String>,
+    unsynced_names: Set<Arc<str>>,
     files: Map<u32, File>,
     next: u32,
 }
 
 #[derive(Clone, Debug)]
 struct File {
-    cache: Arc<Vec<u8>>,
-    medium: Arc<Vec<u8>>,
+    content: Content,
     /// Sectors that are written and not synced, ascending. Invariant: a sector that differs between cache and medium is here, unless a sync
     /// of the sector failed.
     dirty: Vec<u32>,
@@ -64,17 +67,19 @@ pub struct Loss {
 impl VirtualDisk {
     /// Creates a file of zeros, replacing one of that name.
     pub fn create(&mut self, name: &str, bytes: u64) {
-        // Not shared: the first write would copy it, and so touch pages that may never be needed.
-        let zeros = || Arc::new(vec![0; bytes as usize]);
-        self.files
-            .insert(self.next, File { cache: zeros(), medium: zeros(), dirty: Vec::new(), synced: false });
+        let content = Content::zeros(bytes as usize);
+        self.files.insert(self.next, File { content, dirty: Vec::new(), synced: false });
         self.set_name(name, self.next);
         self.next += 1;
     }
 
     /// The bytes of all files that have a name.
     pub(crate) fn used(&self) -> u64 {
-        self.names.values().filter_map(|file| self.files.get(file)).map(|file| file.cache.len() as u64).sum()
+        self.names
+            .values()
+            .filter_map(|file| self.files.get(file))
+            .map(|file| file.content.cache().len() as u64)
+            .sum()
     }
 
     /// Writes whole sectors inside a file, or right at its end, which grows it.
@@ -100,17 +105,15 @@ impl VirtualDisk {
         let start = usize::try_from(offset).map_err(|_| DiskError::OutOfBounds)?;
         let end = start.checked_add(bytes.len()).ok_or(DiskError::OutOfBounds)?;
         let whole = start.is_multiple_of(SECTOR) && bytes.len().is_multiple_of(SECTOR);
-        if !whole || start > file.cache.len() || (start < file.cache.len() && end > file.cache.len()) {
+        if !whole
+            || start > file.content.cache().len()
+            || (start < file.content.cache().len() && end > file.content.cache().len())
+        {
             return Err(DiskError::OutOfBounds);
         }
         let sectors = (bytes.len() / SECTOR).min(usize::try_from(sectors).unwrap_or(usize::MAX));
         let length = sectors * SECTOR;
-        let cache = Arc::make_mut(&mut file.cache);
-        if start == cache.len() {
-            cache.extend_from_slice(&bytes[..length]);
-        } else {
-            cache[start..start + length].copy_from_slice(&bytes[..length]);
-        }
+        file.content.write(start, &bytes[..length]);
         let first = (start / SECTOR) as u32;
         file.soil(first..first + sectors as u32);
         Ok(())
@@ -119,9 +122,7 @@ impl VirtualDisk {
     /// Writes any bytes at any offset.
     pub(crate) fn write_bytes(&mut self, name: &str, start: usize, bytes: &[u8]) -> Result<(), DiskError> {
         let (file, end) = (self.file_mut(name)?, start + bytes.len());
-        let cache = Arc::make_mut(&mut file.cache);
-        cache.resize(cache.len().max(end), 0);
-        cache[start..end].copy_from_slice(bytes);
+        file.content.write(start, bytes);
         file.soil((start / SECTOR) as u32..end.div_ceil(SECTOR) as u32);
         Ok(())
     }
@@ -129,19 +130,20 @@ impl VirtualDisk {
     /// Cuts a file, or fills it with zeros. The medium follows in [`settle_length`](VirtualDisk::settle_length).
     pub(crate) fn set_len(&mut self, name: &str, length: usize) -> Result<(), DiskError> {
         let file = self.file_mut(name)?;
-        if length < file.cache.len() {
+        if length < file.content.cache().len() {
             // If the file grows again, these sectors are zeros.
-            file.soil((length / SECTOR) as u32..file.medium.len().div_ceil(SECTOR) as u32);
+            file.soil((length / SECTOR) as u32..file.content.medium().len().div_ceil(SECTOR) as u32);
         }
-        Arc::make_mut(&mut file.cache).resize(length, 0);
+        file.content.cache_mut().resize(length, 0);
         Ok(())
     }
 
     /// The length of a file reaches the medium.
     pub(crate) fn settle_length(&mut self, name: &str) -> Result<(), DiskError> {
         let file = self.file_mut(name)?;
-        if file.medium.len() != file.cache.len() {
-            Arc::make_mut(&mut file.medium).resize(file.cache.len(), 0);
+        if file.content.medium().len() != file.content.cache().len() {
+            let length = file.content.cache().len();
+            file.content.medium_mut().resize(length, 0);
         }
         Ok(())
     }
@@ -149,7 +151,7 @@ impl VirtualDisk {
     /// Gives a file another name, replacing one of that name.
     pub(crate) fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
         let file = self.names.remove(from).ok_or(DiskError::NoSuchFile)?;
-        self.unsynced_names.insert(from.to_owned());
+        self.unsynced_names.insert(from.into());
         self.set_name(to, file);
         Ok(())
     }
@@ -162,8 +164,10 @@ impl VirtualDisk {
         let file = self.file_mut(name)?;
         file.synced = true;
         let mut dirty = std::mem::take(&mut file.dirty);
-        for run in dirty.chunk_by(|sector, next| sector + 1 == *next) {
-            file.settle(run[0], run.len());
+        if !file.content.settle_all() {
+            for run in dirty.chunk_by(|sector, next| sector + 1 == *next) {
+                file.settle(run[0], run.len());
+            }
         }
         dirty.clear();
         file.dirty = dirty;
@@ -177,6 +181,7 @@ impl VirtualDisk {
     /// No such file.
     pub fn fail_sync(&mut self, name: &str, written: &mut dyn FnMut() -> bool) -> Result<u64, DiskError> {
         let file = self.file_mut(name)?;
+        file.content.split(); // From here on, a sync does not make the two equal.
         let mut lost = 0;
         for sector in std::mem::take(&mut file.dirty) {
             if written() {
@@ -194,7 +199,7 @@ impl VirtualDisk {
     /// No such file.
     pub fn remove(&mut self, name: &str) -> Result<(), DiskError> {
         let file = self.names.remove(name).ok_or(DiskError::NoSuchFile)?;
-        self.unsynced_names.insert(name.to_owned());
+        self.unsynced_names.insert(name.into());
         self.collect(file);
         Ok(())
     }
@@ -231,7 +236,7 @@ impl VirtualDisk {
                 // Only the name is left: the allocation did not reach the medium.
                 loss.sectors += file.dirty.len() as u64;
                 file.dirty.clear();
-                file.medium = Arc::default();
+                file.content.medium_mut().clear();
             }
             for sector in std::mem::take(&mut file.dirty) {
                 if survives() {
@@ -240,7 +245,7 @@ impl VirtualDisk {
                     loss.sectors += 1;
                 }
             }
-            file.cache = Arc::clone(&file.medium);
+            file.content.drop_cache();
         }
         loss
     }
@@ -251,13 +256,13 @@ impl VirtualDisk {
         let Ok(file) = self.file_mut(name) else { return false };
         let Ok(number) = u32::try_from(sector) else { return false };
         let start = number as usize * SECTOR;
-        if start + SECTOR > file.medium.len() || file.dirty.contains(&number) {
+        if start + SECTOR > file.content.medium().len() || file.dirty.contains(&number) {
             return false;
         }
-        let medium = &mut Arc::make_mut(&mut file.medium)[start..start + SECTOR];
+        let medium = &mut file.content.medium_mut()[start..start + SECTOR];
         damage(medium);
         let damaged: [u8; SECTOR] = medium.try_into().expect("a slice of one sector");
-        Arc::make_mut(&mut file.cache)[start..start + SECTOR].copy_from_slice(&damaged);
+        file.content.cache_mut()[start..start + SECTOR].copy_from_slice(&damaged);
         true
     }
 
@@ -265,8 +270,8 @@ impl VirtualDisk {
     #[doc(hidden)]
     pub fn cut_short(&mut self, name: &str, sectors: u64) -> bool {
         let Ok(file) = self.file_mut(name) else { return false };
-        Arc::make_mut(&mut file.medium).truncate(sectors as usize * SECTOR);
-        file.cache = Arc::clone(&file.medium);
+        file.content.medium_mut().truncate(sectors as usize * SECTOR);
+        file.content.drop_cache();
         true
     }
 
@@ -277,13 +282,16 @@ impl VirtualDisk {
         let Some(sector) = file.dirty.first().copied() else { return false };
         let (start, end) = (sector as usize * SECTOR, (sector as usize + 1) * SECTOR);
         let differs = |range: Range<usize>| {
-            file.medium.get(range.clone()).zip(file.cache.get(range)).is_some_and(|(old, new)| old != new)
+            file.content
+                .medium()
+                .get(range.clone())
+                .zip(file.content.cache().get(range))
+                .is_some_and(|(old, new)| old != new)
         };
         if !differs(start..start + bytes) || !differs(start + bytes..end) {
             return false;
         }
-        Arc::make_mut(&mut file.medium)[start..start + bytes]
-            .copy_from_slice(&file.cache[start..start + bytes]);
+        file.content.settle(start..start + bytes);
         file.dirty.remove(0);
         true
     }
@@ -312,24 +320,24 @@ impl VirtualDisk {
     #[must_use]
     pub fn read(&self, name: &str) -> Option<&[u8]> {
         let file = self.files.get(self.names.get(name)?)?;
-        Some(&file.cache)
+        Some(file.content.cache())
     }
 
     /// A file as it is on the medium, if its name is durable.
     #[must_use]
     pub fn durable(&self, name: &str) -> Option<&[u8]> {
         let file = self.files.get(self.durable_names.get(name)?)?;
-        Some(&file.medium)
+        Some(file.content.medium())
     }
 
     /// The names that processes see.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.names.keys().map(String::as_str)
+        self.names.keys().map(|name| &**name)
     }
 
     /// The names on the medium.
     pub fn durable_names(&self) -> impl Iterator<Item = &str> {
-        self.durable_names.keys().map(String::as_str)
+        self.durable_names.keys().map(|name| &**name)
     }
 
     fn file_mut(&mut self, name: &str) -> Result<&mut File, DiskError> {
@@ -338,12 +346,13 @@ impl VirtualDisk {
     }
 
     fn set_name(&mut self, name: &str, file: u32) {
-        self.unsynced_names.insert(name.to_owned());
-        self.names.insert(name.to_owned(), file).into_iter().for_each(|replaced| self.collect(replaced));
+        let name = Arc::from(name);
+        self.unsynced_names.insert(Arc::clone(&name));
+        self.names.insert(name, file).into_iter().for_each(|replaced| self.collect(replaced));
     }
 
     /// A creation or a removal reaches the medium. Returns the file that had the name there.
-    fn settle_name(&mut self, name: String) -> Option<u32> {
+    fn settle_name(&mut self, name: Arc<str>) -> Option<u32> {
         match self.names.get(&name) {
             Some(file) => self.durable_names.insert(name, *file),
             None => self.durable_names.remove(&name),
@@ -372,14 +381,11 @@ impl File {
     /// So many sectors reach the medium.
     fn settle(&mut self, first: u32, sectors: usize) {
         let start = first as usize * SECTOR;
-        let range = start..self.cache.len().min(start + sectors * SECTOR);
-        if range.is_empty() {
-            return; // The file was cut.
+        let range = start..self.content.cache().len().min(start + sectors * SECTOR);
+        // The file may have been cut.
+        if !range.is_empty() {
+            self.content.settle(range);
         }
-        let medium = Arc::make_mut(&mut self.medium);
-        // If an earlier sector was lost, it reads as zeros.
-        medium.resize(medium.len().max(range.end), 0);
-        medium[range.clone()].copy_from_slice(&self.cache[range]);
     }
 }
 
