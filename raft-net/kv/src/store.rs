@@ -126,12 +126,11 @@ impl Store {
         let held = Held { value, version: index.0 };
         self.digest = self.digest.wrapping_add(digest_of(&key, &held));
         self.bytes += bytes_of(&key, &held);
-        if let Some(before) = self.keys.get(&key) {
-            self.digest = self.digest.wrapping_sub(digest_of(&key, before));
-            self.bytes -= bytes_of(&key, before);
-        }
         self.changes.push(Change { index: index.0, key: key.clone(), value: Some(held.value.clone()) });
-        self.keys.insert_mut(key, held);
+        let Some(before) = self.keys.get_mut(&key) else { return self.keys.insert_mut(key, held) };
+        self.digest = self.digest.wrapping_sub(digest_of(&key, before));
+        self.bytes -= bytes_of(&key, before);
+        *before = held;
     }
 
     /// The store of a backup.
@@ -237,12 +236,12 @@ impl Store {
     }
 
     fn holds(&self, key: &str, condition: &Condition) -> bool {
-        let held = self.keys.get(key);
+        let held = || self.keys.get(key);
         match condition {
             Condition::Always => true,
-            Condition::Version(version) => held.is_some_and(|held| held.version == *version),
-            Condition::Present => held.is_some(),
-            Condition::Absent => held.is_none(),
+            Condition::Version(version) => held().is_some_and(|held| held.version == *version),
+            Condition::Present => held().is_some(),
+            Condition::Absent => held().is_none(),
         }
     }
 }
