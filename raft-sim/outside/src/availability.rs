@@ -17,7 +17,7 @@ use crate::{SECOND, machines_of, names, seconds};
 /// How long a majority must have been healthy.
 const CALM: u64 = 10 * SECOND;
 /// How long a request may take.
-const BOUND: u64 = 5 * SECOND;
+pub(crate) const BOUND: u64 = 5 * SECOND;
 /// The load is above half of the capacity while a cluster of half the speed would be so far behind.
 const BACKLOG_MAX: u64 = 2 * SECOND;
 /// So many writes at voters that are drawn at random reach each of them.
@@ -27,12 +27,31 @@ const PAUSE: (u64, u64) = (2 * SECOND, 10);
 /// The most terms in a time in which nothing changes.
 const TERMS_MAX: u64 = 4;
 
+/// What a client asks for. An answer of one kind makes up for none of another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Read,
+    Write,
+    Within,
+    After,
+    Page,
+}
+
+/// Each kind in words.
+const KINDS: [&str; 5] = ["read", "write", "read within an age", "read after a write", "step of a feed"];
+
+impl Kind {
+    pub(crate) fn of_load(is_write: bool) -> Kind {
+        if is_write { Kind::Write } else { Kind::Read }
+    }
+}
+
 /// A request of a client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Asked {
     pub(crate) at: u64,
     pub(crate) machine: usize,
-    pub(crate) is_write: bool,
+    pub(crate) kind: Kind,
     pub(crate) is_once: bool,
 }
 
@@ -45,8 +64,8 @@ pub(crate) struct Availability {
     /// When a cluster of half the speed would have done all requests.
     backlog_until: u64,
     overloaded: Option<u64>,
-    /// For reads and for writes, by machine: the first request since one of that kind was last done anywhere.
-    waiting: [[Option<u64>; MACHINES_MAX]; 2],
+    /// By kind and machine: the first request since one of that kind was last done anywhere.
+    waiting: [[Option<u64>; MACHINES_MAX]; KINDS.len()],
     /// By machine: when it last failed a client.
     failed: [Option<u64>; MACHINES_MAX],
     /// The voters before each change, and its beginning. A change soon after a fault empties this.
@@ -76,9 +95,9 @@ impl Availability {
             (self.backlog_until, self.overloaded) = (asked.at + BACKLOG_MAX, Some(asked.at));
         }
         self.young.insert(id, (asked, false));
-        self.last_write.1 += u64::from(asked.is_write);
+        self.last_write.1 += u64::from(asked.kind == Kind::Write);
         self.tries.extend(asked.is_once.then_some((id, asked)));
-        self.waiting[usize::from(asked.is_write)][asked.machine].get_or_insert(asked.at);
+        self.waiting[asked.kind as usize][asked.machine].get_or_insert(asked.at);
     }
 
     pub(crate) fn note_change(&mut self, now: u64, health: &Health, [before, after]: [u16; 2]) {
@@ -155,15 +174,15 @@ impl World<'_> {
         self.fail(Breach::new(FailureKind::Liveness, "availability", what));
     }
 
-    pub(crate) fn judge_reply(&mut self, id: u64, is_write: bool, reply: &Reply) {
+    pub(crate) fn judge_reply(&mut self, id: u64, kind: Kind, reply: &Reply) {
         let (is_done, own) = (matches!(reply, Reply::Done(_)), &mut self.availability);
         if let Some((asked, is_served)) = own.young.get_mut(&id) {
             *is_served = is_done || (asked.is_once && *reply == Reply::Refused);
         }
         if is_done {
-            own.waiting[usize::from(is_write)] = Default::default();
+            own.waiting[kind as usize] = Default::default();
         }
-        if is_done && is_write {
+        if is_done && kind == Kind::Write {
             let (done, since) = std::mem::replace(&mut own.last_write, (self.now, 0));
             own.paused = if done + PAUSE.0 <= self.now && since >= PAUSE.1 { self.now } else { own.paused };
         }
@@ -201,20 +220,23 @@ impl World<'_> {
         let is_light = self.availability.is_light_since(from.saturating_sub(CALM));
         while let Some(entry) = self.availability.young.first_entry().filter(|entry| entry.get().0.at <= from)
         {
-            let (Asked { at, machine, is_write, is_once }, is_served) = entry.remove();
+            let (Asked { at, machine, kind, is_once }, is_served) = entry.remove();
             // A client of a bare subject can't repeat what it has given to a leader that then fails.
             if self.plan.is_bare && at < self.health.changed.max(self.operator.acted) + CALM {
                 self.count("requests not judged: something has changed, and their client can't repeat them");
                 continue;
             }
             let is_owed = serving.iter().any(|set| set >> machine & 1 == 1);
+            let is_load = matches!(kind, Kind::Read | Kind::Write);
             self.count(match (is_owed, is_light) {
+                (true, true) if !is_load => "requests of readers judged: each must be done",
+                _ if !is_load => "requests of readers under overload, or outside of a healthy majority",
                 (true, true) => "requests judged: each must be done",
                 (true, false) => "requests judged: under overload",
                 (false, _) => "requests not judged: no healthy majority has their machine",
             });
             if is_light && !is_served && !is_once {
-                let kind = if is_write { "write" } else { "read" };
+                let kind = KINDS[kind as usize];
                 self.blame(machine, &serving, || {
                     format!(
                         "n{} has not done a {kind} of {} within {}",
@@ -225,8 +247,8 @@ impl World<'_> {
                 });
             }
         }
-        // Under any load, both kinds go on.
-        for (kind, name) in ["read", "write"].into_iter().enumerate() {
+        // Under any load, all kinds go on.
+        for (kind, name) in KINDS.into_iter().enumerate() {
             for machine in 0..self.machines.len() {
                 let Some(at) =
                     self.availability.waiting[kind][machine].take_if(|at| *at + 2 * BOUND <= self.now)

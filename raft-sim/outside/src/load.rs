@@ -6,7 +6,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::choices::{Choices, Draw, Stream};
 use raft_sim_world::subject::{Reply, Request};
 
-use crate::availability::Asked;
+use crate::availability::{Asked, Kind};
 use crate::plan::{Plan, Requests, Surge};
 use crate::world::{Call, Event, World};
 use crate::{SECOND, machines_of, time_for};
@@ -143,7 +143,7 @@ impl World<'_> {
         let cost = cost(self.plan, length);
         self.availability.note_request(
             id,
-            Asked { at: self.now, machine, is_write, is_once: is_once && is_write },
+            Asked { at: self.now, machine, kind: Kind::of_load(is_write), is_once: is_once && is_write },
             cost,
         );
         self.request(machine, request);
@@ -172,7 +172,7 @@ impl World<'_> {
         };
         self.count(name);
         self.readers.note_end(self.now, id, reply);
-        self.judge_reply(id, is_write, reply);
+        self.judge_reply(id, Kind::of_load(is_write), reply);
     }
 
     /// The process of a machine has ended.

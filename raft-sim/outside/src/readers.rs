@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `freshness` | a read within a bound sees the last write that the bound covers |
 //! | `feed` | a page has exactly the commands that state machines were given between its indexes |
+//!
+//! The rule of progress judges these requests as it does all others. A page that [stalls](Readers::stalls) is no answer.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +15,9 @@ use raft_sim_world::kv::{Command, Key, Query, Response, Versioned};
 use raft_sim_world::subject::{Reply, Request};
 
 use crate::SECOND;
+use crate::availability::{Asked, BOUND, Kind};
 use crate::keys::encode;
+use crate::plan::MACHINES_MAX;
 use crate::world::World;
 
 /// The reply to [`Request::Feed`]: commands with their indexes, and the next index; or the first index that the machine has.
@@ -27,16 +31,20 @@ pub(crate) struct Readers {
     acknowledged: Vec<(u64, u64, u64)>,
     /// The value that was written at each index.
     applied: BTreeMap<u64, i64>,
-    /// By request, with its machine.
-    open: BTreeMap<u64, (usize, Reading)>,
+    /// By request, with the least version that a read must see, or the first index of a page.
+    open: BTreeMap<u64, (Asked, u64)>,
+    excuses: [Excuse; MACHINES_MAX],
     /// The next index of the feed.
     position: u64,
 }
 
-enum Reading {
-    /// It must see this version, or a later one.
-    Key(u64),
-    Feed(u64),
+/// Why a machine may lack commands.
+#[derive(Default)]
+struct Excuse {
+    /// Its generation, and the names of its snapshots.
+    seen: (u32, String),
+    /// The last command that was applied anywhere when these were first seen. They can't cover a later one.
+    through: u64,
 }
 
 fn written(response: &[u8]) -> Option<(u64, i64)> {
@@ -46,8 +54,16 @@ fn written(response: &[u8]) -> Option<(u64, i64)> {
 
 impl Readers {
     pub(crate) fn new(choices: &mut Choices) -> Readers {
-        let (writes, acknowledged, applied, open) = Default::default();
-        Readers { chance: choices.stream("readers", 0, 0), writes, acknowledged, applied, open, position: 1 }
+        let (writes, acknowledged, applied, open, excuses) = Default::default();
+        Readers {
+            chance: choices.stream("readers", 0, 0),
+            writes,
+            acknowledged,
+            applied,
+            open,
+            excuses,
+            position: 1,
+        }
     }
 
     pub(crate) fn note_write(&mut self, id: u64, key: u64) {
@@ -63,6 +79,16 @@ impl Readers {
     pub(crate) fn note_applied(&mut self, index: u64, response: &[u8]) {
         self.applied.extend(written(response).map(|(_, value)| (index, value)));
     }
+
+    /// The writes that were acknowledged more than `age` ago.
+    fn older_than(&self, now: u64, age: u64) -> &[(u64, u64, u64)] {
+        &self.acknowledged[..self.acknowledged.partition_point(|(time, ..)| time + age < now)]
+    }
+
+    /// Whether a feed stays where it is, before a write that each healthy machine has had the time to apply.
+    fn stalls(&self, now: u64, from: u64, next: u64) -> bool {
+        next <= from && self.older_than(now, BOUND).iter().any(|(.., version)| from <= *version)
+    }
 }
 
 impl World<'_> {
@@ -75,11 +101,9 @@ impl World<'_> {
             return;
         }
         let age = self.choices.pick(chance, &[None, Some(SECOND / 20), Some(SECOND / 2), Some(3 * SECOND)]);
-        let covered =
-            self.readers.acknowledged.partition_point(|(time, ..)| time + age.unwrap_or(0) < self.now);
-        if let Some(&(_, key, index)) = self.readers.acknowledged[..covered].last() {
-            let (id, bytes) = (self.clients.next_id(), encode(&Query::Get { key: Key(key as u32) }));
-            self.readers.open.insert(id, (at, Reading::Key(index)));
+        if let Some(&(_, key, index)) = self.readers.older_than(self.now, age.unwrap_or(0)).last() {
+            let id = self.begin_reading(at, if age.is_some() { Kind::Within } else { Kind::After }, index);
+            let bytes = encode(&Query::Get { key: Key(key as u32) });
             self.request(
                 at,
                 match age {
@@ -90,23 +114,34 @@ impl World<'_> {
         }
         let goes_back = self.choices.below(chance, 4) == 0;
         let from = if goes_back { 1 + self.choices.below(chance, newest) } else { self.readers.position };
-        let id = self.clients.next_id();
-        self.readers.open.insert(id, (at, Reading::Feed(from)));
+        let id = self.begin_reading(at, Kind::Page, from);
         self.request(at, Request::Feed { id, from });
+    }
+
+    /// Returns the id of the request. Readers count as no load, and so excuse nothing.
+    fn begin_reading(&mut self, machine: usize, kind: Kind, index: u64) -> u64 {
+        let (id, asked) = (self.clients.next_id(), Asked { at: self.now, machine, kind, is_once: false });
+        self.readers.open.insert(id, (asked, index));
+        self.availability.note_request(id, asked, 0);
+        id
     }
 
     /// Returns whether the reply is to a reader.
     pub(crate) fn end_reading(&mut self, id: u64, reply: &Reply) -> bool {
-        let Some((at, reading)) = self.readers.open.remove(&id) else { return false };
-        let (rule, judged) = match (reading, reply) {
-            (Reading::Key(least), Reply::Done(bytes)) => ("freshness", self.judge_key(least, bytes)),
-            (Reading::Key(_), Reply::Refused) => return true,
-            (Reading::Key(least), _) => ("freshness", Err(format!("does not know version {least}"))),
-            (Reading::Feed(from), Reply::Done(bytes)) => ("feed", self.judge_page(at, from, bytes)),
-            (Reading::Feed(from), _) => ("feed", Err(format!("can't read its log from index {from} on"))),
+        let Some((Asked { machine: at, kind, .. }, index)) = self.readers.open.remove(&id) else {
+            return false;
         };
-        if let Err(what) = judged {
-            self.fail(Breach::new(FailureKind::Invariant, rule, format!("n{} {what}", at + 1)));
+        let (rule, is_answer) = match (kind, reply) {
+            (Kind::Page, Reply::Done(bytes)) => ("feed", self.judge_page(at, index, bytes)),
+            (Kind::Page, _) => ("feed", Err(format!("can't read its log from index {index} on"))),
+            (_, Reply::Done(bytes)) => ("freshness", self.judge_key(index, bytes).map(|()| true)),
+            (_, Reply::Refused) => return true,
+            _ => ("freshness", Err(format!("does not know version {index}"))),
+        };
+        match is_answer {
+            Ok(true) => self.judge_reply(id, kind, reply),
+            Ok(false) => {}
+            Err(what) => self.fail(Breach::new(FailureKind::Invariant, rule, format!("n{} {what}", at + 1))),
         }
         true
     }
@@ -122,7 +157,18 @@ impl World<'_> {
         Ok(())
     }
 
-    fn judge_page(&mut self, at: usize, from: u64, bytes: &[u8]) -> Result<(), String> {
+    /// Returns whether the page is an answer.
+    fn judge_page(&mut self, at: usize, from: u64, bytes: &[u8]) -> Result<bool, String> {
+        let (machine, excuse) = (&self.machines[at], &mut self.readers.excuses[at]);
+        let seen =
+            (machine.generation, machine.disk.names().filter(|name| name.starts_with("snapshot-")).collect());
+        if excuse.seen != seen {
+            *excuse = Excuse {
+                seen,
+                through: self.readers.applied.last_key_value().map_or(0, |(index, _)| *index),
+            };
+        }
+        let (has_all, kept) = (excuse.seen == Default::default(), from.max(excuse.through + 1));
         let next = match postcard::from_bytes::<Page<'_>>(bytes).map_err(|_| "replies with no page")? {
             Ok((commands, next)) => {
                 self.count("pages of a feed: judged");
@@ -147,12 +193,12 @@ impl World<'_> {
             }
             Err(first) => {
                 self.count("pages of a feed: gone");
-                let machine = &self.machines[at];
-                let has_all = machine.generation == 0
-                    && !machine.disk.names().any(|name| name.starts_with("snapshot-"));
-                if first <= from || has_all {
+                if first <= from
+                    || has_all
+                    || self.readers.applied.range(kept..first.max(kept)).next().is_some()
+                {
                     return Err(format!(
-                        "has the commands from index {from} on, and says that they begin at {first}"
+                        "is asked for the commands from index {from} on, and without a reason says that they begin at {first}"
                     ));
                 }
                 first
@@ -161,6 +207,6 @@ impl World<'_> {
         if from == self.readers.position {
             self.readers.position = next;
         }
-        Ok(())
+        Ok(!self.readers.stalls(self.now, from, next))
     }
 }

@@ -457,6 +457,57 @@ fn the_rules_of_readers_and_of_the_succession_fire_only_with_a_flaw() {
 }
 
 #[test]
+#[allow(clippy::wildcard_enum_match_arm, reason = "each flaw is of one kind of request")]
+fn readers_must_be_served_and_make_up_for_no_other_client() {
+    let light = Plan { seconds: 25, has_readers: true, ..plain() };
+    let (mut heavy, mut with_snapshot) = (light.clone(), light.clone());
+    (heavy.hardware.command_us, heavy.load.steady.per_second) = (9_000, 100);
+    with_snapshot.load.past = 10;
+    for plan in [&light, &heavy, &with_snapshot] {
+        assert_eq!(failure(&run_node(plan)), "");
+    }
+    let cases: [(&str, &Plan, Flaw); 7] = [
+        ("n2 has not done a read within an age", &light, |io, request| match request {
+            Request::ReadWithin { id, .. } if io.id() == 2 => reply(io, id, Reply::Refused),
+            other => Some(other),
+        }),
+        ("n2 has not done a step of a feed", &light, |io, request| match request {
+            Request::Feed { id, from } if io.id() == 2 => page(io, id, Ok(from)),
+            other => Some(other),
+        }),
+        ("no read after a write was done", &heavy, |_, request| {
+            Some(request).filter(|it| !matches!(it, Request::ReadAfter { .. }))
+        }),
+        ("no step of a feed was done", &heavy, |_, request| {
+            Some(request).filter(|it| !matches!(it, Request::Feed { .. }))
+        }),
+        ("no read was done", &heavy, |_, request| {
+            Some(request).filter(|it| !matches!(it, Request::Query { .. }))
+        }),
+        ("does not know version", &light, |_, request| match request {
+            Request::ReadAfter { id, bytes, index } => {
+                Some(Request::ReadAfter { id, bytes, index: index + 99 })
+            }
+            other => Some(other),
+        }),
+        ("without a reason", &with_snapshot, |io, request| match request {
+            Request::Feed { id, from } if time(io) > 15 * SECOND => page(io, id, Err(from + 1)),
+            other => Some(other),
+        }),
+    ];
+    for (words, plan, flaw) in cases {
+        let found = failure(&run(plan, &flawed(flaw, |_, _| None), 0..0));
+        assert!(found.contains(words), "{words}: {found}");
+    }
+}
+
+/// Replies with no commands and the next index, or with the first index that is not gone.
+fn page(io: &mut Io<'_>, id: u64, index: Result<u64, u64>) -> Option<Request> {
+    let bytes = postcard::to_allocvec(&index.map(|next| (0_u8, next))).expect("numbers have an encoding");
+    reply(io, id, Reply::Done(bytes))
+}
+
+#[test]
 fn an_election_beside_forged_signs_is_blamed_and_a_handover_is_not() {
     let plan = Plan { seconds: 8, signs: Signs::Forged, ..plain() };
     let deaf = flawed(|_, request| Some(request), |now, _| (now / SECOND == 4).then_some(u64::MAX));
