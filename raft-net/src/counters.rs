@@ -17,11 +17,14 @@ pub use self::labels::label_all_clusters;
 use crate::disk::BatchReport;
 use crate::status::{NodeStatus, ScrubFigures};
 
+/// Their series begin at 0. A rate would miss the first requests of one that begins with them.
+const OUTCOMES: [&str; 8] = ["done", "opened", "closed", "answered", "lost", "unknown", "refused", "expired"];
+
 /// The handles of the metrics, stored so that each is looked up only once.
 pub(crate) struct Counters {
     labels: Labels,
     proposal_seconds: Histogram,
-    snapshots_written: Counter,
+    snapshots_written: Total,
     snapshot_bytes_sent: Counter,
     term: Gauge,
     commit: Gauge,
@@ -29,23 +32,40 @@ pub(crate) struct Counters {
     is_leader: Gauge,
     safety_broken: Gauge,
     disk_low: Gauge,
-    elections: Counter,
-    batches: Counter,
-    syncs: Counter,
-    bytes: Counter,
-    entries: Counter,
-    scrubbed_bytes: Counter,
-    damaged_files: Counter,
+    elections: Total,
+    batches: Total,
+    syncs: Total,
+    bytes: Total,
+    entries: Total,
+    scrubbed_bytes: Total,
+    damaged_files: Total,
     batch_seconds: Histogram,
     sync_seconds: Histogram,
-    datagrams_in: Counter,
-    datagrams_out: Counter,
-    datagrams_unsent: Counter,
-    receive_errors: Counter,
+    datagrams_in: Total,
+    datagrams_out: Total,
+    datagrams_unsent: Total,
+    receive_errors: Total,
     outcomes: BTreeMap<&'static str, Counter>,
-    dropped: BTreeMap<&'static str, Counter>,
-    violations: BTreeMap<&'static str, Counter>,
+    dropped: BTreeMap<&'static str, Total>,
+    violations: BTreeMap<&'static str, Total>,
     links: BTreeMap<NodeId, LinkCounters>,
+}
+
+/// A counter for a figure that begins at 0 with each start. The series goes on where an earlier start in this process has left it.
+struct Total {
+    counter: Counter,
+    counted: u64,
+}
+
+impl Total {
+    fn new(counter: Counter) -> Total {
+        Total { counter, counted: 0 }
+    }
+
+    fn set(&mut self, figure: u64) {
+        self.counter.increment(figure.saturating_sub(self.counted));
+        self.counted = self.counted.max(figure);
+    }
 }
 
 /// Those of the thread of the state machine.
@@ -114,9 +134,9 @@ impl Counters {
     pub(crate) fn new(cluster: ClusterId, id: NodeId) -> Counters {
         descriptions::describe();
         let labels = Labels::new(cluster, id);
-        Counters {
+        let mut counters = Counters {
             proposal_seconds: histogram!("raft_proposal_seconds", labels.common()),
-            snapshots_written: counter!("raft_snapshots_written_total", labels.common()),
+            snapshots_written: Total::new(counter!("raft_snapshots_written_total", labels.common())),
             snapshot_bytes_sent: counter!("raft_snapshot_sent_bytes_total", labels.common()),
             term: gauge!("raft_term", labels.common()),
             commit: gauge!("raft_commit_index", labels.common()),
@@ -124,25 +144,29 @@ impl Counters {
             is_leader: gauge!("raft_is_leader", labels.common()),
             safety_broken: gauge!("raft_safety_broken", labels.common()),
             disk_low: gauge!("raft_disk_low", labels.common()),
-            elections: counter!("raft_elections_total", labels.common()),
-            batches: counter!("raft_disk_batches_total", labels.common()),
-            syncs: counter!("raft_disk_syncs_total", labels.common()),
-            bytes: counter!("raft_disk_bytes_total", labels.common()),
-            entries: counter!("raft_disk_entries_total", labels.common()),
-            scrubbed_bytes: counter!("raft_disk_scrubbed_bytes_total", labels.common()),
-            damaged_files: counter!("raft_disk_damaged_files_total", labels.common()),
+            elections: Total::new(counter!("raft_elections_total", labels.common())),
+            batches: Total::new(counter!("raft_disk_batches_total", labels.common())),
+            syncs: Total::new(counter!("raft_disk_syncs_total", labels.common())),
+            bytes: Total::new(counter!("raft_disk_bytes_total", labels.common())),
+            entries: Total::new(counter!("raft_disk_entries_total", labels.common())),
+            scrubbed_bytes: Total::new(counter!("raft_disk_scrubbed_bytes_total", labels.common())),
+            damaged_files: Total::new(counter!("raft_disk_damaged_files_total", labels.common())),
             batch_seconds: histogram!("raft_disk_batch_seconds", labels.common()),
             sync_seconds: histogram!("raft_disk_sync_seconds", labels.common()),
-            datagrams_in: counter!("raft_datagrams_in_total", labels.common()),
-            datagrams_out: counter!("raft_datagrams_out_total", labels.common()),
-            datagrams_unsent: counter!("raft_datagrams_unsent_total", labels.common()),
-            receive_errors: counter!("raft_receive_errors_total", labels.common()),
+            datagrams_in: Total::new(counter!("raft_datagrams_in_total", labels.common())),
+            datagrams_out: Total::new(counter!("raft_datagrams_out_total", labels.common())),
+            datagrams_unsent: Total::new(counter!("raft_datagrams_unsent_total", labels.common())),
+            receive_errors: Total::new(counter!("raft_receive_errors_total", labels.common())),
             outcomes: BTreeMap::new(),
             dropped: BTreeMap::new(),
             violations: BTreeMap::new(),
             links: BTreeMap::new(),
             labels,
+        };
+        for outcome in OUTCOMES {
+            counters.of_outcome(outcome).increment(0);
         }
+        counters
     }
 
     pub(crate) fn of_state(&self) -> StateCounters {
@@ -164,9 +188,13 @@ impl Counters {
 
     /// A request ended.
     pub(crate) fn outcome(&mut self, outcome: &'static str) {
+        self.of_outcome(outcome).increment(1);
+    }
+
+    fn of_outcome(&mut self, outcome: &'static str) -> &Counter {
         let counter = self.outcomes.entry(outcome);
         let labels = || self.labels.with("outcome", outcome);
-        counter.or_insert_with(|| counter!("raft_requests_total", labels())).increment(1);
+        counter.or_insert_with(|| counter!("raft_requests_total", labels()))
     }
 
     /// A batch is durable.
@@ -176,24 +204,29 @@ impl Counters {
     }
 
     /// A piece of a file was checked.
-    pub(crate) fn scrubbed(&self, figures: ScrubFigures) {
-        self.scrubbed_bytes.absolute(figures.bytes);
-        self.damaged_files.absolute(figures.damaged_files);
+    pub(crate) fn scrubbed(&mut self, figures: ScrubFigures) {
+        self.scrubbed_bytes.set(figures.bytes);
+        self.damaged_files.set(figures.damaged_files);
     }
 
     /// Sets how many datagrams and messages were dropped for a reason.
     pub(crate) fn dropped(&mut self, reason: &'static str, total: u64) {
         let labels = || self.labels.with("reason", reason);
-        let counter = self.dropped.entry(reason).or_insert_with(|| counter!("raft_dropped_total", labels()));
-        counter.absolute(total);
+        let counter = self
+            .dropped
+            .entry(reason)
+            .or_insert_with(|| Total::new(counter!("raft_dropped_total", labels())));
+        counter.set(total);
     }
 
     /// Sets how many violations of a kind there were.
     pub(crate) fn violations(&mut self, kind: &'static str, total: u64) {
         let labels = || self.labels.with("kind", kind);
-        let counter =
-            self.violations.entry(kind).or_insert_with(|| counter!("raft_violations_total", labels()));
-        counter.absolute(total);
+        let counter = self
+            .violations
+            .entry(kind)
+            .or_insert_with(|| Total::new(counter!("raft_violations_total", labels())));
+        counter.set(total);
     }
 
     /// Sets the figures of all links. Of two members with one number, the later one counts. A former peer has zeros.
@@ -208,7 +241,7 @@ impl Counters {
     }
 
     /// Copies the figures of a status to the metrics.
-    pub(crate) fn publish(&self, status: &NodeStatus) {
+    pub(crate) fn publish(&mut self, status: &NodeStatus) {
         self.term.set(status.raft.term.0 as f64);
         self.commit.set(status.raft.commit.0 as f64);
         self.applied.set(status.raft.applied.0 as f64);
@@ -221,20 +254,21 @@ impl Counters {
                 .progress
                 .iter()
                 .filter(|peer| peer.member.id == *id)
-                .map(|peer| peer.matched)
+                // Until a peer has acknowledged something in this term, the leader has only a guess.
+                .map(|peer| if peer.matched.0 == 0 { peer.next.previous() } else { peer.matched })
                 .min();
             link.lag
                 .set(matched.map_or(0, |matched| status.raft.last.index.0.saturating_sub(matched.0)) as f64);
         }
-        self.snapshots_written.absolute(status.disk.snapshots);
-        self.elections.absolute(status.elections);
-        self.batches.absolute(status.disk.batches);
-        self.syncs.absolute(status.disk.syncs);
-        self.bytes.absolute(status.disk.bytes);
-        self.entries.absolute(status.disk.entries);
-        self.datagrams_in.absolute(status.network.datagrams_in);
-        self.datagrams_out.absolute(status.network.datagrams_out);
-        self.datagrams_unsent.absolute(status.network.datagrams_unsent);
-        self.receive_errors.absolute(status.network.receive_errors);
+        self.snapshots_written.set(status.disk.snapshots);
+        self.elections.set(status.elections);
+        self.batches.set(status.disk.batches);
+        self.syncs.set(status.disk.syncs);
+        self.bytes.set(status.disk.bytes);
+        self.entries.set(status.disk.entries);
+        self.datagrams_in.set(status.network.datagrams_in);
+        self.datagrams_out.set(status.network.datagrams_out);
+        self.datagrams_unsent.set(status.network.datagrams_unsent);
+        self.receive_errors.set(status.network.receive_errors);
     }
 }

@@ -40,7 +40,7 @@ const DESCRIPTIONS: &[(Kind, &str, &str)] = &[
     (
         Kind::Gauge,
         "raft_follower_lag_entries",
-        "Entries of this leader that the peer has not acknowledged; 0 at other nodes.",
+        "Entries of this leader that the peer has not acknowledged; 0 at other nodes. For a peer that has never answered this leader, only those that came since it was first asked.",
     ),
     (Kind::Gauge, "raft_sessions", "Open sessions of clients."),
     (

@@ -55,3 +55,41 @@ async fn the_lag_of_a_follower_and_its_copy_show() {
     .await;
     assert!(most("raft_snapshot_sent_bytes_total") > 5_000);
 }
+
+#[tokio::test]
+async fn counters_begin_at_zero_and_go_on_after_a_restart() {
+    let recorder = PrometheusBuilder::new().build_recorder();
+    let _installed = metrics::set_default_local_recorder(&recorder);
+    let mut cluster = Cluster::initialised(1);
+    for round in 1..=2 {
+        cluster.start(NodeId(1)).await;
+        assert!(values(&recorder.handle(), "raft_requests_total").len() >= 8);
+        let client = cluster.nodes[&NodeId(1)].client();
+        for _ in 0..10 {
+            client.propose(String::new()).await.unwrap();
+        }
+        cluster.stop_all().await;
+        assert!(values(&recorder.handle(), "raft_disk_entries_total").iter().sum::<u64>() >= 10 * round);
+    }
+}
+
+#[tokio::test]
+async fn a_leader_that_has_stopped_lags_by_what_came_after_it_and_has_no_link() {
+    let recorder = PrometheusBuilder::new().build_recorder();
+    let _installed = metrics::set_default_local_recorder(&recorder);
+    let most = |name| values(&recorder.handle(), name).pop().unwrap();
+    let mut cluster = Cluster::started(3).await;
+    for commands in [40, 5] {
+        let leader = cluster.settled().await;
+        let client = cluster.nodes[&leader].client();
+        for _ in 0..commands {
+            client.propose(String::new()).await.unwrap();
+        }
+        if cluster.nodes.len() == 3 {
+            cluster.nodes.remove(&leader).unwrap().shutdown().await;
+        }
+    }
+    until("the lag shows", async || (1..40).contains(&most("raft_follower_lag_entries"))).await;
+    cluster.stop_all().await;
+    until("no link is up", async || most("raft_link_up") == 0).await;
+}

@@ -74,6 +74,7 @@ impl Engine {
 /// After a panic, or with its runtime, an engine ends without a last status.
 impl Drop for Engine {
     fn drop(&mut self) {
+        self.counters.links(&mut std::iter::empty());
         self.status.send_modify(|status| {
             status.stopped.get_or_insert(StopReason::Broken);
             end_office(status);

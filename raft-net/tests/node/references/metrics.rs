@@ -15,7 +15,7 @@ and has a [dashboard](../raft-net/kv/deploy/grafana.json).
 | label | is on |
 |---|---|
 | `node` | all |
-| `cluster` | all, except for the first of the clusters that run in a process. After `raft_net::label_all_clusters()`, that one has it too |
+| `cluster` | all, except for the first of the clusters that run in a process. While that has no node there, a new cluster takes its place. After `raft_net::label_all_clusters()`, that one has it too |
 | `peer` | those that speak of a peer |
 | `outcome`, `reason`, `kind` | those that count by it |
 
