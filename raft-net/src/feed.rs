@@ -21,8 +21,9 @@ const READS_MAX: u32 = 3;
 /// The applied commands in the order of the log, each once: a command that a client has repeated does not come again. All members give
 /// the same commands with the same indexes, so a reader can go on at another one, from its [`position`](Feed::position).
 ///
-/// The reader sets the pace. A feed holds one page of about 256 KiB, and reads the next from the log when that is used up. It neither slows
-/// the cluster nor keeps the log from being cut: a reader that falls behind a snapshot gets [`FeedError::Gone`].
+/// The reader sets the pace. A feed holds one page, and reads the next from the log when that is used up: about 256 KiB, and from the disk
+/// the rest of that write too. No command waits for it, and it does not keep the log from being cut:
+/// a reader that falls behind a snapshot gets [`FeedError::Gone`].
 ///
 /// A feed is a handle of its node, and keeps it running.
 ///
@@ -61,6 +62,8 @@ pub enum FeedError {
     },
     /// The node has stopped.
     Stopped,
+    /// The node was removed from the cluster, and the feed has given all that it has applied.
+    Removed,
 }
 
 impl fmt::Display for FeedError {
@@ -74,6 +77,7 @@ impl fmt::Display for FeedError {
             FeedError::Unreadable { index, what } => {
                 write!(f, "the log can't be read from index {} on: {what}; go on at another member", index.0)
             }
+            FeedError::Removed => f.write_str("the node was removed from the cluster; go on at a member"),
             FeedError::Stopped => f.write_str("the node has stopped; go on at another member"),
         }
     }
@@ -137,6 +141,7 @@ impl Pages {
                 match self.ask().await.ok_or(FeedError::Stopped)? {
                     Ok(page) => (self.page, reads) = (page, 1),
                     Err(Unfed::Gone(first)) => return Err(FeedError::Gone { first }),
+                    Err(Unfed::Removed) => return Err(FeedError::Removed),
                     Err(Unfed::Unread) if reads < READS_MAX => reads += 1,
                     Err(Unfed::Unread) => {
                         let what = String::from("a file is damaged or missing");

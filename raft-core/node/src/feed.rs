@@ -13,9 +13,11 @@ use raft_core::replica::erased::Erased;
 use raft_core::replica::{LoadJob, Replica, Worked};
 use raft_core::{Entry, Index, Loaded, Payload};
 
-/// A page covers at most so many entries. It ends with the entry that reaches so many bytes.
+/// A page from memory covers at most so many entries. It ends with the entry that reaches so many bytes.
 const PAGE_ENTRIES: u64 = 1_024;
 const PAGE_BYTES: u64 = 256 << 10;
+/// A page from the disk goes on to the end of its batch, within so many entries: a batch can only be read whole.
+const LOADED_ENTRIES: u64 = 1 << 16;
 
 /// All commands that were applied between two indexes.
 #[derive(Debug)]
@@ -33,6 +35,8 @@ pub enum Unfed {
     Gone(Index),
     /// A file is damaged, or was replaced after the job was made.
     Unread,
+    /// This node is no member any more, and has no further command.
+    Removed,
 }
 
 /// The way to a page.
@@ -56,7 +60,7 @@ impl FeedJob {
     pub fn run(&self, read: &mut ReadBytes<'_>) -> Result<Page, Unfed> {
         let outcome = self.load.run(read);
         let Loaded::Entries(entries) = outcome.loaded() else { return Err(Unfed::Unread) };
-        self.skipped.page(self.from, &mut entries.iter())
+        self.skipped.page(self.from, &mut entries.iter(), u64::MAX)
     }
 }
 
@@ -89,9 +93,10 @@ impl Skipped {
         if from < log_start {
             return Some(Fed::Now(Err(Unfed::Gone(log_start.max(self.known_from)))));
         }
-        let count = replica.applied().0.checked_sub(from.0)?.min(PAGE_ENTRIES - 1) + 1;
+        let count = replica.applied().0.checked_sub(from.0)?.min(LOADED_ENTRIES - 1) + 1;
         if raft.entries(from).next().is_some_and(|first| first.index == from) {
-            return Some(Fed::Now(self.page(from, &mut raft.entries(from).take(count as usize))));
+            let mut entries = raft.entries(from).take(count.min(PAGE_ENTRIES) as usize);
+            return Some(Fed::Now(self.page(from, &mut entries, PAGE_BYTES)));
         }
         let end = Index(from.0 + count);
         let indexes = self.indexes.range(self.count_before(from)..self.count_before(end)).copied().collect();
@@ -103,9 +108,14 @@ impl Skipped {
         self.indexes.partition_point(|skipped| *skipped < index)
     }
 
-    fn page(&self, from: Index, entries: &mut dyn Iterator<Item = &Entry>) -> Result<Page, Unfed> {
+    fn page(
+        &self,
+        from: Index,
+        entries: &mut dyn Iterator<Item = &Entry>,
+        enough: u64,
+    ) -> Result<Page, Unfed> {
         let (mut page, mut bytes) = (Page { commands: VecDeque::new(), next: from }, 0);
-        while let Some(entry) = entries.next().filter(|_| bytes < PAGE_BYTES) {
+        while let Some(entry) = entries.next().filter(|_| bytes < enough) {
             match self.command_of(entry) {
                 Ok(command) => page.commands.extend(command.map(|command| (entry.index, command))),
                 Err(unfed) if page.next == from => return Err(unfed),

@@ -33,7 +33,7 @@ use crate::action::{Action, Call, Notice, outcome_name};
 use crate::clients::Clients;
 use crate::config::{Config, patience};
 use crate::contact::{Peer, Record};
-use crate::feed::{Fed, Skipped};
+use crate::feed::{Fed, Skipped, Unfed};
 use crate::peers::Peers;
 use crate::room::{Room, Space};
 use crate::watchdog::Watchdog;
@@ -244,7 +244,9 @@ impl Node {
     /// The applied commands from an index on. None while that entry is not applied.
     #[must_use]
     pub fn feed(&self, from: Index) -> Option<Fed> {
-        self.skipped.feed(&self.replica, from)
+        self.skipped
+            .feed(&self.replica, from)
+            .or_else(|| self.is_removed.then_some(Fed::Now(Err(Unfed::Removed))))
     }
 
     /// The batch under way is synced.

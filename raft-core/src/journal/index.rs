@@ -85,6 +85,8 @@ impl LogIndex {
 pub struct LoadPlan {
     pub(super) wanted: Wanted,
     pub(super) source: LoadSource,
+    /// The batch that reaches the limit of bytes is taken to its end, so that the next plan need not read it again.
+    pub(crate) ends_with_batch: bool,
 }
 
 /// Where the data is.
@@ -133,6 +135,8 @@ impl LoadPlan {
         read: &mut ReadBytes<'_>,
     ) -> Loaded {
         let mut found = Search::new(&self.wanted);
+        let enough =
+            if self.ends_with_batch { core::mem::replace(&mut found.bytes_max, u64::MAX) } else { u64::MAX };
         let mut ahead = ReadAhead::new(read);
         let (mut offset, mut batch) = (start.offset, start.batch);
         // Damage after the last batch of a segment is harmless. That shows if the next segment begins with the batch that is due.
@@ -156,7 +160,7 @@ impl LoadPlan {
                         return Loaded::Damaged;
                     }
                 }
-                if found.is_enough {
+                if found.is_enough || found.bytes > enough {
                     return Loaded::Entries(found.entries);
                 }
             }

@@ -329,7 +329,7 @@ impl Journal {
                 None => LoadSource::Gone,
             },
         };
-        LoadPlan { wanted: request.wanted.clone(), source }
+        LoadPlan { wanted: request.wanted.clone(), source, ends_with_batch: false }
     }
 
     fn find_entries(&self, from: Index) -> LoadSource {

@@ -118,12 +118,15 @@ impl AnyMachine {
 }
 
 impl Replica<Erased> {
-    /// A job that reads applied entries of the log back, from an index on. The replica does not want its result.
+    /// A job that reads applied entries of the log back, from an index on, to the end of the batch that exceeds so many bytes. The
+    /// replica does not want its result.
     #[inline]
     #[must_use]
     pub fn read_back(&self, from: Index, through: Index, bytes_max: u64) -> LoadJob {
         let request = self.raft.request_entries(from, through, bytes_max);
-        LoadJob { plan: self.journal.plan_load(&request), request }
+        let mut plan = self.journal.plan_load(&request);
+        plan.ends_with_batch = true;
+        LoadJob { plan, request }
     }
 }
 

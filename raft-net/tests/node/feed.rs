@@ -76,3 +76,30 @@ async fn a_reader_behind_the_log_is_told_so_and_goes_on_from_the_state() {
     client.propose("new".into()).await.unwrap();
     assert_eq!(next(&mut node.feed(status.raft.applied.next())).await.unwrap(), "new");
 }
+
+#[tokio::test]
+async fn a_feed_at_a_removed_member_ends() {
+    let cluster = Cluster::started(3).await;
+    let leader = cluster.settled().await;
+    let leaving = cluster.followers(leader)[0];
+    cluster.nodes[&leaving].client().propose("last".into()).await.unwrap();
+    cluster.nodes[&leader].remove_member(leaving).await.unwrap();
+    let mut feed = cluster.nodes[&leaving].feed(Index(1));
+    assert_eq!([next(&mut feed).await, next(&mut feed).await], [Ok("last".into()), Err(FeedError::Removed)]);
+}
+
+#[tokio::test]
+async fn a_long_write_is_read_once() {
+    let mut cluster = Cluster::started_with(1, |config| config.replica.raft.cache_bytes_max = 0).await;
+    let node = &cluster.nodes[&cluster.settled().await];
+    // On this one thread, the node gets all of them in one round.
+    let propose = || node.propose("x".repeat(200_000));
+    let ended = tokio::try_join!(propose(), propose(), propose(), propose());
+    assert_eq!(ended.map(|(a, b, c, d)| a + b + c + d), Ok(10));
+    let mut feed = node.feed(Index(1));
+    next(&mut feed).await.unwrap();
+    cluster.stop_all().await;
+    for _ in 0..3 {
+        assert_eq!(next(&mut feed).await.unwrap().len(), 200_000);
+    }
+}

@@ -35,7 +35,7 @@ pub(super) struct Reads {
     fresh_at: Option<Instant>,
     /// Those that have become linearizable, and when they began.
     open: BTreeMap<Call, (Instant, Bound)>,
-    /// The one of them that only renews `fresh_at`, so that steady readers never wait.
+    /// The one of them that only renews `fresh_at`, so that steady readers need not wait.
     renewal: Option<Call>,
 }
 

@@ -36,7 +36,7 @@ impl WholeNode<'_> {
             }
         });
         let page: Page<'_> = match &fed {
-            None => Ok((Vec::new(), from)),
+            None | Some(Err(Unfed::Removed)) => Ok((Vec::new(), from)),
             Some(Ok(page)) => {
                 let commands = page
                     .commands
