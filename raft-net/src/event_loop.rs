@@ -12,6 +12,7 @@
 mod advising;
 mod applying;
 mod engine;
+mod feeds;
 mod network;
 mod receiving;
 mod request;

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use self::publishing::end_office;
 use super::advising::Advising;
 use super::applying::{Stale, StaleAsker};
+use super::feeds::Feeds;
 use super::network::Network;
 use super::receiving::Receiving;
 use super::request::{Caller, Waiter};
@@ -29,7 +30,7 @@ use crate::config::DiskConfig;
 use crate::contact::{Contact, peers_of};
 use crate::counters::Counters;
 use crate::disk::scrubbing::ScrubReport;
-use crate::disk::{Activity, Answer, BatchReport, Disk, JobDone, Jobs, PageReply};
+use crate::disk::{Activity, Answer, BatchReport, Disk, JobDone, Jobs};
 use crate::error::{ChangeError, StopReason};
 use crate::recording::Recording;
 use crate::status::{DiskFigures, NetworkFigures, NodeStatus, ScrubFigures};
@@ -67,8 +68,7 @@ pub(super) struct Engine {
     contacts: watch::Sender<BTreeMap<Member, Contact>>,
     waiters: BTreeMap<Ticket, Waiter>,
     callers: BTreeMap<Call, Caller>,
-    /// The feeds that wait for an entry.
-    feeds: Vec<(Index, PageReply)>,
+    feeds: Feeds,
     votes: Votes,
     elections: u64,
     leader: Option<Member>,
@@ -126,7 +126,7 @@ impl Engine {
             contacts,
             waiters: BTreeMap::new(),
             callers: BTreeMap::new(),
-            feeds: Vec::new(),
+            feeds: Feeds::default(),
             votes: Votes::default(),
             elections: 0,
             leader: None,
@@ -385,7 +385,7 @@ impl Engine {
     pub(super) fn fail_waiters(&mut self) {
         self.status.send_modify(end_office);
         self.waiters.clear();
-        self.feeds.clear();
+        self.feeds = Feeds::default();
         self.node.stop().collect::<Vec<_>>().into_iter().for_each(|end| self.end_call(end));
         self.callers.clear();
     }

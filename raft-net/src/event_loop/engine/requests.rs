@@ -63,7 +63,7 @@ impl Engine {
                     Read::Called(call) => _ = self.callers.insert(call, Caller::Query(reply)),
                 }
             }
-            Request::Feed { from, reply } => self.feeds.push((from, reply)),
+            Request::Feed { from, reply } => self.feeds.push(from, reply),
             Request::CloseClients(clients) => {
                 clients.into_iter().for_each(|client| self.node.close_client(now, client))
             }
@@ -125,13 +125,10 @@ impl Engine {
 
     /// Gives each feed its page, if there is one now.
     pub(super) fn serve_feeds(&mut self, jobs: &Jobs) {
-        for (from, reply) in
-            std::mem::take(&mut self.feeds).into_iter().filter(|(_, reply)| !reply.is_closed())
-        {
-            match self.node.feed(from) {
-                Some(Fed::Now(page)) => _ = reply.send(page),
-                Some(Fed::Load(job)) => jobs.feed(*job, reply),
-                None => self.feeds.push((from, reply)),
+        while let Some((fed, reply)) = self.feeds.pop(|from| self.node.feed(from)) {
+            match fed {
+                Fed::Now(page) => _ = reply.send(page),
+                Fed::Load(job) => jobs.feed(*job, reply),
             }
         }
     }
