@@ -82,7 +82,9 @@ async fn main() -> ExitCode {
             serve_slices(load).await;
         }
     } else {
-        println!("load       answered  failed  new terms       ms  commands/s  CPU ns/command");
+        println!(
+            "load       answered  failed  new terms       ms  commands/s  CPU ns/command  commands/batch"
+        );
         for load in loads {
             measure(load).await;
         }
@@ -170,21 +172,23 @@ async fn measure(load: &Load) {
     let &Load { name, clients, commands_each, apply_ms } = load;
     let cluster = Cluster { election_timeout: None, ..Cluster::initialised(3) };
     let (nodes, leader) = found(&cluster).await;
-    let (status, cpu_before) = (leader.fresh_status().await.raft, cpu_ns());
+    let (status, cpu_before) = (leader.fresh_status().await, cpu_ns());
     let ((answered, took), commands) = (run(&leader, load).await, clients * commands_each);
     let cpu = cpu_ns().zip(cpu_before).map(|(after, before)| (after - before) / commands);
+    let batches = leader.fresh_status().await.disk.batches - status.disk.batches;
 
     if apply_ms > 0 {
         // An election may begin only when the state machines return.
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
-    let terms = nodes.iter().map(|node| node.status().raft.term.0).max().unwrap() - status.term.0;
+    let terms = nodes.iter().map(|node| node.status().raft.term.0).max().unwrap() - status.raft.term.0;
     println!(
-        "{name:<9} {answered:>9} {:>7} {terms:>10} {:>8} {:>11} {:>15}",
+        "{name:<9} {answered:>9} {:>7} {terms:>10} {:>8} {:>11} {:>15} {:>15}",
         commands - answered,
         took.as_millis(),
         u128::from(answered) * 1_000_000 / took.as_micros(),
         cpu.map_or(String::from("-"), |cpu| cpu.to_string()),
+        commands / batches.max(1),
     );
     for node in &nodes {
         node.shutdown().await;

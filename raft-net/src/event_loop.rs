@@ -13,6 +13,7 @@ mod advising;
 mod applying;
 mod engine;
 mod feeds;
+mod gathering;
 mod network;
 mod receiving;
 mod request;
@@ -24,7 +25,7 @@ use std::future::poll_fn;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use raft_core::compat::Translate;
 use raft_core::journal::{Journal, RecoveryReport};
@@ -50,10 +51,11 @@ use crate::transport::{Endpoint, Inbox, Opening};
 use applying::{Applying, State};
 pub(crate) use applying::{Stale, StaleAsker};
 use engine::{Engine, Parts};
+use gathering::Gathering;
 use network::Network;
 pub(crate) use request::{Proposal, Request};
 
-/// The most requests that are handled before their actions are performed.
+/// The most requests that are taken at once.
 const EVENTS_MAX: usize = 256;
 
 /// The pause after an error of the transport. A lasting error must not spin a core.
@@ -293,7 +295,7 @@ impl EventLoop {
 
     /// Runs rounds until the node stops. Returns the reason.
     async fn serve(&mut self) -> StopReason {
-        let mut alarm = Alarm::new();
+        let (mut alarm, mut gathering) = (Alarm::new(), Gathering::default());
         let (mut shutting_down, mut has_left) = (false, false);
         loop {
             self.engine.drain(&self.disk, &self.jobs, &mut self.held);
@@ -324,6 +326,7 @@ impl EventLoop {
             }
             self.engine.flush();
             self.applying.end_round();
+            gathering.end_round(self.engine.open_requests());
             alarm.ring_by(self.engine.next_wake());
 
             tokio::select! {
@@ -355,6 +358,13 @@ impl EventLoop {
             }
             // The other sources of events get their turn in the same round.
             shutting_down = self.take_waiting(shutting_down);
+            let mut began = None;
+            gathering.gather(self.engine.open_requests(), || {
+                let began = began.get_or_insert_with(Instant::now);
+                std::thread::yield_now();
+                shutting_down = self.take_waiting(shutting_down);
+                (self.engine.open_requests(), began.elapsed())
+            });
             self.engine.handle_time();
             if has_left {
                 self.engine.seal();

@@ -365,6 +365,11 @@ impl Engine {
         self.clock.when(self.node.next_tick().min(publish))
     }
 
+    /// How many requests wait for their outcomes.
+    pub(super) fn open_requests(&self) -> usize {
+        self.waiters.len() + self.callers.len()
+    }
+
     /// Why the node stops. None while it runs.
     pub(super) fn reason(&self) -> Option<StopReason> {
         self.stopped.clone()

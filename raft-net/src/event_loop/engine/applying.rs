@@ -13,7 +13,7 @@ const WAITING_MAX: u64 = 1_024;
 impl Engine {
     /// What the thread of the state machine needs to be told, if anything. All actions were polled.
     pub(in crate::event_loop) fn poll_work(&mut self, is_quick: bool) -> Option<Turn> {
-        let is_urgent = is_quick || !self.waiters.is_empty() || !self.callers.is_empty() || self.is_behind();
+        let is_urgent = is_quick || self.open_requests() > 0 || self.is_behind();
         let work = self.node.replica_mut().poll_work();
         (work.is_some() || is_urgent).then_some(Turn { work, is_urgent })
     }
