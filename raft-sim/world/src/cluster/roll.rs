@@ -103,23 +103,30 @@ fn named(configuration: &Configuration, members: &[Member]) -> u16 {
 impl Scene<'_> {
     /// Whether every configuration that may still decide something elects a leader, if the nodes vote in this way.
     pub(crate) fn can_elect_with(&self, vote: impl Fn(usize) -> VoteDecision) -> bool {
-        let vote_of = |member: Member| {
+        let mut deciding = self.cluster.roll.live().chain(self.cluster.changes.wanted());
+        deciding.all(|configuration| self.elects(configuration, &vote))
+    }
+
+    fn elects(&self, configuration: &Configuration, vote: &dyn Fn(usize) -> VoteDecision) -> bool {
+        elects_with(configuration, |member| {
             // Nobody has the disk of an earlier incarnation.
             let node = self.cluster.members.iter().position(|present| *present == member);
-            node.map_or(VoteDecision::Refused, &vote)
-        };
-        self.cluster
-            .roll
-            .live()
-            .chain(self.cluster.changes.wanted())
-            .all(|configuration| elects_with(configuration, vote_of))
+            node.map_or(VoteDecision::Refused, vote)
+        })
     }
 
     /// Whether these nodes elect a leader without the others.
     pub(crate) fn can_elect_among(&self, nodes: u16) -> bool {
-        self.can_elect_with(|node| {
-            if nodes >> node & 1 == 1 { self.vote_of_disk(node) } else { VoteDecision::Refused }
-        })
+        self.can_elect_with(|node| self.vote_among(nodes, node))
+    }
+
+    /// Whether the nodes in reach elect a leader of the last configuration in this node's log.
+    pub(crate) fn can_elect_by_log_of(&self, node: usize) -> bool {
+        self.elects(&self.cluster.roll.latest[node].1, &|other| self.vote_among(self.reachable(), other))
+    }
+
+    fn vote_among(&self, nodes: u16, node: usize) -> VoteDecision {
+        if nodes >> node & 1 == 1 { self.vote_of_disk(node) } else { VoteDecision::Refused }
     }
 
     /// Whether a fault may strike the disk of a node, so that it votes in this way from now on.

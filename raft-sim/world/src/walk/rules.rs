@@ -267,6 +267,8 @@ impl Rules {
             }
             None => {
                 self.leaders.push((term, node));
+                // Its wait for answers begins now, however old its first votes are.
+                self.records[node].process.heard.fill(u64::MAX);
                 Ok(())
             }
         }

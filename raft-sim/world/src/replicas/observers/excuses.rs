@@ -210,6 +210,16 @@ impl Audit<'_, '_> {
         lacking.any(|through| !reached().any(|node| can_make(node, through)))
     }
 
+    /// Whether a voter in reach can win an election. One on an old copy of its disk asks the members of that time, which may be gone.
+    fn has_candidate(&self) -> bool {
+        let (scene, cluster) = (self.scene(), &*self.cluster);
+        crate::schedule::nodes_of(scene.reachable()).any(|node| {
+            cluster.roll.live().any(|live| live.is_voter(cluster.members[node]))
+                && !cluster.nodes[node].damaged
+                && (!self.rollbacks.goes_on(node) || scene.can_elect_by_log_of(node))
+        })
+    }
+
     /// Whether an exemption covers this failure. It is counted then.
     pub(in crate::replicas) fn excuses(&mut self, failure: &Breach) -> bool {
         let is_of_cluster = self.is_of_cluster(failure);
@@ -217,7 +227,7 @@ impl Audit<'_, '_> {
         let is_stuck = is_of_progress && ["liveness", "standstill"].contains(&failure.oracle.as_str());
         let exemption = if is_stuck
             && self.excuses.is_quorum_lost
-            && !self.scene().can_elect_among(self.scene().reachable())
+            && !(self.scene().can_elect_among(self.scene().reachable()) && self.has_candidate())
         {
             Some(Exemption::QuorumLost)
         } else if is_stuck && self.is_state_lost() {
