@@ -3,7 +3,7 @@
 //! | rule | |
 //! |---|---|
 //! | `freshness` | a read within a bound sees the last write that the bound covers |
-//! | `feed` | a page has exactly the commands that state machines were given between its indexes |
+//! | `feed` | a page has exactly the commands that state machines were given between its indexes, and a feed ends at no voter that stays |
 //!
 //! The rule of progress judges these requests as it does all others. A page that [stalls](Readers::stalls) is no answer.
 
@@ -20,8 +20,9 @@ use crate::keys::encode;
 use crate::plan::MACHINES_MAX;
 use crate::world::World;
 
-/// The reply to [`Request::Feed`]: commands with their indexes, and the next index; or the first index that the machine has.
-pub(crate) type Page<'a> = Result<(Vec<(u64, &'a [u8])>, u64), u64>;
+/// The reply to [`Request::Feed`]: commands with their indexes, and the next index; or the first index that the machine has, which is
+/// none if it was removed.
+pub(crate) type Page<'a> = Result<(Vec<(u64, &'a [u8])>, u64), Option<u64>>;
 
 pub(crate) struct Readers {
     chance: Stream,
@@ -191,7 +192,15 @@ impl World<'_> {
                 }
                 next
             }
-            Err(first) => {
+            Err(None) => {
+                self.count("pages of a feed: at a removed machine");
+                let is_leaving = self.operator.change.is_some_and(|change| change.leaving == Some(at));
+                if self.operator.voters >> at & 1 == 1 && !is_leaving {
+                    return Err("ends a feed as if it were removed".to_owned());
+                }
+                from
+            }
+            Err(Some(first)) => {
                 self.count("pages of a feed: gone");
                 if first <= from
                     || has_all

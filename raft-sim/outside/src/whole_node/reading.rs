@@ -36,7 +36,7 @@ impl WholeNode<'_> {
             }
         });
         let page: Page<'_> = match &fed {
-            None | Some(Err(Unfed::Removed)) => Ok((Vec::new(), from)),
+            None => Ok((Vec::new(), from)),
             Some(Ok(page)) => {
                 let commands = page
                     .commands
@@ -50,7 +50,8 @@ impl WholeNode<'_> {
                     page.next.0,
                 ))
             }
-            Some(Err(Unfed::Gone(first))) => Err(first.0),
+            Some(Err(Unfed::Gone(first))) => Err(Some(first.0)),
+            Some(Err(Unfed::Removed)) => Err(None),
             Some(Err(Unfed::Unread)) => return io.reply(id, Reply::Refused),
         };
         io.reply(id, Reply::Done(encode(&page)));
