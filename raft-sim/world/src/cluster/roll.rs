@@ -120,9 +120,10 @@ impl Scene<'_> {
         self.can_elect_with(|node| self.vote_among(nodes, node))
     }
 
-    /// Whether the nodes in reach elect a leader of the last configuration in this node's log.
-    pub(crate) fn can_elect_by_log_of(&self, node: usize) -> bool {
-        self.elects(&self.cluster.roll.latest[node].1, &|other| self.vote_among(self.reachable(), other))
+    /// Whether a node's log still ends with these members, and those in reach elect nobody.
+    pub(crate) fn asks_in_vain(&self, node: usize, members: &Configuration) -> bool {
+        self.cluster.roll.latest[node].1 == *members
+            && !self.elects(members, &|other| self.vote_among(self.reachable(), other))
     }
 
     fn vote_among(&self, nodes: u16, node: usize) -> VoteDecision {

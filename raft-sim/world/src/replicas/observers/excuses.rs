@@ -216,7 +216,7 @@ impl Audit<'_, '_> {
         crate::schedule::nodes_of(scene.reachable()).any(|node| {
             cluster.roll.live().any(|live| live.is_voter(cluster.members[node]))
                 && !cluster.nodes[node].damaged
-                && (!self.rollbacks.goes_on(node) || scene.can_elect_by_log_of(node))
+                && !self.rollbacks.old_members(node).is_some_and(|old| scene.asks_in_vain(node, old))
         })
     }
 

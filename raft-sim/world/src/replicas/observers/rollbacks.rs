@@ -9,7 +9,7 @@
 
 use raft_core::message::{Envelope, Message, Recall};
 use raft_core::replica::store::Misfit;
-use raft_core::{Boot, FeatureLevel, Index, LogId, Nonce, Restored, Term};
+use raft_core::{Boot, Configuration, FeatureLevel, Index, LogId, Nonce, Restored, Term};
 use raft_sim_oracles::failure::{Breach, blame};
 
 use super::Audit;
@@ -35,6 +35,8 @@ struct SetBack {
     asked: u16,
     /// The term in which its process started, and the last end of its log in that term.
     start: LogId,
+    /// The members on the old disk.
+    members: Option<Configuration>,
     goes_on: bool,
     /// Its process has a store with entries that the log lacks.
     is_shown: bool,
@@ -71,6 +73,11 @@ impl Rollbacks {
     /// Whether a node runs on an old copy of its disk, and has not noticed.
     pub(super) fn is_unnoticed(&self, node: usize) -> bool {
         self.nodes[node].is_some()
+    }
+
+    /// The members on the old disk of such a node.
+    pub(super) fn old_members(&self, node: usize) -> Option<&Configuration> {
+        self.nodes[node].as_ref()?.members.as_ref()
     }
 
     /// A node has noticed, or its disk is whole by definition. Returns whether it ran on an old copy until now.
@@ -187,6 +194,7 @@ impl Audit<'_, '_> {
         let Some(set_back) = &mut self.rollbacks.nodes[node] else { return };
         set_back.start = LogId { term: restored.hard_state().term, index: restored.last().index };
         (set_back.is_shown, set_back.asked) = (false, 0);
+        set_back.members.get_or_insert_with(|| restored.configuration().clone());
         // A sole voter needs nobody, and sends nothing that would show that it goes on.
         if restored.configuration().voters.iter().eq([self.cluster.members[node]]) {
             self.go_on(node);
