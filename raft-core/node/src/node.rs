@@ -244,9 +244,10 @@ impl Node {
     /// The applied commands from an index on. None while that entry is not applied.
     #[must_use]
     pub fn feed(&self, from: Index) -> Option<Fed> {
-        self.skipped
-            .feed(&self.replica, from)
-            .or_else(|| self.is_removed.then_some(Fed::Now(Err(Unfed::Removed))))
+        let replica = &*self.replica;
+        let applies = || replica.applied() < replica.raft().standing().commit && !replica.is_damaged();
+        let has_ended = self.is_removed && !applies();
+        self.skipped.feed(replica, from).or(has_ended.then_some(Fed::Now(Err(Unfed::Removed))))
     }
 
     /// The batch under way is synced.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use raft_net::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_net::{
-    Consistency, Index, Limit, Node, NodeId, NodeStatus, ProposeError, Refused, Span, StateMachine,
+    Consistency, FeedError, Index, Limit, Node, NodeId, NodeStatus, ProposeError, Refused, Span, StateMachine,
 };
 use raft_net_support::nodes::Cluster;
 use serde::{Deserialize, Serialize};
@@ -26,7 +26,7 @@ enum Call {
 struct Gate(Mutex<(Option<Call>, usize)>, Condvar);
 
 /// One for each test. They are static, since `restore` has nothing but the bytes of a snapshot.
-static GATES: [Gate; 5] = [const { Gate(Mutex::new((None, 0)), Condvar::new()) }; 5];
+static GATES: [Gate; 6] = [const { Gate(Mutex::new((None, 0)), Condvar::new()) }; 6];
 
 impl Gate {
     fn close(&self, call: Call) {
@@ -245,4 +245,24 @@ async fn commands_are_refused_while_the_state_machine_hangs_and_taken_afterwards
     }
     assert_eq!(client.propose(()).await, Ok(taken + 2), "a refused command has no effect");
     node.shutdown().await;
+}
+
+#[tokio::test]
+async fn the_feed_of_a_removed_member_waits_for_its_state_machine() {
+    let mut nodes = Nodes::started(5).await;
+    let leader = nodes.leader().await;
+    let id = |node: &Node<Gated>| node.status().raft.member.id;
+    let leaving = nodes.all.iter().find(|node| id(node) != id(leader)).unwrap();
+    let (mut feed, asked) = (leaving.feed(leaving.status().raft.applied.next()), leaving.clone());
+    GATES[5].close(Call::Query);
+    tokio::spawn(async move { asked.inspect(()).await });
+    eventually("it is at the gate", || (GATES[5].waiting() == 1).then_some(())).await;
+    leader.propose(()).await.unwrap();
+    leader.remove_member(id(leaving)).await.unwrap();
+    eventually("it knows", || leaving.status().is_removed.then_some(())).await;
+    assert!(timeout(Duration::from_millis(100), feed.next()).await.is_err());
+    GATES[5].open();
+    timeout(PATIENCE, feed.next()).await.unwrap().unwrap();
+    assert_eq!(timeout(PATIENCE, feed.next()).await.unwrap(), Err(FeedError::Removed));
+    nodes.stop().await;
 }
