@@ -313,7 +313,11 @@ impl Service {
             }
             Err(ClientError::Ahead { last, .. }) => {
                 let error = format!("min_version is above {}, the highest version of this cluster", last.0);
-                Err(Failure::new(Kind::BadRequest, error, "give the ETag of one of its answers"))
+                Err(Failure::new(
+                    Kind::BadRequest,
+                    error,
+                    "give the number in the ETag of one of its answers",
+                ))
             }
             Err(_) => Err(failures::odd()),
         }
