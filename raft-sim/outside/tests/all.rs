@@ -418,16 +418,16 @@ fn the_rules_of_readers_and_of_the_succession_fire_only_with_a_flaw() {
         Plan { seconds: 10, faults, signs, has_readers: true, ..plain() }
     };
     let cut = plan(Trouble::Cut(raft_sim_outside::plan::Links::All), Signs::Forged);
-    let cases: [(&str, Plan, Flaw); 7] = [
+    let cases: [(&str, Plan, Flaw); 8] = [
         ("still runs", Plan { voters: 1, ..plan(Trouble::Stop, Signs::None) }, |_, request| {
             Some(request).filter(|it| *it != Request::Stop)
         }),
         ("says that they begin", cut.clone(), |io, request| match request {
-            Request::Feed { id, .. } => {
-                // `Err(1)` in postcard.
-                io.reply(id, Reply::Done(vec![1, 1]));
-                None
-            }
+            Request::Feed { id, .. } => page(io, id, Err(Some(1))),
+            other => Some(other),
+        }),
+        ("as if it were removed", cut.clone(), |io, request| match request {
+            Request::Feed { id, .. } => page(io, id, Err(None)),
             other => Some(other),
         }),
         ("freshness", cut.clone(), |_, request| match request {
@@ -491,7 +491,7 @@ fn readers_must_be_served_and_make_up_for_no_other_client() {
             other => Some(other),
         }),
         ("without a reason", &with_snapshot, |io, request| match request {
-            Request::Feed { id, from } if time(io) > 15 * SECOND => page(io, id, Err(from + 1)),
+            Request::Feed { id, from } if time(io) > 15 * SECOND => page(io, id, Err(Some(from + 1))),
             other => Some(other),
         }),
     ];
@@ -501,8 +501,8 @@ fn readers_must_be_served_and_make_up_for_no_other_client() {
     }
 }
 
-/// Replies with no commands and the next index, or with the first index that is not gone.
-fn page(io: &mut Io<'_>, id: u64, index: Result<u64, u64>) -> Option<Request> {
+/// Replies with no commands and the next index, or with the first index that is not gone: none at a removed machine.
+fn page(io: &mut Io<'_>, id: u64, index: Result<u64, Option<u64>>) -> Option<Request> {
     let bytes = postcard::to_allocvec(&index.map(|next| (0_u8, next))).expect("numbers have an encoding");
     reply(io, id, Reply::Done(bytes))
 }
