@@ -62,7 +62,7 @@ pub enum FeedError {
     },
     /// The node has stopped.
     Stopped,
-    /// The node was removed from the cluster, and the feed has given all that it knows to be committed.
+    /// The node was removed from the cluster, and the feed has given all that it can apply.
     Removed,
 }
 
