@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{FeatureLevel, Span};
 
-/// The settings of a node. All members of a cluster should use the same times.
+/// The settings of a node. Members may differ in them, as they do during a rolling restart; `docs/upgrades.md` says what a difference costs.
 ///
 /// # Example
 /// ```
@@ -14,7 +14,7 @@ use crate::types::{FeatureLevel, Span};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config {
     /// A follower starts an election after 1 to 2 times this timeout, chosen at random, without a message
-    /// from a leader (Raft §5.2). Members may differ in it, unless leases are on.
+    /// from a leader (Raft §5.2). Members may differ in it.
     pub election_timeout: Span,
     /// A leader hands its leadership over to a voter with a higher priority that has all committed entries. A voter of priority 0
     /// never asks for that, and one that is a round trip of `election_timeout` away does not get it. Members may have different
@@ -86,8 +86,8 @@ pub struct Config {
     /// and that counts the time in which its machine sleeps (on Linux, `std::time::Instant` does not). Pass its readings in the order
     /// in which they were taken: if threads share a node, read the clock under the lock.
     ///
-    /// All members need the same `election_timeout`: turn leases off everywhere before you change it. As long as any member has leases,
-    /// don't call [`Raft::handle_leader_gone`](crate::Raft::handle_leader_gone); where they are on, it has no effect.
+    /// A leader has a lease only while a majority of the voters have this setting on, and only from [`FeatureLevel::LEASE_GRANTS`] on.
+    /// Otherwise it confirms each read with a quorum. So this setting and `election_timeout` can be changed by a rolling restart.
     pub lease_drift_ppm: Option<u32>,
     /// An idle cluster quiesces: after its last entry is applied everywhere, nobody sends heartbeats, and
     /// [`Raft::next_tick`](crate::Raft::next_tick) is none. For hosts with thousands of clusters.

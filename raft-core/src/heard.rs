@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::{Boot, Incarnation, Index, LogId, Member, NodeId, Nonce, Term};
+use crate::types::{Boot, Incarnation, Index, LogId, Member, NodeId, Nonce, Span, Term};
 
 /// The promises that one member has heard from a peer. If the peer's disk lacks one, it was rolled back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -64,6 +64,8 @@ pub(crate) struct News {
     pub(crate) has_other_voters: bool,
     /// None if it has not changed.
     pub(crate) heard: Option<Arc<[(Member, Heard)]>>,
+    /// The longest lease grant that may run. It is stored with the hard state, whose public type takes no new field.
+    pub(crate) grant: Span,
 }
 
 impl Knowledge {

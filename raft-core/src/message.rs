@@ -180,7 +180,7 @@ pub struct AppendAcknowledgement {
     pub round: Round,
     /// The follower's log agrees with the leader's, and is durable, through this index.
     pub matched: Index,
-    /// The latest feature level that the follower knows.
+    /// As [`HeartbeatAnswer::feature_level`].
     pub feature_level: FeatureLevel,
 }
 
@@ -221,7 +221,8 @@ pub struct HeartbeatAnswer {
     pub round: Round,
     /// The follower is quiet: it has nothing to do, and waits for no heartbeat. See [`Message::Quiesce`].
     pub is_quiet: bool,
-    /// The latest feature level that the follower knows.
+    /// The latest feature level that the follower knows, in the lowest eight bits. The other bits are zero, unless the follower has
+    /// leases on and the cluster is at [`FeatureLevel::LEASE_GRANTS`]. Then they say for how long it will elect no other leader.
     pub feature_level: FeatureLevel,
 }
 

@@ -19,6 +19,7 @@ mod epoch;
 mod feature_level;
 mod fitness;
 mod follower;
+mod grant;
 mod handover;
 mod idle;
 mod invariants;
@@ -197,6 +198,7 @@ impl Raft {
             set_backs: 0,
             now,
             leader_heard: Some(now),
+            grants: grant::Grants::restored(disk.grant, now),
             questions: Round(0),
             promises: Promises::new(disk.knowledge.heard),
             recall: None,
@@ -502,7 +504,8 @@ impl Raft {
     /// Replaces the settings while the node runs. A timer that runs already keeps its end.
     ///
     /// # Errors
-    /// The new settings can't work, and the old ones stay.
+    /// The new settings can't work, and the old ones stay. That includes another `election_timeout` while leases are on, because a
+    /// leader of release 0.1.2 or earlier counts on this node's timeout.
     pub fn reconfigure(&mut self, now: Instant, config: impl Into<Arc<Config>>) -> Result<(), ConfigError> {
         let config = config.into();
         config.validate()?;

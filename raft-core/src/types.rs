@@ -123,7 +123,7 @@ impl Round {
 
 impl FeatureLevel {
     /// The newest level that this version knows.
-    pub const LATEST: FeatureLevel = FeatureLevel(3);
+    pub const LATEST: FeatureLevel = FeatureLevel(4);
     /// From this level on, idle clusters fall quiet: see [`Config::quiescence`](crate::Config::quiescence).
     pub const QUIESCENCE: FeatureLevel = FeatureLevel(1);
     /// From this level on, clients can close their sessions.
@@ -138,6 +138,12 @@ impl FeatureLevel {
     pub const ECHOES: FeatureLevel = FeatureLevel(3);
     /// From this level on, [`Links`](crate::wire::Links) offers each peer a link.
     pub const LINKS: FeatureLevel = FeatureLevel(3);
+    /// From this level on, followers tell their leader for how long they will elect nobody else. Below it a leader can't know that, so
+    /// it has no [lease](crate::Config::lease_drift_ppm) and confirms each read with a quorum.
+    pub const LEASE_GRANTS: FeatureLevel = FeatureLevel(4);
+    /// From this level on, the entry that opens a session carries the leader's
+    /// [`sessions_max`](crate::replica::ReplicaConfig::sessions_max), so members may differ in that setting.
+    pub const LOGGED_SESSION_LIMIT: FeatureLevel = FeatureLevel(4);
 }
 
 impl Boot {

@@ -11,7 +11,7 @@ use crate::entry::{Entries, Entry};
 use crate::heard::{Knowledge, News};
 use crate::membership::Configuration;
 use crate::snapshot::{Discard, Resumed, SnapshotMeta};
-use crate::types::{Boot, ClusterId, Epoch, Index, LogId, Member, Term};
+use crate::types::{Boot, ClusterId, Epoch, Index, LogId, Member, Span, Term};
 
 /// The term and the vote, which a node must not lose (Raft figure 2, "persistent state"). They are stored apart from the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -119,6 +119,8 @@ pub struct Restored {
     pub(crate) boot: Boot,
     /// The last hard state.
     pub(crate) hard_state: HardState,
+    /// The longest lease grant that may still run.
+    pub(crate) grant: Span,
     /// The founding configuration, in force until the log holds another.
     pub(crate) founding: Configuration,
     /// The current snapshot, complete and checked.
@@ -231,6 +233,7 @@ impl Restored {
             epoch: identity.epoch,
             boot,
             hard_state,
+            grant: Span(0),
             founding,
             snapshot: None,
             base,

@@ -27,7 +27,9 @@ use core::ops::Range;
 
 use raft_core::journal::{Batch, Directory, DiskOp, ReadFailed, SECTOR_BYTES};
 use raft_core::shared::SharedStart;
-use raft_core::{Boot, Entry, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Payload, Write};
+use raft_core::{
+    Boot, Entry, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Payload, Span, Write,
+};
 
 use self::collection::Collection;
 use self::frames::{CONTENT, Draft, bytes_of};
@@ -114,6 +116,7 @@ impl Log {
             is_removed: false,
             boot: Boot(1),
             hard_state: HardState::default(),
+            grant: Span(0),
             snapshot: None,
             base,
             head,
@@ -233,6 +236,11 @@ impl Log {
         }
         stage_entries(&mut self.draft, slot, stream, &write.append);
         write.truncate_from.is_some() || !write.append.is_empty()
+    }
+
+    /// Stores the longest lease grant of a replica with the next batch.
+    pub fn stage_grant(&mut self, slot: Slot, grant: Span) {
+        self.change(slot, Unsaved::Row).0.row.grant = grant;
     }
 
     /// Ends the entries of a group in the next batch.

@@ -5,7 +5,7 @@ use raft_core::replica::ReplicaConfig;
 use raft_core::wire::DATAGRAM_BYTES_MIN;
 use raft_core::{Config, ConfigError, FeatureLevel};
 
-/// The settings of a node of many groups. All nodes should have the same.
+/// The settings of a node of many groups. Nodes may differ in them; `docs/upgrades.md` says what a difference costs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Options {

@@ -85,6 +85,8 @@ pub enum Notice {
     },
     /// Nobody listens at the address of the leader, and it does not answer.
     LeaderGone(Member),
+    /// A peer sends messages above this node's `message_bytes_max`, so their limits differ. Told once a minute at most.
+    MessageTooLong(Member),
     /// A peer has told how it is reached.
     Introduced(Member, Contact),
     /// The disk is nearly full, with a next snapshot of so many bytes.

@@ -77,6 +77,8 @@ pub struct Node {
     seal_from: Option<Instant>,
     /// When this node next tells its peers how it is reached.
     introduce_at: Instant,
+    /// When it may next tell of a message that is too long.
+    complain_at: Instant,
     is_removed: bool,
     is_stalled: bool,
     /// The last poll found no action, so the members may have changed since.
@@ -112,6 +114,7 @@ impl Node {
             patience: patience(raft.election_timeout),
             seal_from: None,
             introduce_at: Instant(0),
+            complain_at: Instant(0),
             is_removed: false,
             is_stalled: false,
             is_drained: true,

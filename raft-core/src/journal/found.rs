@@ -14,7 +14,7 @@ use super::{Directory, DiskOp, Files, ReadFailed, directory, identity, migration
 use crate::error::RestoreError;
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
-use crate::types::LogId;
+use crate::types::{LogId, Span};
 use crate::write::Identity;
 
 /// The content of a data directory.
@@ -25,6 +25,7 @@ pub(super) struct Found {
     pub(super) founding: Configuration,
     /// The newest hard-state record, as it is on disk.
     pub(super) hard_state: HardStateRecord,
+    pub(super) grant: Span,
     pub(super) segments: Segments,
     pub(super) reading: Reading,
     /// The log that can be built from what was read; empty if its beginning is lost.
@@ -98,6 +99,7 @@ impl Found {
             identity,
             founding,
             hard_state: both.newest,
+            grant: both.grant,
             segments,
             damage: reading.damage.take().or(hole),
             is_salvaged: false,

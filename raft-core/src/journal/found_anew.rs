@@ -157,8 +157,7 @@ impl Founding {
         let at_peace = Write { hard_state: Some(at_peace), ..Write::default() };
         let mut ops = Vec::new();
         for (number, write) in (1..).zip([alone, at_peace]) {
-            let news =
-                News { commit: known_commit(restored), has_other_voters: false, heard: Some([].into()) };
+            let news = News { commit: known_commit(restored), heard: Some([].into()), ..News::default() };
             journal.submit(Persist { boot: restored.boot(), number: WriteNumber(number), write, news });
             ops.extend(journal.poll_batch().expect("a write is queued, and no batch is under way").ops);
             let _ = journal.handle_batch_done(); // No node waits for the proof.

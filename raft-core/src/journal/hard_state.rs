@@ -17,12 +17,15 @@ use serde::{Deserialize, Serialize};
 use super::sector::{self, SECTOR, Sealed, Writer, is_zero, u64_at};
 use super::{DiskOp, View};
 use crate::error::RestoreError;
-use crate::types::{Boot, Incarnation, Member, NodeId, Term};
+use crate::types::{Boot, Incarnation, Member, NodeId, Span, Term};
 use crate::write::HardState;
 
 const MAGIC: &[u8; 8] = b"RAFThard";
 /// Where [`encode`](HardStateRecord::encode) puts the sequence: after magic, version, flags and identity digest.
 const SEQUENCE_AT: usize = 24;
+/// Where it puts the lease grant. Below feature level 4 these bytes are zero. Earlier versions ignore them, so they can start again after
+/// the level was lowered, although old slots still have grants.
+const GRANT_AT: usize = 80;
 const FLAG_VOTE: u32 = 1;
 const FLAG_ABSTAINING: u32 = 2;
 
@@ -61,7 +64,7 @@ pub struct HardStateRecord {
 }
 
 impl HardStateRecord {
-    pub(super) fn encode(&self) -> [u8; SECTOR] {
+    pub(super) fn encode(&self, grant: Span) -> [u8; SECTOR] {
         let vote = if self.hard_state.vote.is_some() { FLAG_VOTE } else { 0 };
         let abstaining = if self.hard_state.abstaining { FLAG_ABSTAINING } else { 0 };
         let mut writer = Writer::new(MAGIC);
@@ -74,12 +77,14 @@ impl HardStateRecord {
         writer.u64(self.hard_state.vote.map_or(0, |member| member.incarnation.0));
         writer.u64(self.mark.segment);
         writer.u64(self.mark.synced_to);
+        writer.u64(grant.0);
         writer.finish()
     }
 
-    /// Writes the record to both files and syncs both.
-    pub(super) fn ops(&self, ops: &mut Vec<DiskOp>) {
-        let bytes = self.encode();
+    /// Writes the record to both files and syncs both. `grant` is the longest lease grant that may run, for which this public type has
+    /// no field.
+    pub(super) fn ops(&self, grant: Span, ops: &mut Vec<DiskOp>) {
+        let bytes = self.encode(grant);
         let offset = self.sequence % SLOTS * SECTOR as u64;
         for file in FILES {
             ops.push(DiskOp::Write { file: file.to_owned(), offset, bytes: bytes.to_vec() });
@@ -174,6 +179,8 @@ pub(super) fn newest(a: Option<&[u8]>, b: Option<&[u8]>) -> Option<HardStateReco
 pub(super) struct Both {
     /// The newest record.
     pub(super) newest: HardStateRecord,
+    /// Its lease grant.
+    pub(super) grant: Span,
     /// (file, slot) of each damaged copy. If both copies of a slot are damaged, they held an older record, or none.
     pub(super) damaged: Vec<(usize, u64)>,
 }
@@ -182,6 +189,7 @@ pub(super) struct Both {
 pub(super) fn read(files: &View<'_>, identity_digest: u64) -> Result<Both, RestoreError> {
     let copies = FILES.map(|file| files.get(file).copied().unwrap_or_default());
     let mut newest: Option<HardStateRecord> = None;
+    let mut grant = Span(0);
     let mut damaged = Vec::new();
     let mut lost = Vec::new(); // slots that are damaged in both
     for number in 0..SLOTS {
@@ -209,6 +217,7 @@ pub(super) fn read(files: &View<'_>, identity_digest: u64) -> Result<Both, Resto
                 Slot::Valid(record) => {
                     if newest.is_none_or(|newest| newest.sequence < record.sequence) {
                         newest = Some(record);
+                        grant = Span(u64_at(copies[copy], number as usize * SECTOR + GRANT_AT));
                     }
                 }
             }
@@ -218,6 +227,9 @@ pub(super) fn read(files: &View<'_>, identity_digest: u64) -> Result<Both, Resto
         }
     }
     let Some(newest) = newest else { return Err(RestoreError::HardStateLost { slot: 0 }) };
+    if grant.0 >= 1 << 48 {
+        return Err(super::possible::refusal(FILES[0], "the lease grant"));
+    }
     let next = (newest.sequence + 1) % SLOTS;
     if lost.contains(&next) {
         return Err(RestoreError::HardStateLost { slot: next });
@@ -225,7 +237,7 @@ pub(super) fn read(files: &View<'_>, identity_digest: u64) -> Result<Both, Resto
     // Two short files can't be repaired from each other: creating one anew destroys the records that it still holds.
     match lost.first() {
         Some(slot) if copies.into_iter().all(is_short) => Err(RestoreError::HardStateLost { slot: *slot }),
-        _ => Ok(Both { newest, damaged }),
+        _ => Ok(Both { newest, grant, damaged }),
     }
 }
 

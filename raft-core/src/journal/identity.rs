@@ -13,7 +13,7 @@ use super::sector::{self, SECTOR, Sealed, Writer, identity_digest, is_zero};
 use super::{DiskOp, View, unknown_format};
 use crate::error::RestoreError;
 use crate::membership::Configuration;
-use crate::types::Boot;
+use crate::types::{Boot, Span};
 use crate::write::{HardState, Identity};
 
 pub(super) const IDENTITY: &str = "identity";
@@ -59,7 +59,7 @@ pub fn initialise(identity: Identity, founding: &Configuration) -> Vec<DiskOp> {
         hard_state: HardState::default(),
         mark: LogMark::default(),
     };
-    first.ops(&mut ops);
+    first.ops(Span(0), &mut ops);
     write_identity(identity, founding, &mut ops);
     ops
 }

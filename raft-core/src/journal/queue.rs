@@ -24,7 +24,7 @@ use crate::entry::entries_size;
 use crate::heard::Knowledge;
 use crate::load::{LoadRequest, Wanted};
 use crate::snapshot::{Chunk, Received, SnapshotMeta};
-use crate::types::{Boot, Index};
+use crate::types::{Boot, Index, Span};
 use crate::write::{Durable, Identity, Persist, image};
 
 /// The write queue of a node: group commit, and no writes after the first failure.
@@ -49,6 +49,8 @@ pub struct Journal {
     knowledge: Knowledge,
     /// The newest hard-state record handed out.
     newest: HardStateRecord,
+    /// The lease grant in that record.
+    pub(super) grant: Span,
     position: Position,
     /// All batches through this one are durable.
     synced_to: u64,
@@ -163,6 +165,7 @@ impl Journal {
             config,
             identity,
             newest,
+            grant: Span(0),
             synced_to: position.last_batch,
             attested: position.last_batch,
             position,
@@ -422,6 +425,7 @@ impl Journal {
                 break;
             }
             drained.durable = Some(persist.durable());
+            self.grant = persist.news.grant;
             self.knowledge.take(mem::take(&mut persist.news));
             if let Some(hard_state) = write.hard_state {
                 self.newest.hard_state = hard_state;
@@ -509,7 +513,7 @@ impl Journal {
     fn write_hard_state(&mut self, ops: &mut Vec<DiskOp>) {
         self.newest.sequence += 1;
         self.newest.mark = LogMark { segment: self.position.segment, synced_to: self.synced_to };
-        self.newest.ops(ops);
+        self.newest.ops(self.grant, ops);
     }
 
     fn write_batch(&mut self, payload: &[u8], first: Option<Index>, ops: &mut Vec<DiskOp>) {

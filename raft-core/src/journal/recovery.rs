@@ -186,11 +186,13 @@ impl Recovery {
         let mut journal =
             Journal::new(config, found.identity, hard_state, position, log.last.index, files, &knowledge);
         journal.unfinished = work;
+        journal.grant = found.grant;
         let restored = Restored {
             identity: found.identity,
             epoch,
             boot: hard_state.boot,
             hard_state: hard_state.hard_state,
+            grant: found.grant,
             founding: found.founding,
             snapshot: found.snapshot.map(|(_, snapshot)| snapshot),
             base: found.log.base,
@@ -316,7 +318,7 @@ impl Plan<'_> {
         self.hard_state.hard_state.abstaining = true;
         self.hard_state.sequence += 1;
         self.hard_state.mark = mark;
-        self.hard_state.ops(&mut self.ops);
+        self.hard_state.ops(self.found.grant, &mut self.ops);
     }
 
     /// Removes the files that nothing has ever depended on: void segments, and snapshots that no record names. They may be what
@@ -407,7 +409,7 @@ impl Plan<'_> {
         self.hard_state.sequence += 1;
         self.hard_state.mark =
             LogMark { segment: position.segment, synced_to: self.found.reading.last_batch };
-        self.hard_state.ops(&mut self.ops);
+        self.hard_state.ops(self.found.grant, &mut self.ops);
     }
 
     /// The directory's epoch. If only the log has it, it gets its file.

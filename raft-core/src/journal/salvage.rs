@@ -35,7 +35,7 @@ use crate::error::RestoreError;
 use crate::heard::Knowledge;
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
-use crate::types::{Boot, Index, LogId};
+use crate::types::{Boot, Index, LogId, Span};
 use crate::write::HardState;
 
 /// Lost hard-state records may have had later boots than the newest one that is left.
@@ -84,7 +84,7 @@ fn replace_hard_state(directory: &dyn Directory) -> Result<Vec<DiskOp>, RestoreE
     };
     let create = |name: &str| DiskOp::Create { file: name.to_owned(), bytes: hard_state::FILE_BYTES };
     let mut ops = Vec::from(hard_state::FILES.map(create));
-    record.ops(&mut ops);
+    record.ops(Span(0), &mut ops);
     ops.push(DiskOp::SyncDirectory);
     Ok(ops)
 }

@@ -37,6 +37,7 @@ impl Node {
         self.hard_state.0.term = term;
         self.hard_state.0.vote = None;
         self.durability.hard_state_changed(true);
+        self.update_stored_grant();
     }
 
     pub(super) fn vote_for(&mut self, candidate: Member) {

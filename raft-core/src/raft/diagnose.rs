@@ -83,7 +83,7 @@ impl Raft {
             return Err(Obstacle::Follows(node.identity.member));
         }
         if let Some(heard) = node.leader_heard.map(|heard| now.since(heard))
-            && heard < node.config.election_timeout
+            && (heard < node.config.election_timeout || now < node.grants.until)
         {
             return Err(Obstacle::LeaderHeard(heard));
         }

@@ -60,6 +60,7 @@ impl Raft {
         }
         self.node.leader_heard = Some(self.node.now);
         self.node.has_newer_log = false;
+        self.node.renew_grant();
         let follower = self.role.expect_follower();
         follower.leader = Some(from);
         follower.election_deadline = self.node.random_deadline();
@@ -76,7 +77,7 @@ impl Raft {
             Role::Leader(_) => true, // A leader that lost its majority has stepped down.
             Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => {
                 let is_recent = |heard| self.node.now.since(heard) < self.node.config.election_timeout;
-                self.node.leader_heard.is_some_and(is_recent)
+                self.node.leader_heard.is_some_and(is_recent) || self.node.is_bound_by_grant()
             }
         }
     }

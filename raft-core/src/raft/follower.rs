@@ -279,7 +279,7 @@ impl Follower {
     /// The action that sends an answer that is due.
     #[inline(always)]
     pub(super) fn send_answer(&mut self, node: &Node, to: Sender, answer: Answer) -> Option<Action> {
-        let (term, round, feature_level) = (node.hard_state.term, self.round, node.config.feature_level);
+        let (term, round, feature_level) = (node.hard_state.term, self.round, node.level_and_grant());
         assert!(node.durability.term_is_durable(), "a leader gets no answer before its term is durable");
         self.round_answered = round;
         match answer {

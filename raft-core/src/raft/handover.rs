@@ -91,8 +91,8 @@ impl Raft {
 
     /// The host knows that this leader is gone: its connection was refused, or its machine was removed. A follower of it then votes at
     /// once, and campaigns within a heartbeat interval instead of an election timeout. The next message of the leader undoes this. It
-    /// has no effect on nodes in other roles, and on followers of another leader; and none at all if leases are on
-    /// ([`Config::lease_drift_ppm`](crate::Config::lease_drift_ppm)), since a wrong report would break them.
+    /// has no effect on nodes in other roles, and on followers of another leader. It has none at all while this node has leases on
+    /// ([`Config::lease_drift_ppm`](crate::Config::lease_drift_ppm)) or a lease may still rest on it, so a wrong report can't break a lease.
     pub fn handle_leader_gone(&mut self, now: Instant, leader: Member) {
         self.node.advance(now);
         if self.leader() == Some(leader) {
@@ -101,6 +101,7 @@ impl Raft {
         if let Role::Follower(follower) = &mut self.role
             && follower.leader.is_some_and(|known| known.member == leader)
             && self.node.config.lease_drift_ppm.is_none()
+            && !self.node.is_bound_by_grant()
         {
             self.node.leader_heard = None;
             let jitter = Span(self.node.jitter.draw() % self.node.config.heartbeat_interval.0);

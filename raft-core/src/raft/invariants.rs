@@ -144,6 +144,7 @@ impl Raft {
             "a node stops once its disk is marked",
         )?;
         check(node.leader_heard <= Some(node.now), "no leader is heard in the future")?;
+        node.grants.check_invariants(node.now)?;
         let of_leader = if let Role::Leader(leader) = &self.role { leader.reads.deadline() } else { None };
         let next = self.next_tick();
         for deadline in [node.proposals.deadline(), node.reads.deadline(), of_leader].into_iter().flatten() {

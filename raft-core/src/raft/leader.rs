@@ -195,7 +195,7 @@ impl Leader {
     pub(super) fn handle_heartbeat_answer(&mut self, node: &mut Node, from: Sender, m: &HeartbeatAnswer) {
         let asked = self.round;
         if let Some(peer) = self.peer_answered(node, from, m.round) {
-            peer.feature_level = m.feature_level;
+            peer.note_level_and_grant(m.round, m.feature_level);
             peer.handle_started(m.round);
             if m.is_quiet && m.round <= asked {
                 peer.quiet = peer.quiet.max(m.round);
@@ -219,7 +219,7 @@ impl Leader {
         if m.matched > node.log.last().index {
             return Err(Violation::AcknowledgedBeyondLog(from.member));
         }
-        peer.feature_level = m.feature_level;
+        peer.note_level_and_grant(m.round, m.feature_level);
         let is_news = peer.acknowledge(m.matched, node.now);
         if is_news && let Some(entry) = node.log.id_at(m.matched).or(own) {
             node.note_acknowledged(from.member, entry);

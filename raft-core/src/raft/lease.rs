@@ -1,14 +1,15 @@
 //! Reads without a round of messages (thesis §6.4.1), for clusters that trust their clocks.
 //!
-//! A voter that hears from a leader helps no other candidate for an election timeout (thesis §4.2.3). So once a majority of each half
-//! has answered a round, nobody else can be elected before an election timeout after the round began. Until then the leader has a
-//! lease, and answers its own reads alone.
+//! With its answer to a round, a voter may grant a time in which it helps no other candidate (`grant.rs`). While the grants of a
+//! majority of each half run, nobody else can be elected. Until then the leader has a lease, and answers its own reads alone.
 //!
+//! - The leader assumes nothing about the settings of others. It shortens each grant to its own election timeout, after which it
+//!   would step down.
 //! - The time counts from the beginning of the round, since a follower may have received it at once.
 //! - The configuration in force at each read says whose answers count.
 //! - A clock that was set back hides how much time has passed: only rounds that begin afterwards count.
 //! - The successor that a leader has asked to campaign needs nobody's patience. From then on there is no lease in that term.
-//! - A host's word that the leader is gone must not end a follower's patience: see [`Raft::handle_leader_gone`].
+//! - Below [`FeatureLevel::LEASE_GRANTS`] no grant counts, because its giver may be replaced by a version that does not honour it.
 //! - Followers ask the leader, and the leader starts a round for them.
 
 use alloc::collections::VecDeque;
@@ -19,9 +20,10 @@ use super::leader::Leader;
 use super::role::Role;
 use super::{Node, Raft};
 use crate::invariant::{Checked, check};
-use crate::types::{Instant, Member, Round, Span};
+use crate::types::{FeatureLevel, Instant, Member, Round, Span};
 
-/// A lease is known to this part of an election timeout: when more rounds begin, only some of their times are kept.
+/// A lease is known to this part of an election timeout: when more rounds begin, only some of their times are kept. It is known to a
+/// heartbeat interval at least, because the grants may be much shorter than the leader's own timeout.
 const SHARES: u64 = 16;
 const PPM: u128 = 1_000_000;
 
@@ -50,7 +52,8 @@ impl Lease {
         while self.begun.front().is_some_and(|(_, at)| node.now.since(*at) >= timeout) {
             self.begun.pop_front();
         }
-        if self.begun.back().is_none_or(|(_, at)| node.now.since(*at).0 >= timeout.0 / SHARES) {
+        let step = node.config.heartbeat_interval.min(Span(timeout.0 / SHARES));
+        if self.begun.back().is_none_or(|(_, at)| node.now.since(*at) >= step) {
             self.begun.push_back((round, node.now));
         }
     }
@@ -94,12 +97,16 @@ impl Leader {
             return None;
         }
         let me = node.identity.member;
-        let heard = |member: Member| {
-            if member == me { Some(now) } else { self.lease.before(self.peer(member)?.round) }
+        let has_grants = node.feature_level() >= FeatureLevel::LEASE_GRANTS;
+        let lasts = |Span(grant)| Span(grant - (u128::from(grant) * drift).div_ceil(PPM) as u64);
+        let bound_until = |member: Member| {
+            if member == me {
+                return Some(now.plus(lasts(node.config.election_timeout)));
+            }
+            let (round, grant) = self.peer(member).filter(|_| has_grants)?.grant;
+            Some(self.lease.before(round)?.plus(lasts(grant.min(node.config.election_timeout))))
         };
-        let timeout = node.config.election_timeout.0;
-        let lasts = Span(timeout - (u128::from(timeout) * drift).div_ceil(PPM) as u64);
-        node.configuration().quorum_value(heard).map(|since| since.plus(lasts))
+        node.configuration().quorum_value(bound_until)
     }
 
     /// What follows from a lease, by other records than the times of the rounds.

@@ -13,6 +13,7 @@ use super::ballot::Ballot;
 use super::configurations::Configurations;
 use super::decay::Decay;
 use super::durability::Durability;
+use super::grant::Grants;
 use super::jitter::Jitter;
 use super::load::Loads;
 use super::log::Log;
@@ -81,6 +82,7 @@ pub(super) struct Node {
     pub(super) now: Instant,
     /// When a message of a leader last arrived, in any term. None once the host has said that this leader is gone.
     pub(super) leader_heard: Option<Instant>,
+    pub(super) grants: Grants,
     /// A counter of this boot: it numbers pre-votes, read questions, abstention questions and incoming transfers.
     pub(super) questions: Round,
     pub(super) jitter: Jitter,
@@ -157,11 +159,11 @@ impl Node {
         if self.is_quiet { self.now } else { self.now.plus(reading.since(self.reading)) }
     }
 
-    /// An election deadline from now: one to two election timeouts (Raft §5.2).
+    /// An election deadline from now: one to two election timeouts (Raft §5.2), or later if a lease may rest on this node.
     pub(super) fn random_deadline(&mut self) -> Instant {
         let timeout = self.config.election_timeout.0;
         let jitter = self.jitter.draw() % timeout;
-        self.now.plus(Span(timeout + jitter))
+        self.now.plus(Span(timeout)).max(self.grants.until).plus(Span(jitter))
     }
 
     pub(super) fn next_question(&mut self) -> Round {
@@ -206,6 +208,7 @@ impl Node {
             commit: self.commit,
             has_other_voters: !self.is_sole_voter(),
             heard: self.promises.take_news(),
+            grant: self.grants.stored,
         };
         let used_boot = self.set_back.map(|set_back| set_back.boot);
         let persist = self.durability.next_write(self.now, *self.hard_state, &mut self.log, used_boot, news);

@@ -14,7 +14,7 @@ use super::window::{Sent, Took, Window};
 use crate::config::Config;
 use crate::entry::Entries;
 use crate::message::{Reception, SnapshotChunkAnswer};
-use crate::types::{Boot, FeatureLevel, Index, Instant, Round};
+use crate::types::{Boot, FeatureLevel, Index, Instant, Round, Span};
 
 /// A probe is short, because nothing else is sent before it is answered.
 pub(super) const PROBE_BYTES_MAX: u64 = 1_024;
@@ -87,6 +87,8 @@ pub(crate) struct Progress {
     pub(crate) quiet: Round,
     /// The latest feature level that the peer knows.
     pub(crate) feature_level: FeatureLevel,
+    /// The peer helps no other candidate until this long after it received this round: see `grant.rs`.
+    pub(crate) grant: (Round, Span),
     /// The highest commit index sent.
     pub(crate) commit_told: Index,
     pub(crate) commit_lag: CommitLag,
@@ -122,6 +124,7 @@ impl Progress {
             probes: 0,
             quiet: Round(0),
             feature_level: FeatureLevel::default(),
+            grant: (Round(0), Span(0)),
             commit_told: Index(0),
             commit_lag: CommitLag::default(),
             heard: now,
@@ -140,6 +143,17 @@ impl Progress {
         self.probe();
         self.commit_told = Index(0);
         self.feature_level = FeatureLevel::default();
+    }
+
+    /// Takes the field `feature_level` of an answer. A grant counts only for the round of its own message, and never for a round that was
+    /// not sent.
+    #[inline(always)]
+    pub(crate) fn note_level_and_grant(&mut self, round: Round, field: FeatureLevel) {
+        let grant;
+        (self.feature_level, grant) = super::grant::unpack(field);
+        if round == self.round {
+            self.grant = (round, grant);
+        }
     }
 
     /// The peer answers a heartbeat of this round. If it has just started, it missed all that came before, and gets that again without

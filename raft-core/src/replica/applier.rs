@@ -6,7 +6,7 @@ use core::fmt::Display;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::command::{Origin, ReplicaCommand, has_logged_expiry};
+use super::command::{Origin, ReplicaCommand, has_logged_expiry, session_limit};
 use super::sessions::{Claim, Sessions};
 use super::snapshots::RestoredState;
 use super::store::{Mark, Owner, StoreError};
@@ -189,7 +189,8 @@ impl<S: StateMachine> Applier<S> {
         let outcome = match command {
             ReplicaCommand::Open { .. } => {
                 self.advance(at.index, stamp)?;
-                Outcome::Opened(self.sessions.open(at.index))
+                let opened = self.sessions.open_logged(at.index, session_limit(bytes));
+                Outcome::Opened(opened.map_err(|error| undecodable(&error))?)
             }
             ReplicaCommand::Close { session, .. } => {
                 self.advance(at.index, stamp)?;

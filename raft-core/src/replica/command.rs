@@ -60,8 +60,13 @@ enum Logged<'a> {
     Command { session: Option<SessionRequest>, origin: Option<Origin>, body: &'a [u8] },
     Close { session: SessionId, origin: Option<Origin> },
     WithLoggedExpiry { session: Option<SessionRequest>, origin: Option<Origin>, body: &'a [u8] },
+    OpenWithLimit { _sessions_max: u64, origin: Option<Origin> },
 }
 
+/// The first byte of a command that opens a session.
+const OPEN: u8 = 0;
+/// The first byte of such a command that continues with the number of sessions that may stay open.
+const OPEN_WITH_LIMIT: u8 = 4;
 /// The first byte of a command for the state machine.
 const COMMAND: u8 = 1;
 /// That of one at which no session expires, however long its response is: see `expiry.rs`.
@@ -72,7 +77,7 @@ const PLAIN: [u8; 3] = [COMMAND, 0, 0];
 impl<'a> From<Logged<'a>> for ReplicaCommand<'a> {
     fn from(logged: Logged<'a>) -> ReplicaCommand<'a> {
         match logged {
-            Logged::Open { origin } => ReplicaCommand::Open { origin },
+            Logged::Open { origin } | Logged::OpenWithLimit { origin, .. } => ReplicaCommand::Open { origin },
             Logged::Command { session, origin, body }
             | Logged::WithLoggedExpiry { session, origin, body } => {
                 ReplicaCommand::Command { session, origin, body }
@@ -91,6 +96,26 @@ pub(super) fn for_level(command: &Bytes, level: FeatureLevel) -> Bytes {
     } else {
         command.clone()
     }
+}
+
+/// Adds the leader's `sessions_max` to a command that opens a session, if the level allows it. Each member then evicts the same sessions,
+/// whatever its own setting is.
+pub(super) fn with_session_limit(
+    command: Bytes,
+    level: impl FnOnce() -> FeatureLevel,
+    limit: usize,
+) -> Bytes {
+    if command.first() != Some(&OPEN) || level() < FeatureLevel::LOGGED_SESSION_LIMIT {
+        return command;
+    }
+    let mut logged = Vec::from([OPEN_WITH_LIMIT]);
+    crate::encode::number(limit as u64, &mut logged);
+    [&logged, &command[1..]].concat().into()
+}
+
+/// The limit in a command of [`with_session_limit`].
+pub(super) fn session_limit(command: &[u8]) -> Option<u64> {
+    postcard::from_bytes(command.strip_prefix(&[OPEN_WITH_LIMIT])?).ok()
 }
 
 #[inline]
@@ -123,7 +148,11 @@ impl<'a> ReplicaCommand<'a> {
     /// The level that it needs, if it was decoded from these bytes.
     #[inline]
     pub(super) fn feature_level_in(&self, bytes: &[u8]) -> FeatureLevel {
-        if has_logged_expiry(bytes) { FeatureLevel::LOGGED_EXPIRY } else { self.feature_level() }
+        match bytes.first() {
+            Some(&WITH_LOGGED_EXPIRY) => FeatureLevel::LOGGED_EXPIRY,
+            Some(&OPEN_WITH_LIMIT) => FeatureLevel::LOGGED_SESSION_LIMIT,
+            _ => self.feature_level(),
+        }
     }
 
     /// Encodes the command for a cluster with this level.
@@ -223,6 +252,9 @@ mod tests {
         let open = ReplicaCommand::Open { origin: None };
         assert_eq!(open.encode().expect("it can be written"), [0, 0]);
         assert_eq!(ReplicaCommand::decode(&[0, 0]), Ok(open));
+        let limited = |level| with_session_limit(Bytes::from_static(&[0, 0]), || FeatureLevel(level), 300);
+        assert_eq!([limited(3), limited(4)], [&[0, 0][..], &[4, 0xAC, 2, 0]]);
+        assert_eq!((ReplicaCommand::decode(&limited(4)), session_limit(&limited(4))), (Ok(open), Some(300)));
         let close = ReplicaCommand::Close { session: SessionId(5), origin: None };
         assert_eq!(close.encode().expect("it can be written"), [2, 5, 0]);
         assert_eq!(ReplicaCommand::decode(&[2, 5, 0]), Ok(close));
@@ -250,7 +282,7 @@ mod tests {
 
     #[test]
     fn what_is_unknown_short_or_long_is_an_error() {
-        assert!(ReplicaCommand::decode(&[4, 0]).is_err(), "a variant of the future");
+        assert!(ReplicaCommand::decode(&[5, 0]).is_err(), "a variant of the future");
         assert!(ReplicaCommand::decode(&[1, 0]).is_err(), "cut short");
         assert!(ReplicaCommand::decode(&[0, 0, 0]).is_err(), "a byte left over");
         assert!(ReplicaCommand::decode(&[]).is_err());

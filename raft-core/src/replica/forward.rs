@@ -6,7 +6,7 @@ pub(super) mod intake;
 use bytes::Bytes;
 
 use self::dedup::{Decision, Known, Request};
-use super::command::{Origin, ReplicaCommand, for_level};
+use super::command::{Origin, ReplicaCommand, for_level, session_limit};
 use super::tickets::{ForwardState, Forwarded, Waiting};
 use super::{Outcome, OutcomeOf, Replica, ReplicaAction, StateMachine, Ticket};
 use crate::error::{Limit, Refused};
@@ -234,6 +234,9 @@ impl<S: StateMachine> Replica<S> {
     /// Checks that the bytes are a command of this request that every member can apply. Other bytes must never enter a log: they
     /// would stop the whole cluster.
     fn check_forwarded(&self, request: Request, command: &[u8]) -> Result<(), ForwardRefusal> {
+        if session_limit(command).is_some() {
+            return Err(ForwardRefusal::Malformed); // Only the leader adds a limit.
+        }
         let command = ReplicaCommand::decode(command).map_err(|_| ForwardRefusal::Malformed)?;
         let origin = Origin { member: request.from, boot: request.boot, request: request.number };
         let is_readable = match command {

@@ -5,7 +5,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::command::{ReplicaCommand, has_logged_expiry, split_stamp};
+use super::command::{ReplicaCommand, has_logged_expiry, session_limit, split_stamp};
 use super::sessions::{Claim, Sessions};
 use super::{Now, ReplicaConfig, RestoreJob, RestoredState, StateMachine};
 use crate::entry::{Entry, Payload};
@@ -142,7 +142,9 @@ fn apply<S: StateMachine>(content: &mut RestoredState<S>, entry: &Entry) -> Resu
         return Ok(false);
     }
     match ReplicaCommand::decode(bytes).map_err(failed)? {
-        ReplicaCommand::Open { .. } => _ = sessions.open(entry.index),
+        ReplicaCommand::Open { .. } => {
+            _ = sessions.open_logged(entry.index, session_limit(bytes)).map_err(ReplayError)?
+        }
         ReplicaCommand::Close { session, .. } => sessions.close(session),
         ReplicaCommand::Command { session, body, .. } => {
             let what = || format!("the command of the entry {}", entry.id());

@@ -6,6 +6,8 @@
 mod notes;
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -34,7 +36,7 @@ pub enum Claim {
 /// The open sessions.
 ///
 /// Invariant: `by_use` contains each open session exactly once, under its `last_use`. `bytes` is the size of all stored
-/// responses. After every call, `open.len() <= sessions_max`, and after [`record`](Sessions::record), `bytes <= bytes_max`.
+/// responses. After [`open`](Sessions::open), `open.len() <= sessions_max`, and after [`record`](Sessions::record), `bytes <= bytes_max`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sessions {
     open: BTreeMap<SessionId, Session>,
@@ -58,7 +60,7 @@ struct Session {
 }
 
 impl Sessions {
-    /// An empty table. The limits must be the same on all members; otherwise members discard different sessions.
+    /// An empty table. The limits count for entries that carry none, and must then be the same on all members.
     #[must_use]
     pub fn new(sessions_max: usize, bytes_max: u64) -> Sessions {
         Sessions {
@@ -77,12 +79,30 @@ impl Sessions {
     /// # Panics
     /// If `index` is not above the index of every earlier use.
     pub fn open(&mut self, index: Index) -> SessionId {
+        self.open_within(index, self.sessions_max as u64)
+    }
+
+    /// Opens a session under the limit that its entry carries, or else under this member's own.
+    ///
+    /// # Errors
+    /// The entry has no limit, and the table shows that it was filled under a higher one than this member has.
+    pub(super) fn open_logged(&mut self, index: Index, limit: Option<u64>) -> Result<SessionId, String> {
+        let (count, own) = (self.open.len(), self.sessions_max);
+        if limit.is_none() && count > own {
+            return Err(format!(
+                "{count} sessions are open, and sessions_max is {own}; below feature level 4, give this member the sessions_max of the others"
+            ));
+        }
+        Ok(self.open_within(index, limit.unwrap_or(own as u64)))
+    }
+
+    fn open_within(&mut self, index: Index, limit: u64) -> SessionId {
         let id = SessionId(index.0);
         let session = Session { last_use: index, unanswered: 0, responses: BTreeMap::new() };
         self.digest = self.digest.wrapping_add(session.digest(id));
         self.open.insert(id, session);
         self.enqueue(id, index);
-        while self.open.len() > self.sessions_max {
+        while self.open.len() as u64 > limit {
             self.expire_oldest();
         }
         id
@@ -210,7 +230,7 @@ impl Sessions {
     }
 
     /// Decodes the bytes of [`encode`](Sessions::encode). None if they are not a table, or break its invariant: two sessions
-    /// with the same last use, one that was used before it was opened, or too many sessions.
+    /// with the same last use, or one that was used before it was opened.
     pub(super) fn decode(bytes: &[u8], sessions_max: usize, bytes_max: u64) -> Option<Sessions> {
         let table: Vec<(SessionId, Session)> = super::command::decode_all(bytes).ok()?;
         Sessions::from_table(table, sessions_max, bytes_max)
@@ -234,7 +254,7 @@ impl Sessions {
                 return None;
             }
         }
-        (sessions.open.len() <= sessions_max).then_some(sessions)
+        Some(sessions)
     }
 
     /// The last entry that has used any session.
@@ -275,10 +295,7 @@ impl Sessions {
 
     /// For a table that has the entries through this index.
     pub(super) fn check_invariants(&self, applied: Index) -> Checked {
-        check(
-            self.open.len() <= self.sessions_max && self.by_use.len() == self.open.len(),
-            "the sessions are bounded, and none that is closed can expire",
-        )?;
+        check(self.by_use.len() == self.open.len(), "no session that is closed can expire")?;
         let (mut bytes, mut digest) = (0, 0_u64);
         for (id, session) in &self.open {
             check(self.by_use.get(&session.last_use) == Some(id), "each session expires by its last use")?;

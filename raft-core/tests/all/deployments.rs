@@ -6,6 +6,7 @@
 
 mod epochs;
 mod host;
+mod leases;
 mod links;
 mod long_links;
 mod members;

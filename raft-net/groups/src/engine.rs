@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use raft_core::{Instant, Span};
+use raft_core::wire::WireError;
+use raft_core::{Instant, Span, Violation};
 use raft_groups::{Action, Event, GroupId, Groups};
 use raft_net::StopReason;
 use raft_node::Watchdog;
@@ -49,6 +50,8 @@ pub(crate) struct Engine<S: Machine> {
     watchdog: Watchdog,
     /// When it next looks for stuck threads.
     look_at: Instant,
+    /// When it may next log a limit that is too low.
+    report_at: Instant,
     /// The two reasons to lead no group: a caller wants that, or no thread is left for jobs.
     is_draining: bool,
     is_held_up: bool,
@@ -87,6 +90,7 @@ impl<S: Machine> Engine<S> {
             threads,
             under_way: 0,
             look_at: Instant(0),
+            report_at: Instant(0),
             is_draining: false,
             is_held_up: false,
             watchdog: Watchdog::new(&raft_net::shared::limits(&config.disk)),
@@ -173,8 +177,11 @@ impl<S: Machine> Engine<S> {
             Input::Network(News::Peers(nodes)) => self.groups.set_peers(now, &nodes),
             Input::Network(News::Arrived(datagrams)) => {
                 for (from, datagram) in datagrams.iter() {
-                    self.counted.datagrams_dropped +=
-                        u64::from(self.groups.handle_datagram(now, from, datagram).is_err());
+                    let result = self.groups.handle_datagram(now, from, datagram);
+                    self.counted.datagrams_dropped += u64::from(result.is_err());
+                    if result == Err(WireError::TooLarge) {
+                        self.report_low_limit("command_bytes_max, append_bytes_max and chunk_bytes_max");
+                    }
                 }
             }
             Input::BatchDone { syncs } => {
@@ -190,6 +197,14 @@ impl<S: Machine> Engine<S> {
             }
             Input::DiskFailed(what) => self.fail(StopReason::DiskFailed(what)),
             Input::Stop(reason) => _ = self.reason.get_or_insert(reason),
+        }
+    }
+
+    /// A peer sends more than a limit of this node allows. It will do so again and again, so this is logged once a minute.
+    fn report_low_limit(&mut self, settings: &str) {
+        if self.report_at <= self.now() {
+            self.report_at = self.now().plus(Span::from_millis(60_000));
+            tracing::error!("a replica can't catch up; raise {settings} to the values of the other nodes");
         }
     }
 
@@ -256,6 +271,10 @@ impl<S: Machine> Engine<S> {
                 }
                 Action::Event(group, event) => {
                     crate::events::log(group, &event);
+                    if matches!(&event, Event::Violation(it) if matches!(**it, Violation::SnapshotTooLarge { .. }))
+                    {
+                        self.report_low_limit("snapshot_bytes_max");
+                    }
                     if matches!(&event, Event::RoleChanged(change) if change.leader.is_some()) {
                         self.callers.end_pauses(&mut self.groups, now, group);
                     }

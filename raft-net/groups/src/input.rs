@@ -13,7 +13,7 @@ pub(crate) type Reply<T> = oneshot::Sender<Result<T, CallError>>;
 pub(crate) type Request<S> = Box<dyn FnOnce(&mut Engine<S>) + Send>;
 
 pub(crate) enum Input<S: Machine> {
-    /// Only the end of a client has no permit.
+    /// Only the end of a client and a new feature level have no permit.
     Request(Request<S>, Option<OwnedSemaphorePermit>),
     Network(News),
     BatchDone {

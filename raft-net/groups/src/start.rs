@@ -5,11 +5,11 @@ use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raft_core::{Instant, Member};
+use raft_core::{FeatureLevel, Instant, Member};
 use raft_groups::Recovery;
 use raft_net::shared::Files;
 use raft_net::transport::Transport;
-use raft_net::{Node, StopReason};
+use raft_net::{FeatureLevels, Node, StopReason};
 use tokio::sync::{Semaphore, broadcast, oneshot, watch};
 
 use crate::config::GroupsConfig;
@@ -25,6 +25,8 @@ use crate::transport::share;
 
 /// An event loop hangs if so many looks in a row find it in one round. A pause of the whole process counts as one.
 const LOOKS: u32 = 8;
+/// The time between two looks at the feature level of the root.
+const LEVEL_PAUSE: Duration = Duration::from_millis(500);
 
 pub(crate) async fn start<S: Machine, R: Machine>(
     mut config: GroupsConfig,
@@ -55,6 +57,8 @@ pub(crate) async fn start<S: Machine, R: Machine>(
         until_it_hangs(Arc::clone(&pulse), config.disk.stop_after.max(handle.election_timeouts(LOOKS)));
     let (ends, owner) =
         (Ends { inputs, room: Arc::clone(&handle.room), events, outlet, pulse }, root.status().raft.member);
+    // This goes before all requests, so that no group is founded at a level that some nodes do not know.
+    pass_feature_level(&root, &sender, &mut None).await;
     let launched = tokio::task::spawn_blocking(move || launch(&config, owner, &states, &sender, ends)).await;
     match launched.unwrap_or_else(|error| Err(StartError::system(format!("recovery died: {error}")))) {
         Ok(ended) => {
@@ -122,16 +126,37 @@ async fn supervise<S: Machine, R: Machine>(
         let _ = inputs.send(Input::Stop(root.stopped().await));
         std::future::pending().await
     };
+    let follow_level = async {
+        let mut passed = None;
+        loop {
+            tokio::time::sleep(LEVEL_PAUSE).await;
+            pass_feature_level(&root, &inputs, &mut passed).await;
+        }
+    };
     let reason = tokio::select! {
         reason = ended => reason.unwrap_or(StopReason::Broken),
         () = hangs => StopReason::Broken,
         never = follow_root => never,
+        never = follow_level => never,
     };
     // A loop that hangs stops as soon as it comes back.
     room.close();
     let _ = inputs.send(Input::Stop(reason.clone()));
     root.shutdown().await;
     publish.send_replace(Some(reason));
+}
+
+/// Tells the groups the feature level of the root, unless it was `passed` before. So one call at the root raises the level everywhere.
+async fn pass_feature_level<S: Machine, R: Machine>(
+    root: &Node<R>,
+    inputs: &Sender<Input<S>>,
+    passed: &mut Option<FeatureLevel>,
+) {
+    let Ok(FeatureLevels { in_force, .. }) = root.feature_levels().await else { return };
+    if passed.replace(in_force) != Some(in_force) {
+        _ = inputs
+            .send(Input::Request(Box::new(move |engine| engine.groups.set_feature_level(in_force)), None));
+    }
 }
 
 async fn until_it_hangs(pulse: Arc<Pulse>, limit: Duration) {

@@ -173,6 +173,7 @@ impl<S: StateMachine> Group<S> {
         running.replica.handle_presence(node.now, &node.peers.present);
         self.take_events(node);
         self.try_request(node.now);
+        self.raise_feature_level(node);
         for _ in 0..TURN_ACTIONS_MAX {
             match self.phase.running().and_then(|running| running.replica.poll_action()) {
                 // The most frequent action is large, and is not moved.

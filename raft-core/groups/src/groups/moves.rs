@@ -179,6 +179,15 @@ impl<S: StateMachine> Group<S> {
         }
     }
 
+    /// After a refusal, the next turn tries again. A quiet group is not woken for this.
+    pub(super) fn raise_feature_level(&mut self, node: &Node<S>) {
+        let (Some(level), Some(running)) = (node.feature_level, self.phase.running()) else { return };
+        let raft = running.replica.raft();
+        if raft.is_leader() && raft.configuration().feature_level < level && !raft.is_quiet() {
+            _ = running.replica.change_feature_level(node.now, level);
+        }
+    }
+
     pub(super) fn handle_note(&mut self, node: &mut Node<S>, from: Member, note: Note) {
         self.wake(node);
         let (now, Some(running)) = (node.now, self.phase.running()) else { return };

@@ -7,7 +7,7 @@ use core::cmp::Reverse;
 
 use raft_core::message::Envelope;
 use raft_core::replica::{ReplicaConfig, StateMachine};
-use raft_core::{Config, Instant, NodeId, Span};
+use raft_core::{Config, FeatureLevel, Instant, NodeId, Span};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::writes::Writes;
@@ -57,6 +57,8 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) sending: Turns,
     pub(super) receiving: Turns,
     pub(super) leaders: usize,
+    /// See [`Groups::set_feature_level`](super::Groups::set_feature_level).
+    pub(super) feature_level: Option<FeatureLevel>,
     /// A group has found that the disk was rolled back.
     pub(super) is_set_back: bool,
     pub(super) has_failed: bool,
@@ -88,6 +90,7 @@ impl<S: StateMachine> Node<S> {
             sending: Turns::new(options.copies_max, turn),
             receiving: Turns::new(options.copies_max, turn),
             leaders: 0,
+            feature_level: None,
             is_set_back: false,
             has_failed: false,
             out: VecDeque::new(),

@@ -89,6 +89,9 @@ impl<S: StateMachine> Group<S> {
         while bytes < node.options.batch_bytes_max / 4
             && let Some(mut taken) = replica.take_write(has_entries)
         {
+            if taken.write.hard_state.is_some() {
+                node.log.stage_grant(self.slot, taken.grant);
+            }
             has_entries |= node.log.stage(self.slot, &taken.write, taken.serial);
             bytes += taken.write.append.iter().map(Entry::size).sum::<u64>();
             outdated.append(&mut taken.outdated);

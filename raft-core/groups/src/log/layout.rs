@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use raft_core::shared::snapshot_serial;
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{
-    Boot, Entry, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Member, Payload, Term,
+    Boot, Entry, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Member, Payload, Span, Term,
 };
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -16,7 +16,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::record;
 
 pub(super) const MAGIC: &[u8; 8] = b"RAFTgrps";
+/// A table has this version until it needs a record of the kind [`kind::GRANT`], so that release 0.1.2 can open it until then.
 pub(super) const VERSION: u32 = 1;
+pub(super) const VERSION_WITH_GRANTS: u32 = 2;
 
 /// The kinds of records.
 pub(super) mod kind {
@@ -31,6 +33,8 @@ pub(super) mod kind {
     pub(in crate::log) const RUN: u8 = 5;
     /// The slots that have a head in this batch.
     pub(in crate::log) const SLOTS: u8 = 6;
+    /// A slot and its lease grant, right after its row, unless the grant is zero.
+    pub(in crate::log) const GRANT: u8 = 7;
 }
 
 /// The number of a replica in its directory. It is never used again.
@@ -71,6 +75,9 @@ pub(super) struct Row {
     pub(super) is_removed: bool,
     pub(super) boot: Boot,
     pub(super) hard_state: HardState,
+    /// The longest lease grant that may run. It has a record of its own.
+    #[serde(skip)]
+    pub(super) grant: Span,
     /// With the serial of its file.
     pub(super) snapshot: Option<Box<(u64, SnapshotMeta)>>,
     /// The log starts after this entry.

@@ -174,6 +174,7 @@ impl Stream {
             identity: row.identity,
             boot: row.boot,
             hard_state: row.hard_state,
+            grant: row.grant,
             founding: row.founded_at.map(alone).unwrap_or_default(),
             snapshot: row.snapshot.as_deref().cloned(),
             base: row.base,

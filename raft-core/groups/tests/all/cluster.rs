@@ -106,6 +106,8 @@ pub(crate) struct Machine {
     pub(crate) groups: Option<Groups<Sum>>,
     pub(crate) disk: Disk,
     pub(crate) is_cut_off: bool,
+    /// No batch ends.
+    pub(crate) is_stalled: bool,
     pub(crate) panics: bool,
     /// The jobs on files of these groups never end.
     pub(crate) hung: Vec<GroupId>,
@@ -271,7 +273,7 @@ impl Machine {
         if groups.next_tick() <= now {
             groups.tick(now);
         }
-        if let Some((_, batch)) = self.batch.take_if(|(at, _)| *at <= now.0) {
+        if let Some((_, batch)) = self.batch.take_if(|(at, _)| *at <= now.0 && !self.is_stalled) {
             self.disk.perform_all(&batch.ops);
             groups.handle_batch_done(now);
         }

@@ -3,6 +3,7 @@
 mod calls;
 mod cluster;
 mod disks;
+mod leases;
 mod scale;
 mod stored;
 mod wire;

@@ -46,12 +46,12 @@ fn version_1_opens_whole() {
 #[test]
 fn a_later_version_is_refused_as_such() {
     let refused = refusal(|name, table| {
-        table[18 + 5 + 8] = 2;
+        table[18 + 5 + 8] = 3;
         let checksum = xxh3_64(&table[8..512]) ^ xxh3_64_with_seed(&[0; 4], name[6..26].parse().unwrap());
         table[..8].copy_from_slice(&checksum.to_le_bytes());
     });
     assert!(
-        matches!(&refused, Some(OpenError::Unsupported { what, .. }) if what == "format version 2"),
+        matches!(&refused, Some(OpenError::Unsupported { what, .. }) if what == "format version 3"),
         "{refused:?}"
     );
 }

@@ -27,6 +27,7 @@ pub(super) const LOW: &str = "low";
 const HERE: &str = "here ";
 /// How often a node tells its peers how it is reached.
 const INTRODUCE_EVERY: Span = Span::from_millis(1_000);
+const COMPLAIN_EVERY: Span = Span::from_millis(60_000);
 
 /// What has become of a message, for the status and the metrics.
 #[derive(Clone, Debug, Default)]
@@ -50,9 +51,12 @@ impl Node {
         if let [NOTE, text @ ..] = payload {
             return self.handle_note(now, from, text).is_some();
         }
-        let is_read = self.links.handle_datagram(now, from, payload).is_ok();
+        let result = self.links.handle_datagram(now, from, payload);
+        if result == Err(WireError::TooLarge) && is_due(&mut self.complain_at, now, COMPLAIN_EVERY) {
+            self.notify(Notice::MessageTooLong(from));
+        }
         self.follow_links(now);
-        is_read
+        result.is_ok()
     }
 
     /// Handles the next message that the last payload has completed. The transport may know the boot of its sender.

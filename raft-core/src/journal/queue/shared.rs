@@ -15,7 +15,7 @@ use crate::journal::snapshot_files::SnapshotFiles;
 use crate::journal::{Directory, JournalConfig, unknown_format};
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
-use crate::types::{Boot, Index, LogId};
+use crate::types::{Boot, Index, LogId, Span};
 use crate::write::{HardState, Identity, Restored, Write};
 
 /// What the shared log has of one replica, durably. The fields are those of [`Restored`].
@@ -25,6 +25,7 @@ pub struct SharedStart {
     pub identity: Identity,
     pub boot: Boot,
     pub hard_state: HardState,
+    pub grant: Span,
     pub founding: Configuration,
     /// With the serial of its file.
     pub snapshot: Option<(u64, SnapshotMeta)>,
@@ -40,6 +41,8 @@ pub struct SharedStart {
 pub struct SharedWrite {
     /// The changes.
     pub write: Write,
+    /// The longest lease grant that may run. It is stored with the hard state, if the write has one.
+    pub grant: Span,
     /// The serial of the snapshot that it names, or 0.
     pub serial: u64,
     /// The serials of the files that may go once it is durable.
@@ -66,6 +69,7 @@ impl SharedStart {
             identity,
             boot,
             hard_state,
+            grant,
             founding,
             snapshot,
             base,
@@ -91,6 +95,7 @@ impl SharedStart {
             epoch,
             boot,
             hard_state,
+            grant,
             founding,
             snapshot,
             base,
@@ -130,6 +135,7 @@ impl Journal {
     /// The next write for the batch that is being made. The shared log records a snapshot before the entries of its batch, so one that
     /// follows entries waits for the next batch.
     pub(crate) fn take_write(&mut self, follows_entries: bool) -> Option<SharedWrite> {
+        let grant = self.queue.front()?.news.grant;
         let (file, first) = (self.next_snapshot_file(), &mut self.queue.front_mut()?.write);
         let has_entries = first.truncate_from.is_some() || !first.append.is_empty();
         if file.is_some() && follows_entries && !has_entries {
@@ -153,12 +159,12 @@ impl Journal {
                 (snapshot.last, snapshot.last)
             }
             (None, Some(discard)) => (discard.snapshot.last, discard.through),
-            (None, None) => return Some(SharedWrite { write, serial: 0, outdated: Vec::new() }),
+            (None, None) => return Some(SharedWrite { write, grant, serial: 0, outdated: Vec::new() }),
         };
         batch.snapshots += 1;
         let serial = file.expect("it was complete when the write was submitted");
         let before = mem::replace(&mut self.base, Base { file: serial, last, through }).file;
-        Some(SharedWrite { write, serial, outdated: self.snapshots.take_outdated(serial, before) })
+        Some(SharedWrite { write, grant, serial, outdated: self.snapshots.take_outdated(serial, before) })
     }
 
     pub(crate) fn remove_snapshot(&mut self, serial: u64) {

@@ -54,6 +54,7 @@ pub(super) fn log_of(terms: &[u64]) -> Vec<Entry> {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Disk {
     pub(super) hard_state: HardState,
+    pub(super) grant: Span,
     pub(super) base: LogId,
     pub(super) entries: Vec<Entry>,
     /// The current snapshot and its content.
@@ -78,7 +79,7 @@ impl Disk {
         self.knowledge.take(persist.news.clone());
         self.boot = self.boot.max(write.used_boot.map_or(0, |boot| boot.0));
         if let Some(hard_state) = write.hard_state {
-            self.hard_state = hard_state;
+            (self.hard_state, self.grant) = (hard_state, persist.news.grant);
         }
         if let Some(from) = write.truncate_from {
             self.entries.retain(|entry| entry.index < from);
@@ -128,6 +129,7 @@ impl Disk {
         let kept = self.recovered_max.unwrap_or(usize::MAX).min(self.entries.len());
         Restored {
             snapshot: self.snapshot.as_ref().map(|(meta, _)| meta.clone()),
+            grant: self.grant,
             base: self.base,
             last: last_id(self.base, &self.entries),
             knowledge: self.knowledge.clone(),

@@ -5,7 +5,8 @@ use super::solo::*;
 use crate::action::{Action, ReadBasis, RoleName};
 use crate::config::Config;
 use crate::membership::Target;
-use crate::types::{Instant, Span};
+use crate::message::{AppendAcknowledgement, Message};
+use crate::types::{FeatureLevel, Instant, Round, Span};
 
 const TIMEOUT: u64 = 300_000;
 
@@ -21,10 +22,14 @@ fn leader(drift_ppm: u32) -> Solo {
     node
 }
 
-/// A follower has everything, and answers this round.
+/// A follower has everything, answers this round, and grants an election timeout.
 fn answer(node: &mut Solo, from: u64, round: u64) {
-    let last = node.raft.status().last.index.0;
-    node.hear(from, acknowledgement(node.term(), round, last));
+    let (term, round, matched) = (node.raft.term(), Round(round), node.raft.status().last.index);
+    let feature_level = FeatureLevel((TIMEOUT as u32) << 8 | FeatureLevel::LATEST.0);
+    node.hear(
+        from,
+        Message::AppendAcknowledgement(AppendAcknowledgement { term, round, matched, feature_level }),
+    );
 }
 
 /// What a read rests on, if it is answered at once.
@@ -62,6 +67,18 @@ fn a_lease_counts_from_the_round_and_not_from_its_answers() {
     answer(&mut node, 2, 2);
     assert_eq!(read(&mut node), Some(ReadBasis::Lease));
     assert_eq!(end(&node), began.plus(Span(TIMEOUT)));
+}
+
+#[test]
+fn a_grant_counts_neither_for_a_later_round_nor_for_one_that_was_not_sent() {
+    let mut node = leader(0);
+    let first_end = end(&node);
+    answer(&mut node, 2, 3);
+    node.wait(Span(50_000));
+    node.hear(2, rejection(1, id(1, 1), id(0, 0)));
+    node.wait(Span(50_000));
+    node.hear(3, heartbeat_answer(1, 3));
+    assert_eq!(end(&node), first_end);
 }
 
 #[test]

@@ -59,3 +59,49 @@ fn a_member_that_counts_the_responses_otherwise_applies_the_log_to_the_same_sess
         assert_eq!(seen(follower).1, 23);
     }
 }
+
+/// Four sessions were opened under a limit of three, the last one through a follower. That follower then starts with its own limit.
+fn with_another_session_limit(
+    feature_level: FeatureLevel,
+    limit: usize,
+    has_snapshot: bool,
+) -> (World, u64, u64) {
+    let config = ReplicaConfig { sessions_max: 3, ..ReplicaConfig::default() };
+    let founding = Configuration { feature_level, ..Configuration::of_voters((1..=3).map(member)) };
+    let mut world = World::found(config, founding, 3);
+    let leader = world.elect();
+    let follower = world.follower(leader);
+    for at in [leader, leader, leader, follower] {
+        world.open_session(at);
+    }
+    if has_snapshot {
+        world.at(follower).take_snapshot();
+    }
+    world.pass(Span::from_millis(200));
+    world.config.sessions_max = limit;
+    world.restart(follower);
+    world.pass(Span::from_millis(200));
+    (world, leader, follower)
+}
+
+#[test]
+fn members_with_different_session_limits_keep_the_same_sessions() {
+    for (limit, has_snapshot) in [(1, false), (1, true), (100, false), (100, true)] {
+        let (mut world, leader, follower) =
+            with_another_session_limit(FeatureLevel::LATEST, limit, has_snapshot);
+        world.open_session(follower);
+        world.pass(Span::from_millis(200));
+        let mut seen = |id| (world.at(id).sessions().count(), world.at(id).sessions().digest());
+        assert_eq!(seen(follower), seen(leader));
+        assert_eq!(seen(follower).0, 3);
+    }
+}
+
+#[test]
+fn below_level_4_a_member_stops_if_its_table_shows_that_its_limit_is_too_low() {
+    let (mut world, leader, follower) = with_another_session_limit(FeatureLevel(3), 1, true);
+    world.open_session(leader);
+    world.pass(Span::from_millis(200));
+    let reason = world.at(follower).stopped().expect("it would evict other sessions").to_string();
+    assert!(reason.contains("3 sessions are open, and sessions_max is 1"), "{reason}");
+}

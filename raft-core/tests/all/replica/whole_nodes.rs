@@ -1,15 +1,16 @@
-//! Calls that were left, among whole nodes. Payloads go by address, as they do in raft-net.
+//! Calls that were left, and limits that differ, among whole nodes. Payloads go by address, as they do in raft-net.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use raft_core::journal::{Directory, Files, JournalConfig, OnDamage, Recovery, initialise, perform};
+use raft_core::message::{Envelope, Forward, Message};
 use raft_core::replica::erased::{AnyApplier, AnyMachine};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{ReplicaAction, ReplicaConfig};
-use raft_core::wire::WireConfig;
-use raft_core::{Configuration, Epoch, Instant, NodeId, Target};
-use raft_node::{Action, Amendment, Call, Contact, Limits, Node, Peer, Readings, Record, Space};
+use raft_core::wire::{Encoder, WireConfig};
+use raft_core::{Boot, Configuration, Epoch, Instant, NodeId, Target, Term};
+use raft_node::{Action, Amendment, Call, Contact, Limits, Node, Notice, Peer, Readings, Record, Space};
 
 use super::world::{Counter, identity, member};
 
@@ -241,4 +242,30 @@ fn a_call_that_has_ended_does_not_bring_back_a_member_that_was_removed_since() {
     cluster.start(4);
     cluster.pass(5_000);
     assert_eq!(cluster.voters(leader), [1, 2, 3]);
+}
+
+#[test]
+fn a_node_tells_once_a_minute_that_the_messages_of_a_peer_are_above_its_limit() {
+    let mut cluster = Cluster::default();
+    cluster.start(1);
+    let usual = WireConfig::default();
+    let command = vec![0; usual.message_bytes_max].into();
+    let envelope = Envelope {
+        cluster: identity(1).cluster,
+        epoch: Epoch(0),
+        from: member(2),
+        from_boot: Boot(1),
+        to: member(1),
+        to_boot: Boot(0),
+        message: Message::Forward(Forward { term: Term(1), request: 1, command }),
+    };
+    let mut encoder = Encoder::new(WireConfig { message_bytes_max: 2 * usual.message_bytes_max, ..usual });
+    let node = &mut cluster.at(1).node;
+    let told = [0, 59, 60].map(|seconds| {
+        let now = Instant(seconds * 1_000_000);
+        encoder.encode(&envelope, &mut |piece| assert!(!node.handle_payload(now, member(2), piece))).unwrap();
+        let is_notice = |action: &Action| matches!(action, Action::Notice(Notice::MessageTooLong(peer)) if *peer == member(2));
+        std::iter::from_fn(|| node.poll_action(now)).filter(is_notice).count()
+    });
+    assert_eq!(told, [1, 0, 1]);
 }

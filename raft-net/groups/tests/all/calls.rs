@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::time::Duration;
 
-use raft_core::{ClusterId, Incarnation, Member};
+use raft_core::{ClusterId, FeatureLevel, Incarnation, Member};
 use raft_net::{
     ChangeOutcome, Consistency, NodeId, Plain, Refused, SessionRequest, StopReason, Target, directory,
 };
@@ -202,4 +202,25 @@ async fn long_entering_a_group_that_nobody_has_ends() {
     }
     let (entered, removed) = tokio::join!(node.enter(id, 0, None), node.remove(id));
     assert_eq!((entered.unwrap_err(), removed), (GroupError::Unknown(id).into(), Ok(())));
+}
+
+#[tokio::test]
+async fn groups_follow_the_feature_level_of_the_root() {
+    let cluster = Cluster::initialised(1);
+    let (node, root) = launch(&cluster, config(&cluster, 1), empty).await.unwrap();
+    let set_level = async |root: &Root, level| {
+        until("the root takes the level", async || root.change_feature_level(level).await.is_ok()).await;
+    };
+    set_level(&root, FeatureLevel(3)).await;
+    node.shutdown().await;
+
+    let (node, root) = launch(&cluster, config(&cluster, 1), empty).await.unwrap();
+    let group = at(&node, node.found(0).await.unwrap().id());
+    let level = async || {
+        group.client().query(()).await.unwrap();
+        group.status().await.unwrap().configuration.feature_level
+    };
+    assert_eq!(level().await, FeatureLevel(3));
+    set_level(&root, FeatureLevel::LATEST).await;
+    until("the group has the level of the root", async || level().await == FeatureLevel::LATEST).await;
 }

@@ -21,6 +21,9 @@ impl Engine {
             Notice::Unreachable(member) => {
                 tracing::error!(%member, "the configuration has no key or no address for a member, and it can't be reached");
             }
+            Notice::MessageTooLong(peer) => {
+                tracing::error!(%peer, "a peer's messages are too long for this node, which can't catch up; raise message_bytes_max to the peer's value");
+            }
             Notice::LeaderGone(leader) => {
                 tracing::info!(%leader, "the port of the leader is closed, and it answers no ping")
             }

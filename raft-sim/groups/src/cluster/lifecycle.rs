@@ -18,7 +18,10 @@ impl Cluster<'_> {
         let machine = &mut self.machines[node];
         (machine.disk.has_failed, machine.disk.has_lost_file) = (false, false);
         let owner = Member { id: id_of(node), incarnation: Incarnation(machine.disk.number) };
-        match Recovery::start(self.plan.options.clone(), owner, &machine.disk.files) {
+        let mut options = self.plan.options.clone();
+        // As while a rolling restart turns leases on or off.
+        options.replica.raft.lease_drift_ppm.take_if(|_| self.env.dice.one_in(2));
+        match Recovery::start(options, owner, &machine.disk.files) {
             Ok(recovery) => {
                 let ops = machine.recovery.insert(recovery).ops().to_vec();
                 self.begin_on_disk(node, ops);

@@ -74,8 +74,7 @@ impl Scene<'_> {
 
     /// The longest election timeout that a member may have.
     pub(crate) fn longest_timeout(&self) -> u64 {
-        let may_differ = self.env.setup.varied != 0 && self.env.setup.settings.lease_drift_ppm.is_none();
-        self.env.setup.settings.election_timeout << u32::from(may_differ)
+        self.env.setup.settings.election_timeout << u32::from(self.env.setup.varied != 0)
     }
 
     /// Whether one election can succeed: the successor writes its vote, and then the voters write theirs, two syncs each. With slower

@@ -6,6 +6,7 @@ use raft_core::replica::Scrubber;
 use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
 use raft_core::{Advice, FeatureLevel, Instant, Refused, Span, Target};
+use raft_sim_oracles::oracle::is_quorum;
 
 use super::damage::rot;
 use super::host::Cluster;
@@ -72,7 +73,10 @@ impl Cluster<'_> {
 
     fn check_leader(&mut self, leader: usize) -> Verdict {
         self.wait(1)?;
-        let (now, has_leases) = (self.reading(leader), self.settings.replica.raft.lease_drift_ppm.is_some());
+        let (now, members, me) = (self.reading(leader), self.rules.members(), self.nodes[leader].member);
+        let can_know =
+            members.feature_level >= FeatureLevel::LEASE_GRANTS || is_quorum(members, |voter| voter == me);
+        let has_leases = self.settings.replica.raft.lease_drift_ppm.is_some() && can_know;
         let has_tried_handover = self.rules.has_asked_successor(leader);
         let raft = self.at(leader).raft();
         // That one is about its last snapshot, however old.

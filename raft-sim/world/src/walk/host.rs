@@ -387,6 +387,7 @@ impl Cluster<'_> {
         config.raft.priority = self.settings.priorities[node];
         if self.settings.varies_sessions {
             config.session_bytes_max = self.dice.octaves(10);
+            config.sessions_max = config.sessions_max.min(self.dice.octaves(3) as usize);
         }
         let machine = match self.nodes[node].store.clone() {
             Some(store) => AnyMachine::new(OnDisk(store)),

@@ -23,7 +23,7 @@ pub(super) struct Settings {
     pub(super) learners: usize,
     pub(super) machines: usize,
     pub(super) level: FeatureLevel,
-    /// Each start draws its own `session_bytes_max`. That needs the latest level all the time.
+    /// Each start draws its own `sessions_max` and `session_bytes_max`. That needs the latest level all the time.
     pub(super) varies_sessions: bool,
     pub(super) replica: ReplicaConfig,
     pub(super) journal: JournalConfig,

@@ -118,7 +118,7 @@ fn tighten(config: &mut Config, bits: u64, state_bytes: u64) {
 }
 
 /// Divides the settings in which members may differ by 1 to 4, as the bits of a number say. The rules keep the bounds of the setup. The
-/// election timeout grows up to twofold, unless leases need it to be the same.
+/// election timeout grows up to twofold, and leases are off at one start in three, as they are during a rolling restart that changes them.
 fn vary(config: &mut ReplicaConfig, mut bits: u64) {
     let raft = &mut config.raft;
     for value in [
@@ -138,7 +138,6 @@ fn vary(config: &mut ReplicaConfig, mut bits: u64) {
         bits /= 4;
     }
     raft.commit_notices |= bits & 1 == 1;
-    if raft.lease_drift_ppm.is_none() {
-        raft.election_timeout.0 += raft.election_timeout.0 * (bits / 2 % 5) / 4;
-    }
+    raft.election_timeout.0 += raft.election_timeout.0 * (bits / 2 % 5) / 4;
+    raft.lease_drift_ppm.take_if(|_| (bits / 10).is_multiple_of(3));
 }
