@@ -211,7 +211,7 @@ pub const RULES: &[Rule] = &[
     rule("feature-level", "Feature used that an older member lacks",
         "Members use only features that all of them support.", "docs/upgrades.md", "rules/replica/versions.rs"),
     rule("lease", "A wrong lease, or none",
-        "No other leader is elected while a leader holds a lease. With leases on, a leader that all follow has one.", "thesis §6.4.1", "rules/replica/leases.rs"),
+        "No other leader is or could be elected while a leader holds a lease. With leases on, a leader that all follow has one.", "thesis §6.4.1", "rules/replica/leases.rs"),
     rule("linearizability", "History is not linearizable",
         "Each operation appears to take effect atomically, between its call and its response.",
         "Herlihy and Wing, 1990", "check.rs"),

@@ -95,7 +95,9 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
         return;
     }
     if origin != Origin::Defaults {
-        setup.varied = if one_in(d, 4) { d.below(1 << setup.nodes()) as u16 } else { 0 };
+        // Leases rest on the settings of other members, so those differ more often with them.
+        let runs = if setup.settings.lease_drift_ppm.is_some() { 2 } else { 4 };
+        setup.varied = if one_in(d, runs) { d.below(1 << setup.nodes()) as u16 } else { 0 };
     }
     // A rollback that nobody can notice ends what a run can prove.
     if d.below(3) > 0 {

@@ -4,9 +4,9 @@
 //! are set back are no exceptions. In the others, clocks break the bound, and some reads are stale. They are found and counted, and their
 //! clients ask again. Everything else holds there as well: a lease decides about reads alone. In an edited setup, a stale read fails the run.
 
-use raft_core::message::{Envelope, Message};
+use raft_core::message::{Envelope, Message, RequestVote};
 use raft_core::replica::{Outcome, Ticket};
-use raft_core::{Instant, Raft, ReadBasis, Term};
+use raft_core::{Boot, Identity, Instant, Member, Raft, ReadBasis, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::oracle::is_quorum;
 
@@ -16,6 +16,8 @@ use crate::rules::notes::Notes;
 
 /// Events between two looks at what a clock that goes back would do to a lease.
 const SET_BACK_EVERY: u64 = 64;
+/// Events between two looks at what would happen if a leader with a lease were cut off.
+const CUT_EVERY: u64 = 16;
 
 /// No two leaders answer reads at one time.
 #[derive(Clone, Debug, Default)]
@@ -36,6 +38,12 @@ impl Leases {
         scene: Scene<'_>,
         _: &mut Notes<'_>,
     ) -> Result<(), Breach> {
+        if let Fact::Rests { node, .. } = fact
+            && scene.env.setup.varied != 0
+            && scene.env.events.is_multiple_of(CUT_EVERY)
+        {
+            check_cut(scene, node)?;
+        }
         match fact {
             Fact::Elected { node, term } => {
                 self.elected = self.elected.max(term);
@@ -124,6 +132,40 @@ fn check_set_back(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
         }
     }
     Ok(())
+}
+
+/// A leader is seldom cut off just while its lease is too long. So copies of the others are told that it is gone, and are asked for their
+/// votes just before the lease would end. A majority must refuse, whatever their settings are.
+#[cold]
+fn check_cut(scene: Scene<'_>, leader: usize) -> Result<(), Breach> {
+    let raft_of = |node: usize| scene.cluster.nodes[node].running().map(|running| running.replica.raft());
+    let (now, setup) = (scene.reading(leader), &scene.env.setup);
+    let Some(raft) = raft_of(leader).filter(|raft| raft.has_lease(now) && setup.keeps_leases()) else {
+        return Ok(());
+    };
+    let step = scene.longest_timeout() / 16;
+    let steps = (1..=16).take_while(|steps| raft.has_lease(Instant(now.0 + steps * step))).count() as u64;
+    let lasts =
+        steps * step * (1_000_000 - u64::from(setup.settings.lease_drift_ppm.unwrap_or(0))) / 1_000_000;
+    let Identity { cluster, epoch, member: from } = raft.identity();
+    let would_vote = |to: Member| {
+        // A disk that was rolled back may have lost any promise.
+        let node = scene.cluster.members.iter().position(|it| *it == to && to != from);
+        let node = node.filter(|node| !scene.cluster.nodes[*node].repeats_boots)?;
+        let (mut copy, later) = (raft_of(node)?.clone(), Instant(scene.reading(node).0 + lasts));
+        copy.handle_leader_gone(scene.reading(node), from);
+        copy.tick(later);
+        let term = copy.term().max(raft.term()).next();
+        let message = Message::RequestVote(RequestVote { term, last: copy.standing().last, transfer: false });
+        let (from_boot, to_boot) = (raft.boot(), Boot(0));
+        _ = copy.handle_message(later, Envelope { cluster, epoch, from, from_boot, to, to_boot, message });
+        (copy.term() == term).then_some(())
+    };
+    if is_quorum(raft.configuration(), |voter| would_vote(voter).is_none()) {
+        return Ok(());
+    }
+    let what = format!("n{} has a lease for {lasts} µs more, and no majority would wait so long", leader + 1);
+    Err(Breach::new(FailureKind::Invariant, "lease", what))
 }
 
 /// A node was elected. No leader of an earlier term may still answer reads alone, whether a client asks it or not.
