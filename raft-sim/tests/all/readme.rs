@@ -121,6 +121,38 @@ fn a_broken_link_is_noticed() {
     assert_eq!(check_link(&page, "README.md"), Err("no such file"));
 }
 
+/// The lines of a page that install or depend on this repository. A shell command may go on after a backslash.
+fn install_lines(text: &str) -> Vec<String> {
+    let is_install = |line: &&str| ["git = ", "--git"].iter().any(|form| line.contains(form));
+    text.replace("\\\n", " ").lines().filter(is_install).map(str::to_owned).collect()
+}
+
+fn names_a_revision(line: &str) -> bool {
+    let line = line.split('#').next().unwrap_or(line);
+    line.split(|c: char| !c.is_alphanumeric()).any(|word| matches!(word, "rev" | "tag" | "branch"))
+}
+
+/// The pages describe the newest commit, so a pinned one would lack features and fixes. `.ci/install` runs these lines.
+#[test]
+fn no_install_line_names_a_revision() {
+    let mut checked = 0;
+    for page in pages(root()) {
+        for line in install_lines(&read(&page)) {
+            assert!(!names_a_revision(&line), "{} pins a revision: {line}", page.display());
+            checked += 1;
+        }
+    }
+    assert!(checked > 10, "only {checked} install lines were found");
+}
+
+#[test]
+fn a_revision_in_an_install_line_is_noticed() {
+    let text = "a = { git = \"U\", rev=\"1\" }\ncargo install --git U \\\n  --tag v1 a\ngit rev-parse\n\
+                cargo add --git U --branch b a\na = { git = \"U\" } # no rev";
+    let verdicts: Vec<bool> = install_lines(text).iter().map(|line| names_a_revision(line)).collect();
+    assert_eq!(verdicts, [true, true, true, false]);
+}
+
 #[test]
 fn the_code_map_names_files_that_exist() {
     let architecture = read(&root().join("ARCHITECTURE.md"));
