@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use raft_core::FeatureLevel;
 use raft_core::replica::recording::Reader;
 use raft_net_support::archives::{expected, unpack};
 use serde_json::{Value, json};
@@ -163,7 +164,7 @@ fn check_cluster_of(release: &str, level: u32) {
     assert_eq!(cluster.ask(1, "GET", "/feature-level", "").json()["level"], level);
     // A follower would name the leader by the address that it had when the directories were made.
     let raised = cluster.ask(cluster.settled(), "PUT", "/feature-level", r#"{"level":"latest"}"#);
-    assert_eq!(raised.json()["level"], 3, "{raised:?}");
+    assert_eq!(raised.json()["level"], FeatureLevel::LATEST.0, "{raised:?}");
     assert_eq!(cluster.command(2, "SET raised yes").status, 200);
 }
 
@@ -175,6 +176,11 @@ fn a_cluster_of_b0c71e6_is_served_with_all_keys_members_and_sessions() {
 #[test]
 fn a_cluster_of_d62c3969_is_served_with_all_keys_members_and_sessions() {
     check_cluster_of("d62c3969", 2);
+}
+
+#[test]
+fn a_cluster_of_ef7c1de1_is_served_with_all_keys_members_and_sessions() {
+    check_cluster_of("ef7c1de1", 3);
 }
 
 fn check_backup_of(release: &str) {
@@ -202,6 +208,11 @@ fn a_backup_of_d62c3969_is_restored_with_all_keys_and_versions() {
 }
 
 #[test]
+fn a_backup_of_ef7c1de1_is_restored_with_all_keys_and_versions() {
+    check_backup_of("ef7c1de1");
+}
+
+#[test]
 fn a_recording_of_b0c71e6_opens_and_names_the_build_that_replays_it() {
     check_recording_of("b0c71e6", "0.1.0", 1);
 }
@@ -209,6 +220,17 @@ fn a_recording_of_b0c71e6_opens_and_names_the_build_that_replays_it() {
 #[test]
 fn a_recording_of_d62c3969_opens_and_names_the_build_that_replays_it() {
     check_recording_of("d62c3969", "0.1.1", 4);
+}
+
+/// A recording is replayed only by builds that have its format. Any other build must refuse it with the right advice.
+#[test]
+fn a_recording_of_ef7c1de1_is_replayed_or_names_the_build_that_replays_it() {
+    let output = run(&["replay", path("ef7c1de1/node-1.recording").to_str().unwrap()]);
+    if !output.status.success() {
+        return check_recording_of("ef7c1de1", "0.1.2", 5);
+    }
+    let shown = String::from_utf8_lossy(&output.stdout);
+    assert!(shown.contains("by raft-kv 0.1.2 ") && shown.contains("ok: the same actions"), "{shown}");
 }
 
 /// The state of its core has another form than ours.

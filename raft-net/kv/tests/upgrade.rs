@@ -45,6 +45,7 @@ fn founding_level(program: &str) -> u32 {
     match version_of(program).as_str() {
         "0.1.0" => 1,
         "0.1.1" => 2,
+        "0.1.2" => 3,
         other => panic!("{program} has version {other}, which is no release that this test knows"),
     }
 }

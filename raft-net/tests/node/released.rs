@@ -121,6 +121,11 @@ async fn nodes_of_d62c3969_start_with_all_keys_and_versions() {
     check_nodes_of("d62c3969").await;
 }
 
+#[tokio::test]
+async fn nodes_of_ef7c1de1_start_with_all_keys_and_versions() {
+    check_nodes_of("ef7c1de1").await;
+}
+
 /// On real files. `crashes` has the losses of power.
 #[tokio::test]
 async fn a_start_whose_disk_fails_at_any_operation_of_the_migration_is_followed_by_one_that_works() {

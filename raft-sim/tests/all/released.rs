@@ -31,11 +31,17 @@ fn shrunk_runs_are_read_whole_and_run() {
 
 #[test]
 fn a_plan_is_read_whole_and_runs() {
-    let text = text_released_by("d62c3969", "plan.json");
-    let plan: Plan = serde_json::from_str(&text).expect("it is a plan");
-    assert_eq!(json!(plan), json(&text));
-    let ended = raft_sim(&["replay", &released_by("d62c3969", "plan.json")]).exits(0);
-    ended.assert_says(&["seed 32: 2 voters, Swarm, 623 faults planned", &plan.additions().join(", ")]);
+    for (commit, file, summary) in [
+        ("d62c3969", "plan.json", "seed 32: 2 voters, Swarm, 623 faults planned"),
+        ("ef7c1de1", "plan.json", "seed 60: 3 voters, Swarm, 36 faults planned"),
+        ("ef7c1de1", "plan-linked.json", "seed 37: 3 voters, Swarm, 149 faults planned"),
+    ] {
+        let text = text_released_by(commit, file);
+        let plan: Plan = serde_json::from_str(&text).expect("it is a plan");
+        assert_eq!(json!(plan), json(&text), "{commit}/{file}");
+        let ended = raft_sim(&["replay", &released_by(commit, file)]).exits(0);
+        ended.assert_says(&[summary, &plan.additions().join(", ")]);
+    }
 }
 
 #[test]
@@ -62,6 +68,11 @@ fn shards_are_merged_with_their_figures_and_name_their_build() {
         "4 seeds in 8.7 s, added up over 2 of 2 shards",
         "110,291 events, 65 elections, 1,145 client operations",
         "851 processes killed, 114 power losses",
+    ]);
+    merge_shards_of("ef7c1de1", &[]).assert_says(&[
+        "4 seeds in 2.1 s, added up over 2 of 2 shards",
+        "130,648 events, 117 elections, 426 client operations",
+        "195 processes killed, 54 power losses",
     ]);
     let failed = raft_sim(&["merge", &released("shard-failed.jsonl")]).exits(3);
     failed.assert_says(&["FAILED [invariant] paper-log: the log of n2 ended at entry 7"]);
