@@ -30,15 +30,15 @@ fn restart_all(cluster: &mut Cluster) {
 fn the_level_is_lowered_and_raised_from_any_node_and_lasts_through_restarts() {
     let mut cluster = Cluster::start_with(3, &["--election-timeout-ms", "1000"]);
     let record = std::fs::read(cluster.data(1).join("members")).unwrap();
-    assert_eq!(levels(&cluster, 2, &[]), json!({"id": 2, "level": 3, "latest": 3, "needed": 3}));
+    assert_eq!(levels(&cluster, 2, &[]), json!({"id": 2, "level": 4, "latest": 4, "needed": 4}));
     let session = format!("/session/{}", cluster.ask(1, "POST", "/session", "").json()["session"]);
 
     let leader = cluster.leader();
     let lowered = levels(&cluster, leader % 3 + 1, &["0"]);
-    assert_eq!(lowered, json!({"id": leader, "level": 0, "latest": 3, "needed": 3}));
+    assert_eq!(lowered, json!({"id": leader, "level": 0, "latest": 4, "needed": 4}));
     let is_lowered = |cluster: &Cluster| {
         for id in 1..=3 {
-            assert_eq!(levels(cluster, id, &[]), json!({"id": id, "level": 0, "latest": 3, "needed": 3}));
+            assert_eq!(levels(cluster, id, &[]), json!({"id": id, "level": 0, "latest": 4, "needed": 4}));
             let kept = cluster.ask(id, "DELETE", &session, "");
             assert_eq!(kept.status, 503);
             assert!(kept.body.contains("needs feature level 1"), "{kept:?}");
@@ -53,12 +53,12 @@ fn the_level_is_lowered_and_raised_from_any_node_and_lasts_through_restarts() {
     assert!(text.starts_with("level   0 ") && text.contains("Before a downgrade"), "{text}");
 
     let follower = cluster.leader() % 3 + 1;
-    assert_eq!(levels(&cluster, follower, &["latest"])["level"], 3);
+    assert_eq!(levels(&cluster, follower, &["latest"])["level"], 4);
     assert_eq!(cluster.ask(follower, "DELETE", &session, "").status, 200);
-    assert_eq!(levels(&cluster, follower, &["3"])["level"], 3, "it can be repeated");
+    assert_eq!(levels(&cluster, follower, &["4"])["level"], 4, "it can be repeated");
     restart_all(&mut cluster);
     for id in 1..=3 {
-        assert_eq!(levels(&cluster, id, &[]), json!({"id": id, "level": 3, "latest": 3, "needed": 3}));
+        assert_eq!(levels(&cluster, id, &[]), json!({"id": id, "level": 4, "latest": 4, "needed": 4}));
     }
     let after = std::fs::read(cluster.data(1).join("members")).unwrap();
     assert_eq!(after, record, "the record says how the cluster began; the log has the level");
@@ -67,7 +67,7 @@ fn the_level_is_lowered_and_raised_from_any_node_and_lasts_through_restarts() {
 #[test]
 fn the_needed_level_falls_after_a_snapshot_and_stays_down_after_a_restart() {
     let mut cluster = Cluster::start_with(1, &["--snapshot-after-kib", "16"]);
-    assert_eq!(levels(&cluster, 1, &["0"])["needed"], 3);
+    assert_eq!(levels(&cluster, 1, &["0"])["needed"], 4);
     // The log keeps 1,024 entries that a snapshot covers.
     eventually("the log needs level 0", || {
         std::thread::scope(|scope| {
@@ -79,7 +79,7 @@ fn the_needed_level_falls_after_a_snapshot_and_stays_down_after_a_restart() {
         (cluster.ask(1, "GET", "/feature-level", "").json()["needed"] == 0).then_some(())
     });
     restart_all(&mut cluster);
-    assert_eq!(levels(&cluster, 1, &[]), json!({"id": 1, "level": 0, "latest": 3, "needed": 0}));
+    assert_eq!(levels(&cluster, 1, &[]), json!({"id": 1, "level": 0, "latest": 4, "needed": 0}));
     assert!(!printed(&cluster, 1, &[]).contains("Before a downgrade"));
 }
 
@@ -99,7 +99,7 @@ fn a_node_that_joins_takes_the_level_of_the_cluster() {
     assert_eq!(levels(&new, 2, &[])["level"], 0);
     let record = std::fs::read_to_string(new.data(2).join("members")).unwrap();
     assert!(record.contains("feature-level 0"), "{record}");
-    assert_eq!(levels(&new, 2, &["latest"])["level"], 3);
+    assert_eq!(levels(&new, 2, &["latest"])["level"], 4);
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn a_silent_member_is_named_and_keeps_the_level_from_being_raised() {
 
     cluster.launch(silent);
     cluster.wait_ready(silent);
-    assert_eq!(levels(&cluster, at, &["latest"])["level"], 3);
+    assert_eq!(levels(&cluster, at, &["latest"])["level"], 4);
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn unknown_levels_and_requests_without_the_token_are_refused() {
     assert_eq!(cluster.ask(1, "GET", "/feature-level", "").status, 401);
     assert_eq!(cluster.ask(1, "PUT", "/feature-level", r#"{"level":0}"#).status, 401);
 
-    for (level, expected) in [("4", "knows the levels 0 to 3"), ("-1", "from 0 up"), ("new", "from 0 up")] {
+    for (level, expected) in [("5", "knows the levels 0 to 4"), ("-1", "from 0 up"), ("new", "from 0 up")] {
         let (code, why) = refused(&["feature-level", level, "--node", &node, "--token-file", &token]);
         assert!(code == 2 && why.contains(expected), "{level}: {code}: {why}");
     }
@@ -137,7 +137,7 @@ fn unknown_levels_and_requests_without_the_token_are_refused() {
         let answer = http(cluster.address(1), "PUT", "/feature-level", &[("Authorization", &bearer)], body);
         assert_eq!(answer.status, 400, "{body}: {answer:?}");
     }
-    assert_eq!(levels(&cluster, 1, &["--token-file", &token])["level"], 3);
+    assert_eq!(levels(&cluster, 1, &["--token-file", &token])["level"], 4);
 }
 
 #[test]
