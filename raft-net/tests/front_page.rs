@@ -29,12 +29,13 @@ async fn the_counter_runs_on_a_node_and_in_the_simulator() -> Result<(), Box<dyn
     let cluster = Cluster::initialised(1);
     let config = cluster.config(NodeId(1));
 
-    // `Counter` is your state: a serde type with the methods `apply` and `query`.
+    // raft-net, on tokio. `Counter` is your state: a serde type with `apply` and `query` methods.
+    // `config` is a `NodeConfig`: this node's id, data directory, peer addresses and shared secret.
     let node = Node::start(config, Plain(Counter::default())).await?;
-    let total = node.client().propose(5).await?; // replicated, and applied once despite retries
+    let total = node.client().propose(5).await?; // the client retries; it is applied once
     assert_eq!(node.client().query(()).await?, total); // a linearizable read
 
-    // In a test: simulate clusters of `Counter` under faults, with random commands and queries.
+    // raft-sim, in a test. The closures generate commands and queries; a violation panics.
     Check::plain(Counter::default(), |random| random.below(10), |_| ()).run();
 
     assert_eq!(total, 5);
