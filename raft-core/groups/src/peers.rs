@@ -10,7 +10,7 @@ use core::mem;
 use raft_core::message::{Envelope, Message};
 use raft_core::shared::{SharedLink, append_envelope, read_envelope};
 use raft_core::wire::{LinkFigures, WireError};
-use raft_core::{Incarnation, Instant, NodeId, Span};
+use raft_core::{FeatureLevel, Incarnation, Instant, NodeId, Span};
 use serde::{Deserialize, Serialize};
 
 use crate::action::GroupId;
@@ -21,6 +21,8 @@ use crate::record;
 const PING: u8 = 1;
 const NOTE: u8 = 3;
 const ENVELOPE: u8 = 4;
+/// The latest feature level that the sender knows. It follows each ping, except those of release 0.1.2, which knows level 3.
+const LEVEL: u8 = 5;
 /// The lanes. Heartbeats, votes and answers are in one too: those of ten thousand groups need a congestion window.
 const ENTRIES: usize = 0;
 const SNAPSHOTS: usize = 1;
@@ -40,6 +42,9 @@ pub(crate) struct Ping {
     pub(crate) takes_leaders: bool,
     /// How many groups it leads.
     pub(crate) leaders: u64,
+    /// The latest feature level that it knows; none until it was heard. It has a record of its own.
+    #[serde(skip)]
+    pub(crate) level: Option<FeatureLevel>,
 }
 
 /// What a node says of its own replica of a group.
@@ -96,7 +101,7 @@ impl Peers {
         Peers {
             peers: Vec::new(),
             present: Arc::new([]),
-            own: Ping { is_well: true, ..Ping::default() },
+            own: Ping { is_well: true, level: Some(options.replica.raft.feature_level), ..Ping::default() },
             timeout: options.replica.raft.election_timeout,
             datagram_bytes_max: options.datagram_bytes_max,
             message_bytes_max: 2 * options.message_bytes() as usize + 4 * BUNDLE_BYTES,
@@ -216,6 +221,12 @@ impl Peers {
         takers.map(|peer| (peer.id, peer.said.leaders)).collect()
     }
 
+    /// The latest feature level that this node and all peers know. A peer that was not heard since the start does not count.
+    pub(crate) fn common_level(&self) -> FeatureLevel {
+        let pings = self.peers.iter().map(|peer| &peer.said).chain([&self.own]);
+        pings.filter_map(|ping| ping.level).min().unwrap_or_default().max(FeatureLevel::LINKS)
+    }
+
     pub(crate) fn figures(&self) -> impl Iterator<Item = (NodeId, LinkFigures)> {
         self.peers.iter().map(|peer| (peer.id, peer.link.figures()))
     }
@@ -237,6 +248,9 @@ impl Peer {
         self.told = Ping { is_well: own.is_well && self.heard.is_some(), ..own };
         let mut bytes = Vec::new();
         record::push(&mut bytes, PING, |out| record::encode(&self.told, out));
+        if let Some(level) = own.level.filter(|level| *level > FeatureLevel::LINKS) {
+            record::push(&mut bytes, LEVEL, |out| record::encode(&level, out));
+        }
         self.link.send(None, bytes);
     }
 }
@@ -257,7 +271,13 @@ fn unpack(
     while !bundle.is_empty() {
         let (kind, body, rest) = record::split(bundle).ok_or(WireError::Malformed)?;
         match kind {
-            PING => *said = record::decode(body).ok_or(WireError::Malformed)?,
+            PING => {
+                *said = Ping {
+                    level: Some(FeatureLevel::LINKS),
+                    ..record::decode(body).ok_or(WireError::Malformed)?
+                }
+            }
+            LEVEL => said.level = Some(record::decode(body).ok_or(WireError::Malformed)?),
             ENVELOPE => match read_envelope(body).ok_or(WireError::Malformed)? {
                 envelope if envelope.from.id == from => arrivals.push(Arrival::Envelope(envelope)),
                 _ => return Err(WireError::Inconsistent),

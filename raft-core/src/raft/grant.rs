@@ -47,7 +47,7 @@ impl Node {
     fn wanted_grant(&self) -> Span {
         let grants =
             self.config.lease_drift_ppm.is_some() && self.feature_level() >= FeatureLevel::LEASE_GRANTS;
-        if grants { self.config.election_timeout } else { Span(0) }
+        if grants && !self.is_sole_voter() { self.config.election_timeout } else { Span(0) }
     }
 
     /// Lets the stored length follow the settings, unless an earlier grant needs more. Returns whether the hard state must be written.

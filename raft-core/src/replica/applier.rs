@@ -189,8 +189,7 @@ impl<S: StateMachine> Applier<S> {
         let outcome = match command {
             ReplicaCommand::Open { .. } => {
                 self.advance(at.index, stamp)?;
-                let opened = self.sessions.open_logged(at.index, session_limit(bytes));
-                Outcome::Opened(opened.map_err(|error| undecodable(&error))?)
+                Outcome::Opened(self.sessions.open_logged(at.index, session_limit(bytes)))
             }
             ReplicaCommand::Close { session, .. } => {
                 self.advance(at.index, stamp)?;

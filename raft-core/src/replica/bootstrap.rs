@@ -230,8 +230,7 @@ pub(super) fn open<S: StateMachine>(
             }
             last = at;
         }
-        let unreadable =
-            || misfit(Misfit::Unreadable("its session table is damaged, or above the limits".into()));
+        let unreadable = || misfit(Misfit::Unreadable("its session table is damaged".into()));
         sessions = Sessions::from_notes(stored.others(), sessions_max, bytes_max)
             .filter(|sessions| sessions.last_use() <= last.index)
             .ok_or_else(unreadable)?;

@@ -11,8 +11,8 @@ pub struct ReplicaConfig {
     /// The settings of the core.
     pub raft: Config,
     /// Open sessions at most. The least recently used session, by log index, expires first. From feature level 4 on,
-    /// the leader's limit is in the log and counts for all members. Below that level it must be the same on all members and at every
-    /// restart; otherwise members diverge.
+    /// the leader's limit is in the log and counts for all members. While any log has entries of a lower level, it must be
+    /// the same on all members and at every restart; otherwise members diverge.
     pub sessions_max: usize,
     /// Bytes of stored responses at most, over all sessions. Each response counts [`RESPONSE_OVERHEAD_BYTES`] more than its
     /// length. Above it, the leader closes the least recently used sessions, so the responses of commands that are in the log already

@@ -142,9 +142,7 @@ fn apply<S: StateMachine>(content: &mut RestoredState<S>, entry: &Entry) -> Resu
         return Ok(false);
     }
     match ReplicaCommand::decode(bytes).map_err(failed)? {
-        ReplicaCommand::Open { .. } => {
-            _ = sessions.open_logged(entry.index, session_limit(bytes)).map_err(ReplayError)?
-        }
+        ReplicaCommand::Open { .. } => _ = sessions.open_logged(entry.index, session_limit(bytes)),
         ReplicaCommand::Close { session, .. } => sessions.close(session),
         ReplicaCommand::Command { session, body, .. } => {
             let what = || format!("the command of the entry {}", entry.id());

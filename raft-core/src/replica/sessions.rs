@@ -6,8 +6,6 @@
 mod notes;
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -16,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{SessionId, SessionRequest};
 use crate::invariant::{Checked, check};
-use crate::types::Index;
+use crate::types::{FeatureLevel, Index};
 
 /// Each stored response counts this many bytes more than its length, so that a million empty ones are not free.
 pub const RESPONSE_OVERHEAD_BYTES: u64 = 32;
@@ -79,24 +77,12 @@ impl Sessions {
     /// # Panics
     /// If `index` is not above the index of every earlier use.
     pub fn open(&mut self, index: Index) -> SessionId {
-        self.open_within(index, self.sessions_max as u64)
+        self.open_logged(index, None)
     }
 
     /// Opens a session under the limit that its entry carries, or else under this member's own.
-    ///
-    /// # Errors
-    /// The entry has no limit, and the table shows that it was filled under a higher one than this member has.
-    pub(super) fn open_logged(&mut self, index: Index, limit: Option<u64>) -> Result<SessionId, String> {
-        let (count, own) = (self.open.len(), self.sessions_max);
-        if limit.is_none() && count > own {
-            return Err(format!(
-                "{count} sessions are open, and sessions_max is {own}; below feature level 4, give this member the sessions_max of the others"
-            ));
-        }
-        Ok(self.open_within(index, limit.unwrap_or(own as u64)))
-    }
-
-    fn open_within(&mut self, index: Index, limit: u64) -> SessionId {
+    pub(super) fn open_logged(&mut self, index: Index, limit: Option<u64>) -> SessionId {
+        let limit = limit.unwrap_or(self.sessions_max as u64);
         let id = SessionId(index.0);
         let session = Session { last_use: index, unanswered: 0, responses: BTreeMap::new() };
         self.digest = self.digest.wrapping_add(session.digest(id));
@@ -255,6 +241,12 @@ impl Sessions {
             }
         }
         Some(sessions)
+    }
+
+    /// Whether this member may go on from a stored table. Below the level of logged limits, a table above its own limit shows that the
+    /// others have a higher one, and it would evict other sessions than they do.
+    pub(super) fn is_usable_at(&self, level: FeatureLevel) -> bool {
+        level >= FeatureLevel::LOGGED_SESSION_LIMIT || self.open.len() <= self.sessions_max
     }
 
     /// The last entry that has used any session.

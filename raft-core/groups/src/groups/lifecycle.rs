@@ -49,15 +49,15 @@ impl<S: StateMachine> Groups<S> {
     /// [`GroupError::TooManyGroups`].
     pub fn found(&mut self, now: Instant, tag: u64) -> Result<GroupId, GroupError> {
         let group = ClusterId(self.node.dice.draw());
-        let level = self.node.feature_level.unwrap_or(self.node.options.replica.raft.feature_level);
+        let level = self.node.feature_level.unwrap_or_else(|| self.node.peers.common_level());
         self.create(now, group, tag, Some(level)).map(|()| group)
     }
 
-    /// Sets the feature level for the groups of this node. Call it after each start, with a level that all nodes know.
+    /// Sets the feature level for the groups of this node, until it restarts. All nodes must know that level.
     ///
     /// New groups are founded at this level. An existing group that this node leads is raised to it while the group is awake and all its
     /// members answer; the change ends in an [`Event::ChangeEnded`]. The level of a group is never lowered. Without this call, groups
-    /// keep their levels, and new ones have the `feature_level` of the options.
+    /// keep their levels, and a new one gets the latest level that this node and all peers heard since its start know.
     pub fn set_feature_level(&mut self, level: FeatureLevel) {
         let known = self.node.options.replica.raft.feature_level;
         self.node.feature_level = Some(level.clamp(FeatureLevel::LINKS, known));

@@ -84,9 +84,16 @@ impl<S: StateMachine> Groups<S> {
         let is_stalled = node.log.is_writing()
             && node.now.since(node.writes.began) >= Span(STALL_TIMEOUTS * node.timeout().0);
         let takes_leaders = !self.upkeep.is_draining && !node.waking.has_line();
+        let level = Some(node.options.replica.raft.feature_level);
         node.peers.ping(
             node.now,
-            Ping { is_well: !is_stalled, is_congested: false, takes_leaders, leaders: node.leaders as u64 },
+            Ping {
+                is_well: !is_stalled,
+                is_congested: false,
+                takes_leaders,
+                leaders: node.leaders as u64,
+                level,
+            },
         );
         self.review_presence();
     }

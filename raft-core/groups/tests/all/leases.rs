@@ -84,7 +84,7 @@ fn groups_of_an_earlier_release_get_their_leases_back_when_the_level_is_raised()
     let old = cluster.found(1)[0];
     cluster.pass(MS);
     restart(&mut cluster, 0, options(true, 300));
-    cluster.call(0, |groups, _| groups.set_feature_level(FeatureLevel(3)));
+    cluster.pass(1_000 * MS);
     let new = cluster.found(1)[0];
     assert_eq!(level(&mut cluster, new), FeatureLevel(3), "the earlier version can join it");
 

@@ -1,4 +1,4 @@
-//! A directory of format version 1 opens, and one that can't be used is refused as what it is.
+//! Directories of format versions 1 and 2 open, and one that can't be used is refused as what it is.
 
 use std::fs;
 use std::path::Path;
@@ -8,12 +8,15 @@ use raft_groups::{OpenError, Recovery};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::calls::small;
-use crate::cluster::{Cluster, owner};
+use crate::cluster::{Cluster, MS, owner};
 
 /// Three sole voters with the sums 9,005, 5 and 0. The first has a snapshot, the last batch is not sealed, and a fourth group was removed.
 fn version_1() -> Files {
-    let folder =
-        fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/version-1")).expect("it is there");
+    stored("tests/version-1")
+}
+
+fn stored(folder: &str) -> Files {
+    let folder = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).expect("it is there");
     let read = |file: fs::DirEntry| {
         (file.file_name().display().to_string(), fs::read(file.path()).expect("it is there"))
     };
@@ -41,6 +44,18 @@ fn version_1_opens_whole() {
     }
     assert_eq!(sums, [Some(9_005), Some(5), Some(0), None]);
     assert!(cluster.machines[0].disk.files.contains_key("log-notes.txt"));
+}
+
+/// A sole voter with the sum 5, whose row has a lease grant of two seconds. It now starts with a timeout of 300 ms.
+#[test]
+fn version_2_opens_with_its_lease_grant() {
+    let mut cluster = Cluster::new(1, small());
+    cluster.machines[0].disk.files = stored("tests/version-2");
+    cluster.start(0);
+    let group = cluster.call(0, |groups, _| groups.seats().next().unwrap().group);
+    let (sum, waited) = cluster.commit(0, &[group], "")[0];
+    assert_eq!(sum, 5);
+    assert!((2_000 * MS..2_500 * MS).contains(&waited), "{waited} µs");
 }
 
 #[test]

@@ -168,3 +168,21 @@ fn there_is_no_lease_at_a_level_that_an_earlier_version_knows() {
         assert_eq!(basis_of_a_read(&mut cluster), basis);
     }
 }
+
+#[test]
+fn the_place_of_a_grant_in_the_hard_state_does_not_change() {
+    let cluster = mixed([with_leases(4_000), with_leases(300), Config::default()]);
+    let stored = [1, 2, 3].map(|id| {
+        let number = |slot: &[u8], at: usize| u64::from_le_bytes(slot[at..at + 8].try_into().unwrap());
+        let newest = cluster.disks[&id]["hard-state-a"].chunks(512).max_by_key(|slot| number(slot, 24));
+        number(newest.unwrap(), 80)
+    });
+    assert_eq!(stored, [4_000_000, 300_000, 0]);
+}
+
+#[test]
+fn a_sole_voter_grants_nothing_and_so_waits_for_nothing() {
+    let mut cluster = Deployment::led(1, 2, settings(with_leases(10_000)));
+    restart(&mut cluster, 1, Config::default());
+    assert!(cluster.run_until(|cluster| cluster.leader().is_some()) < 1_000);
+}

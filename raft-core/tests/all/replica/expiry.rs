@@ -98,10 +98,8 @@ fn members_with_different_session_limits_keep_the_same_sessions() {
 }
 
 #[test]
-fn below_level_4_a_member_stops_if_its_table_shows_that_its_limit_is_too_low() {
-    let (mut world, leader, follower) = with_another_session_limit(FeatureLevel(3), 1, true);
-    world.open_session(leader);
-    world.pass(Span::from_millis(200));
+fn below_level_4_a_member_refuses_a_snapshot_that_shows_that_its_limit_is_too_low() {
+    let (mut world, _, follower) = with_another_session_limit(FeatureLevel(3), 1, true);
     let reason = world.at(follower).stopped().expect("it would evict other sessions").to_string();
-    assert!(reason.contains("3 sessions are open, and sessions_max is 1"), "{reason}");
+    assert!(reason.contains("it has 3 sessions; below feature level 4"), "{reason}");
 }
