@@ -1,12 +1,12 @@
 //! `raft-kv` from the outside: real processes, sockets and files, used as a person would use them.
+//! These are the slow tests, which `cargo test-slow` runs. The quick ones are the modules of `basics.rs`.
 //!
 //! Tests run side by side (`support/gate.rs`), each on ports of its own. A test with `long_` in its name runs
-//! in a short form; `RAFT_TESTS=full cargo test -p raft-net long_` runs the full forms.
+//! in a short form; `RAFT_TESTS=full cargo test -p raft-net --test kv long_` runs the full forms.
 #![cfg(feature = "kv")]
 #![allow(clippy::unwrap_used, clippy::disallowed_types, reason = "tests of real processes, in real time")]
 
 mod advice;
-mod backups;
 mod bad_member;
 mod clients;
 mod command_line;
@@ -14,8 +14,6 @@ mod conditions;
 mod containers;
 mod contract;
 mod cures;
-mod day_two;
-mod demo;
 mod downtime;
 mod epoch;
 mod far_apart;
@@ -23,11 +21,9 @@ mod feature_level;
 mod full_disks;
 mod hostile;
 mod http_forms;
-mod http_refusals;
 mod impostor;
 mod known_forms;
 mod limits;
-mod lines;
 mod links;
 mod members;
 mod names;
@@ -39,7 +35,6 @@ mod recording;
 mod released;
 mod safety;
 mod saved_files;
-mod starting;
 mod support;
 mod surroundings;
 mod torture;

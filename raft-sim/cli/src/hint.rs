@@ -7,11 +7,18 @@ use super::output::quoted;
 
 /// The command in a checkout.
 const ALIAS: &str = "cargo sim";
+/// The command in a checkout for the release build, which long runs should use.
+const RELEASE_ALIAS: &str = "cargo sim-release";
 
 /// This program, as the user called it.
 pub(crate) fn program() -> String {
+    program_for(std::env::current_exe().is_ok_and(|file| file.with_file_name("").ends_with("release")))
+}
+
+/// This program. In a checkout, `full_speed` selects the alias of the release build.
+pub(crate) fn program_for(full_speed: bool) -> String {
     if checkout::is_started_by_cargo() && checkout::has_alias() {
-        return ALIAS.to_owned();
+        return if full_speed { RELEASE_ALIAS } else { ALIAS }.to_owned();
     }
     std::env::args_os().next().map_or_else(|| "raft-sim".to_owned(), |name| path(Path::new(&name)))
 }

@@ -4,15 +4,11 @@
 //! power, and the disk may fail or be full.
 
 mod disk;
-#[cfg(feature = "redb")]
-mod redb;
 mod simulated;
 
-pub use disk::Disk;
-pub(crate) use disk::{Fuse, Mishap, lose_power};
+pub(crate) use disk::lose_power;
+pub use disk::{Disk, Fuse, Mishap};
 pub use raft_core::replica::store::{DiskMachine, Mark, StoreError, Stored};
-#[cfg(feature = "redb")]
-pub use redb::open_redb;
 pub use simulated::{Simulated, View};
 
 use crate::disk::VirtualDisk;

@@ -121,7 +121,8 @@ fn next_steps(occasion: &Occasion) -> Vec<String> {
             let replay = format!("{program} replay {start} --html seed-{start}.html");
             lines.push(hint::next("see one run", &replay));
             let further = end.checked_add(end.saturating_sub(*start).max(1_000));
-            let further = further.map(|further| format!("{program} run --seeds {end}..{further}"));
+            let fast = hint::program_for(true);
+            let further = further.map(|further| format!("{fast} run --seeds {end}..{further}"));
             lines.extend(further.map(|further| hint::next("run more seeds", &further)));
         }
         None => lines.push(hint::next("add up shards", &format!("{program} merge FILES"))),

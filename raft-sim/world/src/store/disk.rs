@@ -29,14 +29,15 @@ struct State {
     is_over: bool,
 }
 
-/// What is to strike a disk.
+/// What is to strike a disk. It is public only for the test of raft-sim's adapter for redb.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Fuse {
+pub struct Fuse {
     /// At least so many operations that change something succeed before.
-    pub(crate) after: u64,
-    pub(crate) mishap: Mishap,
+    pub after: u64,
+    pub mishap: Mishap,
     /// A write that it strikes gets as far as so many sectors, modulo its length. The number is below 64.
-    pub(crate) sectors: u64,
+    pub sectors: u64,
 }
 
 impl Fuse {
@@ -66,8 +67,9 @@ impl Operation {
     }
 }
 
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mishap {
+pub enum Mishap {
     /// The process ends in the operation.
     Crash,
     /// The one operation fails.
@@ -185,8 +187,9 @@ impl Disk {
 }
 
 /// The simulator's end.
+#[doc(hidden)]
 impl Disk {
-    pub(crate) fn of_process(files: VirtualDisk, fuse: Option<Fuse>) -> Disk {
+    pub fn of_process(files: VirtualDisk, fuse: Option<Fuse>) -> Disk {
         Disk(Arc::new(Mutex::new(State { files, fuse, ..State::default() })))
     }
 
@@ -210,7 +213,7 @@ impl Disk {
     }
 
     /// The process ends. What its destructors do has no effect.
-    pub(crate) fn end(&self) -> VirtualDisk {
+    pub fn end(&self) -> VirtualDisk {
         let mut state = self.state();
         state.is_over = true;
         std::mem::take(&mut state.files)

@@ -121,10 +121,10 @@ fn overwrite(old: &mut [u8], new: &[u8]) {
 #[cfg(test)]
 mod tests {
     use raft_redb::redb::TableDefinition;
+    use raft_sim_world::store::{Fuse, Mishap};
 
     use super::*;
     use crate::disk::VirtualDisk;
-    use crate::store::{Fuse, Mishap};
 
     fn commit_rows(disk: &Disk) -> Result<(), StoreError> {
         disk.create(FILE)?;
