@@ -1,5 +1,5 @@
 //! What the fuzz targets do with their inputs, as plain functions: cargo-fuzz calls them with new inputs, and
-//! `cargo test` with those that once failed (`tests/all/fuzz_regressions.rs`, on stable).
+//! `cargo test -p fuzz-harness` with those that once failed (`tests/all/fuzz_regressions.rs`, on stable).
 //!
 //! Each takes any bytes, and panics if something that must hold does not.
 

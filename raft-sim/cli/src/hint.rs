@@ -7,18 +7,16 @@ use super::output::quoted;
 
 /// The command in a checkout.
 const ALIAS: &str = "cargo sim";
-/// The command in a checkout for the release build, which long runs should use.
-const RELEASE_ALIAS: &str = "cargo sim-release";
 
-/// This program, as the user called it.
+/// This program, as the user called it. Of the two aliases, only `cargo sim` turns on the feature.
 pub(crate) fn program() -> String {
-    program_for(std::env::current_exe().is_ok_and(|file| file.with_file_name("").ends_with("release")))
+    program_for(!cfg!(feature = "as-in-tests"))
 }
 
-/// This program. In a checkout, `full_speed` selects the alias of the release build.
+/// This program. In a checkout, `full_speed` selects the alias of the release build, which long runs should use.
 pub(crate) fn program_for(full_speed: bool) -> String {
     if checkout::is_started_by_cargo() && checkout::has_alias() {
-        return if full_speed { RELEASE_ALIAS } else { ALIAS }.to_owned();
+        return if full_speed { "cargo sim-release" } else { ALIAS }.to_owned();
     }
     std::env::args_os().next().map_or_else(|| "raft-sim".to_owned(), |name| path(Path::new(&name)))
 }

@@ -1,6 +1,6 @@
 //! `Check` accuses no correct state machine, of whatever kind. Slow calls are drawn by the seeds, for all of them.
 //!
-//! `RAFT_SIM_START=N RAFT_SIM_SEEDS=500 cargo test -p raft-sim --test all correct_machines::long_` runs other seeds.
+//! `RAFT_SIM_START=N RAFT_SIM_SEEDS=500 cargo test -p raft-sim --test simulations correct_machines::long_` runs other seeds.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};

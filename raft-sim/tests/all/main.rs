@@ -1,5 +1,7 @@
 //! The tests of raft-sim's library and program, in one program: each further one would compile the generic
 //! simulator again. Only `tests/hunt.rs` stands apart, since `cargo mutants` builds it for every mutant.
+//!
+//! The program is named `simulations`. It takes minutes, so `cargo test` leaves it out and `cargo test-slow` runs it.
 
 mod bugs;
 mod check_edn;

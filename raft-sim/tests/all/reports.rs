@@ -25,7 +25,8 @@ fn assert_fits(ended: &Ended) {
 fn a_hunt_fits_on_a_screen_and_has_its_tables_on_request() {
     let ended = raft_sim(&["run", "--seeds", "1..2"]).exits(0);
     assert_fits(&ended);
-    ended.assert_says(&["  size ", "  speed ", "  faults    network ", "  coverage ", "run --seeds 2..1002"]);
+    ended.assert_says(&["  size ", "  speed ", "  faults    network ", "  coverage "]);
+    ended.assert_says(&[" cargo sim replay 1 ", " cargo sim-release run --seeds 2..1002"]);
 
     let tables = raft_sim(&["merge", &released("shard-0.jsonl"), &released("shard-1.jsonl"), "--details"]);
     tables.assert_says(&["p50", "p99", "hits / evaluations", "disk rollbacks"]);

@@ -7,7 +7,8 @@ use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
 /// Events between two checks of a core's own invariants.
-const CORE_CHECK_STRIDE: u64 = if cfg!(debug_assertions) { 16 } else { 256 };
+const CORE_CHECK_STRIDE: u64 =
+    if cfg!(any(debug_assertions, feature = "frequent-checks")) { 16 } else { 256 };
 
 /// Each core keeps its own invariants.
 #[derive(Clone, Debug, Default)]
