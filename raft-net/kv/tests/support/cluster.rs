@@ -279,6 +279,7 @@ impl Cluster {
     }
 
     /// Starts it so that a write beyond its limit on the size of files is an error, and not its end.
+    #[allow(dead_code, reason = "only the program of `basics.rs` calls it")]
     pub(crate) fn launch_limitable(&mut self, id: usize) {
         let mut command = Command::new("sh");
         command
