@@ -8,10 +8,15 @@ use super::output::quoted;
 /// The command in a checkout.
 const ALIAS: &str = "cargo sim";
 
-/// This program, as the user called it.
+/// This program, as the user called it. Of the two aliases, only `cargo sim` turns on the feature.
 pub(crate) fn program() -> String {
+    program_for(!cfg!(feature = "as-in-tests"))
+}
+
+/// This program. In a checkout, `full_speed` selects the alias of the release build, which long runs should use.
+pub(crate) fn program_for(full_speed: bool) -> String {
     if checkout::is_started_by_cargo() && checkout::has_alias() {
-        return ALIAS.to_owned();
+        return if full_speed { "cargo sim-release" } else { ALIAS }.to_owned();
     }
     std::env::args_os().next().map_or_else(|| "raft-sim".to_owned(), |name| path(Path::new(&name)))
 }
