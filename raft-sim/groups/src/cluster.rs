@@ -2,6 +2,7 @@
 
 mod disk;
 mod jobs;
+mod leases;
 mod lifecycle;
 mod links;
 
@@ -9,9 +10,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Weak;
 
+use raft_core::Instant;
 use raft_core::journal::DiskOp;
 use raft_core::replica::{Outcome, OutcomeOf, Replica, Ticket};
-use raft_core::{Instant, RoleName};
 use raft_groups::{Action, Groups, Job, JobKind, Recovery};
 
 pub(crate) use self::disk::{Disk, Fuse, Mishap, Work};
@@ -330,6 +331,10 @@ impl<'a> Cluster<'a> {
         }
         if self.machines[node].process.insert(process).groups.has_failed() {
             self.crash(node, Mishap::Error);
+        } else if self.events.is_multiple_of(BOUNDS_EVERY)
+            && self.plan.options.replica.raft.lease_drift_ppm.is_some()
+        {
+            (0..self.judge.groups.len()).for_each(|group| self.check_lease(node, group));
         }
     }
 
@@ -339,29 +344,9 @@ impl<'a> Cluster<'a> {
             Action::Job(job) => self.schedule(node, self.time_of(node, &job), Event::Run(job, self.env.now)),
             Action::Reply(id, ticket, outcome) => self.reply(node, self.judge.numbers[&id], ticket, outcome),
             Action::Event(id, event) => {
-                if matches!(&event, raft_groups::Event::RoleChanged(change) if change.role == RoleName::Leader)
-                {
-                    self.check_leases(node, self.judge.numbers[&id]);
-                }
                 self.judge.event(&mut self.env, node, self.judge.numbers[&id], &event)
             }
             _ => {}
-        }
-    }
-
-    /// A node was elected. No leader of an earlier term may still answer reads alone, whether a client asks it or not.
-    fn check_leases(&mut self, elected: usize, group: usize) {
-        let term = self.replica(elected, group).map(|replica| replica.raft().term());
-        let has_lease = |node: &usize| {
-            let (process, replica) = (self.machines[*node].process.as_ref(), self.replica(*node, group));
-            process.zip(replica).is_some_and(|(process, replica)| {
-                Some(replica.raft().term()) < term
-                    && replica.raft().has_lease(Instant(self.env.now + process.offset))
-            })
-        };
-        if let Some(former) = (0..self.machines.len()).find(has_lease) {
-            let what = || format!("leads, and n{} still has a lease", former + 1);
-            self.judge.groups[group].demand(&mut self.env, false, "lease", elected, what);
         }
     }
 

@@ -64,7 +64,7 @@ pub(crate) struct SeatRecord {
     /// The next recovery may take a loss of its head for a crash.
     may_lose_head: bool,
     /// It has lost a head or was rolled back, or a neighbour has found that. A witness may come at any later time.
-    is_suspect: bool,
+    pub(crate) is_suspect: bool,
     unaware: Option<Unaware>,
     /// Another group has found a rollback.
     must_abstain: bool,

@@ -23,6 +23,8 @@ mod faults;
 #[doc(hidden)]
 pub mod header;
 pub mod kv;
+#[doc(hidden)]
+pub mod lease;
 pub mod machine;
 pub mod marks;
 pub mod measures;

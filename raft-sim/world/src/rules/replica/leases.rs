@@ -4,13 +4,14 @@
 //! are set back are no exceptions. In the others, clocks break the bound, and some reads are stale. They are found and counted, and their
 //! clients ask again. Everything else holds there as well: a lease decides about reads alone. In an edited setup, a stale read fails the run.
 
-use raft_core::message::{Envelope, Message, RequestVote};
+use raft_core::message::{Envelope, Message};
 use raft_core::replica::{Outcome, Ticket};
-use raft_core::{Boot, Identity, Instant, Member, Raft, ReadBasis, Term};
+use raft_core::{Instant, Member, Raft, ReadBasis, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::oracle::is_quorum;
 
 use crate::cluster::{ByNode, Scene};
+use crate::lease::would_vote;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
@@ -134,8 +135,7 @@ fn check_set_back(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
     Ok(())
 }
 
-/// A leader is seldom cut off just while its lease is too long. So copies of the others are told that it is gone, and are asked for their
-/// votes just before the lease would end. A majority must refuse, whatever their settings are.
+/// A majority must refuse to vote until just before a lease ends, whatever their settings are and whatever their hosts tell them.
 #[cold]
 fn check_cut(scene: Scene<'_>, leader: usize) -> Result<(), Breach> {
     let raft_of = |node: usize| scene.cluster.nodes[node].running().map(|running| running.replica.raft());
@@ -147,21 +147,14 @@ fn check_cut(scene: Scene<'_>, leader: usize) -> Result<(), Breach> {
     let steps = (1..=16).take_while(|steps| raft.has_lease(Instant(now.0 + steps * step))).count() as u64;
     let lasts =
         steps * step * (1_000_000 - u64::from(setup.settings.lease_drift_ppm.unwrap_or(0))) / 1_000_000;
-    let Identity { cluster, epoch, member: from } = raft.identity();
-    let would_vote = |to: Member| {
+    let deserts = |voter: Member| {
+        let node = scene.cluster.members.iter().position(|member| *member == voter);
         // A disk that was rolled back may have lost any promise.
-        let node = scene.cluster.members.iter().position(|it| *it == to && to != from);
-        let node = node.filter(|node| !scene.cluster.nodes[*node].repeats_boots)?;
-        let (mut copy, later) = (raft_of(node)?.clone(), Instant(scene.reading(node).0 + lasts));
-        copy.handle_leader_gone(scene.reading(node), from);
-        copy.tick(later);
-        let term = copy.term().max(raft.term()).next();
-        let message = Message::RequestVote(RequestVote { term, last: copy.standing().last, transfer: false });
-        let (from_boot, to_boot) = (raft.boot(), Boot(0));
-        _ = copy.handle_message(later, Envelope { cluster, epoch, from, from_boot, to, to_boot, message });
-        (copy.term() == term).then_some(())
+        let node = node.filter(|node| *node != leader && !scene.cluster.nodes[*node].repeats_boots);
+        node.and_then(|node| Some((raft_of(node)?, scene.reading(node))))
+            .is_some_and(|(follower, now)| would_vote(follower, raft, now, Instant(now.0 + lasts)))
     };
-    if is_quorum(raft.configuration(), |voter| would_vote(voter).is_none()) {
+    if is_quorum(raft.configuration(), |voter| !deserts(voter)) {
         return Ok(());
     }
     let what = format!("n{} has a lease for {lasts} µs more, and no majority would wait so long", leader + 1);
