@@ -133,7 +133,7 @@ fn unknown_levels_and_requests_without_the_token_are_refused() {
         assert!(code == 2 && why.contains(expected), "{level}: {code}: {why}");
     }
     let bearer = format!("Bearer {TOKEN}");
-    for body in ["", "{}", r#"{"level":4}"#, r#"{"level":0.5}"#, r#"{"level":null}"#, r#"{"levle":0}"#] {
+    for body in ["", "{}", r#"{"level":5}"#, r#"{"level":0.5}"#, r#"{"level":null}"#, r#"{"levle":0}"#] {
         let answer = http(cluster.address(1), "PUT", "/feature-level", &[("Authorization", &bearer)], body);
         assert_eq!(answer.status, 400, "{body}: {answer:?}");
     }

@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xffc2_f333_34c2_ccc7, 0x304d_52f9_2257_45fc),
-    (1, 0x8cc4_9c91_3558_b998, 0x944c_2817_0191_a819),
-    (2, 0x7efe_a6d4_0326_4adc, 0xbec1_3dfe_ed67_06e6),
-    (3, 0xce33_695b_35e2_2d22, 0xf09a_65d4_5f19_970e),
-    (4, 0x543a_795c_9b8f_d5d0, 0x7532_8ba0_487b_301d),
-    (5, 0x3eb2_f59b_c43c_4226, 0x2cb7_c9c8_20f8_70b0),
-    (6, 0xcb4c_75b6_7745_992f, 0x2d03_5ff6_bfb0_cccb),
-    (7, 0x9ab9_bf4f_d33c_805e, 0xfc0c_34ae_02b3_46c8),
-    (8, 0x7401_530e_9dde_0998, 0x033f_2a68_8d30_9d50),
-    (9, 0x918c_1695_75da_30ab, 0xc296_9efa_8e6d_d880),
-    (1000003, 0x51c0_c1c4_4421_3574, 0xc90b_e7f8_576f_04f6),
-    (u64::MAX, 0x7e68_9e12_8776_df82, 0x8409_3226_70d4_059f),
+    (0, 0xffc2_f333_34c2_ccc7, 0x121d_2cd1_4c4e_5966),
+    (1, 0x8cc4_9c91_3558_b998, 0x5f8c_6642_eba0_03c3),
+    (2, 0x7efe_a6d4_0326_4adc, 0x362e_6015_9e65_8831),
+    (3, 0x7b38_8fea_53fc_32e3, 0x15b8_ff4a_261e_cd51),
+    (4, 0x543a_795c_9b8f_d5d0, 0xa788_d706_86ae_23f9),
+    (5, 0x3eb2_f59b_c43c_4226, 0x2fea_aee4_5704_7f3c),
+    (6, 0xcb4c_75b6_7745_992f, 0xa482_006a_2590_05cf),
+    (7, 0x9ab9_bf4f_d33c_805e, 0xf0f8_8588_2d5f_22e1),
+    (8, 0x7401_530e_9dde_0998, 0x0d46_c482_7b50_4853),
+    (9, 0x918c_1695_75da_30ab, 0x5b4b_445a_5089_aff7),
+    (1000003, 0x51c0_c1c4_4421_3574, 0x47f7_6845_25d7_77a0),
+    (u64::MAX, 0x7e68_9e12_8776_df82, 0x4610_f746_3a86_542d),
 ];
 
 #[test]

@@ -118,7 +118,7 @@ fn a_broken_link_is_noticed() {
     assert_eq!(check_link(&page, "../README.md#limits"), Ok(()));
     assert_eq!(check_link(&page, "../README.md#gone"), Err("no such heading"));
     assert_eq!(check_link(&page, "#gone"), Err("no such heading"));
-    assert_eq!(check_link(&page, "README.md"), Err("no such file"));
+    assert_eq!(check_link(&page, "CHANGELOG.md"), Err("no such file"));
 }
 
 /// The lines of a page that install or depend on this repository. A shell command may go on after a backslash.

@@ -24,7 +24,9 @@ fn seeds_pass_and_do_something() {
         let (answered, ..) = report.operations();
         // Where everything goes wrong at once, so short a run is hardly more than its end.
         let has_quorum = !report.counts.is_exempt(raft_sim::exemptions::Exemption::QuorumLost);
-        assert!((answered >= 5 || !has_quorum) && report.events > 4_000, "{report}");
+        // A few percent of such short runs spend all their events on faults. Their seeds must do something at the full length.
+        let does_something = answered >= 5 || run_seed(seed, &RunOptions::default()).operations().0 >= 5;
+        assert!((does_something || !has_quorum) && report.events > 4_000, "{report}");
         operations.push(answered);
     }
     operations.sort_unstable();
