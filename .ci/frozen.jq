@@ -23,6 +23,8 @@
 
   .index[]
 | select(.crate_id == 0 and (.inner | has("struct") or has("enum") or has("trait")))
+# These files have the hidden interface between our own crates. Rustdoc lists their types, although only their re-exports are hidden.
+| select(.span.filename // "" | endswith("/shared.rs") | not)
 | .name as $name
 | if .inner.trait then
     (select(is_sealed | not)
