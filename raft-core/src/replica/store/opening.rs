@@ -90,7 +90,11 @@ impl<S: StateMachine> Replica<S> {
         let sessions =
             Sessions::from_notes(stored.others(), self.config.sessions_max, self.config.session_bytes_max)
                 .filter(|sessions| sessions.last_use() <= last.index)
-                .filter(|sessions| sessions.is_usable_at(self.raft.needed_feature_level()))
+                // A log that has lost its end does not tell at which feature level the store was written.
+                .filter(|sessions| {
+                    last.index > self.raft.standing().last.index
+                        || sessions.is_usable_at(self.raft.needed_feature_level())
+                })
                 .ok_or_else(|| {
                     Misfit::Unreadable("its session table is damaged, or above the limits".to_string())
                 })?;
