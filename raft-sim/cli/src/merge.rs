@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::hint;
+use super::output::Output;
 use super::results::{self, Found, Header};
 use super::summary::{Occasion, Totals};
 
@@ -17,6 +18,9 @@ pub(crate) struct MergeArguments {
     /// Print the tables of all effects, situations and costs
     #[arg(long)]
     details: bool,
+    /// Write the share of seeds that reached each effect and situation, from which the coverage minimums follow
+    #[arg(long, value_name = "FILE")]
+    shares: Option<PathBuf>,
 }
 
 pub(crate) fn main(arguments: &MergeArguments) -> Result<u8, String> {
@@ -29,6 +33,9 @@ pub(crate) fn main(arguments: &MergeArguments) -> Result<u8, String> {
     }
     shards.sort_by_key(|shard| shard.header.shard.index);
     shards.windows(2).try_for_each(|pair| check_pair(&pair[0], &pair[1]))?;
+    if let Some(path) = &arguments.shares {
+        Output::at(path)?.write(&totals.shares())?;
+    }
 
     let Header { build, seeds, shard, .. } =
         &shards.first().expect("the command line asks for a file").header;

@@ -14,7 +14,7 @@ use raft_sim_world::run::RunReport;
 use serde::{Deserialize, Serialize};
 
 use super::failures::FailedSeed;
-use super::floors::{Share, of_effect, of_mark, of_tally};
+use super::floors::{self, Share};
 use super::layout::group;
 use super::spread::Spread;
 
@@ -111,25 +111,19 @@ impl Totals {
         for (effect, _) in EFFECTS {
             let (total, times) = (self.effects.entry(*effect).or_default(), report.counts.get(*effect));
             total.times += times;
-            if of_effect(*effect).0(&report.setup) {
-                total.seeds.add(times > 0);
-            }
+            total.seeds.add(times > 0);
         }
-        for (mark, needs, _) in MARKS {
+        for (mark, ..) in MARKS {
             let (total, hits) = (self.marks.entry(*mark).or_default(), report.marks.hits(*mark));
             total.hits += hits;
             total.evaluated += report.marks.evaluated(*mark);
-            if of_mark(*mark, *needs).0(&report.setup) {
-                total.seeds.add(hits > 0);
-            }
+            total.seeds.add(hits > 0);
         }
         for (tally, name) in TALLIES {
             let (total, times) =
                 (self.tallies.entry((*name).to_owned()).or_default(), report.counts.tallied(*tally));
             total.times += times;
-            if of_tally(*tally).0(report) {
-                total.seeds.add(times > 0);
-            }
+            total.seeds.add(times > 0);
         }
         for (exemption, name, ceiling, _) in EXEMPTIONS {
             let total = self.exemptions.entry((*name).to_owned()).or_default();
@@ -213,11 +207,15 @@ impl Totals {
     /// What a hunt should reach: each effect and situation with its name, the seeds that reached it, and the
     /// measured share.
     fn targets(&self) -> impl Iterator<Item = (&'static str, Share, u64)> {
-        let effects = EFFECTS.iter().map(|(it, name)| (*name, self.effect(*it).seeds, of_effect(*it).1));
-        let marks =
-            MARKS.iter().map(|(it, needs, name)| (*name, self.mark(*it).seeds, of_mark(*it, *needs).1));
-        let tallies = TALLIES.iter().map(|(it, name)| (*name, self.tally(name).seeds, of_tally(*it).1));
-        effects.chain(tallies).chain(marks)
+        let effects = EFFECTS.iter().map(|(it, name)| (*name, self.effect(*it).seeds));
+        let marks = MARKS.iter().map(|(it, _, name)| (*name, self.mark(*it).seeds));
+        let tallies = TALLIES.iter().map(|(_, name)| (*name, self.tally(name).seeds));
+        effects.chain(tallies).chain(marks).map(|(name, share)| (name, share, floors::measured(name)))
+    }
+
+    /// The text of `shares.txt` that makes this hunt the standard for later ones.
+    pub(crate) fn shares(&self) -> String {
+        self.targets().map(|(name, share, _)| floors::line(name, share)).collect()
     }
 
     /// The exemptions that too many runs needed.

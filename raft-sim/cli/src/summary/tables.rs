@@ -6,7 +6,7 @@ use raft_sim_world::marks::MARKS;
 use raft_sim_world::measures::MEASURES;
 
 use super::Totals;
-use crate::floors::{Share, of_effect, of_mark, of_tally};
+use crate::floors::{Share, measured};
 use crate::layout::{group, wrap};
 use crate::{labels, out};
 
@@ -23,18 +23,18 @@ const GROUPS: [(&str, Effect); 7] = [
 
 impl Totals {
     pub(super) fn print_tables(&self) {
-        for (effect, _) in EFFECTS {
+        for (effect, name) in EFFECTS {
             if let Some((title, _)) = GROUPS.iter().find(|(_, first)| first == effect) {
                 out!("\n{:>15} {:>15} {:>8}  effects: {title}", "times", "in seeds", "minimum");
             }
             let total = self.effect(*effect);
-            let cells = format!("{:>15} {}", group(total.times), seeds(total.seeds, of_effect(*effect).1));
+            let cells = format!("{:>15} {}", group(total.times), seeds(total.seeds, name));
             row(&cells, labels::of_effect(*effect));
         }
         out!("\n{:>15} {:>15} {:>8}  effects: deployments", "times", "in seeds", "minimum");
         for (tally, name) in TALLIES {
             let total = self.tally(name);
-            let cells = format!("{:>15} {}", group(total.times), seeds(total.seeds, of_tally(*tally).1));
+            let cells = format!("{:>15} {}", group(total.times), seeds(total.seeds, name));
             row(&cells, labels::of_tally(*tally));
         }
         out!("\n{:>15} {:>15} {:>8}  exemptions, see docs/limits.md", "in seeds", "per 1,000", "ceiling");
@@ -45,10 +45,10 @@ impl Totals {
             row(&format!("{reached:>15} {share:>15} {ceiling:>8}"), name);
         }
         out!("\n{:>23} {:>15} {:>8}  situations", "hits / evaluations", "in seeds", "minimum");
-        for (mark, needs, name) in MARKS {
+        for (mark, _, name) in MARKS {
             let total = self.mark(*mark);
             let hits = format!("{} / {}", group(total.hits), group(total.evaluated));
-            row(&format!("{hits:>23} {}", seeds(total.seeds, of_mark(*mark, *needs).1)), name);
+            row(&format!("{hits:>23} {}", seeds(total.seeds, name)), name);
         }
         out!("\n{:>10} {:>9} {:>9} {:>9}  sizes and costs of a run", "p50", "p99", "maximum", "runs");
         let sizes = [("events", self.events.clone()), ("operations answered", self.operations.clone())];
@@ -63,10 +63,10 @@ impl Totals {
     }
 }
 
-/// The seeds that reached something, of those that could, and how many must.
-fn seeds(share: Share, per_mille: u64) -> String {
+/// The seeds that reached something, and how many must.
+fn seeds(share: Share, name: &str) -> String {
     let reached = format!("{} / {}", group(share.reached), group(share.possible));
-    format!("{reached:>15} {:>8}", group(share.floor(per_mille)))
+    format!("{reached:>15} {:>8}", group(share.floor(measured(name))))
 }
 
 fn row(cells: &str, name: &str) {

@@ -23,7 +23,7 @@ macro_rules! counts {
     };
 }
 
-// The first list is frozen: it is also `Effect`, which users name. A new count has a row in `cli/src/floors/wider.rs`.
+// The first list is frozen: it is also `Effect`, which users name. A new count needs a new `cli/src/shares.txt`.
 counts! {
     released {
         Elections "elections won",
