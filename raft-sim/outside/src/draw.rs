@@ -67,6 +67,7 @@ impl Plan {
             past: pick(draw, &[if byte_weight > 1 { 1_200 } else { 0 }, 1_200, 1_200]),
             steady: Requests { per_second: 1, reads_percent: 0, bytes: 0 },
             surges: Vec::new(),
+            only: None,
         };
         let has_default_settings = seed.is_multiple_of(2);
         let mut plan = Plan {

@@ -30,6 +30,16 @@ pub trait Operations {
 
     /// The failure of the run, given the one that has ended it.
     fn verdict(&mut self, failure: Option<Breach>) -> Option<Breach>;
+
+    /// For the trace: the key of an open request if it has one, and the request in words, with the answer if a reply is given.
+    fn words(&self, id: u64, _reply: Option<&Reply>) -> (Option<String>, String) {
+        (None, format!("request {id}"))
+    }
+
+    /// For the page: the history in the format that `raft-sim check` reads, with the operations in the order in which they were asked.
+    fn history(&self) -> Option<String> {
+        None
+    }
 }
 
 /// What the plan would ask for.
@@ -42,7 +52,8 @@ pub struct Wish {
 
 pub(crate) struct Clients<'p> {
     pub(crate) operations: &'p mut dyn Operations,
-    chance: Stream,
+    /// The requests that have arrived, whether or not they were sent.
+    arrivals: u64,
     streams: Vec<(Surge, Stream)>,
     /// By the id of the present try.
     pub(crate) open: BTreeMap<u64, Open>,
@@ -83,13 +94,7 @@ impl<'p> Clients<'p> {
         let all = first.iter().chain(&plan.load.surges);
         let streams =
             all.map(|surge| (*surge, choices.stream("load", surge.at_ms, surge.requests.bytes))).collect();
-        Clients {
-            operations,
-            chance: choices.stream("operations", 0, 0),
-            streams,
-            open: BTreeMap::new(),
-            last_id: 0,
-        }
+        Clients { operations, arrivals: 0, streams, open: BTreeMap::new(), last_id: 0 }
     }
 
     pub(crate) fn next_id(&mut self) -> u64 {
@@ -121,11 +126,19 @@ impl World<'_> {
         self.plan_event(self.now + pause, Event::Asks(number));
         let [place, key, kind] = [self.operator.voters.count_ones().into(), KEYS, 100]
             .map(|count| self.choices.below(stream, count));
+        let arrival = self.clients.arrivals;
+        self.clients.arrivals += 1;
+        if self.plan.load.only.as_ref().is_some_and(|only| !only.contains(&arrival)) {
+            return;
+        }
         let machine =
             target.map(|target| self.find(target)).or(machines_of(self.operator.voters).nth(place as usize));
         let Some(machine) = machine.filter(|machine| self.machines[*machine].is_running) else { return };
         let wish = Wish { key, is_write: kind >= requests.reads_percent, bytes: requests.bytes };
-        let (id, draw) = (self.clients.next_id(), &mut Draw::new(&mut self.choices, self.clients.chance));
+        // Each request has decisions of its own, so that it stays the same when shrinking leaves others out.
+        let mut choices = Choices::seeded(self.plan.seed);
+        let stream = choices.stream("operation", arrival, 0);
+        let (id, draw) = (self.clients.next_id(), &mut Draw::new(&mut choices, stream).at(self.now));
         let Some((is_write, bytes)) = self.clients.operations.ask(self.now, id, wish, draw) else { return };
         let length = if is_write { bytes.len() as u64 } else { 0 };
         let request = if is_write {

@@ -106,6 +106,9 @@ pub struct Load {
     pub steady: Requests,
     /// More load for a while.
     pub surges: Vec<Surge>,
+    /// If present, clients send only these requests, counted from 0 in the order of their arrival. Shrinking writes this list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only: Option<Vec<u64>>,
 }
 
 /// A stream of requests.
@@ -254,7 +257,8 @@ impl Plan {
     /// # Errors
     /// What is wrong, and where.
     pub fn from_json(text: &str) -> Result<Plan, String> {
-        let plan: Plan = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        let plan: Plan =
+            serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())?;
         plan.check().map(|()| plan)
     }
 

@@ -54,6 +54,11 @@ pub fn start_with<'s>(
     Ok(Box::new(WholeNode::start(io, service)?))
 }
 
+/// Whether the machine has lost power since this was last asked. A [`Service`] with a disk of its own then drops what it has not synced.
+pub fn take_power_loss(io: &mut Io<'_>) -> bool {
+    parts(io).take_power_loss()
+}
+
 /// The members that the transport exchanges payloads with, and the machine at the address of each.
 type Peers = BTreeMap<Member, u64>;
 

@@ -8,7 +8,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
 use raft_sim_world::choices::{Choices, Stream};
+use raft_sim_world::run::RunReport;
 use raft_sim_world::subject::{Io, Judge, Request, Subject};
+use raft_sim_world::trace::{Record, Trace, What};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::availability::Availability;
@@ -45,6 +47,14 @@ pub struct Report {
     pub counts: BTreeMap<&'static str, u64>,
     /// Faults, tasks, leaders and copies, each with its time.
     pub story: Vec<String>,
+}
+
+impl Report {
+    /// How many requests a healthy majority had to serve. With none, the run says nothing about availability, which is no failure.
+    #[must_use]
+    pub fn judged(&self) -> u64 {
+        self.counts.get("requests judged: each must be done").copied().unwrap_or(0)
+    }
 }
 
 pub(crate) enum Event {
@@ -120,7 +130,8 @@ pub(crate) struct World<'p> {
 /// Runs any plan with one subject.
 pub type Runner<'s> = dyn Fn(&Plan) -> Report + Sync + 's;
 
-type Start<'s> = dyn Fn(&mut Io<'_>) -> Result<Box<dyn Subject + 's>, Box<dyn Error>> + 's;
+/// Starts the process of a machine.
+pub type Start<'s> = dyn Fn(&mut Io<'_>) -> Result<Box<dyn Subject + 's>, Box<dyn Error>> + 's;
 
 /// Runs a plan, with clients that put and get keys. The story has the messages that are sent in the time `shown`, in microseconds.
 pub fn run(plan: &Plan, start: &Start<'_>, shown: Range<u64>) -> Report {
@@ -161,6 +172,30 @@ pub fn run_with(
     world.report.failure = world.clients.operations.verdict(world.report.failure.take());
     world.report.counts.insert("events", events);
     Report { ended: world.now, ..world.report }
+}
+
+/// Runs a plan, and also reports it as any other run of the simulator. Without `operations`, clients put and get keys.
+pub fn run_recorded(
+    plan: &Plan,
+    start: &Start<'_>,
+    operations: Option<&mut dyn Operations>,
+    trace: bool,
+) -> (RunReport, Report) {
+    let mut keys = Keys::default();
+    let operations = operations.map_or(&mut keys as &mut dyn Operations, |given| given);
+    let report = run_with(plan, start, operations, 0..0);
+    let mut records = Trace::new(trace);
+    let failure = report.failure.clone().map(Breach::into_failure);
+    if let Some(it) = failure.clone().filter(|_| trace) {
+        let what = What::Failed { failure: it.kind, oracle: it.oracle, found: it.what };
+        records.add(Record { event: 1, time: report.ended, node: None, what }, 0);
+    }
+    records.culprit = report.failure.as_ref().and_then(Breach::culprit);
+    let mut run = RunReport::of_steps((plan.voters, 0), records, failure);
+    (run.seed, run.is_explored, run.fingerprint) = (plan.seed, false, report.fingerprint);
+    run.failure.iter_mut().for_each(|failure| failure.time = report.ended);
+    run.history = operations.history().filter(|_| trace);
+    (run, report)
 }
 
 struct Run<'p, 's> {
