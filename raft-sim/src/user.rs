@@ -1,15 +1,19 @@
 //! Runs your own state machine under the same attacks, in a plain `#[test]`. `hunt.rs` does that for a subject.
 //!
 //! ```text
-//! settings.rs   which seeds to run                    watched.rs, kit.rs   what replicas apply and clients see
-//! sizes.rs      how long commands and states are      replay.rs            is the state machine one?
-//! failed.rs     what a failed check says              order.rs             are the answers linearizable?
-//! process.rs    runs a seed in a new process          leaks.rs             does a run depend on its seed alone?
-//!                                                     history.rs           does a store come back as it says?
+//! driver.rs     runs a test in any world              watched.rs, kit.rs   what replicas apply and clients see
+//! settings.rs   what the environment says             replay.rs            is the state machine one?
+//! failed.rs     what a failed test says               order.rs             are the answers linearizable?
+//! process.rs    runs a seed in a new process          history.rs           does a store come back as it says?
+//! leaks.rs      does a run depend on its seed alone?  sizes.rs             how long commands and states are
+//!
+//! lasting.rs, hosted.rs   the whole node              pool.rs              the clients of one group in both
+//! in_groups.rs            multi-Raft
 //! ```
 
 mod calls;
 mod clients;
+mod driver;
 mod failed;
 mod history;
 #[cfg(feature = "outside")]
@@ -23,9 +27,10 @@ mod lasting;
 mod leaks;
 mod order;
 mod panics;
+#[cfg(any(feature = "outside", feature = "groups"))]
+mod pool;
 mod process;
 mod replay;
-mod seeds;
 mod settings;
 mod sizes;
 mod summary;
@@ -34,22 +39,23 @@ mod watched;
 use std::fmt::Debug;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use raft_core::replica::{Plain, PlainMachine, StateMachine};
 use raft_sim_inspect::story::rule_of;
 use raft_sim_inspect::why::{self, Why};
+use raft_sim_inspect::world::{self, World};
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::Plan;
 use raft_sim_world::choices::{Choices, Draw};
 use raft_sim_world::machine::Machine;
 use raft_sim_world::moment::Moment;
-use raft_sim_world::run::{FailureReport, RunOptions, RunReport, run_with};
+use raft_sim_world::run::{RunOptions, RunReport, run_with};
 use raft_sim_world::store::{Disk, DiskMachine, Simulated, StoreError};
-use raft_sim_world::swarm::{Mode, Setup, Wishes, draw_as};
+use raft_sim_world::swarm::{Mode, Wishes, draw_as, scale_of};
 use raft_sim_world::workload::{AnswerOf, AskOf};
+use xxhash_rust::xxh3::xxh3_64;
 
 pub use clients::{Clients, Drawn, Mixed, Operation};
 pub use hunt::Hunt;
@@ -59,9 +65,9 @@ pub use in_groups::{GroupsFailure, InGroups};
 pub use lasting::{Hardship, Lasting, LastingFailure};
 pub use summary::Summary;
 
+use driver::Driver;
 use kit::{Kit, Rules, specification};
 use panics::quietly;
-use process::Purpose;
 use watched::Watched;
 
 /// Runs a state machine in many worlds, and finds out whether replicas, snapshots and answers are what they should be.
@@ -78,6 +84,9 @@ use watched::Watched;
 /// snapshot that lacks a part of the state, state that leaks from run to run, and panics. The state machine itself says what the right
 /// answers are. So a machine that computes something wrong everywhere passes, unless an [`invariant`](Check::invariant) or a
 /// [`specification`](Check::specification) knows better.
+///
+/// [`run`](Check::run) simulates one replica on each machine. With the features `outside` and `groups`, `lasting` moves the same check into
+/// the whole node, and `in_groups` into multi-Raft.
 ///
 /// The worlds fit the lengths of your commands and states, which a short rehearsal measures.
 ///
@@ -131,13 +140,8 @@ pub struct Check<S: Machine, C> {
     prototype: S,
     clients: C,
     rules: Rules<S>,
-    seeds: Range<u64>,
-    wishes: Wishes,
-    shrinking: Duration,
+    driver: Driver,
 }
-
-/// The events of the run that is repeated in a new process.
-const REPEATED_EVENTS: u64 = 3_000;
 
 /// The faults that strike the runs of a [`Check`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -227,8 +231,9 @@ impl<S: Machine> Check<S, ()> {
 impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// Takes the empty state machine, and a model of its clients.
     pub fn with_clients(mut prototype: S, clients: C) -> Check<S, C> {
-        let wishes = Wishes { is_users: true, has_store: prototype.store().is_some(), ..Wishes::default() };
-        Check { prototype, clients, rules: Rules::none(), seeds: 0..20, wishes, shrinking: failed::SHRINKING }
+        let machine = xxh3_64(format!("{prototype:?}").as_bytes());
+        let driver = Driver::new(Some(machine), prototype.store().is_some());
+        Check { prototype, clients, rules: Rules::none(), driver }
     }
 
     /// Adds a rule about the states of all replicas that run. It must hold after each command that any of them applies. Replicas lag
@@ -266,13 +271,14 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
             "no rule is named `{name}`: take the name from a failure or from docs/rules.md, and add an invariant before you turn it off"
         );
         self.rules.off.push(name.to_owned());
+        self.driver.off.push(name.to_owned());
         self
     }
 
     /// For how long a failing run is made smaller; without it, 15 seconds. The environment variable `RAFT_SIM_SHRINK_SECONDS` replaces it.
     #[must_use]
     pub fn shrink_for(mut self, time: Duration) -> Check<S, C> {
-        self.shrinking = time;
+        self.driver.shrinking = time;
         self
     }
 
@@ -319,7 +325,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// The seeds to run. The environment variables `RAFT_SIM_SEEDS` and `RAFT_SIM_START` replace them.
     #[must_use]
     pub fn seeds(mut self, seeds: Range<u64>) -> Check<S, C> {
-        self.seeds = seeds;
+        self.driver.seeds = seeds;
         self
     }
 
@@ -329,7 +335,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// For another number.
     #[must_use]
     pub fn nodes(mut self, nodes: u8) -> Check<S, C> {
-        self.wishes.want_nodes(nodes);
+        self.driver.wishes.want_nodes(nodes);
         self
     }
 
@@ -340,7 +346,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     #[must_use]
     pub fn clients(mut self, clients: u32) -> Check<S, C> {
         assert!((1..=1_000).contains(&clients), "a run can have 1 to 1,000 clients, not {clients}");
-        self.wishes.clients = Some(clients);
+        self.driver.wishes.clients = Some(clients);
         self
     }
 
@@ -351,43 +357,48 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// If there are fewer than 1,000: nothing would happen yet.
     #[must_use]
     pub fn events(mut self, events: u64) -> Check<S, C> {
-        self.wishes.want_events(events);
+        self.driver.wishes.want_events(events);
         self
     }
 
     /// The faults. Without it, these are [`Faults::Varied`].
     #[must_use]
     pub fn faults(mut self, faults: Faults) -> Check<S, C> {
-        self.wishes.mode = faults.mode();
+        self.driver.wishes.mode = faults.mode();
         self
     }
 
     /// Runs one seed and records it, for a closer look: see [`Story`](crate::story::Story) and [`page`](crate::page).
     #[must_use]
     pub fn run_one(&self, seed: u64) -> RunReport {
-        quietly(|| self.run_plan(&plan_of(seed, &self.wishes, self.scale()), RunOptions::traced()))
+        self.replay(&plan_of(seed, &self.driver.wishes, self.scale()))
     }
 
-    /// How much longer commands and states are than usual. If a rehearsal panics, a run will tell more.
+    /// Runs a plan and records it. The [plan](RunReport::plan) of a report repeats its run.
+    #[must_use]
+    pub fn replay(&self, plan: &Plan) -> RunReport {
+        self.driver.excused(self.run_plan(plan, RunOptions::traced()))
+    }
+
+    /// The lengths of the longest command and of the final state, when so many clients take turns. If that panics, a run will tell more.
+    fn sizes(&self, clients: u32) -> (u64, u64) {
+        let rehearse = || sizes::rehearse(self.prototype.clone(), self.clients.clone(), clients);
+        quietly(|| catch_unwind(AssertUnwindSafe(rehearse))).unwrap_or_default()
+    }
+
+    /// How much longer commands and states are than usual: see `swarm/scale.rs`.
     fn scale(&self) -> u64 {
-        let rehearse = || sizes::scale_for(self.prototype.clone(), self.clients.clone());
-        quietly(|| catch_unwind(AssertUnwindSafe(rehearse))).unwrap_or(1)
+        let (longest, state) = self.sizes(1);
+        scale_of(longest, state)
     }
 
     fn run_plan(&self, plan: &Plan, options: RunOptions) -> RunReport {
-        self.run_or_end(plan, options).0
-    }
-
-    /// Also says whether a rule that is off has ended the run.
-    fn run_or_end(&self, plan: &Plan, options: RunOptions) -> (RunReport, bool) {
         let (setup, prototype) = (&plan.setup, Watched::new(self.prototype.clone()));
-        let mut report = run_with(setup.seed, Some(plan), &options, prototype, |_| self.kit(setup));
-        let is_ended = report.failure.take_if(|failure| self.rules.is_off(&failure.oracle)).is_some();
-        (report, is_ended)
+        quietly(|| run_with(setup.seed, Some(plan), &options, prototype, |_| self.kit(setup.scale)))
     }
 
-    fn kit(&self, setup: &Setup) -> Kit<S, C> {
-        Kit::new(self.prototype.clone(), self.clients.clone(), self.rules.clone(), setup.scale)
+    fn kit(&self, scale: u64) -> Kit<S, C> {
+        Kit::new(self.prototype.clone(), self.clients.clone(), self.rules.clone(), scale)
     }
 
     /// When a run was lost. Code that is not deterministic has no such event, and a world with open stores can't be copied. One thread does all: the user's commands need not be `Send`.
@@ -396,16 +407,18 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         let failure = report
             .failure
             .as_ref()
-            .filter(|failure| failure.kind != FailureKind::Nondeterminism && !self.wishes.has_store)?;
+            .filter(|failure| failure.kind != FailureKind::Nondeterminism && !self.driver.wishes.has_store)?;
+        // Every replica applies the command that breaks an invariant of the user, so it does not matter which one is first.
+        let node = report.culprit().filter(|_| rule_of(&failure.oracle).is_some()).map(|it| it.node);
         let first = Moment::first(
             &report.plan(),
             failure.life,
             Watched::new(self.prototype.clone()),
-            self.kit(&report.setup),
+            self.kit(report.setup.scale),
         );
         quietly(|| {
             why::search(first, failure, FUTURES, &|moment, mut futures| {
-                moment.failing(failure, report.culprit().map(|it| it.node), &mut futures, is_over)
+                moment.failing(failure, node, &mut futures, is_over)
             })
         })
         .ok()
@@ -419,77 +432,28 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
     /// If a run fails. The message has the failure, the smallest run that fails in the same way, its page, and the command that repeats it.
     /// Also if there is no seed to run, or if an environment variable is not a number.
     pub fn run(&self) -> Summary {
-        let purpose = process::purpose();
-        let number = match (purpose, settings::replay()) {
-            (Purpose::Skip, _) => return Summary::default(),
-            (Purpose::Answer, Some((_, plan))) => {
-                let recorded = quietly(|| self.run_plan(&plan, RunOptions::traced()));
-                process::answer(process::identity(&self.prototype, &recorded))
-            }
-            (Purpose::Check(_), Some((file, plan))) => {
-                return failed::replayed(&file, &self.run_plan(&plan, RunOptions::traced()));
-            }
-            (Purpose::Check(number), None) => number,
-            (Purpose::Answer, None) => 0,
-        };
-        let (seeds, scale) = (settings::seeds(&self.seeds), self.scale());
-        let shrinking = settings::shrinking(self.shrinking);
-        let (ended, has_asked) = (&AtomicU64::new(0), &AtomicBool::new(false));
-        let (summary, failed) = seeds::run(seeds.clone(), &|| {
-            let check = self.clone();
-            Box::new(move |seed| {
-                let (report, is_ended) =
-                    check.run_or_end(&plan_of(seed, &check.wishes, scale), RunOptions::default());
-                ended.fetch_add(is_ended.into(), Ordering::Relaxed);
-                has_asked.fetch_or(report.operations() != (0, 0, 0), Ordering::Relaxed);
-                report
-            })
-        });
-        let off = rules_off(&self.rules.off);
-        let shared = Mutex::new(self.clone());
-        let run = |plan: &Plan, options| {
-            // The lock is not held while the run may panic.
-            let check = shared.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            quietly(|| check.run_plan(plan, options))
-        };
-        if let Some(report) = failed {
-            let is_undetermined = |failure: &FailureReport| failure.kind == FailureKind::Nondeterminism;
-            let advice = match report.failure.as_ref().is_some_and(is_undetermined) {
-                true => leaks::depends(&self.prototype, &run, &report.plan(), number).advice(),
-                false => None,
-            };
-            let text = failed::describe(
-                &report,
-                &run,
-                shrinking,
-                &|small, is_over| self.why(small, is_over),
-                advice,
-            );
-            panic!("{text}{}", off.map(|off| format!("\noff:    {off}")).unwrap_or_default());
-        }
-        assert!(
-            has_asked.load(Ordering::Relaxed) || self.rules.is_off("vacuity"),
-            "[gate] vacuity: no client has asked anything, so nothing was tested: run more seeds"
-        );
-        // A short run will do. It comes last, when much has run before.
-        let wishes = Wishes { events: Some(REPEATED_EVENTS), ..self.wishes.clone() };
-        let plan = plan_of(seeds.start, &wishes, scale);
-        if let Some(failure) = leaks::depends(&self.prototype, &run, &plan, number).failure()
-            && !self.rules.is_off(&failure.oracle)
-        {
-            panic!("[{}] {}: {}", failure.kind.name(), failure.oracle, failure.what);
-        }
-        let test = failed::test_name().map(|test| format!("{test}: ")).unwrap_or_default();
-        let ended = ended.load(Ordering::Relaxed);
-        let off = off.map(|off| format!("; turned off: {off}, which ended {ended} of the runs early"));
-        println!("{test}{summary}{}", off.unwrap_or_default());
-        summary
+        self.driver.run(&|wishes| self.world(wishes), &|small, is_over| self.why(small, is_over), "")
     }
-}
 
-/// The names of the rules that are off, if there are any.
-fn rules_off(names: &[String]) -> Option<String> {
-    (!names.is_empty()).then(|| names.join(", "))
+    /// Runs the seeds until one fails, and returns the first one that does. For a test that expects a failure.
+    #[must_use]
+    pub fn first_failure(&self) -> Option<RunReport> {
+        self.driver.first_failure(&*self.world(self.driver.wishes.clone()))
+    }
+
+    fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
+        let (scale, copy) = (self.scale(), self.clone().copier());
+        world::new(
+            move |seed| plan_of(seed, &wishes, scale),
+            move |plan, options| copy().run_plan(plan, options),
+        )
+    }
+
+    /// Gives each run a copy of the check, on any thread: the user's types need not be `Sync`.
+    fn copier(self) -> impl Fn() -> Check<S, C> + Sync {
+        let check = Mutex::new(self);
+        move || check.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
 }
 
 /// The world of a seed, for commands and states of this scale.

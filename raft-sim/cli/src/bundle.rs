@@ -10,20 +10,20 @@ use std::time::{Duration, Instant as WallClock};
 
 use indicatif::ProgressBar;
 use raft_sim_inspect::page;
-use raft_sim_inspect::shrink::{Shrunk, shrink_plan};
+use raft_sim_inspect::shrink::Shrunk;
 use raft_sim_inspect::story::Story;
-use raft_sim_world::Plan;
-use raft_sim_world::run::RunReport;
+use raft_sim_inspect::world::{World, WorldPlan as _};
+use raft_sim_world::run::{RunReport, WorldKind};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::hint;
-use super::replay::{counters, lines_of};
+use super::replay::{counters, headline, lines_of};
+use super::{hint, setup};
 
 /// A failing run is made small for so long at most.
 const SHRINK: Duration = Duration::from_secs(60);
 
 /// Writes the folder for a run of this seed or file.
-pub(super) fn write(folder: &Path, what: &str, report: &RunReport) -> Result<(), String> {
+pub(super) fn write(world: &dyn World, folder: &Path, what: &str, report: &RunReport) -> Result<(), String> {
     let broken =
         |error: std::io::Error| format!("can't write to {}: {error}; name another folder", folder.display());
     fs::create_dir_all(folder).map_err(broken)?;
@@ -40,12 +40,12 @@ pub(super) fn write(folder: &Path, what: &str, report: &RunReport) -> Result<(),
         let steps = fs::read_to_string(what).map_err(|error| format!("can't read {what}: {error}"))?;
         files.push(("steps.json", &of_steps, steps));
     } else {
-        files.push(("setup.json", &of_setup, json(&report.plan())?));
+        files.push(("setup.json", &of_setup, json(report)));
         let history = report.history.clone().unwrap_or_default();
         files.push(("history.jsonl", &of_history, history));
-        if let Some(small) = small(report) {
+        if let Some(small) = small(world, what, report)? {
             let sentence = "what is left of it: a smaller run that fails in the same way";
-            files.push(("shrunk.json", sentence, small.report.plan().to_text()));
+            files.push(("shrunk.json", sentence, small.report.plan_text()));
         }
     }
     // An earlier bundle in this folder may have files that this one has not.
@@ -58,22 +58,27 @@ pub(super) fn write(folder: &Path, what: &str, report: &RunReport) -> Result<(),
         }
     }
     let list: String = files.iter().map(|(name, sentence, _)| format!("{name:<14} {sentence}\n")).collect();
-    let about = format!("{}\n{list}\n{}{}\n{story}", about(report), report.headline(), counters(report));
+    let about = format!("{}\n{list}\n{}{}\n{story}", about(report), headline(report), counters(report));
     files.push(("README.txt", "", about));
     files.into_iter().try_for_each(|(name, _, text)| fs::write(folder.join(name), text)).map_err(broken)
 }
 
-fn json(plan: &Plan) -> Result<String, String> {
-    serde_json::to_string_pretty(plan).map_err(|error| format!("the setup can't be written as JSON: {error}"))
+/// The plan with all of its keys.
+fn json(report: &RunReport) -> String {
+    if report.trace.world.kind == WorldKind::Replica { report.plan().text() } else { report.plan_text() }
 }
 
 /// A smaller run with the same failure, if this one fails.
-fn small(report: &RunReport) -> Option<Shrunk> {
-    report.failure.as_ref()?;
+fn small(world: &dyn World, what: &str, report: &RunReport) -> Result<Option<Shrunk>, String> {
+    if report.failure.is_none() {
+        return Ok(None);
+    }
     let bar = ProgressBar::new_spinner().with_message("makes the run small, for a minute at most");
     bar.enable_steady_tick(Duration::from_millis(200));
     let began = WallClock::now();
-    let small = shrink_plan(&report.plan(), &|| began.elapsed() >= SHRINK, &mut |_| {});
+    let small = setup::with(Path::new(what), |source| {
+        world.shrink(source, &|| began.elapsed() >= SHRINK, &mut |_| {})
+    });
     bar.finish_and_clear();
     small
 }

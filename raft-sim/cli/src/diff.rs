@@ -1,6 +1,7 @@
 //! `diff`: the first thing that two runs do differently.
 
 use clap::Args;
+use raft_sim_inspect::world::World;
 use raft_sim_world::run::RunReport;
 
 use super::{EXIT_OK, out, replay};
@@ -21,8 +22,9 @@ const LINES: (usize, usize) = (8, 12);
 /// The exit code when the runs differ, as that of the program `diff`.
 const EXIT_DIFFERENT: u8 = 1;
 
-pub(crate) fn main(arguments: &DiffArguments) -> Result<u8, String> {
-    let (one, other) = (replay::run(&arguments.one, false)?, replay::run(&arguments.other, false)?);
+pub(crate) fn main(world: &dyn World, arguments: &DiffArguments) -> Result<u8, String> {
+    let (one, other) =
+        (replay::run(world, &arguments.one, false)?, replay::run(world, &arguments.other, false)?);
     let pairs = one.trace.records.iter().zip(&other.trace.records);
     let same = pairs.take_while(|(one, other)| one == other).count();
     if same == one.trace.records.len() && same == other.trace.records.len() {

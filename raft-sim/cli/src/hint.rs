@@ -1,12 +1,22 @@
 //! Commands that the output suggests, ready to be pasted into a shell.
 
 use std::path::Path;
+use std::sync::OnceLock;
+
+use raft_sim_world::run::WorldKind;
 
 use super::checkout;
 use super::output::quoted;
 
 /// The command in a checkout.
 const ALIAS: &str = "cargo sim";
+
+/// The world that this program runs. `main` sets it.
+pub(crate) static WORLD: OnceLock<WorldKind> = OnceLock::new();
+
+pub(crate) fn world() -> WorldKind {
+    WORLD.get().copied().unwrap_or_default()
+}
 
 /// This program, as the user called it. Of the two aliases, only `cargo sim` turns on the feature.
 pub(crate) fn program() -> String {
@@ -15,6 +25,9 @@ pub(crate) fn program() -> String {
 
 /// This program. In a checkout, `full_speed` selects the alias of the release build, which long runs should use.
 pub(crate) fn program_for(full_speed: bool) -> String {
+    if world() != WorldKind::Replica {
+        return world().command().to_owned();
+    }
     if checkout::is_started_by_cargo() && checkout::has_alias() {
         return if full_speed { "cargo sim-release" } else { ALIAS }.to_owned();
     }

@@ -1,6 +1,7 @@
 //! `raft-sim`: runs seeds, replays a seed or an edited setup, checks a history, plants bugs.
 //!
-//! This crate may use all other parts, and no part uses it. It is not optimised.
+//! `cargo outside` and `cargo groups` are this command line too, with their own [`World`]. This crate names neither, so `cargo sim` does not build
+//! them. It is not optimised.
 
 mod bugs;
 mod bundle;
@@ -37,6 +38,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use raft_sim_inspect::world::{self, World};
+use raft_sim_world::Plan;
+use raft_sim_world::run::{WorldKind, run_plan};
 
 const ABOUT: &str =
     "A deterministic simulator for raft-core and your state machine, with a linearizability checker.";
@@ -63,22 +67,12 @@ struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Command {
-    /// Runs many seeds: safety at every step, linearizability and liveness at the end of each.
-    Run(run::RunArguments),
-    /// Adds up the results of `run --shard` into one report; exit code 2 if a shard is missing.
-    Merge(merge::MergeArguments),
-    /// Runs one seed again, or an edited setup, and prints the results.
-    Replay(replay::ReplayArguments),
-    /// Makes a failing run small: fewer faults, nodes, clients and events.
-    Shrink(shrink::ShrinkArguments),
+    #[command(flatten)]
+    Shared(Shared),
     /// Estimates the event after which a failure was all but certain.
     Why(why::WhyArguments),
-    /// Shows the first thing that two runs do differently.
-    Diff(diff::DiffArguments),
     /// Model checking: tries every order of events in a small cluster of the production core.
     Explore(explore::ExploreArguments),
-    /// Prints the setup of a seed, as a file to edit and replay.
-    Setup(setup::SetupArguments),
     /// Checks a recorded client history for linearizability.
     Check(check::CheckArguments),
     /// Plants known bugs one by one and measures how soon each is caught.
@@ -89,27 +83,98 @@ enum Command {
     Coverage(coverage::CoverageArguments),
 }
 
-/// Parses the command line and runs the command.
+/// The commands that each world has.
+#[derive(Subcommand, Debug)]
+enum Shared {
+    /// Runs many seeds: safety at every step, linearizability and liveness at the end of each.
+    Run(run::RunArguments),
+    /// Adds up the results of `run --shard` into one report; exit code 2 if a shard is missing.
+    Merge(merge::MergeArguments),
+    /// Runs one seed again, or an edited setup, and prints the results.
+    Replay(replay::ReplayArguments),
+    /// Makes a failing run small: fewer faults, nodes, clients and events.
+    Shrink(shrink::ShrinkArguments),
+    /// Shows the first thing that two runs do differently.
+    Diff(diff::DiffArguments),
+    /// Prints the setup of a seed, as a file to edit and replay.
+    #[command(visible_alias = "plan")]
+    Setup(setup::SetupArguments),
+}
+
+/// The command line of the whole node and of multi-Raft.
+#[derive(Parser, Debug)]
+#[command(
+    after_help = "Exit codes: 0 ok, or only known defects; 1 two runs differ; 2 wrong usage or input; 3 invariant; \
+    4 linearizability; 5 availability or progress; 6 a run is not reproducible; 7 panic; 8 a planted bug was missed; 9 undecided."
+)]
+enum OtherCommand {
+    #[command(flatten)]
+    Shared(Shared),
+    /// Plants this world's bugs in a copy of the source, and looks for each one. Run it in the checkout.
+    Bugs {
+        /// Bugs by name [default: all]
+        names: Vec<String>,
+    },
+}
+
+/// Makes the world of a program. Its story has every detail of these microseconds, unless its trace has them.
+pub type Worlds<'a> = &'a dyn Fn(Range<u64>) -> Box<dyn World>;
+
+/// Parses the command line and runs the command, in the world of replicas.
 #[must_use]
 pub fn main() -> ExitCode {
     let matches = Arguments::command().bin_name(hint::program()).get_matches();
     let Arguments { command, details } =
         Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let command = command.unwrap_or_else(|| Command::Run(run::RunArguments::standard(details)));
-    let result = match command {
-        Command::Run(arguments) => run::main(&arguments),
-        Command::Merge(arguments) => merge::main(&arguments),
-        Command::Replay(arguments) => replay::main(&arguments),
-        Command::Shrink(arguments) => shrink::main(&arguments),
-        Command::Why(arguments) => why::main(&arguments),
-        Command::Diff(arguments) => diff::main(&arguments),
-        Command::Explore(arguments) => explore::main(&arguments),
-        Command::Setup(arguments) => setup::main(&arguments),
-        Command::Check(arguments) => check::main(&arguments),
-        Command::Bugs(arguments) => bugs::main(&arguments),
-        Command::Mutants(arguments) => mutants::main(&arguments),
-        Command::Coverage(arguments) => coverage::main(&arguments),
-    };
+    let standard = || Command::Shared(Shared::Run(run::RunArguments::standard(details)));
+    exit(command.unwrap_or_else(standard).run(&|_| replicas()))
+}
+
+/// The same for another world. `about` is the first line of the help.
+#[must_use]
+pub fn main_of(worlds: Worlds<'_>, about: &'static str) -> ExitCode {
+    let kind = *hint::WORLD.get_or_init(|| worlds(0..0).kind());
+    let matches = OtherCommand::command().bin_name(kind.command()).about(about).get_matches();
+    exit(match OtherCommand::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()) {
+        OtherCommand::Shared(command) => Command::Shared(command).run(worlds),
+        OtherCommand::Bugs { names } => {
+            let flag = if kind == WorldKind::Groups { "--groups" } else { "--outside" };
+            let words = [kind.command(), "bugs", flag].map(str::to_owned).into_iter().chain(names);
+            Arguments::parse_from(words).command.expect("`bugs` is a command").run(worlds)
+        }
+    })
+}
+
+/// Our replicas with the built-in key-value store.
+fn replicas() -> Box<dyn World> {
+    world::new(Plan::of_seed, |plan, mut options| {
+        // `replay` names the listed decisions that a run did not take.
+        options.lists_decisions |= options.trace && plan.setup().decisions.is_some();
+        run_plan(plan, &options)
+    })
+}
+
+impl Command {
+    fn run(self, worlds: Worlds<'_>) -> Result<u8, String> {
+        let world = &*worlds(0..0);
+        match self {
+            Command::Shared(Shared::Run(arguments)) => run::main(world, &arguments),
+            Command::Shared(Shared::Merge(arguments)) => merge::main(&arguments),
+            Command::Shared(Shared::Replay(arguments)) => replay::main(worlds, &arguments),
+            Command::Shared(Shared::Shrink(arguments)) => shrink::main(world, &arguments),
+            Command::Shared(Shared::Diff(arguments)) => diff::main(world, &arguments),
+            Command::Shared(Shared::Setup(arguments)) => setup::main(world, &arguments),
+            Command::Why(arguments) => why::main(world, &arguments),
+            Command::Explore(arguments) => explore::main(&arguments),
+            Command::Check(arguments) => check::main(&arguments),
+            Command::Bugs(arguments) => bugs::main(&arguments),
+            Command::Mutants(arguments) => mutants::main(&arguments),
+            Command::Coverage(arguments) => coverage::main(&arguments),
+        }
+    }
+}
+
+fn exit(result: Result<u8, String>) -> ExitCode {
     ExitCode::from(result.unwrap_or_else(|error| {
         complain(&format!("raft-sim: {error}"));
         EXIT_USAGE

@@ -3,6 +3,7 @@
 
 mod report;
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -10,15 +11,16 @@ use clap::Args;
 use raft_check::{export_edn, read_history};
 use raft_core::replica::recording::Head;
 use raft_sim_inspect::page;
+use raft_sim_inspect::world::World;
 use raft_sim_oracles::recording;
-use raft_sim_world::run::{RunOptions, RunReport, run_plan, run_seed};
+use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
 use raft_sim_world::trace::{Kind, Record, header};
 
 use super::output::{Output, check_distinct};
 use super::workspace::cargo;
-use super::{EXIT_OK, EXIT_USAGE, bundle, checkout, complain, hint, out, setup};
+use super::{EXIT_OK, EXIT_USAGE, Worlds, bundle, checkout, complain, hint, out, parse_seeds, setup};
 
-pub(super) use report::counters;
+pub(super) use report::{counters, headline};
 
 /// The program whose recordings this workspace can replay.
 const KV: &str = "raft-kv";
@@ -69,12 +71,15 @@ pub(crate) struct Part {
     /// Up to this event
     #[arg(long, value_name = "EVENT")]
     to: Option<u64>,
+    /// Only these milliseconds, as in 2000..2100; for multi-Raft, with the messages of all groups
+    #[arg(long, value_name = "A..B", value_parser = parse_milliseconds)]
+    messages: Option<Range<u64>>,
     /// Only the last lines of all that
     #[arg(long, value_name = "LINES")]
     last: Option<usize>,
 }
 
-pub(crate) fn main(arguments: &ReplayArguments) -> Result<u8, String> {
+pub(crate) fn main(worlds: Worlds<'_>, arguments: &ReplayArguments) -> Result<u8, String> {
     let file = Path::new(&arguments.what);
     if let Some(head) = recording::head(file) {
         let head = head.map_err(|error| format!("{}: {error}", file.display()))?;
@@ -87,7 +92,8 @@ pub(crate) fn main(arguments: &ReplayArguments) -> Result<u8, String> {
     let open = |path: &Option<PathBuf>| path.as_deref().map(Output::at).transpose();
     let (html, jsonl, shiviz) = (open(html)?, open(jsonl)?, open(shiviz)?);
     let operations = open(history)?;
-    let report = run(&arguments.what, arguments.details)?;
+    let world = &*worlds(arguments.part.microseconds().unwrap_or(0..0));
+    let report = run(world, &arguments.what, arguments.details)?;
     if let Some(file) = html {
         file.write(&page::of_run(&report))?;
     }
@@ -101,9 +107,12 @@ pub(crate) fn main(arguments: &ReplayArguments) -> Result<u8, String> {
         file.write(&report.trace.shiviz())?;
     }
     if let Some(folder) = &arguments.bundle {
-        bundle::write(folder, &arguments.what, &report)?;
+        bundle::write(world, folder, &arguments.what, &report)?;
     }
-    if arguments.text || arguments.part.is_wanted() {
+    report.trace.world.story.iter().for_each(|line| out!("{line}"));
+    // The trace of multi-Raft is that of one group, so its story has the messages of all groups.
+    let is_in_story = world.kind() == WorldKind::Groups && arguments.part.messages.is_some();
+    if arguments.text || (arguments.part.is_wanted() && !is_in_story) {
         arguments.part.print(&report);
     }
     report::print(&report, arguments);
@@ -133,19 +142,11 @@ fn history_for(file: &Path, report: &RunReport) -> Result<String, String> {
 }
 
 /// Runs a seed, the setup in a file, or the steps that `explore` found, and records it.
-pub(crate) fn run(what: &str, details: bool) -> Result<RunReport, String> {
+pub(crate) fn run(world: &dyn World, what: &str, details: bool) -> Result<RunReport, String> {
     if let Some(path) = setup::read_path(Path::new(what)) {
         return path?.replay().map_err(|error| format!("{what}: {error}"));
     }
-    let mut options = RunOptions { trace: true, ..RunOptions::default() };
-    let report = match what.parse() {
-        Ok(seed) => run_seed(seed, &options),
-        Err(_) => {
-            let plan = setup::read(Path::new(what))?;
-            options.lists_decisions = plan.setup().decisions.is_some();
-            run_plan(&plan, &options)
-        }
-    };
+    let report = setup::with(Path::new(what), |source| world.run(source, RunOptions::traced()))?;
     tell_unused(what, &report, details);
     Ok(report)
 }
@@ -173,10 +174,18 @@ fn tell_unused(file: &str, report: &RunReport, details: bool) {
     }
 }
 
+fn parse_milliseconds(text: &str) -> Result<Range<u64>, String> {
+    parse_seeds(text).map_err(|_| "give a range like 2000..2100, whose end is above its start".to_owned())
+}
+
 impl Part {
     fn is_wanted(&self) -> bool {
-        let Part { node, kind, from, to, last } = self;
-        !node.is_empty() || !kind.is_empty() || from.is_some() || to.is_some() || last.is_some()
+        let Part { node, kind, from, to, messages, last } = self;
+        !node.is_empty() || !kind.is_empty() || from.or(*to).is_some() || messages.is_some() || last.is_some()
+    }
+
+    fn microseconds(&self) -> Option<Range<u64>> {
+        self.messages.as_ref().map(|it| it.start.saturating_mul(1_000)..it.end.saturating_mul(1_000))
     }
 
     fn print(&self, report: &RunReport) {
@@ -186,6 +195,7 @@ impl Part {
                 && (self.kind.is_empty() || self.kind.contains(&record.what.kind()))
                 && self.from.is_none_or(|from| record.event >= from)
                 && self.to.is_none_or(|to| record.event <= to)
+                && self.microseconds().is_none_or(|times| times.contains(&record.time))
         };
         let shown: Vec<&Record> = report.trace.records.iter().filter(is_part).collect();
         let skipped = self.last.map_or(0, |last| shown.len().saturating_sub(last));

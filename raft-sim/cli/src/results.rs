@@ -6,6 +6,8 @@ use std::io::{BufWriter, Write as _};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use raft_sim_inspect::world::other_world;
+use raft_sim_world::run::WorldKind;
 use raft_sim_world::text_file;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -25,6 +27,9 @@ const VERSION: u32 = 1;
 pub(crate) struct Header {
     format: String,
     version: u32,
+    /// Older files lack it, and are all of the world of replicas.
+    #[serde(default)]
+    world: WorldKind,
     /// A hash of the program.
     pub(crate) build: String,
     /// The seeds of the whole hunt.
@@ -55,6 +60,7 @@ impl Writer {
         writer.write(&Header {
             format: FORMAT.to_owned(),
             version: VERSION,
+            world: hint::world(),
             build: build()?,
             seeds,
             shard,
@@ -108,6 +114,9 @@ pub(crate) fn read(path: &Path) -> Result<(Found, Totals), String> {
     let mut lines = (1..).zip(text.split_inclusive('\n'));
     let header = lines.next().map_or("", |(_, line)| line);
     let header = read_header(header).map_err(|error| format!("{name}:1: {error}"))?;
+    if header.world != hint::world() {
+        return Err(other_world(path, header.world, hint::world()));
+    }
     let mut failures = Vec::new();
     let mut end = None;
     for (number, line) in lines {

@@ -3,36 +3,35 @@
 // The hunt is timed for people; no run reads this clock.
 #![allow(clippy::disallowed_types)]
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
-use std::time::Instant as WallClock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
+use raft_sim_inspect::world::World;
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::run::{RunOptions, RunReport, run_seed};
+use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
+use raft_sim_world::seeds::{cores, sweep};
 
 use super::failures::FailedSeed;
 use super::junit::Junit;
 use super::output::check_distinct;
 use super::results::Writer;
 use super::shard::Shard;
-use super::summary::{Occasion, Totals};
-use super::{EXIT_OK, complain, create, hint, parse_duration, parse_seeds};
+use super::summary::{Occasion, Totals, verdict};
+use super::{EXIT_OK, complain, create, hint, out, parse_duration, parse_seeds};
 
-/// Somebody pressed Ctrl-C. The runs under way end, and the report is printed.
+/// Somebody pressed Ctrl-C, or the results can't be written. The runs under way end, and the report is printed.
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// The seeds to run, and the output.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct RunArguments {
-    /// The seeds to run, as A..B without B [default: 0..1000]
+    /// The seeds to run, as A..B without B [default: 0..1000; 0..100 for the whole node, 0..200 for multi-Raft]
     #[arg(long, value_parser = parse_seeds, value_name = "A..B")]
     seeds: Option<Range<u64>>,
     /// Run seeds for this long instead: 90s, 10m, 8h
@@ -47,7 +46,7 @@ pub(crate) struct RunArguments {
     /// Write the results to this file as JUnit XML, for CI servers
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
-    /// Stop at the first failure that a rule found; panics of the core are only counted
+    /// Stop at the first failure that is no known defect; in `cargo sim`, panics of the core are only counted
     #[arg(long)]
     until_caught: bool,
     /// Run one part of the seeds: 0/8 is the first of eight, 7/8 the last. `merge` puts the results together
@@ -68,15 +67,19 @@ impl RunArguments {
     }
 }
 
-pub(crate) fn main(arguments: &RunArguments) -> Result<u8, String> {
+pub(crate) fn main(world: &dyn World, arguments: &RunArguments) -> Result<u8, String> {
     let outputs = [&arguments.json, &arguments.junit, &arguments.results];
     check_distinct(outputs.map(|file| file.as_deref()))?;
-    let default_end = if arguments.time.is_some() { u64::MAX } else { 1_000 };
+    let default_end = match world.kind() {
+        _ if arguments.time.is_some() => u64::MAX,
+        WorldKind::Replica => 1_000,
+        WorldKind::Lasting => 100,
+        WorldKind::Groups => 200,
+    };
     let all_seeds = arguments.seeds.clone().unwrap_or(0..default_end);
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
     let seeds = shard.seeds(&all_seeds)?;
-    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    let jobs = arguments.jobs.map_or(cores, usize::from);
+    let jobs = arguments.jobs.map_or_else(cores, usize::from);
     let bar = progress_bar(&seeds, arguments.time);
     // The second time, the program ends at once.
     let handler = ctrlc::set_handler(|| {
@@ -85,44 +88,27 @@ pub(crate) fn main(arguments: &RunArguments) -> Result<u8, String> {
         }
     });
     handler.map_err(|error| format!("can't listen for Ctrl-C: {error}"))?;
-    let started = WallClock::now();
-    let hunt = Hunt {
-        end: seeds.end,
-        deadline: arguments.time.map(|time| started + time),
-        until_caught: arguments.until_caught,
-        next: AtomicU64::new(seeds.start),
-        lowest_caught: AtomicU64::new(u64::MAX),
-        results: Mutex::new(Results {
-            next: seeds.start,
-            early: BTreeMap::new(),
-            totals: Totals::default(),
-            json: arguments.json.as_ref().map(create).transpose()?,
-            junit: arguments.junit.as_ref().map(begin_junit).transpose()?,
-            shard: arguments
-                .results
-                .as_ref()
-                .map(|path| Writer::begin(path, all_seeds, shard))
-                .transpose()?,
-            error: None,
-        }),
+    let mut results = Results {
+        totals: Totals::default(),
+        json: arguments.json.as_ref().map(create).transpose()?,
+        junit: arguments.junit.as_ref().map(begin_junit).transpose()?,
+        shard: arguments.results.as_ref().map(|path| Writer::begin(path, all_seeds, shard)).transpose()?,
     };
-    #[allow(clippy::disallowed_methods)]
-    // Each run is one thread; runs share nothing but the counter of seeds.
-    std::thread::scope(|scope| {
-        for _ in 0..jobs {
-            scope.spawn(|| hunt.work(&bar));
-        }
+    let (started, mut written) = (WallClock::now(), Ok(()));
+    let is_last = |report: &RunReport| {
+        let is_catch = |kind| kind != FailureKind::Panic || world.kind() != WorldKind::Replica;
+        (arguments.until_caught && report.failure.iter().any(|failure| is_catch(failure.kind)))
+            || arguments.time.is_some_and(|time| started.elapsed() >= time)
+            || IS_INTERRUPTED.load(Ordering::Relaxed)
+    };
+    sweep(jobs, seeds.clone(), &|seed| run_seed(world, seed, arguments, &bar), &is_last, &mut |report| {
+        written = written.clone().and_then(|()| results.add(&report));
+        IS_INTERRUPTED.fetch_or(written.is_err(), Ordering::Relaxed);
     });
     bar.finish_and_clear();
-    let elapsed = started.elapsed();
-    let mut results = hunt.results.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
-    // The scheduling of the cores decides which seeds above the first catch were run.
-    results.finish(hunt.lowest_caught.into_inner());
-    if let Some(error) = results.error {
-        return Err(error);
-    }
+    written?;
     let mut totals = results.totals;
-    totals.milliseconds = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
+    totals.milliseconds = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
     let is_interrupted = IS_INTERRUPTED.load(Ordering::Relaxed);
     if let Some(file) = results.shard.filter(|_| !is_interrupted) {
         file.end(&totals)?;
@@ -146,108 +132,45 @@ const EXIT_INTERRUPTED: u8 = 130;
 /// Each seed that is a multiple of this runs twice, to find code that does not do the same each time.
 const REPEATED_EVERY: u64 = 64;
 
-/// Runs some seeds a second time. It must be the same run.
-fn run_again(mut report: RunReport) -> RunReport {
-    if report.seed.is_multiple_of(REPEATED_EVERY) {
-        let again = run_seed(report.seed, &RunOptions::default());
-        report.compare(&again);
+/// Runs a seed, and tells its failure at once. A known defect is only counted.
+fn run_seed(world: &dyn World, seed: u64, arguments: &RunArguments, bar: &ProgressBar) -> RunReport {
+    let mut report = world.run_seed(seed, RunOptions::default());
+    if seed.is_multiple_of(REPEATED_EVERY) {
+        report.compare(&world.run_seed(seed, RunOptions::default()));
     }
+    let is_known = report.trace.world.known_defect.is_some();
+    if let Some(line) = report.failure_line().filter(|_| !is_known || arguments.details) {
+        match world.kind() {
+            WorldKind::Replica if arguments.until_caught => {}
+            WorldKind::Replica => bar.suspend(|| complain(&hint::failed_line(&line))),
+            WorldKind::Lasting | WorldKind::Groups => bar.suspend(|| out!("{}", verdict(&report))),
+        }
+    }
+    report.failure.take_if(|_| is_known);
+    bar.inc(1);
     report
-}
-
-/// The shared state of the threads of a hunt.
-struct Hunt {
-    end: u64,
-    deadline: Option<WallClock>,
-    until_caught: bool,
-    /// The next seed to run.
-    next: AtomicU64,
-    /// Seeds above this one need not run.
-    lowest_caught: AtomicU64,
-    results: Mutex<Results>,
 }
 
 /// The results so far. Only the totals are kept of each run, because a hunt may take days.
 struct Results {
-    /// The next seed to report.
-    next: u64,
-    /// Seeds that were done before an earlier one.
-    early: BTreeMap<u64, RunReport>,
     totals: Totals,
     json: Option<BufWriter<File>>,
     junit: Option<Junit>,
     /// The file for `merge`.
     shard: Option<Writer>,
-    /// Why no more results can be written.
-    error: Option<String>,
-}
-
-impl Hunt {
-    fn work(&self, bar: &ProgressBar) {
-        loop {
-            let following = |seed: u64| (seed < self.end).then(|| seed + 1);
-            let Ok(seed) = self.next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, following) else {
-                return;
-            };
-            let is_late = self.deadline.is_some_and(|deadline| WallClock::now() >= deadline)
-                || IS_INTERRUPTED.load(Ordering::Relaxed);
-            if is_late || seed > self.lowest_caught.load(Ordering::Relaxed) {
-                return;
-            }
-            let report = run_again(run_seed(seed, &RunOptions::default()));
-            if let Some(failure) = &report.failure {
-                let is_panic = failure.kind == FailureKind::Panic;
-                if !self.until_caught {
-                    let line = hint::failed_line(&report.failure_line().unwrap_or_default());
-                    bar.suspend(|| complain(&line));
-                } else if !is_panic {
-                    self.lowest_caught.fetch_min(seed, Ordering::Relaxed);
-                }
-            }
-            bar.inc(1);
-            let mut results = self.results.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-            results.take(report, self.lowest_caught.load(Ordering::Relaxed));
-            if results.error.is_some() {
-                return;
-            }
-        }
-    }
 }
 
 impl Results {
-    /// Takes a report, and adds all reports whose turn it is. The order is that of the seeds, whichever run ended first.
-    fn take(&mut self, report: RunReport, last: u64) {
-        self.early.insert(report.seed, report);
-        while let Some(report) = self.early.remove(&self.next) {
-            self.next += 1;
-            self.tell(&report, last);
-        }
-    }
-
-    /// Adds the reports that are left. If the time was up, a seed before the last ones may be missing.
-    fn finish(&mut self, last: u64) {
-        for report in std::mem::take(&mut self.early).into_values() {
-            self.tell(&report, last);
-        }
-    }
-
-    fn tell(&mut self, report: &RunReport, last: u64) {
-        if report.seed > last || self.error.is_some() {
-            return;
-        }
+    fn add(&mut self, report: &RunReport) -> Result<(), String> {
         self.totals.add(report);
         if let Some(file) = &mut self.json {
             let written = writeln!(file, "{}", report.to_json()).and_then(|()| file.flush());
-            self.error = written.err().map(|error| format!("can't write the JSON file: {error}"));
+            written.map_err(|error| format!("can't write the JSON file: {error}"))?;
         }
-        if let Some(Err(error)) = self.junit.as_mut().map(|junit| junit.add(report)) {
-            self.error = Some(format!("can't write the JUnit file: {error}"));
+        if let Some(junit) = &mut self.junit {
+            junit.add(report).map_err(|error| format!("can't write the JUnit file: {error}"))?;
         }
-        if let (Some(file), Some(failure)) = (&mut self.shard, FailedSeed::of(report))
-            && let Err(error) = file.add(&failure)
-        {
-            self.error = Some(error);
-        }
+        self.shard.as_mut().zip(FailedSeed::of(report)).map_or(Ok(()), |(file, failure)| file.add(&failure))
     }
 }
 

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use clap::Args;
 use raft_sim_explore::explore;
+use raft_sim_inspect::world::{Source, World, load};
 use raft_sim_world::Plan;
 use raft_sim_world::text_file;
 
@@ -16,10 +17,8 @@ pub(crate) struct SetupArguments {
     seed: u64,
 }
 
-pub(crate) fn main(arguments: &SetupArguments) -> Result<u8, String> {
-    let json = serde_json::to_string_pretty(&Plan::of_seed(arguments.seed));
-    let json = json.map_err(|error| format!("the setup can't be written as JSON: {error}"))?;
-    out!("{json}");
+pub(crate) fn main(world: &dyn World, arguments: &SetupArguments) -> Result<u8, String> {
+    out!("{}", world.plan(arguments.seed));
     Ok(EXIT_OK)
 }
 
@@ -43,27 +42,31 @@ fn command_of_check(path: &Path, text: &str) -> Option<String> {
     setup["again"].as_str().map(str::to_owned).or_else(by_folder)
 }
 
-/// Reads a printed setup, which may have been edited.
-pub(crate) fn read(path: &Path) -> Result<Plan, String> {
-    let (file, program) = (path.display(), hint::program());
+/// Passes a seed or the file of a printed setup, which may have been edited, to a function that runs it.
+pub(crate) fn with<T>(path: &Path, run: impl FnOnce(Source<'_>) -> Result<T, String>) -> Result<T, String> {
+    if let Some(seed) = path.to_str().and_then(|what| what.parse().ok()) {
+        return run(Source::Seed(seed));
+    }
+    let (what, program) = (path.display(), hint::program());
     let compare = format!("`{program} setup SEED` prints a setup to compare with");
     let text = text_file::read(path).map_err(|error| {
-        format!("can't read {file}: {error}; give a seed, or the file of a setup\n{compare}")
+        format!("can't read {what}: {error}; give a seed, or the file of a setup\n{compare}")
     })?;
     if is_explored(&text) {
+        let path = hint::path(path);
         return Err(format!(
-            "{file} has steps that `explore` found, and no setup: `{program} replay {}` shows them",
-            hint::path(path)
+            "{what} has steps that `explore` found, and no setup: `{program} replay {path}` shows them"
         ));
     }
     if let Some(again) = command_of_check(path, &text) {
         return Err(format!(
-            "{file} is a run of a `Check`, and only its test has the state machine for it; repeat it in that project:\n{again}"
+            "{what} is a run of a `Check`, and only its test has the state machine for it; repeat it in that project:\n{again}"
         ));
     }
-    let plan = text_file::parse_plan(path, &text).map_err(|error| format!("{error}\n{compare}"))?;
-    match plan.validate() {
-        Ok(()) => Ok(plan),
-        Err(error) => Err(format!("{file}: {} {}; change it and run this again", error.setting, error.rule)),
-    }
+    run(Source::File(path, &text)).map_err(|error| format!("{error}\n{compare}"))
+}
+
+/// The plan of a seed or a file in the world of replicas.
+pub(crate) fn read(what: &Path) -> Result<Plan, String> {
+    with(what, |source| load(source, &Plan::of_seed))
 }

@@ -9,12 +9,12 @@ use std::time::{Duration, Instant as WallClock};
 use clap::Args;
 use indicatif::ProgressBar;
 use raft_sim_explore::explore::{self, Verdict};
-use raft_sim_inspect::shrink::{Size, shrink_plan};
-use raft_sim_world::Plan;
-use raft_sim_world::run::RunReport;
+use raft_sim_inspect::shrink::{Shrunk, Size, place};
+use raft_sim_inspect::world::{IsOver, World};
+use raft_sim_world::run::{RunReport, WorldKind};
 
 use super::output::{Output, check_distinct};
-use super::{EXIT_OK, EXIT_USAGE, hint, out, parse_duration, setup};
+use super::{EXIT_OK, EXIT_USAGE, complain, hint, out, parse_duration, setup};
 
 /// The memory of a search for fewer steps.
 const SEARCH_BYTES_MAX: usize = 2 << 30;
@@ -25,7 +25,7 @@ pub(crate) struct ShrinkArguments {
     /// A failing seed, the file of a setup (that of an earlier `shrink` goes on from there), or a file of steps
     #[arg(value_name = "SEED|FILE")]
     what: String,
-    /// The smallest setup so far [default: shrunk-SEED.json, shrunk-FILE]
+    /// The smallest setup so far [default: shrunk-SEED.json, shrunk-FILE; the standard output for the whole node and multi-Raft]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Stop after this time: 90s, 10m, 8h
@@ -36,62 +36,71 @@ pub(crate) struct ShrinkArguments {
     shortest: Option<PathBuf>,
 }
 
-pub(crate) fn main(arguments: &ShrinkArguments) -> Result<u8, String> {
-    let file = arguments.out.clone().unwrap_or_else(|| default_output(&arguments.what));
-    check_distinct([Some(&*file), arguments.shortest.as_deref()])?;
-    let output = Output::at(&file)?;
+pub(crate) fn main(world: &dyn World, arguments: &ShrinkArguments) -> Result<u8, String> {
+    let file = match world.kind() {
+        WorldKind::Replica => Some(arguments.out.clone().unwrap_or_else(|| default_output(&arguments.what))),
+        WorldKind::Lasting | WorldKind::Groups => arguments.out.clone(),
+    };
+    // Without a file, the standard output is the plan and nothing else.
+    let say = |line: &str| if file.is_some() { out!("{line}") } else { complain(line) };
+    check_distinct([file.as_deref(), arguments.shortest.as_deref()])?;
+    let output = file.as_deref().map(Output::at).transpose()?;
     let shortest = arguments.shortest.as_deref().map(shortest_steps).transpose()?;
     let began = WallClock::now();
     let is_over = || began.elapsed() >= arguments.time;
-    let input = Path::new(&arguments.what);
-    let left = match (arguments.what.parse(), setup::read_path(input)) {
-        (Ok(seed), _) => shrink_setup(&Plan::of_seed(seed), &is_over, &output)?,
-        (Err(_), None) => shrink_setup(&setup::read(input)?, &is_over, &output)?,
-        (Err(_), Some(path)) => shrink_steps(&path?, &is_over, &output)?,
+    let left = match setup::read_path(Path::new(&arguments.what)).zip(output.as_ref()) {
+        Some((path, output)) => shrink_steps(&path?, &is_over, output)?,
+        None => shrink_setup(world, &arguments.what, &is_over, output.as_ref())?.map(|shrunk| {
+            say(&format!("{}\nwhere:  {}", shrunk.paragraph(), place(&shrunk.report)));
+            Size::of(&shrunk.report)
+        }),
     };
     let Some(Size { steps, .. }) = left else {
-        out!("the run does not fail: there is nothing to shrink");
+        say("the run does not fail: there is nothing to shrink");
         return Ok(EXIT_USAGE);
     };
     if let Some((shortest, oracle)) = shortest {
         let tenths = (10 * steps + shortest / 2) / shortest;
-        out!(
+        say(&format!(
             "steps:  {steps}, {}.{} times the {shortest} of the shortest path that `explore` found (to {oracle})",
             tenths / 10,
             tenths % 10
-        );
+        ));
     }
-    out!("seconds: {}", began.elapsed().as_secs());
+    say(&format!("seconds: {}", began.elapsed().as_secs()));
+    let file = file.clone().unwrap_or_else(|| "FILE".into());
     let (program, name) = (hint::program(), hint::path(&file));
     if is_over() {
-        out!("the time was up: `{program} shrink {name}` goes on from there");
+        say(&format!("the time was up: `{program} shrink {name}` goes on from there"));
     }
-    out!("see it: {program} replay {name} --html {}", hint::path(&file.with_extension("html")));
+    say(&format!("see it: {program} replay {name} --html {}", hint::path(&file.with_extension("html"))));
     Ok(EXIT_OK)
 }
 
-/// Writes each smaller setup, and tells what is left. None if the run does not fail.
-fn shrink_setup(start: &Plan, is_over: &dyn Fn() -> bool, output: &Output) -> Result<Option<Size>, String> {
+/// Writes each smaller setup, and returns the smallest run. None if the run does not fail.
+fn shrink_setup(
+    world: &dyn World,
+    what: &str,
+    is_over: IsOver<'_>,
+    output: Option<&Output>,
+) -> Result<Option<Shrunk>, String> {
     let bar = ProgressBar::new_spinner();
     bar.enable_steady_tick(Duration::from_millis(200));
     let mut on_progress = |report: &RunReport| {
-        let RunReport { setup, events, .. } = report;
-        bar.set_message(format!(
-            "nodes: {}, faults: {}, events: {events}",
-            setup.nodes(),
-            setup.faults.len()
-        ));
+        bar.set_message(format!("nodes: {}, events: {}", report.setup.nodes(), report.events));
         // If the reason lasts, the last write tells it.
-        if !output.is_stream() {
-            let _ = output.write(&report.plan().to_text());
+        if let Some(output) = output.filter(|output| !output.is_stream()) {
+            let _ = output.write(&report.plan_text());
         }
     };
-    let shrunk = shrink_plan(start, is_over, &mut on_progress);
+    let shrunk = setup::with(Path::new(what), |source| world.shrink(source, is_over, &mut on_progress));
     bar.finish_and_clear();
-    let Some(shrunk) = shrunk else { return Ok(None) };
-    output.write(&shrunk.report.plan().to_text())?;
-    out!("{}", shrunk.paragraph());
-    Ok(Some(Size::of(&shrunk.report)))
+    let Some(shrunk) = shrunk? else { return Ok(None) };
+    match output {
+        Some(output) => output.write(&shrunk.report.plan_text())?,
+        None => out!("{}", shrunk.report.plan_text().trim_end()),
+    }
+    Ok(Some(shrunk))
 }
 
 /// Steps may have been written or edited by hand. A search of their world finds the fewest.

@@ -1,5 +1,6 @@
 //! The summary at the end of `run` and `merge`, and the gates that decide whether a hunt proved anything.
 
+mod counted;
 mod report;
 mod tables;
 
@@ -18,6 +19,8 @@ use super::floors::{self, Share};
 use super::layout::group;
 use super::spread::Spread;
 
+use counted::Counted;
+pub(crate) use counted::verdict;
 pub(crate) use report::Occasion;
 
 /// With fewer seeds than this, chance decides the distributions, and their gates stay open. The floors allow for chance themselves.
@@ -66,6 +69,8 @@ pub(crate) struct Totals {
     tallies: BTreeMap<String, EffectTotal>,
     #[serde(default)]
     exemptions: BTreeMap<String, ExemptionTotal>,
+    #[serde(default, skip_serializing_if = "Counted::is_empty")]
+    counted: Counted,
     /// In files, each has a line of its own.
     #[serde(skip)]
     pub(crate) failures: Vec<FailedSeed>,
@@ -130,6 +135,7 @@ impl Totals {
             total.seeds.add(report.counts.is_exempt(*exemption));
             total.ceiling = *ceiling;
         }
+        self.counted.add(report);
         self.failures.extend(FailedSeed::of(report));
     }
 
@@ -175,6 +181,7 @@ impl Totals {
             total.seeds.add_all(more.seeds);
             total.ceiling = more.ceiling;
         }
+        self.counted.add_all(other.counted);
         self.failures.extend(other.failures);
     }
 

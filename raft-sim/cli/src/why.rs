@@ -11,8 +11,8 @@ use clap::Args;
 use indicatif::ProgressBar;
 use raft_sim_inspect::page;
 use raft_sim_inspect::why::{Jump, NoAnswer, Why, memories_of_plan, why_plan};
+use raft_sim_inspect::world::World;
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::Plan;
 use raft_sim_world::run::RunReport;
 use raft_sim_world::trace::plain;
 
@@ -52,11 +52,8 @@ pub(crate) fn lost_at(line: &str) -> Option<u64> {
     line.strip_prefix(LOST)?.split('.').next()?.parse().ok()
 }
 
-pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
-    let start = match arguments.what.parse() {
-        Ok(seed) => Plan::of_seed(seed),
-        Err(_) => setup::read(Path::new(&arguments.what))?,
-    };
+pub(crate) fn main(world: &dyn World, arguments: &WhyArguments) -> Result<u8, String> {
+    let start = setup::read(Path::new(&arguments.what))?;
     if let Some(events) = arguments.memories.clone() {
         memories_of_plan(&start, events).for_each(|(event, hash)| out!("{event} {hash:016x}"));
         return Ok(EXIT_OK);
@@ -82,7 +79,7 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
         }
     };
     out!("[{}] {}: {}\n", found.failure.kind.name(), found.failure.oracle, plain(&found.failure.what));
-    let report = replay::run(&arguments.what, false)?;
+    let report = replay::run(world, &arguments.what, false)?;
     if report.trace.walk.is_some() {
         let shrink = format!("{} shrink {}", hint::program(), quoted(&arguments.what));
         return Err(format!(

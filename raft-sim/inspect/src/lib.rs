@@ -8,3 +8,5 @@ pub mod page;
 pub mod shrink;
 pub mod story;
 pub mod why;
+#[doc(hidden)]
+pub mod world;

@@ -6,12 +6,14 @@
 //! decisions.rs   the decisions become a list, and all that the failure does not need get their default answer
 //! search.rs      runs candidates on all cores, and says which run is smaller
 //! walks.rs       a failure in a walk needs none of that: the walk loses steps
+//! candidates.rs  the plans of the other worlds list their own smaller plans
 //! size.rs        what is left, in numbers and words
 //! ```
 //!
 //! The two stages take turns, each time with more seeds for a candidate. So there is a good result early, and a better one later. The result
 //! does not depend on the number of cores, unless the time ends the search.
 
+pub(crate) mod candidates;
 mod decisions;
 mod search;
 mod setups;
@@ -21,7 +23,7 @@ mod walks;
 
 use raft_sim_oracles::failure::{Wanted, wanted};
 use raft_sim_world::Plan;
-use raft_sim_world::run::{FailureReport, RunOptions, RunReport, run_plan};
+use raft_sim_world::run::{FailureReport, RunOptions, RunReport, WorldKind, run_plan};
 use raft_sim_world::swarm::Setup;
 use raft_sim_world::trace::plain;
 use search::Search;
@@ -140,13 +142,17 @@ impl Shrunk {
     /// What was shrunk and what is left of it, in five lines, and one more if additions are left.
     #[must_use]
     pub fn paragraph(&self) -> String {
+        let (now, failure) = (Size::of(&self.report), failure_line(&self.report));
+        format!("before: {}\nnow:    {now}\n{}{failure}", self.before, self.lines_of_plan())
+    }
+
+    /// What is left of the plan, as far as the size does not tell it.
+    fn lines_of_plan(&self) -> String {
         if let Some(walk) = &self.report.trace.walk {
-            let (now, failure) = (Size::of(&self.report), failure_line(&self.report));
-            return format!(
-                "before: {}\nnow:    {now}\nthe walk has {} steps left\n{failure}",
-                self.before,
-                walk.length()
-            );
+            return format!("the walk has {} steps left\n", walk.length());
+        }
+        if self.report.trace.world.kind != WorldKind::Replica {
+            return String::new();
         }
         let setup = &self.report.setup;
         let settings = match &*setup.settings.changed() {
@@ -160,11 +166,8 @@ impl Shrunk {
             Some(count) => count.to_string(),
         };
         format!(
-            "before: {}\nnow:    {}\n{}settings that are not the standard: {settings}\ndecisions that are not the default: {decisions}\n{}",
-            self.before,
-            Size::of(&self.report),
+            "{}settings that are not the standard: {settings}\ndecisions that are not the default: {decisions}\n",
             self.report.deployment_line(),
-            failure_line(&self.report)
         )
     }
 }
@@ -174,4 +177,11 @@ impl Shrunk {
 pub fn failure_line(report: &RunReport) -> String {
     let Some(failure) = &report.failure else { return String::new() };
     format!("[{}] {}: {}", failure.kind.name(), failure.oracle, plain(&failure.what))
+}
+
+/// The group and the node at which a run has failed.
+#[doc(hidden)]
+pub fn place(report: &RunReport) -> String {
+    let node = report.culprit().map_or("no single node".to_owned(), |it| format!("node n{}", it.node));
+    report.trace.world.group.map_or(node.clone(), |group| format!("group g{group}, {node}"))
 }

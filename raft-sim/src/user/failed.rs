@@ -3,94 +3,79 @@
 // The time bounds how long a failing test takes; no run reads this clock.
 #![allow(clippy::disallowed_types)]
 
-use std::env;
-use std::fmt::Write as _;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant as WallClock};
+use std::{env, fs};
 
 use raft_sim_inspect::page;
-use raft_sim_inspect::shrink::{Run, failure_line, shrink_with};
+use raft_sim_inspect::shrink::{failure_line, place};
 use raft_sim_inspect::why::Why;
-use raft_sim_world::Plan;
-use raft_sim_world::run::{RunOptions, RunReport};
+use raft_sim_inspect::world::{Source, World, with_command};
+use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
 
-use super::Summary;
+use super::driver::AskWhy;
+use super::process::CHECK;
 use super::settings::REPLAY;
 
-/// A failing run is made smaller for so long, unless the user says otherwise.
-pub(super) const SHRINKING: Duration = Duration::from_secs(15);
-/// Then the event at which it was lost is looked for, for so long.
+/// The event that decided a failure is looked for, for so long.
 const LOOKING: Duration = Duration::from_secs(5);
+/// The reason for a failure that does not come again.
+const UNREPEATED: &str =
+    "unknown. The same run does not fail again, so something in your code is not deterministic";
 
-/// Finds out when a run was lost, until the time is over.
-type AskWhy<'a> = &'a dyn Fn(&RunReport, &dyn Fn() -> bool) -> Option<Why>;
-
-/// The text of a failure, with more advice if there is some. Writes the setup and the page of the smallest run that fails in the same way.
-pub(super) fn describe(
-    report: &RunReport,
-    run: Run<'_>,
-    shrinking: Duration,
-    why: AskWhy<'_>,
-    advice: Option<&str>,
-) -> String {
-    let test = test_name();
-    let began = WallClock::now();
-    let is_over = || began.elapsed() >= shrinking;
-    let shrunk = shrink_with(run, &report.plan(), &is_over, &mut |_| {});
-    let fails_again = shrunk.is_some();
-    let (paragraph, recorded) = match shrunk {
-        Some(shrunk) => (shrunk.paragraph(), shrunk.report),
-        None => (failure_line(report), run(&report.plan(), RunOptions::traced())),
-    };
-    let mut text =
-        format!("{} fails with seed {}\n{paragraph}", test.as_deref().unwrap_or("the check"), report.seed,);
-    let mut add = |name: &str, what: &str| {
-        // Writing to a string never fails.
-        let _ = write!(text, "\n{name} {what}");
-    };
-    if let Some(advice) = advice {
-        add("reason:", advice);
-    } else if !fails_again {
-        add(
-            "reason:",
-            "unknown. The same run does not fail again, so something in your code is not deterministic",
-        );
-    }
-    let began = WallClock::now();
-    let why = why(&recorded, &|| began.elapsed() >= LOOKING);
-    if let Some(jump) = why.as_ref().and_then(Why::jump) {
-        let (before, after) = (jump.percent_before, jump.percent_after);
-        add(
-            "lost:  ",
-            &format!(
-                "at event {}; before it {before} % of random continuations fail, and {after} % after it",
-                jump.to
-            ),
-        );
-    }
-    let file = file_of(&report.seed.to_string());
-    match write_plan(&file, &recorded.plan()).and_then(|()| write_page(&file, &recorded, why.as_ref())) {
-        Ok(page) => {
-            add("page:  ", &page.display().to_string());
-            add("again: ", &command(&file, test.as_deref()));
-        }
-        Err(error) => add("error: ", &error),
-    }
-    text
+/// A failure after shrinking.
+pub(super) struct Small {
+    /// The seed that has found it.
+    seed: u64,
+    /// The sizes before and after, the failure and its place.
+    lines: String,
+    /// The smallest run that fails in the same way. If the failure does not come again, it is a repetition of the seed.
+    pub(super) recorded: RunReport,
+    fails_again: bool,
 }
 
-/// Writes the page of a run that was repeated. Panics if the run has failed.
-pub(super) fn replayed(file: &Path, report: &RunReport) -> Summary {
-    let page = write_page(file, report, None);
-    let page = page.map_or_else(|error| error, |page| format!("page:   {}", page.display()));
-    let mut summary = Summary::default();
-    summary.add(report);
-    if let Some(failure) = &report.failure {
-        panic!("[{}] {}: {}\n{page}", failure.kind.name(), failure.oracle, failure.what);
+impl Small {
+    /// Shrinks the failed run of a seed, for so long at most.
+    pub(super) fn of(world: &dyn World, found: &RunReport, time: Duration) -> Small {
+        let (seed, began) = (found.seed, WallClock::now());
+        let shrunk =
+            world.shrink(Source::Seed(seed), &|| began.elapsed() >= time, &mut |_| {}).ok().flatten();
+        let lines = match &shrunk {
+            Some(shrunk) => format!("{}\nwhere:  {}", shrunk.paragraph(), place(&shrunk.report)),
+            None => format!("{}\nwhere:  {}", failure_line(found), place(found)),
+        };
+        let fails_again = shrunk.is_some();
+        let recorded = shrunk.map_or_else(|| world.run_seed(seed, RunOptions::traced()), |it| it.report);
+        Small { seed, lines, recorded, fails_again }
     }
-    println!("{summary}\n{page}");
-    summary
+
+    /// Writes the plan and the page, and returns the message of the failure. `check` is the number of the check in its test.
+    pub(super) fn describe(&self, why: AskWhy<'_>, advice: Option<&str>, check: u32) -> String {
+        let Small { seed, lines, recorded, fails_again } = self;
+        let test = test_name().unwrap_or_else(|| "the check".to_owned());
+        let mut text = vec![format!("{test} fails with seed {seed}\n{lines}")];
+        text.extend(
+            advice.or((!fails_again).then_some(UNREPEATED)).map(|reason| format!("reason: {reason}")),
+        );
+        let began = WallClock::now();
+        let why = why(recorded, &|| began.elapsed() >= LOOKING);
+        text.extend(why.as_ref().and_then(Why::jump).map(|jump| {
+            let (event, before, after) = (jump.to, jump.percent_before, jump.percent_after);
+            format!("lost:   at event {event}; before it {before} % of random continuations fail, and {after} % after it")
+        }));
+        let file = file_of(&match recorded.trace.world.kind {
+            WorldKind::Replica => seed.to_string(),
+            WorldKind::Lasting => format!("lasting-{seed}"),
+            WorldKind::Groups => format!("groups-{seed}"),
+        });
+        let page = write_plan(&file, &recorded.plan_text(), check)
+            .and_then(|()| write_page(&file, recorded, why.as_ref()));
+        text.push(match page {
+            Ok(page) => format!("page:   {}\nagain:  {}", page.display(), command(&file, check)),
+            Err(error) => format!("error:  {error}"),
+        });
+        text.join("\n")
+    }
 }
 
 /// The file of a setup of the present test: beside the test's program, in the build's own folder.
@@ -111,9 +96,8 @@ pub(super) fn write_page(file: &Path, recorded: &RunReport, why: Option<&Why>) -
 }
 
 /// Writes a plan, to be repeated. It has the command for that, so that `raft-sim` does not run it with its own state machine.
-pub(super) fn write_plan(file: &Path, plan: &Plan) -> Result<(), String> {
-    let again = serde_json::Value::from(command(file, test_name().as_deref()));
-    let text = plan.to_text().replacen('{', &format!("{{\n  \"again\": {again},"), 1);
+pub(super) fn write_plan(file: &Path, plan: &str, check: u32) -> Result<(), String> {
+    let text = with_command(plan, &command(file, check));
     file.parent()
         .map_or(Ok(()), fs::create_dir_all)
         .and_then(|()| fs::write(file, text))
@@ -125,15 +109,23 @@ pub(super) fn test_name() -> Option<String> {
     std::thread::current().name().filter(|name| *name != "main").map(str::to_owned)
 }
 
-/// The command that repeats a run in its test.
-fn command(file: &Path, test: Option<&str>) -> String {
+/// The command that repeats a run in its test. It skips the checks that come earlier in that test.
+fn command(file: &Path, check: u32) -> String {
     let package = env::var("CARGO_PKG_NAME").map(|name| format!(" -p {name}")).unwrap_or_default();
     // Cargo has put the test into `release/deps` then. Debug assertions may be off in any profile.
     let is_release =
         env::current_exe().is_ok_and(|test| test.parent().is_some_and(|it| it.ends_with("release/deps")));
     let release = if is_release { " --release" } else { "" };
-    let test = test.map(|test| format!(" -- --exact {test}")).unwrap_or_default();
+    let check = if check > 1 { format!(" {CHECK}={check}") } else { String::new() };
+    let test = test_name().map(|test| format!(" -- --exact {test}")).unwrap_or_default();
     // The quotes are for folders with spaces in their names.
     let file = file.display().to_string().replace('\'', "'\\''");
-    format!("{REPLAY}='{file}' cargo test{release}{package}{test}")
+    format!("{REPLAY}='{file}'{check} cargo test{release}{package}{test}")
+}
+
+/// The text of a failure that a test has asked for. `broken` is the rule, and what was wrong.
+#[cfg(any(feature = "outside", feature = "groups"))]
+pub(super) fn tell(seed: u64, broken: (&str, &str), story: &[String], plan: &str) -> String {
+    let ((rule, what), story) = (broken, story.join("\n"));
+    format!("seed {seed} breaks the rule {rule}: {what}\n\n{story}\n\nThe plan, for `replay`:\n{plan}")
 }

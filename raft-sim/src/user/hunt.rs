@@ -6,13 +6,15 @@ use std::ops::Range;
 use std::time::Duration;
 
 use raft_sim_inspect::shrink::{Shrunk, shrink_with};
+use raft_sim_inspect::world::{self, World};
 use raft_sim_world::Plan;
 use raft_sim_world::run::{RunOptions, RunReport, run_subject};
 use raft_sim_world::subject::{Capabilities, Io, Start, Subject};
 use raft_sim_world::swarm::Wishes;
 
+use super::driver::Driver;
 use super::panics::quietly;
-use super::{Faults, Summary, failed, seeds, settings};
+use super::{Faults, Summary};
 
 /// Runs a [`Subject`] in many worlds. It checks the rules of Raft, that the answers are linearizable, and that a healed cluster makes progress.
 ///
@@ -58,9 +60,7 @@ use super::{Faults, Summary, failed, seeds, settings};
 pub struct Hunt<'s> {
     start: Box<Start<'s>>,
     capabilities: Capabilities,
-    seeds: Range<u64>,
-    wishes: Wishes,
-    shrinking: Duration,
+    driver: Driver,
 }
 
 impl<'s> Hunt<'s> {
@@ -71,19 +71,14 @@ impl<'s> Hunt<'s> {
         start: impl Fn(&mut Io<'_>) -> Result<S, Box<dyn Error>> + Sync + 's,
     ) -> Hunt<'s> {
         let start = move |io: &mut Io<'_>| Ok(Box::new(start(io)?) as Box<dyn Subject + 's>);
-        Hunt {
-            start: Box::new(start),
-            capabilities,
-            seeds: 0..20,
-            wishes: Wishes { is_users: true, ..Wishes::default() },
-            shrinking: failed::SHRINKING,
-        }
+        Hunt { start: Box::new(start), capabilities, driver: Driver::new(None, false) }
     }
 
     /// The seeds to run; without it, 0 to 19. The environment variables `RAFT_SIM_SEEDS` and `RAFT_SIM_START` replace them.
     #[must_use]
-    pub fn seeds(self, seeds: Range<u64>) -> Hunt<'s> {
-        Hunt { seeds, ..self }
+    pub fn seeds(mut self, seeds: Range<u64>) -> Hunt<'s> {
+        self.driver.seeds = seeds;
+        self
     }
 
     /// See [`Check::nodes`](super::Check::nodes).
@@ -92,7 +87,7 @@ impl<'s> Hunt<'s> {
     /// For another number than 1 to 7.
     #[must_use]
     pub fn nodes(mut self, nodes: u8) -> Hunt<'s> {
-        self.wishes.want_nodes(nodes);
+        self.driver.wishes.want_nodes(nodes);
         self
     }
 
@@ -102,21 +97,22 @@ impl<'s> Hunt<'s> {
     /// If there are fewer than 1,000.
     #[must_use]
     pub fn events(mut self, events: u64) -> Hunt<'s> {
-        self.wishes.want_events(events);
+        self.driver.wishes.want_events(events);
         self
     }
 
     /// The faults. Without it, these are [`Faults::Varied`].
     #[must_use]
     pub fn faults(mut self, faults: Faults) -> Hunt<'s> {
-        self.wishes.mode = faults.mode();
+        self.driver.wishes.mode = faults.mode();
         self
     }
 
     /// See [`Check::shrink_for`](super::Check::shrink_for).
     #[must_use]
-    pub fn shrink_for(self, shrinking: Duration) -> Hunt<'s> {
-        Hunt { shrinking, ..self }
+    pub fn shrink_for(mut self, shrinking: Duration) -> Hunt<'s> {
+        self.driver.shrinking = shrinking;
+        self
     }
 
     /// Runs the seeds on all processors, and prints one line that says what was run. A subject does not report the snapshots that it takes.
@@ -125,80 +121,62 @@ impl<'s> Hunt<'s> {
     /// If a run fails, or the first seed gives another run when it is repeated. The message has the failure, the smallest run that fails in the same
     /// way, its page, and the command that repeats it.
     pub fn run(&self) -> Summary {
-        if let Some((file, plan)) = settings::replay() {
-            return failed::replayed(&file, &self.run_plan(&plan, &RunOptions::traced()));
-        }
-        let (seeds, shrinking) = (settings::seeds(&self.seeds), settings::shrinking(self.shrinking));
-        let (summary, found) = self.run_seeds(seeds.clone());
-        let plan = found.as_ref().map_or_else(|| self.plan(seeds.start), RunReport::plan);
-        let run = |plan: &Plan, options| self.run_candidate(plan, options);
-        let mut report = found.unwrap_or_else(|| run(&plan, RunOptions::default()));
-        report.compare(&run(&plan, RunOptions::default()));
-        assert!(
-            report.failure.is_none(),
-            "{}",
-            failed::describe(&report, &run, shrinking, &|_, _| None, None)
-        );
-        let test = failed::test_name().map(|test| format!("{test}: ")).unwrap_or_default();
-        let Summary { seeds, operations, crashes, .. } = summary;
-        println!("{test}{seeds} seeds passed: {operations} operations answered, {crashes} crashes");
-        summary
+        self.driver.run(&|wishes| self.world(wishes), &|_, _| None, "")
     }
 
     /// Runs the seeds until one fails, and returns the first one that does. For a test that expects a failure.
     #[must_use]
     pub fn first_failure(&self) -> Option<RunReport> {
-        self.run_seeds(settings::seeds(&self.seeds)).1
+        self.driver.first_failure(&*self.world(self.driver.wishes.clone()))
     }
 
-    /// The same subject and seeds, under faults that last. It needs the feature `outside`.
+    /// The same subject and settings, under faults that last. It needs the feature `outside`.
     #[cfg(feature = "outside")]
     #[must_use]
     pub fn lasting(self) -> super::Lasting<'s> {
-        super::Lasting::of_subject(self.start, self.capabilities, self.seeds, self.wishes.voters)
+        super::Lasting::of_subject(self.start, self.capabilities, self.driver)
     }
 
     /// What a seed means for this subject.
     #[must_use]
     pub fn plan(&self, seed: u64) -> Plan {
-        self.capabilities.plan_of(seed, &self.wishes)
+        self.capabilities.plan_of(seed, &self.driver.wishes)
     }
 
     /// Runs a plan and records it, for a closer look: see [`Story`](crate::story::Story) and [`page`](crate::page).
     #[must_use]
     pub fn replay(&self, plan: &Plan) -> RunReport {
-        quietly(|| self.run_plan(plan, &RunOptions::traced()))
+        self.run_plan(plan, RunOptions::traced())
     }
 
     /// Makes a plan smaller until nothing more can be removed, or `is_over` says that it is enough. None if the plan does not fail.
     #[must_use]
     pub fn shrink(&self, plan: &Plan, is_over: &dyn Fn() -> bool) -> Option<Shrunk> {
-        shrink_with(&|plan, options| self.run_candidate(plan, options), plan, is_over, &mut |_| {})
+        shrink_with(&|plan, options| self.run_plan(plan, options), plan, is_over, &mut |_| {})
     }
 
-    /// Runs a plan of the shrinker. A subject need not work with more nodes than it has asked for, so such a run is cut off at once.
-    fn run_candidate(&self, plan: &Plan, mut options: RunOptions) -> RunReport {
-        if self.wishes.voters.is_some_and(|most| plan.setup.voters > most) {
-            options.events_max = Some(0);
+    fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
+        world::new(
+            move |seed| self.capabilities.plan_of(seed, &wishes),
+            |plan, options| self.run_plan(plan, options),
+        )
+    }
+
+    fn run_plan(&self, plan: &Plan, mut options: RunOptions) -> RunReport {
+        // A subject need not work with more nodes than it has asked for, so such a candidate of the shrinker is cut off at once.
+        if self.driver.wishes.voters.is_some_and(|most| plan.setup.voters > most) {
+            options.events_max = options.events_max.and(Some(0));
         }
-        quietly(|| self.run_plan(plan, &options))
-    }
-
-    fn run_seeds(&self, seeds: Range<u64>) -> (Summary, Option<RunReport>) {
-        seeds::run(seeds, &|| Box::new(|seed| self.run_plan(&self.plan(seed), &RunOptions::default())))
-    }
-
-    fn run_plan(&self, plan: &Plan, options: &RunOptions) -> RunReport {
-        run_subject(&*self.start, &self.capabilities, plan, &self.plan(plan.setup.seed), options)
+        quietly(|| run_subject(&*self.start, &self.capabilities, plan, &self.plan(plan.setup.seed), &options))
     }
 }
 
 impl fmt::Debug for Hunt<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Hunt { capabilities, seeds, .. } = self;
+        let Hunt { capabilities, driver, .. } = self;
         f.debug_struct("Hunt")
             .field("capabilities", capabilities)
-            .field("seeds", seeds)
+            .field("seeds", &driver.seeds)
             .finish_non_exhaustive()
     }
 }

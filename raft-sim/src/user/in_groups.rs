@@ -1,42 +1,44 @@
 //! The user's state machine in many groups on each node.
 
 use std::any::Any;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Range;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
-use std::sync::{Mutex, PoisonError};
 
 use raft_core::Member;
-use raft_sim_groups::{Ended, Hosted, Plan, Report, Request, Service, Wish, Wishes};
-use raft_sim_oracles::failure::Failure;
-use raft_sim_world::choices::{Choices, Draw, Stream};
+use raft_sim_groups::{Ended, Hosted, Plan, Request, Service, Wish, report};
+use raft_sim_inspect::world::{self, Runner, World};
+use raft_sim_oracles::failure::{Breach, Failure};
+use raft_sim_world::choices::Draw;
+use raft_sim_world::dice::Dice;
 use raft_sim_world::machine::Machine;
-use raft_sim_world::seeds::run_seeds;
+use raft_sim_world::run::{RunOptions, RunReport, WorldReport};
 use raft_sim_world::store::Disk;
-use raft_sim_world::workload::{Answer, Ask, At, OperationHandle, Workload};
+use raft_sim_world::swarm::Wishes;
+use raft_sim_world::workload::{Answer, AnswerOf, Ask};
 
-use super::kit::Kit;
+use super::driver::Driver;
+use super::failed::tell;
 use super::panics::quietly;
+use super::pool::{Pool, STORE_NEVER_FAILS};
 use super::watched::Watched;
-use super::{Check, Clients, settings, sizes};
+use super::{Check, Clients};
 
-/// The clients of each group, unless the user gives a number.
+/// The clients that take turns while the lengths of commands and states are measured, unless the user gives a number.
 const CLIENTS: u32 = 48;
-/// A failure shows so many of the last lines of its story.
-const LINES_SHOWN: usize = 60;
+/// The caveat of a run in which a group could not answer its closing operations.
+const UNCLOSED: &str = "a group lost its majority for good, so `Clients::closing` and `Clients::check` were skipped for that group";
 
 /// Runs a state machine in many groups that share nodes, logs and links. [`Check::in_groups`] makes one. `docs/groups-testing.md` has the
 /// world and its rules.
 pub struct InGroups<'c> {
-    /// Takes a seed, and whether to keep the story.
-    run: Box<dyn Fn(u64, bool) -> Report + Sync + 'c>,
-    seeds: Range<u64>,
-    off: Vec<String>,
+    driver: Driver,
+    /// The lengths of the longest command and of the final state.
+    sizes: (u64, u64),
+    run: Box<Runner<'c, Plan>>,
 }
 
-/// A run of [`InGroups`] that has failed.
+/// A run of [`InGroups`] that has failed. `Display` tells all of it.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct GroupsFailure {
@@ -46,48 +48,40 @@ pub struct GroupsFailure {
     pub rule: String,
     /// What was wrong.
     pub what: String,
-    /// The faults, moves and leaders of the run, each with its time.
+    /// The node at which the rule was broken, counted from 1. None if the rule is about a whole group.
+    pub node: Option<u8>,
+    /// The group in which the rule was broken, counted from 0. None if the rule is about a node as a whole.
+    pub group: Option<usize>,
+    /// The smallest plan that was found to break this rule, as JSON for [`InGroups::replay`].
+    pub plan: String,
+    /// The faults, moves and leaders of that plan's run, each with its time.
     pub story: Vec<String>,
 }
 
 impl<S: Machine + Send + 'static, C: Clients<S>> Check<S, C> {
-    /// The same state machine, rules and seeds in 3 to 48 groups of raft-groups, each with its own copy of the clients. It needs the feature
-    /// `groups`.
+    /// The same check in 3 to 48 groups of raft-groups, each with its own copy of the clients. It needs the feature `groups`.
     ///
-    /// [`Clients::closing`] and [`Clients::check`] are not called. [`events`](Check::events), [`faults`](Check::faults) and
-    /// [`shrink_for`](Check::shrink_for) have no effect. A store loses unsynced data at a crash, but none of its operations fails.
-    /// An invariant gets the last state of each node, also of a replica that has crashed or left.
+    /// All settings and rules apply, to each group. An invariant gets the last state of each node, also of a replica that has crashed or
+    /// left. A store loses unsynced data at a crash, but none of its operations fails; the output says so.
     #[must_use]
     pub fn in_groups<'c>(self) -> InGroups<'c>
     where
         C: 'c,
     {
-        let rehearse = || {
-            sizes::rehearse(
-                self.prototype.clone(),
-                self.clients.clone(),
-                self.wishes.clients.unwrap_or(CLIENTS),
-            )
-        };
-        let (command_bytes, state_bytes) =
-            quietly(|| catch_unwind(AssertUnwindSafe(rehearse))).unwrap_or_default();
-        let wishes = Wishes { nodes: self.wishes.voters, command_bytes, state_bytes };
-        let (seeds, off, check) = (self.seeds.clone(), self.rules.off.clone(), Mutex::new(self));
-        let run = move |seed, has_story: bool| {
-            // The lock is not held while the run may panic.
-            let check = check.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            let mut choices = Choices::seeded(seed);
-            let (stream, (groups, open, disks, events)) =
-                (choices.stream("clients", 0, 0), Default::default());
-            let mut run = Run { check, choices, stream, groups, open, disks, events };
-            quietly(|| {
-                let mut report =
-                    raft_sim_groups::run(&Plan::new(seed, &wishes), &mut run, has_story.then_some(0..0));
-                report.failure = report.failure.map(|failure| run.explain(failure));
-                report
-            })
-        };
-        InGroups { run: Box::new(run), seeds, off }
+        let (driver, sizes) =
+            (self.driver.clone(), self.sizes(self.driver.wishes.clients.unwrap_or(CLIENTS)));
+        let copy = self.copier();
+        InGroups { driver, sizes, run: Box::new(move |plan, options| copy().run_in_groups(plan, &options)) }
+    }
+
+    fn run_in_groups(self, plan: &Plan, options: &RunOptions) -> RunReport {
+        let (clients, dice) = (plan.clients(), Dice(plan.seed()));
+        let mut run = Run { check: self, clients, dice, groups: BTreeMap::new(), disks: BTreeMap::new() };
+        let mut report = quietly(|| report(plan, Some(&mut run), options.trace, 0..0));
+        let is_unclosed = report.failure.is_none() && !run.groups.values().all(Pool::is_closed);
+        let caveats = [(is_unclosed, UNCLOSED), (run.check.driver.wishes.has_store, STORE_NEVER_FAILS)];
+        report.trace.world.caveats.extend(caveats.iter().filter(|it| it.0).map(|it| it.1));
+        report
     }
 }
 
@@ -95,113 +89,80 @@ impl InGroups<'_> {
     /// Runs the seeds on all processors, and prints one line that says what was run.
     ///
     /// # Panics
-    /// If a run fails, or no request was done.
+    /// If a run fails, with the same message as [`Check::run`].
     pub fn run(&self) {
-        match self.search() {
-            Ok((0, _)) => panic!("no request was done, so nothing was tested; run more seeds"),
-            Ok((done, ended)) => {
-                let off = if ended > 0 {
-                    format!("; a rule that is turned off ended {ended} runs early")
-                } else {
-                    String::new()
-                };
-                println!(
-                    "{} seeds passed in many groups: {done} requests were done{off}",
-                    settings::seeds(&self.seeds).count()
-                );
-            }
-            Err(failure) => {
-                panic!("{failure}\nTo repeat it: RAFT_SIM_START={} RAFT_SIM_SEEDS=1", failure.seed)
-            }
-        }
+        self.driver.run(&|wishes| self.world(wishes), &|_, _| None, " in many groups");
     }
 
-    /// Runs the seeds until one fails, and returns the first one that does. For a test that expects a failure.
+    /// Runs the seeds until one fails, and returns the first one that does, shrunk. For a test that expects a failure.
     #[must_use]
     pub fn first_failure(&self) -> Option<GroupsFailure> {
-        self.search().err()
+        self.driver.first_small_failure(&*self.world(self.driver.wishes.clone())).and_then(failure_of)
     }
 
-    /// Counts the requests that were done, and the runs that a rule has ended which is turned off.
-    fn search(&self) -> Result<(u64, u64), GroupsFailure> {
-        let (mut done, mut ended, mut failed) = (0, 0, BTreeMap::new());
-        run_seeds(settings::seeds(&self.seeds), &|seed| (self.run)(seed, false), &mut |seed, mut report| {
-            done += report.counts.get("requests: done").unwrap_or(&0);
-            ended +=
-                u64::from(report.failure.take_if(|failure| self.off.contains(&failure.oracle)).is_some());
-            failed.extend(report.failure.map(|failure| (seed, failure)));
-            failed.is_empty()
-        });
-        let Some((seed, Failure { oracle: rule, what, .. })) = failed.pop_first() else {
-            return Ok((done, ended));
-        };
-        Err(GroupsFailure { seed, rule, what, story: (self.run)(seed, true).story })
+    /// Runs the JSON of a plan. Returns its failure, if it has one.
+    ///
+    /// # Errors
+    /// What is wrong with the plan, and where.
+    pub fn replay(&self, plan: &str) -> Result<Option<GroupsFailure>, String> {
+        self.driver
+            .replay(&*self.world(self.driver.wishes.clone()), "the plan".as_ref(), plan)
+            .map(failure_of)
     }
+
+    fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
+        world::new(move |seed| Plan::new(seed, &wishes, self.sizes.0, self.sizes.1), &*self.run)
+    }
+}
+
+fn failure_of(report: RunReport) -> Option<GroupsFailure> {
+    let (seed, node) = (report.seed, report.culprit().map(|it| it.node));
+    let (failure, WorldReport { group, plan, story, .. }) = (report.failure?, report.trace.world);
+    Some(GroupsFailure { seed, rule: failure.oracle, what: failure.what, node, group, plan, story })
 }
 
 impl fmt::Debug for InGroups<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("InGroups").field("seeds", &self.seeds).finish_non_exhaustive()
+        f.debug_struct("InGroups").field("seeds", &self.driver.seeds).finish_non_exhaustive()
     }
 }
 
 impl fmt::Display for GroupsFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let GroupsFailure { seed, rule, what, story } = self;
-        let end = story[story.len().saturating_sub(LINES_SHOWN)..].join("\n");
-        write!(f, "seed {seed} breaks the rule {rule}: {what}\n\n{end}")
+        f.write_str(&tell(self.seed, (&self.rule, &self.what), &self.story, &self.plan))
     }
 }
 
 struct Run<S: Machine, C> {
     check: Check<S, C>,
-    choices: Choices,
-    stream: Stream,
-    groups: BTreeMap<usize, Group<S, C>>,
-    /// By request: its client and its operation.
-    open: BTreeMap<u64, (u32, OperationHandle)>,
+    /// Of each group.
+    clients: u32,
+    /// Decides which unsynced writes of a store survive a crash.
+    dice: Dice,
+    groups: BTreeMap<usize, Pool<S, C>>,
     disks: BTreeMap<Member, Disk>,
-    events: u64,
 }
 
-struct Group<S: Machine, C> {
-    kit: Kit<S, C>,
-    idle: BTreeSet<u32>,
-    /// By node: its last state, if invariants need it.
-    states: BTreeMap<usize, Watched<S>>,
-}
-
-impl<S: Machine, C: Clients<S>> Group<S, C> {
-    fn new(check: &Check<S, C>) -> Group<S, C> {
-        let kit = Kit::new(check.prototype.clone(), check.clients.clone(), check.rules.clone(), 1);
-        Group { kit, idle: (0..check.wishes.clients.unwrap_or(CLIENTS)).collect(), states: BTreeMap::new() }
+impl<S: Machine + 'static, C: Clients<S>> Run<S, C> {
+    fn pool(&mut self, group: usize) -> &mut Pool<S, C> {
+        self.groups.entry(group).or_insert_with(|| Pool::new(&self.check, self.clients..self.clients))
     }
 }
 
-impl<S: Machine, C: Clients<S>> Run<S, C> {
-    fn group(&mut self, group: usize) -> &mut Group<S, C> {
-        self.groups.entry(group).or_insert_with(|| Group::new(&self.check))
-    }
-
-    fn at(&mut self, time: u64) -> At {
-        self.events += 1;
-        At { time, sequence: self.events }
-    }
-
-    /// The log of any group may show what is wrong with the state machine itself.
-    fn explain(&self, failure: Failure) -> Failure {
-        self.groups
-            .values()
-            .map(|group| group.kit.explain(failure.clone()))
-            .find(|cause| *cause != failure)
-            .unwrap_or(failure)
+fn answer_in<S: Machine + 'static>(how: &Ended) -> Option<AnswerOf<S>> {
+    match how {
+        Ended::Response(bytes) => Some(Answer::Response(
+            postcard::from_bytes(bytes).expect("a response can be read back with postcard"),
+        )),
+        Ended::Answer(answer) => answer.downcast_ref().cloned().map(Answer::Answer),
+        Ended::Refused | Ended::Unknown => None,
     }
 }
 
 impl<S: Machine + 'static, C: Clients<S>> Service for Run<S, C> {
     fn open(&mut self, _: usize, member: Member) -> Hosted {
         let kept = self.disks.entry(member).or_default();
-        *kept = kept.for_next_process(Some(&mut || self.choices.below(self.stream, 2) == 0));
+        *kept = kept.for_next_process(Some(&mut || self.dice.one_in(2)));
         let disk = kept.clone();
         Hosted::new(Watched::new(self.check.prototype.clone())).around_open(move |open| disk.lend(open))
     }
@@ -210,52 +171,51 @@ impl<S: Machine + 'static, C: Clients<S>> Service for Run<S, C> {
         self.disks.remove(&member);
     }
 
-    fn ask(&mut self, now: u64, group: usize, id: u64, _: Wish) -> Option<Request> {
-        let (at, group) = (self.at(now), self.groups.entry(group).or_insert_with(|| Group::new(&self.check)));
-        let mut draw = Draw::new(&mut self.choices, self.stream).at(now);
-        let client = *group.idle.iter().nth(draw.below(group.idle.len().max(1) as u64) as usize)?;
-        let ask = group.kit.ask(&mut draw, client);
-        group.idle.remove(&client);
-        self.open.insert(id, (client, group.kit.invoked(id, &ask, at)));
-        Some(match ask {
+    fn ask(&mut self, draw: &mut Draw<'_>, group: usize, id: u64, _: Wish) -> Option<Request> {
+        let now = draw.now().as_micros() as u64;
+        Some(match self.pool(group).ask(draw, now, id)? {
             Ask::Command(command) => Request::Command(
-                postcard::to_allocvec(&command).expect("a command can be encoded with postcard"),
+                postcard::to_allocvec(command).expect("a command can be encoded with postcard"),
             ),
-            Ask::Query(query) => Request::Query(Rc::new(query)),
+            Ask::Query(query) => Request::Query(Rc::new(query.clone())),
         })
     }
 
+    fn words(&self, group: usize, id: u64, how: Option<&Ended>) -> (u32, String) {
+        self.groups[&group].words(id, how.and_then(answer_in::<S>).as_ref())
+    }
+
     fn end(&mut self, now: u64, group: usize, id: u64, how: Ended) {
-        let ((client, operation), at) =
-            (self.open.remove(&id).expect("each request ends once"), self.at(now));
-        let Group { kit, idle, .. } = self.group(group);
-        idle.insert(client);
-        let answer = match how {
-            Ended::Response(bytes) => Answer::Response(
-                postcard::from_bytes(&bytes).expect("a response can be read back with postcard"),
-            ),
-            Ended::Answer(answer) => {
-                Answer::Answer(*answer.downcast::<S::Answer>().expect("this state machine has answered"))
-            }
-            Ended::Refused => return kit.failed(operation),
-            Ended::Unknown => return kit.unknown(operation),
-        };
-        kit.answered(operation, &answer, at);
+        self.pool(group).end(now, id, answer_in::<S>(&how), matches!(how, Ended::Refused));
     }
 
     fn worked(&mut self, group: usize, node: usize, state: &mut dyn Any) -> Result<(), Failure> {
-        let keeps_states = !self.check.rules.invariants.is_empty() && !self.check.wishes.has_store;
-        let (Group { kit, states, .. }, own) =
-            (self.group(group), state.downcast_mut::<Watched<S>>().expect("this service has made it"));
-        states.remove(&node);
-        let mut all: Vec<_> = states.iter_mut().map(|(node, state)| (*node, state)).collect();
-        all.insert(all.partition_point(|(other, _)| *other < node), (node, &mut *own));
-        kit.applied(node, all.into_iter())?;
-        states.extend(keeps_states.then(|| (node, own.clone())));
-        Ok(())
+        self.pool(group).worked(node, state)
+    }
+
+    fn begin_closing(&mut self, group: usize) {
+        self.pool(group).begin_closing();
+    }
+
+    fn is_closed(&self, group: usize) -> bool {
+        self.groups[&group].is_closed()
     }
 
     fn verdict(&mut self, group: usize) -> Result<(), Failure> {
-        self.group(group).kit.verdict(false).map(drop)
+        self.pool(group).verdict()
+    }
+
+    /// If a failure has no group, the log of any group may show what is wrong with the state machine. A rule that is off ends the run for
+    /// all groups, so all are judged then.
+    fn explain(&mut self, group: Option<usize>, breach: Breach) -> (Option<usize>, Breach) {
+        let only = group.filter(|_| !self.check.rules.is_off(&breach.oracle));
+        let asked = self.groups.iter().filter(|(number, _)| only.is_none_or(|only| only == **number));
+        match asked
+            .map(|(number, pool)| (Some(*number), pool.explain(&breach)))
+            .find(|(_, cause)| *cause != breach)
+        {
+            Some((other, cause)) if other != group => (other, cause.into_failure().into()),
+            found => found.unwrap_or((group, breach)),
+        }
     }
 }

@@ -114,7 +114,7 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
         }
     }
 
-    fn end(&mut self, operation: OperationHandle, outcome: Outcome<AnswerOf<S>>) {
+    pub(super) fn end(&mut self, operation: OperationHandle, outcome: Outcome<AnswerOf<S>>) {
         let place = operation as usize;
         self.operations[place].outcome = outcome;
         call("Clients::ended", || self.clients.ended(self.callers[place], &self.operations[place]));
@@ -337,6 +337,6 @@ fn panicked(function: &str, message: &str) -> Failure {
     Failure::new(FailureKind::Panic, "panic", what)
 }
 
-fn stamp(at: At) -> Stamp {
+pub(super) fn stamp(at: At) -> Stamp {
     Stamp { time: at.time, sequence: at.sequence }
 }

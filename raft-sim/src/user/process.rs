@@ -15,8 +15,10 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::failed::test_name;
 use super::settings::REPLAY;
 
-/// Tells a new process which check of its test is meant.
-const CHECK: &str = "RAFT_SIM_CHECK";
+/// Names the one check of a test that runs, counted from 1.
+pub(super) const CHECK: &str = "RAFT_SIM_CHECK";
+/// Tells a new process that another one waits for the identity of its run.
+const ASKED: &str = "RAFT_SIM_ASKED";
 /// Begins the line with the answer.
 const ANSWER: &str = "raft-sim: this run is ";
 
@@ -25,43 +27,42 @@ thread_local! {
     static CHECKS: Cell<u32> = const { Cell::new(0) };
 }
 
-/// What the check that begins now is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
-    /// It is an ordinary check, and the so manieth one of its test.
-    Check(u32),
-    /// Another process wants to know what its run is.
-    Answer,
-    /// Another process waits for a later check.
-    Skip,
-}
-
-/// A check begins.
-pub(super) fn purpose() -> Purpose {
+/// Returns the number of the check that begins now in its test, or None if it is to be skipped.
+pub(super) fn begin_check() -> Option<u32> {
     let number = CHECKS.get() + 1;
     CHECKS.set(number);
-    match env::var(CHECK).ok().and_then(|wanted| wanted.parse::<u32>().ok()) {
-        None => Purpose::Check(number),
-        Some(wanted) if wanted == number => Purpose::Answer,
-        Some(_) => Purpose::Skip,
+    let Ok(wanted) = env::var(CHECK) else { return Some(number) };
+    if wanted.parse::<u32>().unwrap_or_else(|_| panic!("{CHECK}={wanted} is not the number of a check"))
+        == number
+    {
+        return Some(number);
     }
+    println!("check {number} of this test is skipped: {CHECK}={wanted}");
+    None
 }
 
-/// A hash of all that happened in a recorded run, and of the state machine at its beginning.
-pub(super) fn identity(prototype: &impl std::fmt::Debug, recorded: &RunReport) -> (u64, u64) {
+/// Whether only one check of the test runs.
+pub(super) fn is_check_named() -> bool {
+    env::var_os(CHECK).is_some()
+}
+
+/// A hash of all that happened in a recorded run.
+pub(super) fn identity(recorded: &RunReport) -> u64 {
     let mut text = String::new();
     for record in &recorded.trace.records {
         // Writing to a string never fails.
         let _ = write!(text, "{record:?}");
     }
-    (xxh3_64(format!("{prototype:?}").as_bytes()), xxh3_64(text.as_bytes()))
+    xxh3_64(text.as_bytes())
 }
 
-/// Answers the process that started this one, and ends.
-pub(super) fn answer((prototype, run): (u64, u64)) -> ! {
-    // The harness holds back what is printed the usual way. If the other process is gone, nobody misses the answer.
-    let _ = writeln!(std::io::stdout(), "\n{ANSWER}{prototype} {run}");
-    std::process::exit(0)
+/// If another process has started this one, answers it with the hash of the empty state machine and the identity of the run, and ends.
+pub(super) fn answer_if_asked(machine: Option<u64>, recorded: &RunReport) {
+    if env::var_os(ASKED).is_some() {
+        // The harness holds back what is printed the usual way. If the other process is gone, nobody misses the answer.
+        let _ = writeln!(std::io::stdout(), "\n{ANSWER}{} {}", machine.unwrap_or(0), identity(recorded));
+        std::process::exit(0)
+    }
 }
 
 /// The identity of a run in a new process. None if this is no test of the usual harness, or can't be started again.
@@ -70,6 +71,7 @@ pub(super) fn identity_in_new_process(file: &Path, check: u32) -> Option<(u64, u
         .args([&test_name()?, "--exact", "--nocapture", "--include-ignored"])
         .env(REPLAY, file)
         .env(CHECK, check.to_string())
+        .env(ASKED, "1")
         .stdin(Stdio::null())
         .stderr(Stdio::null())
         .output()

@@ -47,9 +47,11 @@ pub(crate) fn replay<S: Machine>(
         let different_state = |other: &S| {
             digest.filter(|digest| *digest != digest_of(other)).map(|_| states(prototype, &one, other))
         };
+        let of_command = |differs| format!("the command {:?} {differs}", step.command);
         let differs = difference(&response, &again)
             .or_else(|| difference(&response, &step.response))
-            .or_else(|| different_state(&other));
+            .or_else(|| different_state(&other))
+            .map(of_command);
         if let Some(now) = step.before.last().filter(|now| one.time() != Some(now.time)) {
             heed(forgotten_time(&one, now.time))?;
         }
@@ -62,11 +64,9 @@ pub(crate) fn replay<S: Machine>(
             let again = apply(copy);
             let queries = if is_due { queries } else { &[] };
             let differs = difference(&response, &again)
-                .map(|differs| format!("the command {:?} {differs}", step.command))
+                .map(of_command)
                 .or_else(|| different_answer(&one, copy, queries))
-                .or_else(|| {
-                    different_state(copy).map(|differs| format!("the command {:?} {differs}", step.command))
-                });
+                .or_else(|| different_state(copy).map(of_command));
             if let Some(differs) = differs {
                 let failure = if is_determined(prototype, &log[..place]) {
                     unrestored(prototype, &one, copy, &differs)
@@ -187,9 +187,8 @@ fn undetermined<S: Machine>(prototype: &S, step: &Step<S>, differs: &str) -> Fai
         return Failure::new(FailureKind::Nondeterminism, SHARED, what);
     }
     let what = format!(
-        "`apply` is not deterministic: after the same commands, the command {:?} {differs}. It may use nothing but the state, the index and the \
-         command: no clock, no random number, no order of a HashMap, no static. What differs from call to call belongs into the command",
-        step.command
+        "`apply` is not deterministic: after the same commands, {differs}. It may use nothing but the state, the index and the \
+         command: no clock, no random number, no order of a HashMap, no static. What differs from call to call belongs into the command"
     );
     Failure::new(FailureKind::Nondeterminism, DETERMINISM, what)
 }

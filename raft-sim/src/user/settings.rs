@@ -5,7 +5,6 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use raft_sim_world::Plan;
 use raft_sim_world::text_file;
 
 /// The number of seeds, in the place of the number in the code.
@@ -43,15 +42,17 @@ pub(super) fn shrinking(in_code: Duration) -> Duration {
     )
 }
 
-/// The run to repeat, and its file.
+/// The file of the run to repeat, and its text.
 ///
 /// # Panics
-/// If the file has no setup.
-pub(super) fn replay() -> Option<(PathBuf, Plan)> {
+/// If the file can't be read.
+pub(super) fn replay() -> Option<(PathBuf, String)> {
     let file = PathBuf::from(env::var_os(REPLAY)?);
-    let bad = |what: String| -> ! { panic!("{REPLAY}={}: {what}", file.display()) };
-    let text = text_file::read(&file).unwrap_or_else(|error| bad(error.to_string()));
-    let plan = text_file::parse_plan(&file, &text).unwrap_or_else(|error| panic!("{REPLAY}={error}"));
-    plan.validate().unwrap_or_else(|error| bad(error.to_string()));
-    Some((file, plan))
+    let text = text_file::read(&file).unwrap_or_else(|error| {
+        panic!(
+            "{REPLAY}={}: {error}; name the file of an `again:` line, or unset the variable",
+            file.display()
+        )
+    });
+    Some((file, text))
 }

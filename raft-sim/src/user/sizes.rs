@@ -5,7 +5,6 @@ use raft_core::Index;
 use raft_core::replica::Now;
 use raft_sim_world::choices::{Choices, Draw};
 use raft_sim_world::machine::Machine;
-use raft_sim_world::swarm::scale_of;
 use raft_sim_world::workload::{Answer, Ask};
 use serde::Serialize;
 
@@ -16,12 +15,6 @@ use super::watched::snapshot_of;
 const OPERATIONS: u64 = 200;
 /// A run has about so many times as many commands.
 const LONGER: u64 = 8;
-
-/// The scale of the worlds for this state machine: see `swarm/scale.rs`.
-pub(super) fn scale_for<S: Machine, C: Clients<S>>(machine: S, clients: C) -> u64 {
-    let (longest, state) = rehearse(machine, clients, 1);
-    scale_of(longest, state)
-}
 
 /// The length of the longest command or response, and that of the state at the end of a run. So many clients take turns.
 pub(super) fn rehearse<S: Machine, C: Clients<S>>(mut machine: S, mut clients: C, count: u32) -> (u64, u64) {

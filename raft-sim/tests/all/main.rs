@@ -23,6 +23,8 @@ mod length;
 mod long_commands;
 mod marks;
 mod membership;
+#[cfg(unix)]
+mod modes;
 mod page;
 mod plans;
 #[cfg(feature = "cli")]

@@ -167,6 +167,16 @@ fn an_apply_that_is_not_deterministic() {
     assert!(message.contains("random numbers") && !message.contains("state leaks"), "{message}");
 }
 
+/// Chance decides which two replicas differ first, and each pair has its own path to the message.
+#[test]
+fn an_apply_that_is_not_deterministic_names_its_command_once() {
+    for _ in 0..24 {
+        let report = sum::check(Flaw::TossesACoin, |_, _| Ask::Command(1)).nodes(1).events(1_000).run_one(0);
+        let what = report.failure.expect("the replicas differ").what;
+        assert!(what.matches("the command 1").count() <= 1 && !what.contains("1 the query"), "{what}");
+    }
+}
+
 #[test]
 fn long_a_state_in_an_order_that_is_not_deterministic() {
     let message = verdict(sum::check(Flaw::Hashes, add_or_ask));

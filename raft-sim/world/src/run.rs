@@ -1,6 +1,7 @@
 //! One run from one seed.
 
 mod walks;
+mod worlds;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,6 +27,9 @@ use crate::trace::{Fingerprint, Trace, counted, plain};
 use crate::workload::Workload;
 use crate::workload::kv::KvWorkload;
 use crate::world::{Hosts, World};
+
+#[doc(hidden)]
+pub use worlds::{WorldKind, WorldReport};
 
 /// Options of a run.
 #[derive(Clone, Debug, Default)]
@@ -365,19 +369,22 @@ impl RunReport {
         );
         let failure = Failure::new(FailureKind::Nondeterminism, "repeatable-run", what);
         self.failure = Some(FailureReport::of(failure, self.events, self.virtual_time));
-        self.trace.culprit = None;
+        (self.trace.culprit, self.trace.world.known_defect) = (None, None);
     }
 
     /// One line with the failure and the command that runs the seed again; none if nothing failed.
     #[must_use]
     pub fn failure_line(&self) -> Option<String> {
         let failure = self.failure.as_ref()?;
+        let (world, program) = (self.trace.world.kind, self.trace.world.kind.command());
         let again = match self.is_edited {
             _ if self.is_explored => "cargo sim replay FILE, with these steps".to_owned(),
-            _ if self.trace.is_of_subject => "Hunt::replay, with the plan of this report".to_owned(),
-            false if failure.oracle == "repeatable-run" => format!("cargo sim diff {0} {0}", self.seed),
-            false => format!("cargo sim replay {0} --html seed-{0}.html", self.seed),
-            true => format!("cargo sim replay FILE, with this edited setup of seed {}", self.seed),
+            _ if self.trace.is_of_subject && world == WorldKind::Replica => {
+                "Hunt::replay, with the plan of this report".to_owned()
+            }
+            false if failure.oracle == "repeatable-run" => format!("{program} diff {0} {0}", self.seed),
+            false => format!("{program} replay {0} --html seed-{0}.html", self.seed),
+            true => format!("{program} replay FILE, with this edited setup of seed {}", self.seed),
         };
         Some(format!(
             "FAILED [{}] {}: {} | event {} at {} us | {again}",
@@ -420,12 +427,15 @@ impl RunReport {
                 "event": failure.event,
                 "time": failure.time,
                 "node": self.culprit().map(|culprit| culprit.node),
+                "group": self.trace.world.group,
                 "act": self.culprit().and_then(|culprit| culprit.act),
             })
         });
-        let counts: BTreeMap<_, _> = self.counts.to_map();
+        let mut counts: BTreeMap<_, _> = self.counts.to_map();
+        counts.extend(&self.trace.world.counts);
         json!({
             "v": 1,
+            "world": self.trace.world.kind,
             "seed": self.seed,
             "configuration": format!("{:016x}", self.configuration_hash),
             "fingerprint": format!("{:016x}", self.fingerprint),
@@ -442,6 +452,7 @@ impl RunReport {
             "marks": self.marks.to_map(),
             "measures": self.measures.to_map(),
             "failure": failure,
+            "known_defect": self.trace.world.known_defect,
         })
     }
 }

@@ -1,5 +1,6 @@
 //! Runs seeds on all processors.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::sync::{Mutex, mpsc};
@@ -38,6 +39,41 @@ pub fn run_seeds_on<T: Send>(
             }
         }
     });
+}
+
+/// The number of threads that run seeds unless the user gives one.
+pub fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Runs seeds on `jobs` threads, and passes the results to `take` in the order of the seeds, whichever run ended first.
+///
+/// The sweep ends with the lowest seed whose result `is_last`. Higher seeds that are already running finish, and their results are dropped.
+#[allow(clippy::disallowed_methods, reason = "each run has one thread")]
+pub fn sweep<T: Send>(
+    jobs: usize,
+    seeds: Range<u64>,
+    run: &(dyn Fn(u64) -> T + Sync),
+    is_last: &(dyn Fn(&T) -> bool + Sync),
+    take: &mut (dyn FnMut(T) + Send),
+) {
+    // The seeds that have not begun, the seeds that are not passed on yet, and the results that wait for a lower seed.
+    let shared = Mutex::new((seeds.clone(), seeds, BTreeMap::new(), take));
+    let work = || {
+        while let Some(seed) = shared.lock().ok().and_then(|mut shared| shared.0.next()) {
+            let result = run(seed);
+            let Ok(mut shared) = shared.lock() else { return };
+            let (left, due, early, take) = &mut *shared;
+            if is_last(&result) {
+                (left.end, due.end) = (0, due.end.min(seed + 1));
+            }
+            early.insert(seed, result);
+            while let Some(result) = early.remove(&due.start).filter(|_| due.next().is_some()) {
+                take(result);
+            }
+        }
+    };
+    std::thread::scope(|scope| (0..jobs).for_each(|_| drop(scope.spawn(work))));
 }
 
 /// A range as a command line has it.

@@ -66,6 +66,9 @@ pub struct Trace {
     /// The records are those of this walk, and not of the run's own cluster.
     #[doc(hidden)]
     pub walk: Option<crate::steps::Walk>,
+    /// The world of the run, and what only that world reports.
+    #[doc(hidden)]
+    pub world: crate::run::WorldReport,
 }
 
 impl Trace {

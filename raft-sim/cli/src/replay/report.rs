@@ -3,27 +3,31 @@
 
 use std::path::Path;
 
+use raft_sim_inspect::shrink::place;
 use raft_sim_inspect::story::{Fact, Story};
 use raft_sim_world::counts::{EFFECTS, TALLIES};
 use raft_sim_world::exemptions::EXEMPTIONS;
 use raft_sim_world::marks::MARKS;
-use raft_sim_world::run::RunReport;
+use raft_sim_world::run::{RunReport, WorldKind};
 use raft_sim_world::trace::plain;
 
 use super::ReplayArguments;
 use crate::layout::{group, item, wrap};
 use crate::output::quoted;
+use crate::summary::verdict;
 use crate::{families, hint, labels, out};
 
 pub(super) fn print(report: &RunReport, arguments: &ReplayArguments) {
-    out!("{}", report.headline());
+    out!("{}", headline(report));
     if arguments.details && !report.is_explored {
         out!("{}", counters(report));
     }
+    let is_of_replicas = report.trace.world.kind == WorldKind::Replica;
     let next = next_steps(report, arguments).join("\n");
     match Story::of(report) {
         Some(story) if arguments.details => out!("{story}\n{next}"),
         Some(story) => out!("{}\n\n{next}", evidence(report, &story).join("\n")),
+        None if !is_of_replicas => out!("{next}"),
         None => {
             if !report.is_explored {
                 let reached = MARKS.iter().filter(|(mark, ..)| report.marks.hits(*mark) > 0).count();
@@ -34,6 +38,18 @@ pub(super) fn print(report: &RunReport, arguments: &ReplayArguments) {
             out!("{next}\n\n{verdict}");
         }
     }
+    if !is_of_replicas {
+        out!("\n{}\nfingerprint {:016x}", verdict(report), report.fingerprint);
+    }
+}
+
+/// The size of the run. The other worlds have no setup to describe.
+pub(crate) fn headline(report: &RunReport) -> String {
+    if report.trace.world.kind == WorldKind::Replica {
+        return report.headline().to_string();
+    }
+    let (done, refused, unknown) = report.operations();
+    format!("requests: {done} done, {refused} refused, {unknown} with an unknown outcome\n")
 }
 
 /// A line for each effect that happened in the run, and for each exemption that it needed.
@@ -43,6 +59,7 @@ pub(crate) fn counters(report: &RunReport) -> String {
     let exemptions = EXEMPTIONS.iter().filter(|(exemption, ..)| report.counts.is_exempt(*exemption));
     counts
         .chain(tallies)
+        .chain(report.trace.world.counts.iter().map(|(name, count)| (*count, *name)))
         .filter(|(count, _)| *count > 0)
         .map(|(count, name)| format!("{:>13} {name}\n", group(count)))
         .chain(exemptions.map(|(_, name, ..)| format!("{:>13} {name}\n", "exemption")))
@@ -61,6 +78,7 @@ fn evidence(report: &RunReport, story: &Story<'_>) -> Vec<String> {
         let rule = story.rule.map(|rule| format!("{} ({})", rule.sentence, rule.source));
         lines.extend(rule.map(|rule| wrap("  rule:  ", &rule, 2)));
         lines.push(wrap("  found: ", &plain(&failure.what), 3));
+        lines.push(format!("  where: {}", place(report)));
     }
     lines.push(String::new());
     for Fact { place, label } in &story.facts {

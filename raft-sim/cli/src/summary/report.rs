@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::counts::Effect;
+use raft_sim_world::run::WorldKind;
 
 use super::Totals;
 use crate::failures::alike;
@@ -31,6 +32,10 @@ impl Totals {
     pub(crate) fn conclude(&self, occasion: &Occasion) -> u8 {
         let (seconds, tenths) = (self.milliseconds / 1_000, self.milliseconds % 1_000 / 100);
         out!("{} seeds in {seconds}.{tenths} s, {}", group(self.seeds), occasion.how);
+        if hint::world() != WorldKind::Replica {
+            self.print_counted(occasion.details);
+            return self.worst().map_or(EXIT_OK, FailureKind::exit_code);
+        }
         if occasion.details {
             self.print_tables();
         }
@@ -94,7 +99,7 @@ impl Totals {
         format!("{reached} of {} effects and situations reached; {verdict}", self.targets().count())
     }
 
-    fn failed(&self, details: bool) -> Vec<String> {
+    pub(super) fn failed(&self, details: bool) -> Vec<String> {
         let ways = alike(&self.failures);
         let failed = group(self.failures.len() as u64);
         let number = if ways.len() == 1 { "one way".to_owned() } else { format!("{} ways", ways.len()) };

@@ -57,7 +57,7 @@ impl<'a> Search<'a> {
         on_smaller: &'a mut dyn FnMut(&RunReport),
     ) -> Option<Search<'a>> {
         let (wanted, seed, events_max) = (wanted_of(&best)?, best.setup.seed, best.events);
-        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        let cores = raft_sim_world::seeds::cores();
         Some(Search { run, wanted, is_over, on_smaller, cores, best, seeds: 0, events_max, seed })
     }
 

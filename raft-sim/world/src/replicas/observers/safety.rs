@@ -140,7 +140,8 @@ impl Audit<'_, '_> {
     fn show_states(&mut self, node: usize) -> Result<(), Breach> {
         let running = self.cluster.nodes.iter_mut().enumerate();
         let replicas = running.filter_map(|(node, one)| Some((node, &mut one.running_mut()?.replica)));
-        Ok(show_states(&mut *self.clients.workload, node, replicas)?)
+        show_states(&mut *self.clients.workload, node, replicas)
+            .map_err(|failure| Breach::from(failure).at(node))
     }
 
     fn check_applied(&mut self, node: usize, one: &Applied) -> Result<(), Breach> {

@@ -1,0 +1,39 @@
+//! This world as the test driver and the command line see it.
+
+use std::ops::Range;
+use std::path::Path;
+
+use raft_sim_inspect::world::WorldPlan;
+use raft_sim_world::run::{RunReport, WorldKind, WorldReport};
+
+use crate::{Plan, Service, run_recorded};
+
+impl WorldPlan for Plan {
+    const KIND: WorldKind = WorldKind::Groups;
+
+    fn parse(file: &Path, text: &str) -> Result<Plan, String> {
+        Plan::from_json(text).map_err(|error| format!("{}: {error}", file.display()))
+    }
+
+    fn text(&self) -> String {
+        self.to_json()
+    }
+
+    fn candidates(&self, failed: &RunReport) -> Vec<Plan> {
+        failed.failure.iter().flat_map(|failure| self.smaller(failure, failed.trace.world.group)).collect()
+    }
+}
+
+/// Runs a plan, and returns all results as one report. With a trace, the story has every detail of the `detailed` microseconds.
+pub fn report(plan: &Plan, service: Option<&mut dyn Service>, trace: bool, detailed: Range<u64>) -> RunReport {
+    let (report, own) = run_recorded(plan, service, trace);
+    report.in_world(WorldReport {
+        kind: Plan::KIND,
+        plan: plan.to_json(),
+        group: own.group,
+        known_defect: own.known_defect(),
+        caveats: Vec::new(),
+        story: own.story(detailed),
+        counts: own.counts,
+    })
+}

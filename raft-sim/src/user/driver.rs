@@ -1,0 +1,187 @@
+//! The driver of all tests: runs the seeds of a world, checks that a run can be repeated, and reports a failure or what has passed.
+//!
+//! It is not generic, so a user's crate does not compile it again for each state machine.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::Path;
+use std::time::Duration;
+
+use raft_sim_inspect::shrink::{failure_line, place};
+use raft_sim_inspect::why::Why;
+use raft_sim_inspect::world::{Source, World, kind_of};
+use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::run::{RunOptions, RunReport};
+use raft_sim_world::seeds::{cores, sweep};
+use raft_sim_world::swarm::Wishes;
+
+use super::failed::{self, Small};
+use super::{Summary, leaks, process, settings};
+
+/// The events of the run that is repeated in a new process.
+const REPEATED_EVENTS: u64 = 3_000;
+
+/// Makes the world of a test, in which seeds follow these wishes.
+pub(super) type Worlds<'a> = &'a dyn Fn(Wishes) -> Box<dyn World + 'a>;
+/// Finds the event that decided a failure, until the time is over.
+pub(super) type AskWhy<'a> = &'a dyn Fn(&RunReport, &dyn Fn() -> bool) -> Option<Why>;
+
+/// The settings of a test that are the same in each world.
+#[derive(Clone, Debug)]
+pub(super) struct Driver {
+    pub(super) seeds: Range<u64>,
+    pub(super) wishes: Wishes,
+    pub(super) shrinking: Duration,
+    /// The names of the rules that are turned off.
+    pub(super) off: Vec<String>,
+    /// A hash of the empty state machine of a `Check`. None for a subject.
+    machine: Option<u64>,
+}
+
+/// What the seeds of a test have shown.
+#[derive(Default)]
+struct Swept {
+    summary: Summary,
+    has_requests: bool,
+    /// The runs that a rule has ended which is turned off.
+    ended_early: u64,
+    /// By caveat: the number of runs that have it.
+    caveats: BTreeMap<String, u64>,
+    /// The lowest seed that fails.
+    failed: Option<RunReport>,
+}
+
+impl Driver {
+    pub(super) fn new(machine: Option<u64>, has_store: bool) -> Driver {
+        let wishes = Wishes { is_users: true, has_store, ..Wishes::default() };
+        Driver { seeds: 0..20, wishes, shrinking: Duration::from_secs(15), off: Vec::new(), machine }
+    }
+
+    /// Runs the test, and panics if it fails. `mode` follows "passed" in the line of success.
+    pub(super) fn run(&self, worlds: Worlds<'_>, why: AskWhy<'_>, mode: &str) -> Summary {
+        let Some(check) = process::begin_check() else { return Summary::default() };
+        let world = &*worlds(self.wishes.clone());
+        if let Some((file, text)) = settings::replay() {
+            return self.replay_file(world, &file, &text, check);
+        }
+        let (seeds, shrinking) = (settings::seeds(&self.seeds), settings::shrinking(self.shrinking));
+        let mut swept = self.sweep(world, seeds.clone());
+        if self.machine.is_none() {
+            let run = |seed| self.excused(world.run_seed(seed, RunOptions::default()));
+            let mut report = swept.failed.take().unwrap_or_else(|| run(seeds.start));
+            report.compare(&run(report.seed));
+            swept.failed = Some(report).filter(|report| report.failure.is_some());
+        }
+        let depends =
+            |plan: &str| self.machine.and_then(|machine| leaks::advice(machine, world, plan, check));
+        let off = self.off.join(", ");
+        if let Some(report) = &swept.failed {
+            let is_undetermined = report.failure.iter().any(|it| it.kind == FailureKind::Nondeterminism);
+            let advice = is_undetermined.then(|| depends(&report.plan_text())).flatten();
+            let text = Small::of(world, report, shrinking).describe(why, advice, check);
+            panic!("{text}{}", if off.is_empty() { off } else { format!("\noff:    {off}") });
+        }
+        assert!(
+            swept.has_requests || self.is_off("vacuity"),
+            "[gate] vacuity: no client has asked anything, so nothing was tested: run more seeds"
+        );
+        // A short run will do. It comes last, when much has run before.
+        let short = worlds(Wishes { events: Some(REPEATED_EVENTS), ..self.wishes.clone() });
+        if let Some(advice) = depends(&short.plan(seeds.start)).filter(|_| !self.is_off("repeatable-run")) {
+            panic!("[nondeterminism] repeatable-run: {advice}");
+        }
+        println!("{}", self.line_of_success(&swept, mode));
+        swept.summary
+    }
+
+    /// The run of the lowest seed that fails.
+    pub(super) fn first_failure(&self, world: &dyn World) -> Option<RunReport> {
+        self.sweep(world, settings::seeds(&self.seeds)).failed
+    }
+
+    /// The same, shrunk. The seed is that of the run that was found.
+    #[cfg(any(feature = "outside", feature = "groups"))]
+    pub(super) fn first_small_failure(&self, world: &dyn World) -> Option<RunReport> {
+        let found = self.first_failure(world)?;
+        let small = Small::of(world, &found, settings::shrinking(self.shrinking)).recorded;
+        Some(if small.failure.is_some() { RunReport { seed: found.seed, ..small } } else { found })
+    }
+
+    /// Runs the text of a plan, and records the run.
+    pub(super) fn replay(&self, world: &dyn World, file: &Path, text: &str) -> Result<RunReport, String> {
+        world.run(Source::File(file, text), RunOptions::traced()).map(|report| self.excused(report))
+    }
+
+    /// Removes a failure that fails no test: that of a rule which is off, or a known defect of this project.
+    pub(super) fn excused(&self, mut report: RunReport) -> RunReport {
+        report.failure.take_if(|it| self.is_off(&it.oracle) || report.trace.world.known_defect.is_some());
+        report
+    }
+
+    fn is_off(&self, rule: &str) -> bool {
+        self.off.iter().any(|off| off == rule)
+    }
+
+    fn sweep(&self, world: &dyn World, seeds: Range<u64>) -> Swept {
+        let mut swept = Swept::default();
+        let run = |seed| {
+            let report = world.run_seed(seed, RunOptions::default());
+            (report.failure.iter().any(|it| self.is_off(&it.oracle)), self.excused(report))
+        };
+        sweep(cores(), seeds, &run, &|(_, report)| report.failure.is_some(), &mut |(
+            has_ended_early,
+            report,
+        )| {
+            swept.summary.add(&report);
+            swept.has_requests |= report.operations() != (0, 0, 0);
+            swept.ended_early += u64::from(has_ended_early);
+            caveats(&report).for_each(|caveat| *swept.caveats.entry(caveat).or_default() += 1);
+            swept.failed = Some(report).filter(|report| report.failure.is_some());
+        });
+        swept
+    }
+
+    /// Runs the file of `RAFT_SIM_REPLAY` in place of the seeds, and writes its page.
+    fn replay_file(&self, world: &dyn World, file: &Path, text: &str, check: u32) -> Summary {
+        let mut summary = Summary::default();
+        // The first check of this test has accepted the file, so it was meant for that one.
+        if check > 1 && !process::is_check_named() && kind_of(text).is_some_and(|kind| kind != world.kind()) {
+            println!("check {check} of this test is skipped: the replayed file is from another mode");
+            return summary;
+        }
+        let report =
+            self.replay(world, file, text).unwrap_or_else(|error| panic!("{}={error}", settings::REPLAY));
+        process::answer_if_asked(self.machine, &report);
+        let page = failed::write_page(file, &report, None);
+        let page = page.map_or_else(|error| error, |page| format!("page:   {}", page.display()));
+        assert!(report.failure.is_none(), "{}\nwhere:  {}\n{page}", failure_line(&report), place(&report));
+        summary.add(&report);
+        println!("{summary}{}\n{page}", caveats(&report).map(|it| format!("; {it}")).collect::<String>());
+        summary
+    }
+
+    fn line_of_success(&self, swept: &Swept, mode: &str) -> String {
+        let Summary { seeds, operations, crashes, .. } = swept.summary;
+        let mut line = failed::test_name().map(|test| format!("{test}: ")).unwrap_or_default();
+        // Only the world of replicas counts the snapshots of a state machine.
+        line += &match self.machine.is_some() && mode.is_empty() {
+            true => swept.summary.to_string(),
+            false => {
+                format!("{seeds} seeds passed{mode}: {operations} operations answered, {crashes} crashes")
+            }
+        };
+        if !self.off.is_empty() {
+            let (off, ended) = (self.off.join(", "), swept.ended_early);
+            line += &format!("; turned off: {off}, which ended {ended} of the runs early");
+        }
+        line.extend(swept.caveats.iter().map(|(caveat, runs)| format!("; in {runs} of the runs, {caveat}")));
+        line
+    }
+}
+
+/// What a run could not apply or check.
+fn caveats(report: &RunReport) -> impl Iterator<Item = String> {
+    let world = &report.trace.world;
+    let known = world.known_defect.map(|name| format!("the node's known defect {name} ended the run early"));
+    world.caveats.iter().map(ToString::to_string).chain(known)
+}

@@ -1,0 +1,243 @@
+//! One `Check` in all three modes: its settings and rules apply in each, and a bug is reported and replayed in the same way.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+use std::{env, fs};
+
+use raft_sim::{Answer, Ask, Check, Clients, Draw, Faults, Operation, Plain, PlainMachine};
+use serde::{Deserialize, Serialize};
+
+const MODES: [&str; 3] = ["replicas", "lasting", "groups"];
+/// The user's test, which the tests here start in new processes.
+const USERS_TEST: &str = "modes::locks_work_in_each_mode";
+const RULE: &str = "the count is right";
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+enum Bug {
+    #[default]
+    None,
+    /// A lock that is refused is counted too. Only the invariant knows that.
+    CountsRefusals,
+    /// A token is the number of held locks, so it comes again. Only `Clients::check` knows that.
+    ReusesTokens,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+enum Order {
+    Lock(u64),
+    Unlock(u64),
+    /// The closing operation of a client.
+    Leave(u32),
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Locks {
+    bug: Bug,
+    held: BTreeSet<u64>,
+    count: usize,
+    tokens: usize,
+}
+
+impl PlainMachine for Locks {
+    type Command = Order;
+    /// The fencing token of a lock.
+    type Response = Option<usize>;
+    type Query = ();
+    type Answer = usize;
+
+    fn apply(&mut self, order: Order) -> Option<usize> {
+        match order {
+            Order::Lock(name) if self.held.insert(name) => {
+                (self.count, self.tokens) = (self.count + 1, self.tokens + 1);
+                return Some(if self.bug == Bug::ReusesTokens { self.count } else { self.tokens });
+            }
+            Order::Lock(_) => self.count += usize::from(self.bug == Bug::CountsRefusals),
+            Order::Unlock(name) => self.count -= usize::from(self.held.remove(&name)),
+            Order::Leave(_) => {}
+        }
+        None
+    }
+
+    fn query(&self, (): ()) -> usize {
+        self.count
+    }
+}
+
+/// By client: whether its closing operation was answered.
+#[derive(Clone, Default)]
+struct Holders(BTreeMap<u32, bool>);
+
+impl Clients<Plain<Locks>> for Holders {
+    fn next(&mut self, draw: &mut Draw<'_>, client: u32) -> Ask<Order, ()> {
+        self.0.insert(client, false);
+        match draw.below(3) {
+            0 => Ask::Command(Order::Lock(draw.below(4))),
+            1 => Ask::Command(Order::Unlock(draw.below(4))),
+            _ => Ask::Query(()),
+        }
+    }
+
+    fn closing(&mut self, _: &mut Draw<'_>, client: u32, number: u32) -> Option<Ask<Order, ()>> {
+        (number == 0).then_some(Ask::Command(Order::Leave(client)))
+    }
+
+    fn ended(&mut self, client: u32, operation: &Operation<Plain<Locks>>) {
+        if let Ask::Command(Order::Leave(_)) = operation.operation {
+            self.0.insert(client, operation.outcome.answer().is_some());
+        }
+    }
+
+    fn check(&self, operations: &[Operation<Plain<Locks>>]) -> Result<(), String> {
+        if let Some((client, _)) = self.0.iter().find(|(_, has_left)| !**has_left) {
+            return Err(format!("client {client} has not left"));
+        }
+        let mut tokens = BTreeSet::new();
+        operations.iter().try_for_each(|operation| match operation.outcome.answer() {
+            Some(Answer::Response(Some(token))) if !tokens.insert(token) => {
+                Err(format!("the token {token} is given twice"))
+            }
+            _ => Ok(()),
+        })
+    }
+}
+
+fn check(bug: Bug) -> Check<Plain<Locks>, Holders> {
+    Check::with_clients(Plain(Locks { bug, ..Locks::default() }), Holders::default())
+        .invariant(RULE, |all| all.iter().all(|locks| locks.count == locks.held.len()))
+        .events(3_000)
+        .seeds(0..1)
+}
+
+/// Three checks in one test. `LOCKS_BUG` names the mode in which the machine has a bug, and `LOCKS_SETTING` a further setting.
+#[test]
+fn locks_work_in_each_mode() {
+    let check = |mode: &str| {
+        let check = check(if env::var("LOCKS_BUG").is_ok_and(|it| it == mode) { Bug::CountsRefusals } else { Bug::None });
+        match &*env::var("LOCKS_SETTING").unwrap_or_default() {
+            "calm" => check.faults(Faults::None),
+            "calm and long" => check.faults(Faults::None).events(12_000),
+            "all faults" => check.faults(Faults::All).events(12_000),
+            "no shrinking" => check.shrink_for(Duration::ZERO),
+            _ => check,
+        }
+    };
+    check("replicas").run();
+    check("lasting").lasting().run();
+    check("groups").in_groups().run();
+}
+
+/// Runs a line of the shell, with this test program in the place of `cargo test`. Returns whether it passed, and its output.
+fn shell(line: &str) -> (bool, String) {
+    let (variables, rest) = line.split_once("cargo test").expect("it is a command of cargo");
+    let arguments = rest.split_once(" -- ").expect("it names the test").1;
+    let mut command = Command::new("sh");
+    command.args(["-c", &format!("{variables} \"$0\" --nocapture {arguments}")]);
+    command.arg(env::current_exe().expect("a test is a program")).env("RUST_BACKTRACE", "0");
+    for name in ["RAFT_SIM_SEEDS", "RAFT_SIM_START", "RAFT_SIM_SHRINK_SECONDS"] {
+        command.env_remove(name);
+    }
+    let output = command.output().expect("the shell starts");
+    (output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+}
+
+fn users_test(variables: &str) -> (bool, String) {
+    shell(&format!("{variables} cargo test -- --exact {USERS_TEST}"))
+}
+
+/// The rest of the line that begins so.
+#[track_caller]
+fn line<'a>(said: &'a str, begin: &str) -> &'a str {
+    said.lines().find_map(|line| line.strip_prefix(begin)).unwrap_or_else(|| panic!("no `{begin}` in {said}")).trim()
+}
+
+/// Each number that stands before this word.
+fn numbers(text: &str, word: &str) -> Vec<u64> {
+    let words: Vec<&str> = text.split_whitespace().collect();
+    words.windows(2).filter(|pair| pair[1].starts_with(word)).filter_map(|pair| pair[0].parse().ok()).collect()
+}
+
+#[test]
+fn a_bug_is_reported_in_one_form_and_its_command_replays_it() {
+    for (number, mode) in (1..).zip(MODES) {
+        let only = format!("LOCKS_BUG={mode} RAFT_SIM_CHECK={number}");
+        let (has_passed, said) = users_test(&format!("{only} LOCKS_SETTING='no shrinking'"));
+        assert!(!has_passed && line(&said, "before:") == line(&said, "now:"), "{said}");
+
+        let (has_passed, said) = users_test(&only);
+        assert!(!has_passed && said.contains(&format!("{USERS_TEST} fails with seed 0\n")), "{said}");
+        let [before, now] = ["before:", "now:"].map(|size| numbers(line(&said, size), "event")[0]);
+        assert!(now < before && numbers(line(&said, "now:"), "operation")[0] <= 8, "{said}");
+        let (failure, place) = (line(&said, &format!("[invariant] {RULE}:")), line(&said, "where:"));
+        assert!(failure.contains("applied Lock(") && place.contains("node n"), "{said}");
+        assert_eq!(place.starts_with("group g"), mode == "groups", "{said}");
+        let page = Path::new(line(&said, "page:"));
+        assert!(fs::read_to_string(page).unwrap().contains("</html>"));
+
+        let again = line(&said, "again:");
+        let (has_passed, replayed) = shell(&format!("LOCKS_BUG={mode} {again}"));
+        assert!(!has_passed && replayed.contains(failure) && line(&replayed, "where:") == place, "{replayed}");
+        let (has_passed, fixed) = shell(again);
+        assert!(has_passed && fixed.matches("1 seeds passed").count() == 1, "{fixed}");
+
+        let (file, other) = (page.with_extension("json"), number % 3 + 1);
+        let (has_passed, said) = users_test(&format!("RAFT_SIM_REPLAY='{}' RAFT_SIM_CHECK={other}", file.display()));
+        assert!(!has_passed && said.contains(".json is from a simulation of "), "{said}");
+    }
+}
+
+#[test]
+fn a_file_that_cant_be_replayed_is_an_error_in_each_mode() {
+    let broken = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("modes-broken.json");
+    fs::write(&broken, "{\n  \"seed\": }").unwrap();
+    for number in 1..=3 {
+        for (file, words) in [(Path::new("/no/such.json"), "unset the variable"), (&broken, "line 2")] {
+            let replay = format!("RAFT_SIM_REPLAY='{}'", file.display());
+            let (has_passed, said) = users_test(&format!("{replay} RAFT_SIM_CHECK={number}"));
+            assert!(!has_passed && line(&said, "RAFT_SIM_REPLAY=").contains(words), "{said}");
+        }
+    }
+}
+
+#[test]
+fn faults_and_events_apply_in_each_mode() {
+    let [calm, long, all] = ["calm", "calm and long", "all faults"].map(|setting| {
+        let (has_passed, said) = users_test(&format!("LOCKS_SETTING='{setting}'"));
+        assert!(has_passed, "{said}");
+        (numbers(&said, "operations"), numbers(&said, "crashes"))
+    });
+    assert_eq!(calm.1, [0, 0, 0]);
+    for mode in 0..3 {
+        assert!(calm.0[mode] < long.0[mode] && all.1[mode] > 0, "{}: {calm:?} {long:?} {all:?}", MODES[mode]);
+    }
+}
+
+#[test]
+fn the_rule_of_the_clients_is_checked_in_each_mode_and_its_failure_is_replayed() {
+    let [wrong, right] = [Bug::ReusesTokens, Bug::None].map(|bug| check(bug).shrink_for(Duration::from_secs(1)));
+    let found = wrong.first_failure().expect("a token comes again");
+    assert!(found.failure.as_ref().is_some_and(|it| it.oracle == "clients" && it.what.contains("given twice")));
+    assert_eq!((wrong.replay(&found.plan()).failure, right.replay(&found.plan()).failure), (found.failure, None));
+
+    let found = wrong.clone().lasting().first_failure().expect("a token comes again");
+    assert!(found.rule == "clients" && found.what.contains("given twice"), "{found}");
+    let replay = |check: &Check<_, _>| check.clone().lasting().replay(&found.plan).unwrap().map(|it| it.what);
+    assert_eq!((replay(&wrong), replay(&right)), (Some(found.what.clone()), None));
+
+    let found = wrong.clone().in_groups().first_failure().expect("a token comes again");
+    assert!(found.rule == "clients" && found.what.contains(&format!("g{}", found.group.unwrap())), "{found}");
+    let replay = |check: &Check<_, _>| check.clone().in_groups().replay(&found.plan).unwrap().map(|it| it.what);
+    assert_eq!((replay(&wrong), replay(&right)), (Some(found.what.clone()), None));
+}
+
+#[test]
+fn a_run_without_a_healthy_majority_passes_and_says_so() {
+    let plan = check(Bug::CountsRefusals).shrink_for(Duration::ZERO).nodes(1).lasting().first_failure().unwrap().plan;
+    let mut plan: serde_json::Value = serde_json::from_str(&plan).unwrap();
+    plan["faults"] = serde_json::json!([{ "at_ms": 500, "for_ms": null, "target": "leader", "what": "kill" }]);
+    let file = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("modes-no-majority.json");
+    fs::write(&file, format!("\u{feff}{plan:#}").replace('\n', "\r\n")).unwrap();
+    let (has_passed, said) = users_test(&format!("RAFT_SIM_REPLAY='{}' RAFT_SIM_CHECK=2", file.display()));
+    assert!(has_passed && said.contains("no majority was healthy"), "{said}");
+}

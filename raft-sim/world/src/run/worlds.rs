@@ -1,0 +1,80 @@
+//! What the worlds of the whole node and of multi-Raft add to a report.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::RunReport;
+
+/// What a run simulates.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum WorldKind {
+    /// One replica, or one process of a subject, on each machine.
+    #[default]
+    Replica,
+    /// The whole node, under faults that last.
+    Lasting,
+    /// Many groups on each node.
+    Groups,
+}
+
+impl WorldKind {
+    /// The command that runs this world in a checkout.
+    pub fn command(self) -> &'static str {
+        match self {
+            WorldKind::Replica => "cargo sim",
+            WorldKind::Lasting => "cargo outside",
+            WorldKind::Groups => "cargo groups",
+        }
+    }
+
+    /// Its name in messages, with the call that runs it in a test.
+    pub fn name(self) -> &'static str {
+        match self {
+            WorldKind::Replica => "single replicas (`run()`)",
+            WorldKind::Lasting => "the whole node (`lasting().run()`)",
+            WorldKind::Groups => "multi-Raft (`in_groups().run()`)",
+        }
+    }
+}
+
+/// The part of a report that its frozen fields have no room for. The world of replicas leaves it at its default.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WorldReport {
+    /// The world of the run.
+    pub kind: WorldKind,
+    /// The text of the plan's file.
+    pub plan: String,
+    /// How often each thing happened that only this world counts.
+    pub counts: BTreeMap<&'static str, u64>,
+    /// Faults, tasks and leaders, each with its time.
+    pub story: Vec<String>,
+    /// The group in which the run failed.
+    pub group: Option<usize>,
+    /// The known defect of the product that explains the failure.
+    pub known_defect: Option<&'static str>,
+    /// What the run could not apply or check. Each is a clause that can follow "in 3 runs".
+    pub caveats: Vec<&'static str>,
+}
+
+#[doc(hidden)]
+impl RunReport {
+    /// Makes this the report of another world than that of replicas.
+    #[must_use]
+    pub fn in_world(mut self, world: WorldReport) -> RunReport {
+        self.configuration_hash = xxh3_64(world.plan.as_bytes());
+        self.trace.world = world;
+        self
+    }
+
+    /// The text of a file that repeats this run.
+    #[inline]
+    pub fn plan_text(&self) -> String {
+        match self.trace.world.kind {
+            WorldKind::Replica => self.plan().to_text(),
+            WorldKind::Lasting | WorldKind::Groups => self.trace.world.plan.clone(),
+        }
+    }
+}
