@@ -165,13 +165,13 @@ impl World<'_> {
         let has_failed =
             |at: usize| self.availability.failed[at].is_some_and(|failed| self.now <= failed + BOUND);
         if serving.iter().all(|set| machines_of(*set).any(has_failed)) {
-            self.break_rule(serving, &what());
+            self.break_rule(serving, Some(machine), &what());
         }
     }
 
-    fn break_rule(&mut self, serving: &[u16], what: &str) {
+    fn break_rule(&mut self, serving: &[u16], node: Option<usize>, what: &str) {
         let what = format!("{what}; healthy and connected: {}", words(serving));
-        self.fail(Breach::new(FailureKind::Liveness, "availability", what));
+        self.fail(Breach { node, ..Breach::new(FailureKind::Liveness, "availability", what) });
     }
 
     pub(crate) fn judge_reply(&mut self, id: u64, kind: Kind, reply: &Reply) {
@@ -249,7 +249,7 @@ impl World<'_> {
         }
         // Under any load, all kinds go on.
         for (kind, name) in KINDS.into_iter().enumerate() {
-            for machine in 0..self.machines.len() {
+            for machine in 0..self.machines().len() {
                 let Some(at) =
                     self.availability.waiting[kind][machine].take_if(|at| *at + 2 * BOUND <= self.now)
                 else {
@@ -268,7 +268,7 @@ impl World<'_> {
             return Vec::new();
         };
         let is_sound = |at: &usize| {
-            self.health.is_sound_since(*at, self.now) && self.machines[*at].slowed_until <= self.now
+            self.health.is_sound_since(*at, self.now) && self.machines()[*at].slowed_until <= self.now
         };
         let (voters, newcomer) = (self.operator.voters, change.newcomer.filter(is_sound));
         let healthy = machines_of(voters).filter(|at| self.health.is_healthy_since(*at, since));
@@ -292,6 +292,7 @@ impl World<'_> {
         if self.now > since + needs {
             self.break_rule(
                 &able,
+                Some(self.operator.caller),
                 &format!(
                     "the operator's call is possible since {}, and has not ended within {}",
                     seconds(since),
@@ -307,7 +308,7 @@ impl World<'_> {
         let (voters, change) = (self.operator.voters, self.operator.change);
         let after = change.map_or(voters, |change| change.voters_after(voters));
         // Members can find out which links between them are cut.
-        let is_known = |before: u16| after & !before == 0 && self.network.has_only_cuts();
+        let is_known = |before: u16| after & !before == 0 && self.has_only_cuts();
         let is_cause = |(before, began): &(u16, u64)| {
             self.health.struck < *began
                 && *began <= done + 2 * SECOND
@@ -332,7 +333,11 @@ impl World<'_> {
             self.count("calls judged");
         }
         if was_possible && *reply == Reply::Refused && self.health.struck + CALM <= began {
-            self.break_rule(&able, "the operator's call is possible, and is refused");
+            self.break_rule(
+                &able,
+                Some(self.operator.caller),
+                "the operator's call is possible, and is refused",
+            );
         }
         if *reply != Reply::Unknown {
             self.availability.possible_since = None;
@@ -341,22 +346,22 @@ impl World<'_> {
 
     /// While nothing changes, neither do the voters, and the terms stop growing.
     fn judge_calm(&mut self) {
-        let leader = self.judge.leader().map(|leader| (leader, self.judge.standing(leader)));
-        if let (Some((leader, (term, _, Some(voters)))), None) = (leader, self.operator.change)
+        let leader = self.cluster.leader().map(|leader| (leader, self.cluster.standing(leader)));
+        if let (Some((leader, (term, Some((voters, outgoing))))), None) = (leader, self.operator.change)
             && term == self.last_term
-            && voters != self.operator.voters
+            && voters | outgoing != self.operator.voters
         {
             let what = format!(
                 "all calls have ended with the voters {}, and leader n{} has {}",
                 names(self.operator.voters),
                 leader + 1,
-                names(voters)
+                names(voters | outgoing)
             );
             self.fail(Breach::new(FailureKind::Liveness, "availability", what));
         }
         let serving = self.serving(self.now);
         if serving != self.availability.told {
-            self.note(format!("must serve: {}", words(&serving)));
+            self.announce("availability", format!("must serve: {}", words(&serving)));
             self.availability.told.clone_from(&serving);
         }
         let is_calm = !serving.is_empty() && self.health.changed.max(self.operator.acted) + CALM <= self.now;
@@ -365,6 +370,7 @@ impl World<'_> {
         if let Some(first) = first.filter(|first| self.last_term > first + TERMS_MAX) {
             self.break_rule(
                 &serving,
+                None,
                 &format!("the term has grown from {first} to {} while nothing changed", self.last_term),
             );
         }

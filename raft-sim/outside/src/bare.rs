@@ -21,8 +21,8 @@ impl World<'_> {
         let sound: Vec<usize> = machines_of(self.operator.voters)
             .filter(|at| self.health.is_sound_since(*at, self.now))
             .collect();
-        let any = (!sound.is_empty()).then(|| self.choices.pick(self.chance, &sound));
-        let Some(machine) = self.judge.leader().or(any) else { return false };
+        let any = (!sound.is_empty()).then(|| self.cluster.env().choices.pick(self.chance, &sound));
+        let Some(machine) = self.cluster.leader().or(any) else { return false };
         // No two requests of a run have one id.
         let next = self.clients.next_id();
         if let Request::Command { id, .. } | Request::Query { id, .. } = &mut request {
@@ -41,15 +41,15 @@ impl World<'_> {
             return;
         };
         let after = change.voters_after(self.operator.voters);
-        let has_them = |at: &usize| self.judge.final_voters(*at) == Some(after);
-        let leader = self.judge.leader();
+        let has_them = |at: &usize| self.cluster.standing(*at).1 == Some((after, 0));
+        let leader = self.cluster.leader();
         if leader.as_ref().is_some_and(has_them)
             && 2 * machines_of(after).filter(has_them).count() > after.count_ones() as usize
         {
             self.end_call(id, &Reply::Done(Vec::new()));
             // It might disturb the others for ever (thesis §4.2.3).
             if let Some(leaving) = change.leaving {
-                self.machines[leaving].is_off = true;
+                self.machine(leaving).is_off = true;
                 self.kill(leaving);
             }
         } else if let Some(leader) = leader {

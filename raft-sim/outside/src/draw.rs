@@ -37,7 +37,38 @@ impl Plan {
             let (at_ms, for_ms) = (QUIET_MS + draw.below(BUSY_MS), Some(draw.log_uniform(100, 5_000)));
             plan.faults.push(Fault { at_ms, for_ms, target: target(draw), what: Trouble::Stop });
         }
-        plan
+        if !plan.has_default_settings && draw.below(2) == 0 {
+            mix_settings(draw, &mut plan);
+        }
+        if plan.voters == 5 && draw.below(2) == 0 {
+            strike_twice(draw, &mut plan);
+        }
+        if plan.byte_weight == 1 && draw.below(6) == 0 {
+            make_idle(draw, &mut plan);
+        }
+        plan.with_imperfections()
+    }
+
+    /// Adds clocks that drift, datagrams that arrive again and syncs that fail, each to some of the seeds.
+    pub(crate) fn with_imperfections(mut self) -> Plan {
+        let mut choices = Choices::seeded(self.seed);
+        let stream = choices.stream("plan", 2, 0);
+        let draw = &mut Draw::new(&mut choices, stream);
+        if draw.below(2) == 0 {
+            let (most, machines) =
+                (draw.log_uniform(50, 20_000), usize::from(self.voters) + self.tasks.len());
+            self.clock_ppm = (0..machines).map(|_| draw.below(2 * most + 1) as i32 - most as i32).collect();
+        }
+        if !self.network.is_stream {
+            self.network.duplicate_ppm = pick(draw, &[0, 0, 1_000, 50_000]);
+            self.network.old_ppm = pick(draw, &[0, 0, 1_000, 20_000]);
+        }
+        if draw.below(4) == 0 {
+            let (at_ms, ms) = (QUIET_MS + draw.below(BUSY_MS), Some(draw.log_uniform(100, 10_000)));
+            let (for_ms, target) = (pick(draw, &[ms, ms, None]), target(draw));
+            self.faults.push(Fault { at_ms, for_ms, target, what: Trouble::SyncsFail });
+        }
+        self
     }
 
     /// The part of it that needs nothing of the whole node.
@@ -68,6 +99,7 @@ impl Plan {
             steady: Requests { per_second: 1, reads_percent: 0, bytes: 0 },
             surges: Vec::new(),
             only: None,
+            idle_ms: None,
         };
         let has_default_settings = seed.is_multiple_of(2);
         let mut plan = Plan {
@@ -75,6 +107,8 @@ impl Plan {
             voters,
             seconds,
             has_default_settings,
+            has_mixed_settings: false,
+            clock_ppm: Vec::new(),
             is_bare: false,
             byte_weight,
             without_links: 0,
@@ -101,6 +135,56 @@ impl Plan {
         }
         plan
     }
+}
+
+/// The machines differ in their settings. In half of the cases, a rolling restart changes them.
+fn mix_settings(draw: &mut Draw<'_>, plan: &mut Plan) {
+    plan.has_mixed_settings = true;
+    if draw.below(2) == 0 {
+        plan.tasks.insert(0, Task { at_ms: QUIET_MS, what: Work::RestartAll(draw.log_uniform(200, 3_000)) });
+        plan.seconds += 30;
+    }
+}
+
+/// A follower and then the leader get a lasting fault, in place of the other lasting ones. So three of five voters stay healthy, and the
+/// leader must choose one of them as its successor.
+fn strike_twice(draw: &mut Draw<'_>, plan: &mut Plan) {
+    let (at_ms, follower) =
+        (draw.between(4_000, QUIET_MS + BUSY_MS / 2), Target::Follower(draw.below(4) as u8));
+    let (any, other) = (trouble(draw), trouble(draw));
+    let first = pick(draw, &[any, any, Trouble::Cut(Links::Followers)]);
+    let second = pick(draw, &[other, other, Trouble::DiskFull(100 * MB), Trouble::StoreHung]);
+    plan.faults.retain(|fault| fault.for_ms.is_some());
+    plan.faults.push(Fault { at_ms, for_ms: None, target: follower, what: first });
+    let at_ms = at_ms + draw.log_uniform(1, 10_000);
+    plan.faults.push(Fault { at_ms, for_ms: None, target: Target::Leader, what: second });
+}
+
+/// Requests are seconds apart, so no later one helps a request that is stuck. A few come just before each fault of the leader.
+fn make_idle(draw: &mut Draw<'_>, plan: &mut Plan) {
+    (plan.load.idle_ms, plan.has_readers) = (Some(draw.log_uniform(2_000, 30_000)), false);
+    let requests = Requests { per_second: 1_000, reads_percent: 10, bytes: plan.load.steady.bytes };
+    let before = |fault: &Fault| {
+        let at_ms = fault.at_ms.saturating_sub(draw.below(5));
+        Surge { at_ms, for_ms: 4, requests, target: None, is_once: false }
+    };
+    plan.load.surges =
+        plan.faults.iter().filter(|fault| fault.target == Target::Leader).map(before).collect();
+}
+
+/// One passing fault of each kind, one after the other.
+pub(crate) fn each_fault(seed: u64) -> Vec<Fault> {
+    let mut choices = Choices::seeded(seed);
+    let stream = choices.stream("plan", 3, 0);
+    let draw = &mut Draw::new(&mut choices, stream);
+    let kinds = (0..).zip(troubles(draw).into_iter().chain([Trouble::SyncsFail]));
+    let fault = |(place, what): (u64, _)| Fault {
+        at_ms: QUIET_MS + 3_000 * place,
+        for_ms: Some(draw.log_uniform(100, 3_000)),
+        target: target(draw),
+        what,
+    };
+    kinds.map(fault).collect()
 }
 
 /// Before one of the tasks, the operator leaves a call. In half of the cases the leader changes before the next one.
@@ -142,6 +226,7 @@ fn network(draw: &mut Draw<'_>) -> Network {
         latency_us: draw.log_uniform(100, 50_000),
         loss_ppm: if is_stream { 0 } else { pick(draw, &[0, 0, 1_000, 10_000, 50_000]) },
         is_stream,
+        ..Network::FAST
     }
 }
 
@@ -152,6 +237,8 @@ impl Network {
         queue_ms: 100,
         latency_us: 100,
         loss_ppm: 0,
+        duplicate_ppm: 0,
+        old_ppm: 0,
         is_stream: false,
     };
 }
@@ -268,12 +355,17 @@ fn faults(draw: &mut Draw<'_>, voters: u8, tasks: &[Task]) -> Vec<Fault> {
 }
 
 fn trouble(draw: &mut Draw<'_>) -> Trouble {
+    let kinds = troubles(draw);
+    pick(draw, &kinds)
+}
+
+fn troubles(draw: &mut Draw<'_>) -> [Trouble; 12] {
     let (other, graph) = (draw.below(4) as u8, draw.below(1 << 32) as u32);
     let links = pick(
         draw,
         &[Links::All, Links::In, Links::Out, Links::With(other), Links::To(other), Links::Graph(graph)],
     );
-    let kinds = [
+    [
         Trouble::Kill,
         Trouble::PowerLoss,
         Trouble::Pause,
@@ -286,6 +378,5 @@ fn trouble(draw: &mut Draw<'_>) -> Trouble {
         Trouble::Cut(links),
         Trouble::Flap(links, draw.log_uniform(50, 5_000), draw.log_uniform(50, 5_000)),
         Trouble::Delay(links, draw.log_uniform(100, 10_000)),
-    ];
-    pick(draw, &kinds)
+    ]
 }

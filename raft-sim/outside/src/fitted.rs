@@ -1,13 +1,16 @@
 //! The plans of users' subjects and state machines. Their states and commands are as long as they make them.
 
 use raft_sim_world::subject::Capabilities;
+use raft_sim_world::swarm::{Mode, Wishes};
 
 use crate::SECOND;
-use crate::draw::cost_in;
+use crate::draw::{cost_in, each_fault};
 use crate::plan::{Links, Network, Plan, Trouble, Work};
 
 /// The longest command of a bare subject.
 const COMMAND_BYTES: u64 = 200;
+/// The usual length of a user's run: in seconds here, and in the events of `Check::events`.
+const USUAL_LENGTH: (u64, u64) = (100, 27_000);
 
 /// A kind of trouble that many Rafts do not claim to bear. Without all of them, machines still die, stand still and are cut off, for a while
 /// or for ever.
@@ -16,9 +19,9 @@ const COMMAND_BYTES: u64 = 200;
 pub enum Hardship {
     /// Links that are cut one by one or in one direction, that flap, or that are late.
     BadLinks,
-    /// Disks that are full, slow or hung; state machines that are slow or hung.
+    /// Disks that are full, slow or hung, or whose syncs fail; state machines that are slow or hung.
     BadDisks,
-    /// Networks with a low rate, a distance or a lasting loss.
+    /// Networks with a low rate, a distance, a lasting loss, or datagrams that arrive again.
     SlowNetworks,
     /// Bursts, and more requests than the cluster can take.
     Overload,
@@ -29,11 +32,11 @@ pub enum Hardship {
 impl Plan {
     /// The plan of a seed for a bare subject.
     #[must_use]
-    pub fn for_subject(seed: u64, can: &Capabilities, voters: Option<u8>, without: &[Hardship]) -> Plan {
+    pub fn for_subject(seed: u64, can: &Capabilities, wishes: &Wishes, without: &[Hardship]) -> Plan {
         let [changes, transfers, snapshots] = can.of_operator();
-        let mut plan = Plan { is_bare: true, ..Plan::fitted(seed, voters, without) };
+        let mut plan = Plan { is_bare: true, ..Plan::for_any_raft(seed).fitted(wishes, without) };
         plan.faults.retain(|fault| !matches!(fault.what, Trouble::StoreSlow(_) | Trouble::StoreHung));
-        plan.tasks.retain(|task| !is_change(task.what) || (changes && voters.is_none()));
+        plan.tasks.retain(|task| !is_change(task.what) || (changes && wishes.voters.is_none()));
         plan.tasks.retain(|task| !matches!(task.what, Work::HandOver(_)) || transfers);
         plan.tasks.retain(|task| !matches!(task.what, Work::AddInVain(_) | Work::ReplaceInVain(..)));
         let capacity = (SECOND / cost_in(&plan, COMMAND_BYTES)).min(200);
@@ -49,8 +52,8 @@ impl Plan {
 
     /// The plan of a seed for the whole node with a user's state machine, whose state grows to about so many bytes.
     #[must_use]
-    pub fn for_machine(seed: u64, state: (u64, bool), voters: Option<u8>, without: &[Hardship]) -> Plan {
-        let mut plan = Plan::fitted(seed, voters, without);
+    pub fn for_machine(seed: u64, state: (u64, bool), wishes: &Wishes, without: &[Hardship]) -> Plan {
+        let mut plan = Plan::for_any_raft(seed).with_imperfections().fitted(wishes, without);
         (plan.hardware.state_bytes, plan.hardware.is_on_disk) = state;
         // Each operation is judged by the user's own code, which may copy the state for it. Half of the past may be queries.
         let load = &mut plan.load;
@@ -61,11 +64,21 @@ impl Plan {
         plan
     }
 
-    fn fitted(seed: u64, voters: Option<u8>, without: &[Hardship]) -> Plan {
+    fn fitted(self, wishes: &Wishes, without: &[Hardship]) -> Plan {
         let has = |hardship| !without.contains(&hardship);
-        let mut plan = Plan { byte_weight: 1, without_links: 0, seconds: 100, ..Plan::for_any_raft(seed) };
-        (plan.voters, plan.hardware.state_bytes) = (voters.unwrap_or(plan.voters), 0);
-        if !has(Hardship::SlowNetworks) {
+        let mut plan = Plan { byte_weight: 1, without_links: 0, seconds: USUAL_LENGTH.0, ..self };
+        (plan.voters, plan.hardware.state_bytes) = (wishes.voters.unwrap_or(plan.voters), 0);
+        if wishes.mode == Some(Mode::Everything) {
+            plan.faults.extend(each_fault(plan.seed));
+        }
+        let is_faultless = wishes.mode == Some(Mode::Control);
+        if is_faultless {
+            (plan.faults, plan.tasks, plan.load.surges, plan.clock_ppm) = Default::default();
+        }
+        if let Some(events) = wishes.events {
+            plan.stretch((events.saturating_mul(USUAL_LENGTH.0) / USUAL_LENGTH.1).clamp(1, 3_600));
+        }
+        if is_faultless || !has(Hardship::SlowNetworks) {
             plan.network = Network { is_stream: plan.network.is_stream, ..Network::FAST };
         }
         plan.load.surges.retain(|_| has(Hardship::Overload));
@@ -81,10 +94,20 @@ impl Plan {
             | Trouble::DiskSlow(_)
             | Trouble::DiskNarrow(_)
             | Trouble::DiskHung
+            | Trouble::SyncsFail
             | Trouble::StoreSlow(_)
             | Trouble::StoreHung => has(Hardship::BadDisks),
         });
         plan
+    }
+
+    /// Gives the run another length. Its faults, tasks and surges begin at the same share of it.
+    fn stretch(&mut self, seconds: u64) {
+        let faults = self.faults.iter_mut().map(|fault| &mut fault.at_ms);
+        let tasks = self.tasks.iter_mut().map(|task| &mut task.at_ms);
+        let surges = self.load.surges.iter_mut().map(|surge| &mut surge.at_ms);
+        faults.chain(tasks).chain(surges).for_each(|at_ms| *at_ms = *at_ms * seconds / self.seconds);
+        self.seconds = seconds;
     }
 }
 

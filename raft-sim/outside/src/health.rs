@@ -3,8 +3,9 @@
 //! A machine is *sound* while its process runs and no fault is on it. It is *healthy* once it has also had twice the time that links,
 //! disk and state machine need for what it lacks.
 
-use crate::machine::Condition;
+use crate::faults::is_whole;
 use crate::plan::{MACHINES_MAX, Plan};
+use crate::rig::{Condition, Rig};
 use crate::world::World;
 use crate::{machines_of, time_for};
 
@@ -119,13 +120,13 @@ impl Health {
 impl World<'_> {
     /// A fault, a process or the voters may have changed.
     pub(crate) fn note_health(&mut self) {
-        let (now, health) = (self.now, &mut self.health);
+        let (now, health, machines) = (self.now, &mut self.health, &self.cluster.rig::<Rig>().machines);
         let (mut sound, mut dead, mut is_changed) = (0, 0, false);
         let mut follow = |since: &mut Option<u64>, is_well: bool| {
             is_changed |= since.is_some() != is_well;
             *since = is_well.then(|| since.unwrap_or(now));
         };
-        for (at, machine) in self.machines.iter().enumerate() {
+        for (at, machine) in machines.iter().enumerate() {
             let own = &mut health.machines[at];
             if own.sound_since.is_some() && own.ready_at <= now && health.present >> at & 1 == 1 {
                 (own.had, own.lacks_state, own.is_new) = (None, false, false);
@@ -135,10 +136,9 @@ impl World<'_> {
                 && machine.condition == Condition::default();
             follow(&mut own.sound_since, is_sound);
             sound |= u16::from(is_sound) << at;
-            let Condition { is_down, is_paused, is_disk_hung, .. } = machine.condition;
-            dead |= u16::from(is_down || is_paused || is_disk_hung) << at;
-            for other in 0..self.machines.len() {
-                follow(&mut health.linked_since[at][other], self.network.is_whole(at, other));
+            dead |= u16::from(machine.condition.is_dead()) << at;
+            for other in 0..machines.len() {
+                follow(&mut health.linked_since[at][other], is_whole(&self.faults, at, other));
             }
         }
         health.dead = dead;
@@ -150,13 +150,13 @@ impl World<'_> {
             .into_iter()
             .reduce(|all, one| all & one)
             .unwrap_or(0);
-        for at in 0..self.machines.len() {
+        for at in 0..machines.len() {
             if health.present >> at & 1 == 0 {
                 health.machines[at].had.get_or_insert(health.written);
             }
             if is_changed && health.machines[at].had.is_some() {
                 health.machines[at].ready_at =
-                    now.max(self.machines[at].slowed_until) + health.allowance(at, self.plan);
+                    now.max(machines[at].slowed_until) + health.allowance(at, self.plan);
             }
         }
         health.changed = if is_changed { now } else { health.changed };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use raft_check::kv::{Answer, KvHistory, KvModel, Operation};
-use raft_check::{Budget, OperationId, ProcessId, Verdict};
+use raft_check::{Budget, Call, Model, OperationId, ProcessId, Verdict};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::choices::Draw;
 use raft_sim_world::kv::{Command, Key, Query, Response, Versioned};
@@ -58,6 +58,20 @@ impl Operations for Keys {
             }
         };
         Some(Breach::new(kind, "linearizability", what))
+    }
+
+    fn words(&self, id: u64, reply: Option<&Reply>) -> (Option<String>, String) {
+        let (operation, is_write) = self.open[&id];
+        let operation = &self.history.records()[operation.index()].operation;
+        let answer = if let Some(Reply::Done(bytes)) = reply { answer_of(bytes, is_write, id) } else { None };
+        (
+            Some(operation.key.to_string()),
+            KvModel::new().describe(Call { operation, answer: answer.as_ref() }),
+        )
+    }
+
+    fn history(&self) -> Option<String> {
+        Some(raft_check::export(&self.history, &KvModel::new()))
     }
 }
 

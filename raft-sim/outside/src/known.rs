@@ -3,7 +3,7 @@
 //! A failure is put down to a defect if the same plan passes without any one of the circumstances that the defect needs.
 
 use crate::plan::{Links, Plan, Trouble, Work};
-use crate::world::{Report, Runner};
+use crate::run::{Report, Runner};
 
 /// A defect that `docs/limits.md` lists.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +33,8 @@ fn without_newcomers(plan: &mut Plan) {
 }
 
 fn without_faults_of_single_links(plan: &mut Plan) {
-    let is_single = |links| matches!(links, Links::With(_) | Links::To(_) | Links::Graph(_));
+    let is_single =
+        |links| matches!(links, Links::With(_) | Links::To(_) | Links::Followers | Links::Graph(_));
     plan.faults
         .retain(|fault| !matches!(fault.what, Trouble::Cut(it) | Trouble::Delay(it, _) if is_single(it)));
 }

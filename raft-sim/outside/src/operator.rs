@@ -4,8 +4,8 @@
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::subject::{Reply, Request};
 
-use crate::machine::Machine;
 use crate::plan::{Target, Work};
+use crate::rig::Machine;
 use crate::world::World;
 use crate::{SECOND, machines_of, names};
 
@@ -83,8 +83,11 @@ impl World<'_> {
             }
         } else if let Some(restarts) = self.operator.restarts {
             self.restart_next(restarts);
-        } else if let Some(task) =
-            self.plan.tasks.get(self.operator.next_task).filter(|task| task.at_ms * 1_000 <= self.now)
+        } else if let Some(task) = self
+            .plan
+            .tasks
+            .get(self.operator.next_task)
+            .filter(|task| task.at_ms * 1_000 <= self.now.min(self.plan.seconds * SECOND))
         {
             self.operator.next_task += 1;
             self.operator.acted = self.now;
@@ -100,7 +103,7 @@ impl World<'_> {
                 .unwrap_or(voters.trailing_zeros() as usize)
         };
         let free = (1..).find(|name| {
-            machines_of(voters | self.operator.missing).all(|at| self.machines[at].name != *name)
+            machines_of(voters | self.operator.missing).all(|at| self.machines()[at].name != *name)
         });
         let (leaving, name) = match work {
             Work::Add | Work::AddAndPromote | Work::AddInVain(_) => (None, free),
@@ -108,7 +111,7 @@ impl World<'_> {
             Work::Remove(target) => (Some(voter(target)), None),
             Work::Replace(target) => (Some(voter(target)), free),
             Work::ReplaceInPlace(target) | Work::ReplaceInVain(target, _) => {
-                (Some(voter(target)), Some(self.machines[voter(target)].name))
+                (Some(voter(target)), Some(self.machines()[voter(target)].name))
             }
             Work::HandOver(to) => return self.hand_over(to.map(voter)),
             Work::RestartAll(ms) => {
@@ -117,9 +120,10 @@ impl World<'_> {
             }
         };
         let newcomer = name.map(|name| {
-            self.machines.push(Machine::new(name, voters));
-            self.health.note_newcomer(self.machines.len() - 1);
-            self.machines.len() - 1
+            self.rig().machines.push(Machine::new(name, voters));
+            let at = self.machines().len() - 1;
+            self.health.note_newcomer(at);
+            at
         });
         let learner = (matches!(work, Work::AddAndPromote) && !self.plan.is_bare).then_some(false);
         let mut change = Change {
@@ -132,17 +136,20 @@ impl World<'_> {
             learner,
         };
         if let (Work::AddInVain(ms) | Work::ReplaceInVain(_, ms), Some(missing)) = (work, newcomer) {
-            (self.machines[missing].is_off, change.until) = (true, self.now + ms * 1_000);
+            (self.machine(missing).is_off, change.until) = (true, self.now + ms * 1_000);
             self.operator.missing |= 1 << missing;
         }
-        self.note(format!("the operator wants the voters {}", names(change.voters_after(voters))));
+        self.announce(
+            "operator",
+            format!("the operator wants the voters {}", names(change.voters_after(voters))),
+        );
         self.operator.change = Some(change);
         self.availability.note_change(self.now, &self.health, [voters, change.voters_after(voters)]);
     }
 
     fn give_up(&mut self, change: Change) {
         self.count("calls given up");
-        self.note("the operator gives up".to_owned());
+        self.announce("operator", "the operator gives up".to_owned());
         self.operator.acted = self.now;
         if let Some((id, _)) = change.call {
             self.operator.left.push(id);
@@ -151,14 +158,17 @@ impl World<'_> {
     }
 
     fn hand_over(&mut self, to: Option<usize>) {
-        let Some(leader) = self.judge.leader() else { return };
+        let Some(leader) = self.cluster.leader() else { return };
         let to = to.or(self.plan.is_bare.then(|| self.find(Target::Follower(0))));
         self.count("handovers asked for");
-        self.note(format!(
-            "the operator asks n{} to hand over to {}",
-            leader + 1,
-            to.map_or("any voter".to_owned(), |to| names(1 << to))
-        ));
+        self.announce(
+            "operator",
+            format!(
+                "the operator asks n{} to hand over to {}",
+                leader + 1,
+                to.map_or("any voter".to_owned(), |to| names(1 << to))
+            ),
+        );
         self.request(leader, to.map_or(Request::HandOver, |to| Request::Transfer { to: to as u64 + 1 }));
     }
 
@@ -170,10 +180,10 @@ impl World<'_> {
         if change.call.is_some() || sound.is_empty() {
             return;
         }
-        let (id, caller) = (self.clients.next_id(), self.choices.pick(self.chance, &sound));
+        let (id, caller) = (self.clients.next_id(), self.cluster.env().choices.pick(self.chance, &sound));
         (self.operator.caller, self.operator.change) =
             (caller, Some(Change { call: Some((id, self.now)), ..change }));
-        self.note(format!("the operator calls n{}", caller + 1));
+        self.announce("operator", format!("the operator calls n{}", caller + 1));
         let [leaving, newcomer] = [change.leaving, change.newcomer].map(|it| it.map(|at| at as u64 + 1));
         if let (Some(_), Some(newcomer)) = (change.learner, newcomer) {
             self.request(caller, Request::AddLearner { id, newcomer });
@@ -198,7 +208,7 @@ impl World<'_> {
             "calls with an unknown outcome"
         };
         self.count(name);
-        self.note(format!("the call ends: {}", name.trim_start_matches("calls ")));
+        self.announce("operator", format!("the call ends: {}", name.trim_start_matches("calls ")));
         self.judge_call(reply);
         self.operator.acted = self.now;
         if !is_done && (change.is_uncertain || *reply != Reply::Refused) {
@@ -250,7 +260,7 @@ impl World<'_> {
 
     fn restart_next(&mut self, Restarts { left, down, last }: Restarts) {
         if let Some((machine, stopped)) = last {
-            self.machines[machine].is_off = self.now < stopped + down;
+            self.machine(machine).is_off = self.now < stopped + down;
             // One that has a fault is not waited for.
             let settled = self.now.saturating_sub(SETTLING);
             let is_sound = self.health.is_sound_since(machine, self.now);
@@ -263,8 +273,9 @@ impl World<'_> {
             next.map(|next| Restarts { left: left & !(1 << next), down, last: Some((next, self.now)) });
         if let Some(next) = next {
             self.count("restarts by the operator");
-            self.note(format!("the operator restarts n{}", next + 1));
-            (self.machines[next].is_off, self.health.struck) = (true, self.now);
+            self.announce("operator", format!("the operator restarts n{}", next + 1));
+            (self.machine(next).is_off, self.health.struck) = (true, self.now);
+            self.machine(next).restarts += 1;
             self.kill(next);
         }
     }

@@ -17,6 +17,12 @@ pub struct Plan {
     pub seconds: u64,
     /// Otherwise the seed draws priorities, and the subject's settings.
     pub has_default_settings: bool,
+    /// Each machine of the whole node has settings of its own, and gets new ones when the task `restart-all` restarts it.
+    #[serde(default)]
+    pub has_mixed_settings: bool,
+    /// By machine: how much faster than true time its clock runs, in parts per million. The clocks of further machines are exact.
+    #[serde(default)]
+    pub clock_ppm: Vec<i32>,
     /// The subject has no clients of its own, and only its leader takes changes. So the world carries a refused request to the leader.
     #[serde(default)]
     pub is_bare: bool,
@@ -74,7 +80,13 @@ pub struct Network {
     pub latency_us: u64,
     /// The share of the datagrams that is lost by chance.
     pub loss_ppm: u32,
-    /// Each pair has a stream, which loses nothing and keeps the order. Its sender buffers 4 MiB.
+    /// The share that arrives twice in short succession.
+    #[serde(default)]
+    pub duplicate_ppm: u32,
+    /// The share that arrives again up to 30 seconds later, perhaps at a later process.
+    #[serde(default)]
+    pub old_ppm: u32,
+    /// Each pair has a stream, which loses and doubles nothing, and keeps the order. Its sender buffers 4 MiB.
     pub is_stream: bool,
 }
 
@@ -104,6 +116,9 @@ pub struct Load {
     pub past: u64,
     /// The steady load.
     pub steady: Requests,
+    /// If present, the cluster is nearly idle: a steady request comes every so many milliseconds on average, whatever its rate says.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_ms: Option<u64>,
     /// More load for a while.
     pub surges: Vec<Surge>,
     /// If present, clients send only these requests, counted from 0 in the order of their arrival. Shrinking writes this list.
@@ -187,6 +202,8 @@ pub enum Trouble {
     DiskNarrow(u64),
     /// No operation of the disk ends.
     DiskHung,
+    /// Each sync of a file fails, and some of its sectors never reach the medium.
+    SyncsFail,
     /// The state machine or its store takes so many times as long.
     StoreSlow(u64),
     /// No call of it returns.
@@ -197,6 +214,17 @@ pub enum Trouble {
     Flap(Links, u64, u64),
     /// They take so many milliseconds more.
     Delay(Links, u64),
+}
+
+impl Trouble {
+    /// Its links, unless it is a fault of the machine.
+    pub(crate) fn links(self) -> Option<Links> {
+        if let Trouble::Cut(links) | Trouble::Flap(links, ..) | Trouble::Delay(links, _) = self {
+            Some(links)
+        } else {
+            None
+        }
+    }
 }
 
 /// Some links, each in one direction.
@@ -213,6 +241,8 @@ pub enum Links {
     With(u8),
     /// That from it to such a voter.
     To(u8),
+    /// All to and from it, except those with the present leader.
+    Followers,
     /// A quarter of all links in the cluster, drawn from this number.
     Graph(u32),
 }
@@ -251,6 +281,13 @@ pub enum Work {
     RestartAll(u64),
 }
 
+impl Work {
+    /// Whether it sets up a new machine.
+    pub(crate) fn has_newcomer(self) -> bool {
+        !matches!(self, Work::Remove(_) | Work::HandOver(_) | Work::RestartAll(_))
+    }
+}
+
 impl Plan {
     /// Reads a plan from its file.
     ///
@@ -275,13 +312,23 @@ impl Plan {
             self;
         let (network, hardware, load) = (line(&self.network), line(&self.hardware), line(&self.load));
         let (signs, has_readers) = (line(&self.signs), self.has_readers);
+        let (mixed, clocks) = (self.has_mixed_settings, line(&self.clock_ppm));
         let (faults, tasks) = (list(&self.faults), list(&self.tasks));
         format!(
             "{{\n  \"seed\": {seed}, \"voters\": {voters}, \"seconds\": {seconds}, \"has_default_settings\": {has_default_settings},\n  \
              \"is_bare\": {is_bare}, \"byte_weight\": {byte_weight}, \"without_links\": {without_links}, \"signs\": {signs}, \"has_readers\": {has_readers},\n  \
+             \"has_mixed_settings\": {mixed}, \"clock_ppm\": {clocks},\n  \
              \"network\": {network},\n  \"hardware\": {hardware},\n  \"load\": {load},\n  \
              \"faults\": [{faults}],\n  \"tasks\": [{tasks}]\n}}"
         )
+    }
+
+    /// By how many parts per million the fastest clock is faster than the slowest one.
+    pub(crate) fn drift_ppm(&self) -> u32 {
+        let rates = self.clock_ppm.iter().map(|ppm| 1_000_000_u64.saturating_add_signed((*ppm).into()));
+        let (slowest, fastest) =
+            rates.fold((1_000_000, 1_000_000), |(low, high), it| (it.min(low), it.max(high)));
+        ((fastest - slowest) * 1_000_000).div_ceil(slowest) as u32
     }
 
     /// The same with real bytes.
@@ -313,7 +360,17 @@ impl Plan {
     fn check(&self) -> Result<(), String> {
         const DAY_MS: u64 = 86_400_000;
         let Plan { network, hardware, load, .. } = self;
+        if self.has_mixed_settings && self.has_default_settings {
+            return Err(
+                "has_mixed_settings and has_default_settings are both true; set one to false".to_owned()
+            );
+        }
+        let drift = self.clock_ppm.iter().map(|ppm| ppm.unsigned_abs()).max().unwrap_or(0);
         let mut ranges = vec![
+            ("the largest magnitude in clock_ppm", drift.into(), 0, 100_000),
+            ("idle_ms", load.idle_ms.unwrap_or(1), 1, DAY_MS),
+            ("duplicate_ppm", network.duplicate_ppm.into(), 0, 250_000),
+            ("old_ppm", network.old_ppm.into(), 0, 250_000),
             ("voters", self.voters.into(), 1, 7),
             ("seconds", self.seconds, 1, 3_600),
             ("the number of tasks", self.tasks.len() as u64, 0, MACHINES_MAX as u64 - 7),
@@ -354,6 +411,7 @@ impl Plan {
                 | Trouble::Pause
                 | Trouble::DiskFull(_)
                 | Trouble::DiskHung
+                | Trouble::SyncsFail
                 | Trouble::StoreHung
                 | Trouble::Cut(_) => {}
             }

@@ -96,25 +96,35 @@ impl World<'_> {
     /// Reads a key and a page at any machine, also at one that is cut off or removed.
     pub(crate) fn read(&mut self) {
         let Some(&(.., newest)) = self.readers.acknowledged.last() else { return };
-        let chance = self.readers.chance;
-        let at = self.choices.below(chance, self.machines.len() as u64) as usize;
-        if !self.machines[at].is_running {
+        let (chance, machines) = (self.readers.chance, self.machines().len() as u64);
+        let at = self.cluster.env().choices.below(chance, machines) as usize;
+        if !self.machines()[at].is_running {
             return;
         }
-        let age = self.choices.pick(chance, &[None, Some(SECOND / 20), Some(SECOND / 2), Some(3 * SECOND)]);
+        let age = self
+            .cluster
+            .env()
+            .choices
+            .pick(chance, &[None, Some(SECOND / 20), Some(SECOND / 2), Some(3 * SECOND)]);
         if let Some(&(_, key, index)) = self.readers.older_than(self.now, age.unwrap_or(0)).last() {
             let id = self.begin_reading(at, if age.is_some() { Kind::Within } else { Kind::After }, index);
             let bytes = encode(&Query::Get { key: Key(key as u32) });
+            // The node measures the age with its own clock.
+            let clock = self.env().machines[at].clock;
             self.request(
                 at,
                 match age {
-                    Some(age) => Request::ReadWithin { id, bytes, age },
+                    Some(age) => Request::ReadWithin { id, bytes, age: clock.span(age) },
                     None => Request::ReadAfter { id, bytes, index },
                 },
             );
         }
-        let goes_back = self.choices.below(chance, 4) == 0;
-        let from = if goes_back { 1 + self.choices.below(chance, newest) } else { self.readers.position };
+        let goes_back = self.cluster.env().choices.below(chance, 4) == 0;
+        let from = if goes_back {
+            1 + self.cluster.env().choices.below(chance, newest)
+        } else {
+            self.readers.position
+        };
         let id = self.begin_reading(at, Kind::Page, from);
         self.request(at, Request::Feed { id, from });
     }
@@ -142,7 +152,9 @@ impl World<'_> {
         match is_answer {
             Ok(true) => self.judge_reply(id, kind, reply),
             Ok(false) => {}
-            Err(what) => self.fail(Breach::new(FailureKind::Invariant, rule, format!("n{} {what}", at + 1))),
+            Err(what) => {
+                self.fail(Breach::new(FailureKind::Invariant, rule, format!("n{} {what}", at + 1)).at(at))
+            }
         }
         true
     }
@@ -160,7 +172,7 @@ impl World<'_> {
 
     /// Returns whether the page is an answer.
     fn judge_page(&mut self, at: usize, from: u64, bytes: &[u8]) -> Result<bool, String> {
-        let (machine, excuse) = (&self.machines[at], &mut self.readers.excuses[at]);
+        let (machine, excuse) = (&self.cluster.env().machines[at], &mut self.readers.excuses[at]);
         let seen =
             (machine.generation, machine.disk.names().filter(|name| name.starts_with("snapshot-")).collect());
         if excuse.seen != seen {

@@ -5,7 +5,7 @@ use raft_sim_world::run::FailureReport;
 
 use crate::SECOND;
 use crate::plan::{Network, Plan, Requests, Signs};
-use crate::world::Runner;
+use crate::run::Runner;
 
 /// A plan that fails to make progress runs so many seconds past its failure, so that it still shows whether a fix works.
 const AFTER_OUTAGE: u64 = 20;
@@ -20,7 +20,11 @@ const SIMPLER: &[fn(&mut Plan)] = &[
             Requests { per_second: plan.load.steady.per_second.min(10), reads_percent: 50, bytes: 20 }
     },
     |plan| plan.hardware.state_bytes = 0,
-    |plan| plan.has_default_settings = true,
+    |plan| plan.has_mixed_settings = false,
+    |plan| (plan.has_default_settings, plan.has_mixed_settings) = (true, false),
+    |plan| plan.clock_ppm.clear(),
+    |plan| (plan.network.duplicate_ppm, plan.network.old_ppm) = (0, 0),
+    |plan| plan.load.idle_ms = None,
     |plan| plan.without_links = 0,
     |plan| plan.signs = Signs::None,
     |plan| plan.has_readers = false,

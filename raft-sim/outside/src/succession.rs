@@ -4,6 +4,7 @@
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::subject::Request;
 
+use crate::faults::is_whole;
 use crate::plan::{Plan, Signs, Trouble};
 use crate::world::{Call, World};
 use crate::{SECOND, machines_of, seconds};
@@ -15,28 +16,29 @@ const FOUNDED: u64 = 3 * SECOND;
 
 impl World<'_> {
     pub(crate) fn stop(&mut self, at: usize) {
-        let machine = &mut self.machines[at];
+        let machine = &self.machines()[at];
         if machine.is_running && machine.stopping_since.is_none() {
-            machine.stopping_since = Some(self.now);
+            self.machine(at).stopping_since = Some(self.now);
             self.request(at, Request::Stop);
         }
     }
 
+    /// A process asks the network whether another one listens.
     pub(crate) fn probe(&mut self, from: usize, to: usize) {
         let is_closed =
-            !self.machines[to].is_running && self.has_power(to) && self.network.is_whole(from, to);
+            !self.machines()[to].is_running && self.has_power(to) && is_whole(&self.faults, from, to);
         if self.plan.signs == Signs::Forged || (self.plan.signs == Signs::True && is_closed) {
             self.sign(from, to);
         }
     }
 
     fn sign(&mut self, at: usize, about: usize) {
-        self.count(if self.machines[about].is_running { "signs: forged" } else { "signs: true" });
+        self.count(if self.machines()[about].is_running { "signs: forged" } else { "signs: true" });
         let sign = Request::Sign { machine: about as u64 + 1 };
         self.plan_call(self.now + 2 * self.plan.network.latency_us, at, Call::Request(sign));
     }
 
-    /// A fault is about to strike a machine.
+    /// A fault is about to strike a machine or its links. It excuses a vacancy that has begun before, even in the same microsecond.
     pub(crate) fn expect_successor(&mut self, machine: usize, what: Trouble) {
         let Plan { network, hardware, load, signs, has_default_settings, .. } = self.plan;
         // Leases, and a quiet cluster, leave a dead leader to the timeout.
@@ -49,7 +51,7 @@ impl World<'_> {
             && self.operator.change.is_none()
             && self.operator.acted <= since
             && load.surges.iter().all(|surge| surge.at_ms * 1_000 > self.now + VACANCY_MAX);
-        let is_leader = self.judge.leader() == Some(machine) && voters.count_ones() >= 3;
+        let is_leader = self.cluster.leader() == Some(machine) && voters.count_ones() >= 3;
         self.vacant_since = (is_noticed && is_quick && is_calm && is_leader).then_some(self.now);
     }
 
@@ -62,7 +64,7 @@ impl World<'_> {
             && self.operator.acted == 0
             && self.plan.load.surges.iter().all(|surge| surge.at_ms * 1_000 > self.now);
         // A leader that falls behind may hand over.
-        let is_unasked = self.now < self.machines[at].campaigned + SECOND;
+        let is_unasked = self.now < self.machines()[at].campaigned + SECOND;
         if self.plan.signs == Signs::Forged
             && self.plan.has_default_settings
             && is_unasked
@@ -77,8 +79,8 @@ impl World<'_> {
 
     pub(crate) fn watch_succession(&mut self) {
         self.judge_vacancy();
-        for at in 0..self.machines.len() {
-            let machine = &self.machines[at];
+        for at in 0..self.machines().len() {
+            let machine = &self.machines()[at];
             if let Some(since) = machine.stopping_since.filter(|since| since + SECOND <= self.now) {
                 if self.plan.faults.iter().all(|fault| fault.what != Trouble::Pause) {
                     self.break_succession(format!(
@@ -90,7 +92,7 @@ impl World<'_> {
                 self.kill(at);
             }
             if let Some(leader) =
-                self.judge.leader().filter(|it| *it != at && self.plan.signs == Signs::Forged)
+                self.cluster.leader().filter(|it| *it != at && self.plan.signs == Signs::Forged)
             {
                 self.sign(at, leader);
             }

@@ -24,16 +24,22 @@ use raft_node::{
     Action, Amendment, Bound, Call, ClientId, Contact, Node, Peer, Readings, Record, Space, Unamended,
     Unanswered, patience,
 };
-use raft_sim_world::subject::{DiskFailed, Fact, Io, Parts, Reply, Request, Subject};
-use raft_sim_world::trace::{Facts, Role};
+use raft_sim_world::subject::{DiskFailed, Fact, Io, Reply, Request, Subject};
+use raft_sim_world::trace::{Facts, Role, What};
 
 use self::jobs::Jobs;
 pub use self::service::{Detach, Detached, News, Service};
 use self::settings::Settings;
 use self::state::OfKeys;
+use crate::machines_of;
+use crate::rig::{Rig, machine};
+use crate::world::Event;
 
 /// This file says that a directory is initialised.
 const READY: &str = "ready";
+const DATAGRAM_BYTES_MAX: usize = 1_168;
+/// The same for a frame of a stream.
+const FRAME_BYTES_MAX: usize = 64 << 10;
 
 /// Starts the process of a machine.
 ///
@@ -56,7 +62,7 @@ pub fn start_with<'s>(
 
 /// Whether the machine has lost power since this was last asked. A [`Service`] with a disk of its own then drops what it has not synced.
 pub fn take_power_loss(io: &mut Io<'_>) -> bool {
-    parts(io).take_power_loss()
+    std::mem::take(&mut machine(io).has_lost_power)
 }
 
 /// The members that the transport exchanges payloads with, and the machine at the address of each.
@@ -68,6 +74,8 @@ struct WholeNode<'s> {
     applier: AnyApplier,
     /// The peers whose links were up after the last round.
     links_up: usize,
+    /// The messages that the links have got in this round. A link may pack, split or hold them, so they only name its datagrams.
+    handed: Vec<(Member, Facts)>,
     peers: Peers,
     jobs: Jobs,
     /// The ids of the open requests.
@@ -78,13 +86,18 @@ struct WholeNode<'s> {
     reserve_bytes: u64,
 }
 
-fn parts<'a>(io: &'a mut Io<'_>) -> &'a mut dyn Parts {
-    io.parts().expect("the whole node runs in the world of lasting faults")
+fn rig<'a>(io: &'a mut Io<'_>) -> &'a mut Rig {
+    io.parts().1
+}
+
+/// The free space on the disk; `u64::MAX` if it has no limit.
+fn free_bytes(io: &mut Io<'_>) -> u64 {
+    machine(io).condition.disk_bytes.map_or(u64::MAX, |bytes| bytes.saturating_sub(io.disk().used()))
 }
 
 /// The incarnation of a member is the number of its machine.
 fn member(io: &mut Io<'_>, machine: u64) -> Member {
-    Member { id: NodeId(parts(io).name_of(machine)), incarnation: Incarnation(machine) }
+    Member { id: NodeId(rig(io).machines[machine as usize - 1].name), incarnation: Incarnation(machine) }
 }
 
 fn contact(machine: u64) -> Contact {
@@ -114,11 +127,8 @@ impl<'s> WholeNode<'s> {
         io.perform(&[DiskOp::SyncDirectory])?;
         let Settings { replica: settings, journal, limits } = Settings::of(io);
         let (segment_bytes, reserve_bytes) = (journal.segment_bytes, limits.reserve_bytes);
-        let recovery = Recovery::start(
-            journal,
-            &Measured { free: parts(io).free_bytes(), disk: io.disk() },
-            OnDamage::Abstain,
-        )?;
+        let recovery =
+            Recovery::start(journal, &Measured { free: free_bytes(io), disk: io.disk() }, OnDamage::Abstain)?;
         io.perform(recovery.ops())?;
         let (journal, disk) = recovery.finish();
         let (term, vote) = (disk.hard_state().term.0, disk.hard_state().vote.map(|vote| vote.incarnation.0));
@@ -129,9 +139,9 @@ impl<'s> WholeNode<'s> {
         let (replica, applier) =
             service.open(io, Box::new(move |machine| machine.detach(settings, journal, disk, now, seed)))?;
         // The first byte of a datagram names its sender.
-        let wire =
-            WireConfig { datagram_bytes_max: parts(io).datagram_bytes_max() - 1, ..WireConfig::default() };
-        let known = parts(io).acquaintances().into_iter().map(|machine| {
+        let longest = if rig(io).plan.network.is_stream { FRAME_BYTES_MAX } else { DATAGRAM_BYTES_MAX };
+        let wire = WireConfig { datagram_bytes_max: longest - 1, ..WireConfig::default() };
+        let known = machines_of(machine(io).acquaintances).map(|at| at as u64 + 1).map(|machine| {
             let Contact { key, address, .. } = contact(machine);
             Record { member: member(io, machine), key, address: Some(address) }
         });
@@ -154,6 +164,7 @@ impl<'s> WholeNode<'s> {
             node,
             applier,
             links_up: 0,
+            handed: Vec::new(),
             peers: peers_of(&peers),
             jobs,
             calls,
@@ -177,6 +188,7 @@ impl<'s> WholeNode<'s> {
         while let Some(action) = self.node.poll_action(now) {
             self.perform(io, action);
         }
+        self.record_log(io);
         if self.node.replica().stopped().is_some() {
             io.exit();
         }
@@ -188,15 +200,28 @@ impl<'s> WholeNode<'s> {
         io.set_timer(self.node.next_tick().0);
     }
 
+    /// Records how the log has changed. The facts tell the rest, by machines and not by the numbers of members.
+    fn record_log(&self, io: &mut Io<'_>) {
+        let (at, (env, _)) = (io.id() as usize - 1, io.parts::<Rig>());
+        let changes =
+            if env.trace.is_on() { env.trace.changes(at, self.node.replica().raft()) } else { Vec::new() };
+        let is_told = |what: &What| matches!(what, What::Role { .. } | What::Voted { .. });
+        changes.into_iter().filter(|what| !is_told(what)).for_each(|what| env.record(Some(at), || what));
+    }
+
     fn transmit(&mut self, io: &mut Io<'_>, now: Instant) {
         while let Some((to, payload)) = self.node.poll_transmit(now) {
             if is_known(io, payload) {
-                send(io, &self.peers, to, payload, Facts { name: "Datagram", ..Facts::default() });
+                let first = self.handed.iter().position(|(member, _)| *member == to);
+                let about = first
+                    .map_or(Facts { name: "Datagram", ..Facts::default() }, |at| self.handed.remove(at).1);
+                send(io, &self.peers, to, payload, about);
             }
         }
+        self.handed.clear();
         let links_up = self.node.links().filter(|(_, link)| link.is_up).count();
         if std::mem::replace(&mut self.links_up, links_up) > links_up {
-            parts(io).count("links that were reset");
+            rig(io).count("links that were reset");
         }
     }
 
@@ -215,7 +240,10 @@ impl<'s> WholeNode<'s> {
                 self.peers = peers_of(&table);
                 return self.report_members(io);
             }
-            Action::Probe(peer) => return parts(io).probe(peer.incarnation.0),
+            Action::Probe(peer) => {
+                let probes = Event::Probes(io.id() as usize - 1, peer.incarnation.0 as usize - 1);
+                return rig(io).heard.push_back(probes);
+            }
             Action::Scrub(job) => return self.scrub(io, &job),
             Action::Notice(_) | Action::Changed(..) => return,
             Action::Applied(call, result) => {
@@ -274,7 +302,7 @@ impl<'s> WholeNode<'s> {
         } else if matches!(message, Message::VoteAnswer(answer) if answer.decision.is_granted()) {
             io.report(Fact::Voted { term, candidate: to.incarnation.0 });
         }
-        parts(io).note_message(to.incarnation.0, Facts::of(message));
+        self.handed.push((to, Facts::of(message)));
         self.node.send(Instant(io.now()), envelope).expect("the settings leave room for each message");
     }
 
@@ -319,7 +347,7 @@ impl Directory for Measured<'_> {
 }
 
 fn space(io: &mut Io<'_>) -> Space {
-    let free = parts(io).free_bytes();
+    let free = free_bytes(io);
     if free == u64::MAX {
         return Space::UNKNOWN;
     }
@@ -333,7 +361,8 @@ fn space(io: &mut Io<'_>) -> Space {
 
 /// A release without links neither sends nor reads their packets, which are datagrams of kind 4.
 fn is_known(io: &mut Io<'_>, payload: &[u8]) -> bool {
-    parts(io).has_links() || !payload.starts_with(&[1, 0, 4])
+    let at = io.id() - 1;
+    rig(io).plan.without_links >> at & 1 == 0 || !payload.starts_with(&[1, 0, 4])
 }
 
 fn send(io: &mut Io<'_>, peers: &Peers, to: Member, payload: &[u8], about: Facts) {

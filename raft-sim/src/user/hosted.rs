@@ -42,8 +42,8 @@ where
         let rehearse = || sizes::rehearse(self.prototype.clone(), self.clients.clone(), 1).1;
         let state =
             (quietly(|| catch_unwind(AssertUnwindSafe(rehearse))).unwrap_or(0), self.wishes.has_store);
-        let (seeds, voters, check) = (self.seeds.clone(), self.wishes.voters, Mutex::new(self));
-        let plan = move |seed, without: &[Hardship]| Plan::for_machine(seed, state, voters, without);
+        let (seeds, wishes, check) = (self.seeds.clone(), self.wishes.clone(), Mutex::new(self));
+        let plan = move |seed, without: &[Hardship]| Plan::for_machine(seed, state, &wishes, without);
         let run = move |plan: &Plan| {
             // The lock is not held while the run may panic.
             let check = check.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -177,7 +177,7 @@ where
     C: Clients<S>,
 {
     fn open(&self, io: &mut Io<'_>, detach: Detach<'_>) -> Detached {
-        let has_lost_power = io.parts().is_some_and(|parts| parts.take_power_loss());
+        let has_lost_power = raft_sim_outside::whole_node::take_power_loss(io);
         let (id, mut survives) = (io.id(), || io.random().is_multiple_of(2));
         let run = &mut *self.0.borrow_mut();
         let disk = run.disks.entry(id).or_default();

@@ -155,7 +155,7 @@ impl<'s> Hunt<'s> {
     #[cfg(feature = "outside")]
     #[must_use]
     pub fn lasting(self) -> super::Lasting<'s> {
-        super::Lasting::of_subject(self.start, self.capabilities, self.seeds, self.wishes.voters)
+        super::Lasting::of_subject(self.start, self.capabilities, self.seeds, self.wishes)
     }
 
     /// What a seed means for this subject.

@@ -68,9 +68,9 @@ impl<'s> Lasting<'s> {
         start: Box<Start<'s>>,
         can: Capabilities,
         seeds: Range<u64>,
-        voters: Option<u8>,
+        wishes: raft_sim_world::swarm::Wishes,
     ) -> Lasting<'s> {
-        let plan = move |seed, without: &[Hardship]| Plan::for_subject(seed, &can, voters, without);
+        let plan = move |seed, without: &[Hardship]| Plan::for_subject(seed, &can, &wishes, without);
         let run = move |plan: &Plan| run(&Plan { is_bare: true, ..plan.clone() }, &*start, 0..0);
         Lasting::new(Box::new(plan), Box::new(run), seeds)
     }

@@ -43,7 +43,8 @@ impl Counts {
     }
 
     /// Counts one.
-    pub(crate) fn tally(&mut self, tally: Tally) {
+    #[doc(hidden)]
+    pub fn tally(&mut self, tally: Tally) {
         self.tally_many(tally, 1);
     }
 

@@ -74,7 +74,8 @@ impl VirtualDisk {
     }
 
     /// The bytes of all files that have a name.
-    pub(crate) fn used(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn used(&self) -> u64 {
         self.names
             .values()
             .filter_map(|file| self.files.get(file))

@@ -21,7 +21,8 @@ use crate::swarm::Spec;
 use crate::trace::{Fingerprint, Trace};
 
 pub(crate) use events::{Event, Queue};
-pub(crate) use machine::{Clock, Condition, Crash, Machine};
+pub use machine::{Clock, Crash};
+pub(crate) use machine::{Condition, Machine};
 use network::{Network, Outgoing};
 pub(crate) use records::number;
 pub(crate) use storm::{ELSEWHERE, FLAP, Storm};
@@ -31,15 +32,16 @@ const WAKE_SPREAD: u64 = 4;
 
 /// All that is around the processes of a run.
 #[derive(Clone, Debug)]
-pub(crate) struct Env {
+#[doc(hidden)]
+pub struct Env {
     pub(crate) setup: Spec,
     /// [`Spec::has_changes`] and [`Spec::has_set_backs`], which search all faults.
     pub(crate) has_changes: bool,
     pub(crate) has_set_backs: bool,
     /// Virtual time, in microseconds.
-    pub(crate) now: u64,
+    pub now: u64,
     /// Events handled.
-    pub(crate) events: u64,
+    pub events: u64,
     /// The event that is being handled, or was handled last.
     pub(crate) present: Event,
     pub(crate) queue: Queue,
@@ -50,7 +52,7 @@ pub(crate) struct Env {
     pub(crate) storm: Option<Storm>,
     /// When a fault last struck a node. For a fault with a duration, when it ends.
     pub(crate) struck: u64,
-    pub(crate) choices: Choices,
+    pub choices: Choices,
     /// For faults that pick something when they strike.
     pub(crate) fault_stream: Stream,
     /// For what is tried beside the run.
@@ -59,16 +61,18 @@ pub(crate) struct Env {
     pub(crate) room_stream: Stream,
     /// For the order in which a resumed process handles the events that waited for it.
     wake_stream: Stream,
-    pub(crate) network: Network,
+    /// They reach it within this many microseconds. With 1, they keep their order.
+    pub(crate) wake_spread: u64,
+    pub network: Network,
     /// By node.
-    pub(crate) machines: Vec<Machine>,
+    pub machines: Vec<Machine>,
     /// How many of the rare long commands were sent.
     pub(crate) long_commands: u64,
     /// The first report of something impossible. It fails the run at the end, if no rule failed before.
     pub(crate) violation: Option<Breach>,
-    pub(crate) counts: Counts,
-    pub(crate) fingerprint: Fingerprint,
-    pub(crate) trace: Trace,
+    pub counts: Counts,
+    pub fingerprint: Fingerprint,
+    pub trace: Trace,
 }
 
 /// The parts of a run, in their order.
@@ -116,6 +120,7 @@ impl Env {
             room_stream: choices.stream("room for copies", 0, 0),
             drill_stream: choices.stream("drill", 0, 0),
             wake_stream: choices.stream("wake", 0, 0),
+            wake_spread: WAKE_SPREAD,
             choices,
             network,
             machines,
@@ -129,6 +134,11 @@ impl Env {
 
     pub(crate) fn plan(&mut self, at: u64, event: Event) {
         self.queue.push(at.max(self.now), event);
+    }
+
+    /// Plans an event of the crate that drives this world.
+    pub fn plan_cue(&mut self, at: u64, number: u32) {
+        self.plan(at, Event::Cue { number });
     }
 
     /// Every event that has an effect passes here once.
@@ -147,7 +157,7 @@ impl Env {
             return None;
         }
         self.counts.tally(Tally::Pauses);
-        let at = until + self.choices.below(self.wake_stream, WAKE_SPREAD);
+        let at = until + self.choices.below(self.wake_stream, self.wake_spread);
         self.plan(at, event);
         Some(at)
     }
@@ -160,8 +170,15 @@ impl Env {
 
     /// Sends a datagram. Returns an effect if it is lost at once.
     pub(crate) fn send(&mut self, out: &Outgoing<'_>) -> Option<Tally> {
-        let Env { machines, network, choices, counts, queue, setup, now, .. } = self;
-        let leaves = *now + machines[out.from].slowness(*now) * setup.network.latency / 8;
+        self.send_at(
+            self.now + self.machines[out.from].slowness(self.now) * self.setup.network.latency / 8,
+            out,
+        )
+    }
+
+    /// The same for a datagram that leaves its machine at this time.
+    pub(crate) fn send_at(&mut self, leaves: u64, out: &Outgoing<'_>) -> Option<Tally> {
+        let Env { network, choices, counts, queue, .. } = self;
         network
             .send(choices, counts, leaves, out, &mut |at, packet| queue.push(at, Event::Deliver { packet }))
     }

@@ -206,7 +206,7 @@ pub fn run_subject(
     let desk = Desk::new(Kv::default());
     let world = |env| {
         let workload = desk.workload(KvWorkload::new(&plan.setup.load));
-        World::new(env, workload, |env| Subjects::new(env, start, capabilities, Rc::clone(&desk)))
+        World::new(env, workload, |env| Subjects::new(env, start, capabilities, Rc::clone(&desk), None))
     };
     let mut report = run_worlds(plan.clone(), drawn, plan.setup.choices(), options, &world);
     report.trace.is_of_subject = true;

@@ -6,6 +6,8 @@
 
 mod capabilities;
 mod closing;
+#[doc(hidden)]
+pub mod driven;
 mod io;
 mod machine;
 mod old_datagrams;
@@ -19,16 +21,10 @@ use std::error::Error;
 
 pub use raft_core::journal::DiskOp;
 
-#[doc(hidden)]
-pub use crate::disk_ops::perform;
 pub use crate::rules::raft::Fact;
-#[doc(hidden)]
-pub use crate::rules::raft::Judge;
 use crate::trace::Role;
 pub use capabilities::Capabilities;
 pub use io::{DiskFailed, Io};
-#[doc(hidden)]
-pub use io::{Machine, Parts};
 pub(crate) use process::Subjects;
 pub use store::Store;
 pub use wal::Wal;

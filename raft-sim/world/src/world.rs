@@ -314,7 +314,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
     }
 
     /// Handles the next event. Returns false if there is none.
-    fn step(&mut self) -> Result<bool, Breach> {
+    pub(crate) fn step(&mut self) -> Result<bool, Breach> {
         let Some((at, event)) = self.env.queue.pop() else {
             return Ok(self.hosts.pass_idle_time(&mut self.env, &mut self.clients));
         };

@@ -8,9 +8,11 @@ use raft_core::journal::{Directory, DiskOp, ReadBytes, ScrubJob, Scrubbed, Writt
 use raft_core::replica::erased::{AnyImage, Erased};
 use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob, Worked};
 use raft_node::{has_room_for_snapshot, room_to_grow};
+use raft_sim_world::disk_ops::is_sync;
 use raft_sim_world::subject::{Fact, Io};
 
-use super::{News, WholeNode, parts};
+use super::{News, WholeNode, free_bytes, rig};
+use crate::rig::{Rig, machine};
 
 /// A work ends after so many microseconds.
 const SLICE: u64 = 10_000;
@@ -20,8 +22,8 @@ const SLICE: u64 = 10_000;
 pub(super) struct Jobs(BTreeMap<u64, Job>);
 
 enum Job {
-    /// With the operations that are left, and how many are done.
-    Writes(Purpose, VecDeque<DiskOp>, usize),
+    /// With the operations that are left, how many are done, and whether the present one is a sync.
+    Writes(Purpose, VecDeque<DiskOp>, usize, bool),
     Load(Box<LoadOutcome>),
     Scrub(Scrubbed),
     Work(Box<Worked<Erased>>, News, bool),
@@ -62,6 +64,12 @@ fn reading<T>(io: &Io<'_>, job: impl FnOnce(&mut ReadBytes<'_>) -> T) -> (T, u64
     (result, sum)
 }
 
+/// Begins a job that takes as long as the disk needs to read so many bytes.
+fn begin_read(io: &mut Io<'_>, bytes: u64) -> u64 {
+    machine(io).reads = bytes;
+    io.submit(Vec::new())
+}
+
 impl WholeNode<'_> {
     pub(super) fn write_batch(&mut self, io: &mut Io<'_>, ops: Vec<DiskOp>) {
         self.write_next(io, Purpose::Batch, ops.into(), 0);
@@ -72,14 +80,14 @@ impl WholeNode<'_> {
     }
 
     pub(super) fn write_snapshot(&mut self, io: &mut Io<'_>, job: &SnapshotJob<AnyImage>) {
-        let (mut ops, room) = (VecDeque::new(), room_to_grow(parts(io).free_bytes(), self.reserve_bytes));
+        let (mut ops, room) = (VecDeque::new(), room_to_grow(free_bytes(io), self.reserve_bytes));
         let written = job.write_within::<Infallible>(room, &mut |op| {
             ops.push_back(op);
             Ok(())
         });
         let created = ops.iter().rfind(|op| matches!(op, DiskOp::Create { .. })).cloned();
         let (Ok(written), Some(DiskOp::Create { file, bytes })) = (written, created) else { io.exit() };
-        if has_room_for_snapshot(bytes, parts(io).free_bytes(), self.reserve_bytes, self.segment_bytes) {
+        if has_room_for_snapshot(bytes, free_bytes(io), self.reserve_bytes, self.segment_bytes) {
             self.write_next(io, Purpose::Snapshot(Box::new(written), file, bytes), ops, 0);
         } else {
             self.write_next(io, Purpose::PutOff(bytes), VecDeque::new(), 0);
@@ -87,23 +95,25 @@ impl WholeNode<'_> {
     }
 
     fn write_next(&mut self, io: &mut Io<'_>, purpose: Purpose, mut ops: VecDeque<DiskOp>, done: usize) {
+        let syncs = ops.front().is_some_and(is_sync);
         let number = io.submit(ops.pop_front().into_iter().collect());
-        self.jobs.0.insert(number, Job::Writes(purpose, ops, done));
+        self.jobs.0.insert(number, Job::Writes(purpose, ops, done, syncs));
     }
 
     pub(super) fn load(&mut self, io: &mut Io<'_>, job: &LoadJob) {
         let (outcome, bytes) = reading(io, |read| job.run(read));
-        self.jobs.0.insert(parts(io).read(bytes), Job::Load(Box::new(outcome)));
+        self.jobs.0.insert(begin_read(io, bytes), Job::Load(Box::new(outcome)));
     }
 
     pub(super) fn scrub(&mut self, io: &mut Io<'_>, job: &ScrubJob) {
         let (scrubbed, bytes) = reading(io, |read| job.run(read));
-        self.jobs.0.insert(parts(io).read(bytes), Job::Scrub(scrubbed));
+        self.jobs.0.insert(begin_read(io, bytes), Job::Scrub(scrubbed));
     }
 
     pub(super) fn begin_work(&mut self, io: &mut Io<'_>) {
         let Some(work) = self.node.replica_mut().poll_work() else { return };
-        let (is_restore, each, mut commands) = (work.is_restore(), parts(io).command_time(), 1);
+        let each = rig(io).plan.hardware.command_us * machine(io).condition.store_factor.unwrap_or(1);
+        let (is_restore, mut commands) = (work.is_restore(), 1);
         let mut is_time_up = || {
             let is_up = commands * each >= SLICE;
             commands += u64::from(!is_up);
@@ -111,20 +121,22 @@ impl WholeNode<'_> {
         };
         let (worked, bytes) = reading(io, |read| self.applier.run(work, read, &mut is_time_up));
         let news = self.service.news(io.id(), self.applier.state_mut());
-        self.jobs.0.insert(parts(io).work(commands, bytes), Job::Work(Box::new(worked), news, is_restore));
+        let (at, (env, rig)) = (io.id() as usize - 1, io.parts::<Rig>());
+        self.jobs.0.insert(rig.work(env, at, commands, bytes), Job::Work(Box::new(worked), news, is_restore));
     }
 
-    /// An operation fails only if it finds no room.
+    /// A failed sync ends the process, as it stops a real node. Any other operation fails only if it finds no room.
     pub(super) fn end_job(&mut self, io: &mut Io<'_>, number: u64, is_done: bool) {
         let (now, node) = (Instant(io.now()), &mut self.node);
         match self.jobs.0.remove(&number).expect("each job ends once") {
-            Job::Writes(purpose, ops, done) if is_done && !ops.is_empty() => {
+            Job::Writes(.., true) if !is_done => io.exit(),
+            Job::Writes(purpose, ops, done, _) if is_done && !ops.is_empty() => {
                 self.write_next(io, purpose, ops, done + 1)
             }
             Job::Writes(Purpose::Batch, ..) if is_done => node.handle_batch_done(now),
             Job::Writes(Purpose::Batch, ..) => io.exit(),
             Job::Writes(Purpose::Receive, ..) if is_done => node.replica_mut().handle_receive_done(now),
-            Job::Writes(Purpose::Receive, _, done) => node.replica_mut().handle_no_room(now, done),
+            Job::Writes(Purpose::Receive, _, done, _) => node.replica_mut().handle_no_room(now, done),
             Job::Writes(Purpose::Snapshot(written, ..), ..) if is_done => {
                 node.handle_snapshot_written(now, &written)
             }
@@ -134,10 +146,10 @@ impl WholeNode<'_> {
             }
             Job::Writes(Purpose::PutOff(bytes), ..) => node.handle_snapshot_put_off(now, bytes),
             Job::Load(outcome) => node.replica_mut().handle_loaded(now, *outcome),
-            Job::Scrub(scrubbed) => node.handle_scrubbed(now, scrubbed, false, Some(parts(io).free_bytes())),
+            Job::Scrub(scrubbed) => node.handle_scrubbed(now, scrubbed, false, Some(free_bytes(io))),
             Job::Work(worked, News { applied, durable }, is_restore) => {
                 node.handle_worked(now, *worked);
-                durable.into_iter().for_each(|durable| *parts(io).store() = durable);
+                durable.into_iter().for_each(|durable| machine(io).store = durable);
                 applied.iter().for_each(|(index, response)| {
                     io.report(Fact::Applied { index: *index, content: response })
                 });

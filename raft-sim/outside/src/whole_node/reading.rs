@@ -6,7 +6,7 @@ use raft_core::{Index, Instant, Span};
 use raft_node::{Bound, Fed, Read, Unfed};
 use raft_sim_world::subject::{Io, Reply};
 
-use super::{WholeNode, parts};
+use super::{WholeNode, rig};
 use crate::keys::encode;
 use crate::readers::Page;
 
@@ -22,7 +22,7 @@ impl WholeNode<'_> {
     }
 
     pub(super) fn read_locally(&mut self, io: &mut Io<'_>, query: AnyQuery) -> Reply {
-        parts(io).count("reads within a bound: answered alone");
+        rig(io).count("reads within a bound: answered alone");
         let Ok(answer) = self.applier.query(query) else { io.exit() };
         Reply::Done(self.service.answer(answer))
     }
@@ -31,7 +31,7 @@ impl WholeNode<'_> {
         let fed = self.node.feed(Index(from)).map(|fed| match fed {
             Fed::Now(page) => page,
             Fed::Load(job) => {
-                parts(io).count("pages of a feed: from a disk");
+                rig(io).count("pages of a feed: from a disk");
                 job.run(&mut |file, offset, bytes| Directory::read(io.disk(), file, offset, bytes))
             }
         });

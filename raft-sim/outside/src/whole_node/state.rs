@@ -10,9 +10,11 @@ use raft_core::replica::StateMachine;
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyMachine, AnyQuery, AnyResponse};
 use raft_core::replica::store::{DiskMachine, Mark, OnDisk, StoreError, Stored};
 use raft_core::snapshot::{Sink, Source, SourceError};
-use raft_sim_world::subject::{Io, Parts, Store};
+use raft_sim_world::subject::{Io, Store};
 
-use super::{Detach, Detached, News, Service, parts};
+use super::{Detach, Detached, News, Service, rig};
+use crate::plan::Hardware;
+use crate::rig::machine;
 
 static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
 
@@ -29,7 +31,7 @@ pub(super) struct OfKeys;
 
 impl Service for OfKeys {
     fn open(&self, io: &mut Io<'_>, detach: Detach<'_>) -> Detached {
-        detach(State::of(parts(io)))
+        detach(State::of(io))
     }
 
     fn command(&self, bytes: Vec<u8>) -> AnyCommand {
@@ -57,12 +59,12 @@ impl Service for OfKeys {
 }
 
 impl State {
-    fn of(machine: &mut dyn Parts) -> AnyMachine {
-        let (zeros, is_on_disk) = machine.state();
+    fn of(io: &mut Io<'_>) -> AnyMachine {
+        let Hardware { state_bytes: zeros, is_on_disk, .. } = rig(io).plan.hardware;
         if !is_on_disk {
             return AnyMachine::new(State { zeros, ..State::default() });
         }
-        let (keys, stored): (Vec<u8>, Stored) = postcard::from_bytes(machine.store()).unwrap_or_default();
+        let (keys, stored): (Vec<u8>, Stored) = postcard::from_bytes(&machine(io).store).unwrap_or_default();
         let keys = Store::from_bytes(&keys).unwrap_or_default();
         AnyMachine::new(OnDisk(Durable(State { keys, zeros, stored, ..State::default() })))
     }

@@ -49,7 +49,8 @@ impl Env {
         if bytes == 0 || size == u64::MAX { 0 } else { (disk.used() + bytes).saturating_sub(size) }
     }
 
-    pub(crate) fn free_bytes(&self, node: usize) -> u64 {
+    /// The free space on the disk of a node.
+    pub fn free_bytes(&self, node: usize) -> u64 {
         self.disk_size(node).saturating_sub(self.machines[node].disk.used())
     }
 

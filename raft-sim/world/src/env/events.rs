@@ -113,6 +113,8 @@ pub(crate) enum Event {
     Links { node: u8, generation: u32 },
     /// Something that was aimed at a node, and is no fault of the schedule.
     Aimed { node: u8, what: u8 },
+    /// An event of the crate that drives this world.
+    Cue { number: u32 },
 }
 
 impl Event {
@@ -141,6 +143,7 @@ impl Event {
             | Event::Scrub { .. }
             | Event::Links { .. }
             | Event::Aimed { .. }
+            | Event::Cue { .. }
             | Event::Compact { .. } => None,
         }
     }
@@ -171,6 +174,7 @@ impl Event {
             Event::Scrub { node, .. } => (21, node.into()),
             Event::Links { node, .. } => (22, node.into()),
             Event::Aimed { node, .. } => (23, node.into()),
+            Event::Cue { number } => (24, number.into()),
         }
     }
 }

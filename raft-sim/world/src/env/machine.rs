@@ -9,30 +9,32 @@ use crate::trace::What;
 
 /// The machine of one node.
 #[derive(Clone, Debug)]
-pub(crate) struct Machine {
-    pub(crate) disk: VirtualDisk,
+#[doc(hidden)]
+pub struct Machine {
+    pub disk: VirtualDisk,
     /// The size of the disk.
     pub(crate) capacity: u64,
-    pub(crate) clock: Clock,
+    pub clock: Clock,
     /// For the disk's latency, and for the effects of a crash.
     pub(crate) disk_stream: Stream,
     /// For the times of crashes.
     pub(crate) crash_stream: Stream,
     /// Counts the processes that have ended. Events for an old generation are void.
-    pub(crate) generation: u32,
+    pub generation: u32,
     /// The starts of replicas since one last ran.
     pub(crate) false_starts: u32,
-    pub(crate) condition: Condition,
+    pub condition: Condition,
 }
 
 /// The present faults of a node's machine.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Condition {
-    pub(crate) paused_until: u64,
-    pub(crate) stalled_until: u64,
+#[doc(hidden)]
+pub struct Condition {
+    pub paused_until: u64,
+    pub stalled_until: u64,
     /// Until then, other files leave the node only `room` bytes.
-    pub(crate) full_until: u64,
-    pub(crate) room: u64,
+    pub full_until: u64,
+    pub room: u64,
     /// Only the reserve of the disk is left until then.
     pub(crate) low_until: u64,
     /// Reads fail until then, each with this probability in parts per million.
@@ -42,7 +44,7 @@ pub(crate) struct Condition {
     pub(crate) slow_factor: u32,
     /// The activities with a step that lags, as bits.
     pub(crate) lagging: u8,
-    pub(crate) sync_error: bool,
+    pub sync_error: bool,
     pub(crate) write_error: bool,
     /// The node stays down for ever.
     pub(crate) abandoned: bool,
@@ -50,7 +52,8 @@ pub(crate) struct Condition {
 
 /// How a process ends. It stays down for `down`, or for a time that is drawn.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Crash {
+#[doc(hidden)]
+pub enum Crash {
     /// Killed; the cache survives.
     Kill { down: Option<u64> },
     /// The machine loses power.
@@ -155,7 +158,8 @@ impl Env {
 
 /// A clock with its own rate and offset. Its reading only grows, unless the clock is set back.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Clock {
+#[doc(hidden)]
+pub struct Clock {
     offset: i64,
     /// How much faster than true time the clock runs, in parts per million, if no fault slows it down.
     ppm: i32,
@@ -167,7 +171,8 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    pub(crate) fn new(offset: u64, ppm: i32) -> Clock {
+    /// A clock that shows `offset` at first, and runs `ppm` parts per million faster than true time.
+    pub fn new(offset: u64, ppm: i32) -> Clock {
         Clock { offset: offset as i64, ppm, share: PPM as u32, jumped: 0 }
     }
 
@@ -177,14 +182,14 @@ impl Clock {
     }
 
     /// The reading at a true time.
-    pub(crate) fn at(self, now: u64) -> u64 {
+    pub fn at(self, now: u64) -> u64 {
         // In two parts, since a division of 128 bits is slow.
         let rate = self.rate() as u64;
         (now / PPM * rate + now % PPM * rate / PPM).saturating_add_signed(self.offset)
     }
 
     /// The first true time at which the reading is at least `shown`.
-    pub(crate) fn when(self, shown: u64) -> u64 {
+    pub fn when(self, shown: u64) -> u64 {
         let span = (i128::from(shown) - i128::from(self.offset)).max(0) as u128;
         let (scaled, rate) = (span * 1_000_000, self.rate());
         match u64::try_from(scaled) {
@@ -194,7 +199,7 @@ impl Clock {
     }
 
     /// The length of a span of true time, measured by this clock.
-    pub(crate) fn span(self, span: u64) -> u64 {
+    pub fn span(self, span: u64) -> u64 {
         (u128::from(span) * self.rate() / 1_000_000) as u64
     }
 

@@ -61,7 +61,8 @@ pub(crate) enum Arrival {
 
 /// All links.
 #[derive(Clone, Debug)]
-pub(crate) struct Network {
+#[doc(hidden)]
+pub struct Network {
     setup: NetworkSetup,
     nodes: usize,
     links: Vec<Link>,
@@ -369,7 +370,7 @@ impl Network {
         self.holds.push(Hold { from, messages, until });
     }
 
-    pub(crate) fn cut(&mut self, fault: u32, shape: Shape, cut: Vec<u16>, messages: u32) {
+    pub fn cut(&mut self, fault: u32, shape: Shape, cut: Vec<u16>, messages: u32) {
         self.cuts.push(Cut { fault, since: 0, shape, cut, messages });
     }
 
@@ -406,7 +407,7 @@ impl Network {
         })
     }
 
-    pub(crate) fn mend(&mut self, fault: u32) {
+    pub fn mend(&mut self, fault: u32) {
         self.cuts.retain(|cut| cut.fault != fault);
     }
 

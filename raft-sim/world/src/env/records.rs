@@ -10,7 +10,7 @@ use crate::trace::{Arrival, Loss, Record, What};
 
 impl Env {
     /// Records what happened to a node, or to no single one. `what` is called only if the run is recorded.
-    pub(crate) fn record(&mut self, node: Option<usize>, what: impl FnOnce() -> What) {
+    pub fn record(&mut self, node: Option<usize>, what: impl FnOnce() -> What) {
         if self.trace.is_on() {
             self.add_record(node, what());
         }
@@ -23,12 +23,7 @@ impl Env {
     }
 
     /// Records something that has no kind of its own.
-    pub(crate) fn trace(
-        &mut self,
-        node: Option<usize>,
-        about: &'static str,
-        detail: impl FnOnce() -> String,
-    ) {
+    pub fn trace(&mut self, node: Option<usize>, about: &'static str, detail: impl FnOnce() -> String) {
         self.record(node, || What::Note { about, detail: detail() });
     }
 
@@ -69,7 +64,7 @@ impl Env {
     }
 
     /// Records how the run failed.
-    pub(crate) fn record_failure(&mut self, failure: &Failure) {
+    pub fn record_failure(&mut self, failure: &Failure) {
         let Failure { kind, oracle, what } = failure;
         self.record(None, || What::Failed { failure: *kind, oracle: oracle.clone(), found: what.clone() });
     }

@@ -56,52 +56,6 @@ impl Rules {
     }
 }
 
-/// The rules of any Raft, for a world in another crate. Nodes are counted from 0.
-#[doc(hidden)]
-#[derive(Debug)]
-pub struct Judge(Rules, View);
-
-impl Judge {
-    #[must_use]
-    pub fn new(nodes: usize) -> Judge {
-        Judge(Rules::default(), View::new(nodes))
-    }
-
-    /// Returns whether the fact is news.
-    pub fn report(&mut self, node: usize, fact: &Fact<'_>) -> Result<bool, Breach> {
-        if self.1.knows(node, fact) {
-            return Ok(false);
-        }
-        self.0.check(node, fact, &self.1)?;
-        self.1.note(node, fact);
-        Ok(true)
-    }
-
-    /// The process of a node has ended.
-    pub fn forget(&mut self, node: usize) {
-        self.1.forget(node);
-    }
-
-    /// The node that says that it leads, in the highest term.
-    #[must_use]
-    pub fn leader(&self) -> Option<usize> {
-        self.1.leader()
-    }
-
-    /// The voters of a node as bits, unless they are joint.
-    #[must_use]
-    pub fn final_voters(&self, node: usize) -> Option<u16> {
-        self.1.nodes[node].members.filter(|members| members.outgoing == 0).map(|members| members.voters)
-    }
-
-    /// The term of a node, its applied index, and its voters of both halves as bits.
-    #[must_use]
-    pub fn standing(&self, node: usize) -> (u64, u64, Option<u16>) {
-        let own = &self.1.nodes[node];
-        (own.term, own.applied, own.members.map(|members| members.voters | members.outgoing))
-    }
-}
-
 /// `does` follows the name of the node.
 fn broken(rule: &str, node: usize, does: &str) -> Result<(), Breach> {
     Err(Breach::new(FailureKind::Invariant, rule, format!("n{} {does}", node + 1)).at(node))

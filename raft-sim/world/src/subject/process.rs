@@ -9,11 +9,12 @@ use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
 use raft_sim_oracles::sorted::Map;
 
 use super::closing::Closing;
-use super::machine::{End, Port, Surroundings};
+use super::driven::{Deed, Rig, Start};
+use super::machine::{End, Port};
 use super::old_datagrams::{Datagram, OldDatagrams};
 use super::operator::Operator;
 use super::store::encode;
-use super::{Capabilities, Io, Machine, Reply, Request, Role, Start, Subject};
+use super::{Capabilities, Io, Reply, Request, Role, Subject};
 use crate::clients::{self, Asker, Body, Clients, OutcomeOf, Servers};
 use crate::counts::Tally;
 use crate::disk_ops::interrupt;
@@ -49,6 +50,8 @@ pub(crate) struct Subjects<'a, 's> {
     pub(super) operator: Operator,
     pub(super) old: OldDatagrams,
     pub(super) closing: Option<Closing>,
+    /// Present if another crate [drives](super::driven) the world.
+    pub(super) rig: Option<Box<dyn Rig>>,
 }
 
 pub(super) struct Process<'s> {
@@ -75,6 +78,7 @@ impl<'a, 's> Subjects<'a, 's> {
         start: &'a Start<'s>,
         capabilities: &'a Capabilities,
         desk: Rc<Desk<Kv>>,
+        rig: Option<Box<dyn Rig>>,
     ) -> Self {
         Subjects {
             start,
@@ -89,7 +93,30 @@ impl<'a, 's> Subjects<'a, 's> {
             operator: Operator::default(),
             old: OldDatagrams::default(),
             closing: None,
+            rig,
         }
+    }
+
+    /// Starts the process of a node that has none.
+    pub(super) fn launch(
+        &mut self,
+        env: &mut Env,
+        clients: &mut Clients<'_>,
+        node: usize,
+    ) -> Result<(), Breach> {
+        env.counts.tally_many(Tally::Restarts, (env.machines[node].generation > 0).into());
+        env.record(Some(node), || What::Started { torn: 0, damaged: None });
+        self.processes[node] =
+            Some(Process { subject: None, port: Port::new(env, node), timer_at: None, overdue: 0 });
+        let (start, mut refusal) = (self.start, None);
+        self.run(env, clients, node, |subject, io| match start(io) {
+            Ok(started) => *subject = Some(started),
+            Err(_) if io.port.has_failed => io.exit(),
+            Err(error) => refusal = Some(format!("n{} can't start: {error}", node + 1)),
+        })?;
+        refusal.map_or(Ok(()), |what| {
+            Err(Breach::new(FailureKind::Invariant, "recovery-refused", what).at(node))
+        })
     }
 
     /// Hands a request to a process, if there is one.
@@ -112,7 +139,7 @@ impl<'a, 's> Subjects<'a, 's> {
     ) -> Result<(), Breach> {
         self.run(env, clients, node, |subject, io| {
             if let Some(subject) = subject {
-                call(&mut **subject, &mut Io::of(io));
+                call(&mut **subject, io);
             }
         })
     }
@@ -123,12 +150,12 @@ impl<'a, 's> Subjects<'a, 's> {
         env: &mut Env,
         clients: &mut Clients<'_>,
         node: usize,
-        code: impl FnOnce(&mut Option<Box<dyn Subject + 's>>, &mut Surroundings<'_>),
+        code: impl FnOnce(&mut Option<Box<dyn Subject + 's>>, &mut Io<'_>),
     ) -> Result<(), Breach> {
-        let Subjects { processes, rules, view, capabilities, .. } = self;
+        let Subjects { processes, rules, view, capabilities, rig, .. } = self;
         let Some(Process { subject, port, .. }) = &mut processes[node] else { return Ok(()) };
         let is_uncounted = matches!(env.present, Event::Tick { .. });
-        let mut io = Surroundings { env, node, port, rules, view, capabilities, is_uncounted, acts: 0 };
+        let mut io = Io { env, node, port, rules, view, capabilities, rig, is_uncounted, acts: 0 };
         let ended = catch_unwind(AssertUnwindSafe(|| code(subject, &mut io)));
         let replies = std::mem::take(&mut port.replies);
         let crash = match ended.map_err(|panic| panic.downcast::<End>().map(|end| *end)) {
@@ -145,6 +172,9 @@ impl<'a, 's> Subjects<'a, 's> {
         match crash {
             Some(crash) => self.end(env, node, crash),
             None => self.arm_timer(env, node),
+        }
+        if let (Some(rig), Some(_)) = (&mut self.rig, crash) {
+            rig.hear(env, node, Deed::Exit);
         }
         Ok(())
     }
@@ -289,22 +319,11 @@ impl<'c> Processes<'c> for Subjects<'_, '_> {
 
 impl<'c> Hosts<'c> for Subjects<'_, '_> {
     fn start(&mut self, env: &mut Env, clients: &mut Clients<'c>, node: usize) -> Result<(), Breach> {
-        if env.machines[node].condition.abandoned || self.processes[node].is_some() {
+        // A driver starts the processes itself.
+        if env.machines[node].condition.abandoned || self.processes[node].is_some() || self.rig.is_some() {
             return Ok(());
         }
-        env.counts.tally_many(Tally::Restarts, (env.machines[node].generation > 0).into());
-        env.record(Some(node), || What::Started { torn: 0, damaged: None });
-        self.processes[node] =
-            Some(Process { subject: None, port: Port::new(env, node), timer_at: None, overdue: 0 });
-        let (start, mut refusal) = (self.start, None);
-        self.run(env, clients, node, |subject, io| match start(&mut Io::of(io)) {
-            Ok(started) => *subject = Some(started),
-            Err(_) if io.port.has_failed => io.exit(),
-            Err(error) => refusal = Some(format!("n{} can't start: {error}", node + 1)),
-        })?;
-        refusal.map_or(Ok(()), |what| {
-            Err(Breach::new(FailureKind::Invariant, "recovery-refused", what).at(node))
-        })
+        self.launch(env, clients, node)
     }
 
     fn listens(&self, node: usize) -> bool {
@@ -371,7 +390,7 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
                     if let Some(subject) = subject
                         && let Some(result) = io.continue_job(job)
                     {
-                        subject.handle_disk(&mut Io::of(io), job.into(), result);
+                        subject.handle_disk(io, job.into(), result);
                     }
                 })
             }
