@@ -258,11 +258,8 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// If no rule has that name.
     #[must_use]
     pub fn without_rule(mut self, name: &str) -> Check<S, C> {
-        let is_built_in = rule_of(name).is_some();
-        #[cfg(feature = "groups")]
-        let is_built_in = is_built_in || raft_sim_groups::RULES.contains(&name);
         assert!(
-            is_built_in || self.rules.invariants.iter().any(|(own, _)| own == name),
+            rule_of(name).is_some() || self.rules.invariants.iter().any(|(own, _)| own == name),
             "no rule is named `{name}`: take the name from a failure or from docs/rules.md, and add an invariant before you turn it off"
         );
         self.rules.off.push(name.to_owned());

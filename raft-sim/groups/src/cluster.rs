@@ -5,6 +5,8 @@ mod jobs;
 mod leases;
 mod lifecycle;
 mod links;
+mod records;
+mod trouble;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -14,16 +16,18 @@ use raft_core::Instant;
 use raft_core::journal::DiskOp;
 use raft_core::replica::{Outcome, OutcomeOf, Replica, Ticket};
 use raft_groups::{Action, Groups, Job, JobKind, Recovery};
+use raft_sim_world::disk_ops::recorded;
 
 pub(crate) use self::disk::{Disk, Fuse, Mishap, Work};
-pub(crate) use self::links::Rate;
+use self::records::Watch;
+pub(crate) use self::trouble::Trouble;
 use crate::env::Env;
 use crate::hosted::{Hosted, State};
 use crate::judge::{Judge, Phase, SeatRecord, id_of};
-use crate::plan::{Plan, TIMEOUT};
+use crate::plan::{Plan, Rate, TIMEOUT, TRUE_RATE};
 use crate::service::{Ended, Service};
 
-/// One round of polls has no more actions, and one run no more events.
+/// One round of polls has no more actions. One run has no more events, apart from one for each 10 microseconds of its storm.
 const ACTIONS_MAX: u32 = 100_000;
 const EVENTS_MAX: u64 = 5_000_000;
 /// The bounds are checked after one event in so many, and the invariants, which take longer, after fewer.
@@ -46,6 +50,7 @@ pub(crate) struct Cluster<'a> {
     /// By time and number: the node, and what happens there.
     queue: BTreeMap<(u64, u64), (usize, Event)>,
     events: u64,
+    watch: Watch,
 }
 
 #[derive(Default)]
@@ -66,40 +71,29 @@ pub(crate) struct Machine {
 
 pub(crate) struct Process {
     pub(crate) groups: Groups<Hosted>,
-    /// Its clock is ahead by so much.
-    offset: u64,
+    clock: Clock,
     /// When it ticks and polls next.
     due: u64,
     /// By group.
     states: BTreeMap<usize, Weak<RefCell<dyn State>>>,
 }
 
-/// A fault of a machine that lasts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trouble {
-    Down,
-    Paused,
-    HungDisk,
-    SlowDisk,
-    /// The jobs of this kind find no thread, but for those of the log as a whole.
-    Starved(JobKind),
-    /// Its datagrams are lost, doubled and late.
-    BadLinks,
-    /// Its links carry only so much.
-    Narrow(Rate),
-    /// They are wide again, and what their queues have taken before is still as slow. No healing ends that early.
-    Backlog,
-    /// Nothing passes to or from the nodes with these bits.
-    Cut {
-        to: u8,
-        from: u8,
-    },
-    /// The state machine of this group does not return, panics, or has a wrong digest.
-    Stuck(usize),
-    Panics(usize),
-    Diverges(usize),
-    /// It does not return from writing a snapshot.
-    HungWriter(usize),
+/// It starts with an offset, and runs at a rate in parts per million of true time.
+#[derive(Clone, Copy)]
+struct Clock {
+    offset: u64,
+    rate: u64,
+}
+
+impl Clock {
+    fn at(self, now: u64) -> Instant {
+        Instant(self.offset + now * self.rate / TRUE_RATE)
+    }
+
+    /// The first true time at which it shows this reading.
+    fn when(self, reading: Instant) -> u64 {
+        reading.0.saturating_sub(self.offset).saturating_mul(TRUE_RATE).div_ceil(self.rate)
+    }
 }
 
 enum Event {
@@ -112,13 +106,22 @@ enum Event {
 }
 
 impl Machine {
+    fn perform(&mut self, env: &mut Env, node: usize, work: Work, op: &DiskOp) -> Result<(), Mishap> {
+        let limit =
+            |(it, _): &(Trouble, u64)| if let Trouble::FullDisk(bytes) = it { Some(*bytes) } else { None };
+        let capacity = self.troubles.iter().filter_map(limit).min();
+        let done = self.disk.perform(env, node, work, op, capacity);
+        env.record(env.running.0, node, || recorded(op, done.is_err()));
+        done
+    }
+
     pub(crate) fn has(&self, trouble: Trouble) -> bool {
         self.troubles.iter().any(|(it, _)| *it == trouble)
     }
 
     /// Whether it runs, and nothing but the troubles of other groups is wrong with it.
     pub(crate) fn is_fit_for(&self, group: usize) -> bool {
-        let is_of_another = |trouble| matches!(trouble, Trouble::Stuck(of) | Trouble::Panics(of) | Trouble::Diverges(of) | Trouble::HungWriter(of) if of != group);
+        let is_of_another = |trouble: Trouble| trouble.group().is_some_and(|of| of != group);
         self.process.is_some() && self.troubles.iter().all(|(trouble, _)| is_of_another(*trouble))
     }
 
@@ -139,24 +142,21 @@ impl Machine {
 
 impl<'a> Cluster<'a> {
     pub(crate) fn new(plan: &'a Plan, env: Env, service: &'a mut dyn Service) -> Cluster<'a> {
-        let (judge, machines) =
-            (Judge::new(plan.nodes), (0..plan.nodes).map(|_| Machine::default()).collect());
-        let (replies, is_resting, queue, events) = Default::default();
-        let (rate, busy_until) = (plan.rate, vec![0; plan.nodes * plan.nodes]);
         let mut cluster = Cluster {
             plan,
             env,
-            judge,
-            machines,
+            judge: Judge::new(plan.nodes()),
+            machines: (0..plan.nodes()).map(|_| Machine::default()).collect(),
             service,
-            replies,
-            is_resting,
-            rate,
-            busy_until,
-            queue,
-            events,
+            replies: Vec::new(),
+            is_resting: false,
+            rate: plan.rate,
+            busy_until: vec![0; plan.nodes() * plan.nodes()],
+            queue: BTreeMap::new(),
+            events: 0,
+            watch: Watch::default(),
         };
-        (0..plan.nodes).for_each(|node| cluster.schedule(node, TIMEOUT / 3, Event::Start));
+        (0..plan.nodes()).for_each(|node| cluster.schedule(node, TIMEOUT / 3, Event::Start));
         cluster
     }
 
@@ -173,6 +173,7 @@ impl<'a> Cluster<'a> {
 
     /// Handles the next event, unless there is none before this time.
     pub(crate) fn step(&mut self, before: u64) -> bool {
+        self.env.report.events += 1;
         let awake = self.machines.iter().enumerate().filter(|(_, machine)| machine.takes_calls());
         let tick = awake.filter_map(|(node, machine)| Some((machine.process.as_ref()?.due, node))).min();
         let tick = tick.filter(|(due, _)| *due < before);
@@ -193,6 +194,7 @@ impl<'a> Cluster<'a> {
     }
 
     fn handle(&mut self, node: usize, event: Event) {
+        self.env.running = (None, Some(node));
         let machine = &mut self.machines[node];
         let hindrance = match &event {
             Event::Start => Trouble::Down,
@@ -237,32 +239,17 @@ impl<'a> Cluster<'a> {
                 if let Some(Err(error)) =
                     self.call(node, |groups, now| groups.handle_datagram(now, id_of(from), &bytes))
                 {
-                    self.env.breach("intact-datagram", node, format_args!("refuses a datagram: {error}"));
+                    self.env.breach(
+                        "intact-datagram",
+                        None,
+                        node,
+                        format_args!("refuses a datagram: {error}"),
+                    );
                 }
             }
             Event::Disk => self.work_on_disk(node),
             Event::Run(job, since) => self.run_job(node, job, since),
             Event::Ran(job) => _ = self.call(node, |groups, now| groups.handle_job(now, job)),
-        }
-    }
-
-    /// Ends the troubles that are due by this time.
-    pub(crate) fn heal(&mut self, due: u64) {
-        for node in 0..self.machines.len() {
-            let is_due = |(trouble, until): &mut (Trouble, u64)| {
-                *until <= if *trouble == Trouble::Backlog { self.env.now } else { due }
-            };
-            let ended: Vec<_> = self.machines[node].troubles.extract_if(.., is_due).collect();
-            for (trouble, _) in ended {
-                if let Trouble::Narrow(_) = trouble {
-                    let until = self.drained_at(node);
-                    self.machines[node].troubles.push((Trouble::Backlog, until));
-                }
-                self.env.tell(format_args!("n{} is rid of {trouble:?}", node + 1));
-                std::mem::take(&mut self.machines[node].parked)
-                    .into_iter()
-                    .for_each(|event| self.schedule(node, 0, event));
-            }
         }
     }
 
@@ -274,9 +261,15 @@ impl<'a> Cluster<'a> {
     ) -> Option<T> {
         let (machine, now) = (&mut self.machines[node], self.env.now);
         let process = if machine.takes_calls() { machine.process.as_mut()? } else { return None };
-        let result = call(&mut process.groups, Instant(now + process.offset));
+        self.env.running = (None, Some(node));
+        let result = call(&mut process.groups, process.clock.at(now));
         process.due = process.due.min(now + self.env.dice.pick(&[0, 100, 500]));
-        process.groups.tap().iter().for_each(|tapped| self.judge.tapped(&mut self.env, node, tapped));
+        for tapped in process.groups.tap() {
+            if self.env.is_tracing() {
+                self.record_tapped(node, &tapped);
+            }
+            self.judge.tapped(&mut self.env, node, &tapped);
+        }
         Some(result)
     }
 
@@ -309,31 +302,29 @@ impl<'a> Cluster<'a> {
         self.events += 1;
         self.call(node, |groups, now| (groups.next_tick() <= now).then(|| groups.tick(now)));
         for actions in 0.. {
-            if actions == ACTIONS_MAX || self.events > EVENTS_MAX {
-                return self.env.breach("busy-loop", node, format_args!("has work without end"));
+            if actions == ACTIONS_MAX || self.events > EVENTS_MAX + self.plan.storm / 10 {
+                return self.env.breach("busy-loop", None, node, format_args!("has work without end"));
             }
             let Some(action) = self.call(node, |groups, _| groups.poll_action()).flatten() else { break };
             self.perform(node, action);
         }
         self.judge.polled(&mut self.env, node);
         let Some(mut process) = self.machines[node].process.take() else { return };
-        while let Some((to, bytes)) = process.groups.poll_transmit(Instant(self.env.now + process.offset)) {
+        while let Some((to, bytes)) = process.groups.poll_transmit(process.clock.at(self.env.now)) {
             self.send(node, to.0 as usize - 1, bytes);
         }
-        process.due = process.groups.next_tick().0.saturating_sub(process.offset).max(self.env.now + 1);
+        process.due = process.clock.when(process.groups.next_tick()).max(self.env.now + 1);
         if self.events.is_multiple_of(BOUNDS_EVERY) {
-            self.judge.check_node(&mut self.env, node, &process.groups, &self.plan.options);
+            self.judge.check_node(&mut self.env, node, &process.groups, &self.plan.settings);
         }
         if self.events.is_multiple_of(INVARIANTS_EVERY)
             && let Err(rule) = process.groups.check_invariants()
         {
-            self.env.breach("core", node, format_args!("breaks an invariant: {rule}"));
+            self.env.breach("core", None, node, format_args!("breaks an invariant: {rule}"));
         }
         if self.machines[node].process.insert(process).groups.has_failed() {
             self.crash(node, Mishap::Error);
-        } else if self.events.is_multiple_of(BOUNDS_EVERY)
-            && self.plan.options.replica.raft.lease_drift_ppm.is_some()
-        {
+        } else if self.events.is_multiple_of(BOUNDS_EVERY) && self.plan.settings.lease_drift_ppm.is_some() {
             (0..self.judge.groups.len()).for_each(|group| self.check_lease(node, group));
         }
     }
@@ -344,7 +335,8 @@ impl<'a> Cluster<'a> {
             Action::Job(job) => self.schedule(node, self.time_of(node, &job), Event::Run(job, self.env.now)),
             Action::Reply(id, ticket, outcome) => self.reply(node, self.judge.numbers[&id], ticket, outcome),
             Action::Event(id, event) => {
-                self.judge.event(&mut self.env, node, self.judge.numbers[&id], &event)
+                self.record_changes(node, self.judge.numbers[&id]);
+                self.judge.event(&mut self.env, node, self.judge.numbers[&id], &event);
             }
             _ => {}
         }
@@ -355,15 +347,11 @@ impl<'a> Cluster<'a> {
         let Some((id, phase)) =
             group.seats[node].as_mut().and_then(|seat| Some((seat.tickets.remove(&ticket)?, seat.phase)))
         else {
-            return env.breach(
-                "tickets",
-                node,
-                format_args!("ends {ticket:?} of g{number}, which is not open"),
-            );
+            return env.breach("tickets", number, node, format_args!("ends {ticket:?}, which is not open"));
         };
-        env.detail(|| format!("n{} g{number} ends request {id}: {outcome:?}", node + 1));
+
         if let (Outcome::Answer(_, basis), Phase::Running) = (&outcome, phase) {
-            group.ask(env, |oracles| oracles.read_answered(node, ticket, *basis));
+            group.ask(env, node, |oracles| oracles.read_answered(node, ticket, *basis));
         }
         group.oracles.read_ended(node, ticket);
         if let Outcome::Opened(session) = outcome {

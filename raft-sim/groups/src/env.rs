@@ -1,35 +1,20 @@
-//! The time, the chance and the record of a run.
+//! The time, the random numbers and the record of a run.
 
-use std::collections::BTreeMap;
 use std::fmt::Arguments;
-use std::ops::Range;
 
-use raft_sim_oracles::failure::{Failure, FailureKind};
+use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::dice::Dice;
+use raft_sim_world::trace::{Record, What};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// What a run has shown.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Report {
-    /// The first rule that was broken.
-    pub failure: Option<Failure>,
-    /// The microseconds of virtual time.
-    pub ended: u64,
-    /// How often each thing has happened.
-    pub counts: BTreeMap<&'static str, u64>,
-    /// A hash of all datagrams and writes, with their times.
-    pub fingerprint: u64,
-    /// One line an event, if that was asked for.
-    pub story: Vec<String>,
-}
+use crate::report::Report;
 
 pub(crate) struct Env {
     pub(crate) now: u64,
     pub(crate) dice: Dice,
     pub(crate) report: Report,
-    /// None if there is no story.
-    pub(crate) detailed: Option<Range<u64>>,
+    /// The group and the node whose code was called last. A panic is attributed to them.
+    pub(crate) running: (Option<usize>, Option<usize>),
 }
 
 impl Env {
@@ -37,21 +22,28 @@ impl Env {
         *self.report.counts.entry(what).or_default() += 1;
     }
 
-    /// Counts and tells what has happened at a node.
-    pub(crate) fn note(&mut self, node: usize, what: &'static str) {
-        self.count(what);
-        self.tell(format_args!("n{} {what}", node + 1));
+    /// Counts and records something that has no kind of record of its own.
+    pub(crate) fn note(&mut self, group: impl Into<Option<usize>>, node: usize, about: &'static str) {
+        self.count(about);
+        self.record(group, node, || What::Note { about, detail: String::new() });
     }
 
-    pub(crate) fn tell(&mut self, what: Arguments<'_>) {
-        if self.detailed.is_some() {
-            self.report.story.push(format!("{:>6}.{:03} ms  {what}", self.now / 1_000, self.now % 1_000));
-        }
+    /// The trace ends with the first failure, although the event that found it is still handled to its end.
+    pub(crate) fn is_tracing(&self) -> bool {
+        self.report.trace.is_on() && self.report.failure.is_none()
     }
 
-    pub(crate) fn detail(&mut self, what: impl FnOnce() -> String) {
-        if self.detailed.as_ref().is_some_and(|times| times.contains(&self.now)) {
-            self.tell(format_args!("    {:.300}", what()));
+    /// Records what has happened. Without a group, it concerns all groups.
+    pub(crate) fn record(
+        &mut self,
+        group: impl Into<Option<usize>>,
+        node: impl Into<Option<usize>>,
+        what: impl FnOnce() -> What,
+    ) {
+        if self.is_tracing() {
+            let (event, node) = (self.report.events, node.into().map(|node| node as u8 + 1));
+            self.report.trace.add(Record { event, time: self.now, node, what: what() }, 0);
+            self.report.owners.push(group.into());
         }
     }
 
@@ -59,12 +51,23 @@ impl Env {
         self.report.fingerprint = xxh3_64_with_seed(bytes, self.report.fingerprint ^ self.now);
     }
 
-    pub(crate) fn fail(&mut self, failure: Failure) {
-        self.report.failure.get_or_insert(failure);
+    pub(crate) fn fail(&mut self, group: Option<usize>, breach: Breach) {
+        if self.report.failure.is_none() {
+            (self.report.group, self.report.failure) = (group, Some(breach));
+        }
     }
 
-    /// A rule about a node as a whole is broken.
-    pub(crate) fn breach(&mut self, rule: &str, node: usize, what: Arguments<'_>) {
-        self.fail(Failure::new(FailureKind::Invariant, rule, format!("n{} {what}", node + 1)));
+    /// A node has broken a rule from which no group is ever exempt.
+    pub(crate) fn breach(
+        &mut self,
+        rule: &str,
+        group: impl Into<Option<usize>>,
+        node: usize,
+        what: Arguments<'_>,
+    ) {
+        self.fail(
+            group.into(),
+            Breach::new(FailureKind::Invariant, rule, format!("n{} {what}", node + 1)).at(node),
+        );
     }
 }

@@ -6,50 +6,14 @@ use raft_groups::JobKind;
 use raft_sim_world::disk::VirtualDisk;
 
 pub(crate) use self::damage::uncover;
-use crate::cluster::{Cluster, Fuse, Mishap, Rate, Trouble, Work};
+use crate::cluster::{Cluster, Fuse, Mishap, Trouble, Work};
 use crate::judge::DiskRecord;
-use crate::plan::TIMEOUT;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    Crash,
-    Fuse,
-    Blackout,
-    Machine,
-    Threads,
-    Links,
-    State,
-    RefusedRead,
-    DamageAtRest,
-    Damage,
-    Rollback,
-}
-
-/// Each kind is on in one run of so many. One that is here twice strikes more often.
-const KINDS: [(Kind, u64); 14] = [
-    (Kind::Crash, 2),
-    (Kind::Fuse, 1),
-    (Kind::Fuse, 2),
-    (Kind::Blackout, 6),
-    (Kind::Machine, 2),
-    (Kind::Threads, 2),
-    (Kind::Links, 2),
-    (Kind::Links, 2),
-    (Kind::State, 2),
-    (Kind::RefusedRead, 4),
-    (Kind::DamageAtRest, 2),
-    (Kind::DamageAtRest, 4),
-    (Kind::Damage, 3),
-    (Kind::Rollback, 5),
-];
+use crate::plan::{Kind, Rate, TIMEOUT};
 
 /// No run reaches this time. A healing through it ends the lasting fault of a node, and not those of groups.
 pub(crate) const NODE_FAULT_ENDS: u64 = u64::MAX - 1;
 
 pub(crate) struct Faults {
-    kinds: Vec<Kind>,
-    /// One round in so many has a fault.
-    pace: u64,
     /// Most damage is at this node, so that most groups keep a majority.
     frail: usize,
     /// What waits for a moment without a batch at its node: the judge must have read all that it changes.
@@ -60,15 +24,7 @@ pub(crate) struct Faults {
 
 impl Faults {
     pub(crate) fn new(cluster: &mut Cluster<'_>) -> Faults {
-        let dice = &mut cluster.env.dice;
-        let kinds = KINDS.into_iter().filter(|(_, runs)| dice.one_in(*runs)).map(|(kind, _)| kind).collect();
-        Faults {
-            kinds,
-            pace: dice.pick(&[4, 8, 16]),
-            frail: dice.place(cluster.plan.nodes),
-            waiting: None,
-            copy: None,
-        }
+        Faults { frail: cluster.env.dice.place(cluster.plan.nodes()), waiting: None, copy: None }
     }
 
     pub(crate) fn round(&mut self, cluster: &mut Cluster<'_>) {
@@ -80,16 +36,16 @@ impl Faults {
             Some((_, node)) => damage::strike(cluster, node),
             None => {}
         }
-        let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes);
-        if !dice.one_in(self.pace) {
+        let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes());
+        if cluster.plan.faults.is_empty() || !dice.one_in(cluster.plan.pace) {
             return;
         }
         let (node, until) = (dice.place(nodes), cluster.env.now + dice.octaves(6) * TIMEOUT / 6);
         let (frail, end) =
             (if dice.one_in(8) { node } else { self.frail }, dice.pick(&[Mishap::Kill, Mishap::PowerLoss]));
-        match dice.pick(&self.kinds) {
+        match dice.pick(&cluster.plan.faults) {
             Kind::Crash => cluster.crash(node, end),
-            Kind::Fuse => {
+            Kind::Interruption => {
                 let work =
                     dice.pick(&[Work::Batch, Work::Batch, Work::Collection, Work::Job, Work::Recovery]);
                 let mishap = dice.pick(&[end, Mishap::PowerLoss, Mishap::Error]);
@@ -99,7 +55,7 @@ impl Faults {
                 }
             }
             Kind::Blackout => (0..nodes).for_each(|node| cluster.crash(node, Mishap::PowerLoss)),
-            kind @ (Kind::Machine | Kind::Threads | Kind::Links | Kind::State) => {
+            kind @ (Kind::Machine | Kind::FullDisk | Kind::Threads | Kind::Links | Kind::State) => {
                 draw_trouble(cluster, kind, node, until)
             }
             Kind::RefusedRead => cluster.machines[node].disk.refuses_read = true,
@@ -118,7 +74,7 @@ impl Faults {
             return self.waiting = Some((Kind::Rollback, node));
         };
         cluster.crash(node, Mishap::Kill);
-        cluster.env.note(node, "fault: a disk is rolled back");
+        cluster.env.note(None, node, "fault: a disk is rolled back");
         let disk = &mut cluster.machines[node].disk;
         (disk.files, disk.number) = (files, number);
         cluster.judge.replaced(&mut cluster.env, node, Some(record));
@@ -136,18 +92,20 @@ pub(crate) fn heal(cluster: &mut Cluster<'_>) {
 
 /// Until the next healing, one node has a fault, and some groups are stuck on all nodes, in a command or in a snapshot.
 pub(crate) fn begin_lasting(cluster: &mut Cluster<'_>) {
-    let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes);
-    let (kind, node) =
-        (dice.pick(&[Kind::Machine, Kind::Threads, Kind::Links, Kind::State]), dice.place(nodes));
+    let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes());
+    let (kind, node) = (
+        dice.pick(&[Kind::Machine, Kind::FullDisk, Kind::Threads, Kind::Links, Kind::State]),
+        dice.place(nodes),
+    );
     draw_trouble(cluster, kind, node, NODE_FAULT_ENDS);
     let hung = cluster.env.dice.pick(&[12, 3]);
     for group in 0..cluster.judge.groups.len() {
         if cluster.env.dice.one_in(6) {
-            (0..nodes).for_each(|node| afflict(cluster, node, Trouble::Stuck(group), u64::MAX));
+            (0..nodes).for_each(|node| cluster.afflict(node, Trouble::Stuck(group), u64::MAX));
         } else if cluster.env.dice.one_in(hung) {
             let id = cluster.judge.groups[group].id;
             for node in 0..nodes {
-                afflict(cluster, node, Trouble::HungWriter(group), u64::MAX);
+                cluster.afflict(node, Trouble::HungWriter(group), u64::MAX);
                 cluster.call(node, |groups, now| _ = groups.take_snapshot(now, id));
             }
         }
@@ -160,6 +118,8 @@ fn draw_trouble(cluster: &mut Cluster<'_>, kind: Kind, node: usize, until: u64) 
         (if dice.one_in(2) { u8::MAX } else { dice.roll() as u8 }, dice.place(cluster.judge.groups.len()));
     let trouble = if kind == Kind::Machine {
         dice.pick(&[Trouble::Down, Trouble::Paused, Trouble::HungDisk, Trouble::SlowDisk])
+    } else if kind == Kind::FullDisk {
+        Trouble::FullDisk(cluster.machines[node].disk.used() + dice.pick(&[0, 1 << 10, 4 << 10, 16 << 10]))
     } else if kind == Kind::Threads {
         Trouble::Starved(dice.pick(&[JobKind::Read, JobKind::Files, JobKind::Apply]))
     } else if kind == Kind::Links {
@@ -179,13 +139,5 @@ fn draw_trouble(cluster: &mut Cluster<'_>, kind: Kind, node: usize, until: u64) 
             Trouble::Diverges(group),
         ])
     };
-    afflict(cluster, node, trouble, until);
-}
-
-pub(crate) fn afflict(cluster: &mut Cluster<'_>, node: usize, trouble: Trouble, until: u64) {
-    cluster.env.tell(format_args!("n{} has {trouble:?}", node + 1));
-    cluster.machines[node].troubles.push((trouble, until));
-    if trouble == Trouble::Down {
-        cluster.crash(node, Mishap::Kill);
-    }
+    cluster.afflict(node, trouble, until);
 }

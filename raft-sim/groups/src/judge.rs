@@ -11,8 +11,9 @@ use raft_core::message::{Envelope, Message, SnapshotChunk, VoteDecision};
 use raft_core::replica::{SessionId, StopReason, Ticket, Time};
 use raft_core::{Configuration, FeatureLevel, Incarnation, Index, Member, NodeId, Severity, Violation};
 use raft_groups::{Event, GroupId, Stop, Tapped};
-use raft_sim_oracles::failure::{Failure, FailureKind};
+use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::oracle::{self, Oracles};
+use raft_sim_world::trace::What;
 
 pub(crate) use self::disks::DiskRecord;
 use self::excuses::Unaware;
@@ -119,7 +120,7 @@ impl Judge {
             });
         }
         if self.disks[node].gone.contains(&member) {
-            env.breach("removed", node, format_args!("has {member} of g{number} again, which was removed"));
+            env.breach("removed", number, node, format_args!("has {member} again, which was removed"));
         }
         self.groups[number].seat(node, member).hit = self.disks[node].all_hit;
     }
@@ -135,15 +136,6 @@ impl Judge {
             Tapped::Sent(envelope) => self.groups[self.numbers[&envelope.cluster]].sent(env, node, envelope),
             Tapped::Delivered(envelope) => {
                 let group = &mut self.groups[self.numbers[&envelope.cluster]];
-                env.detail(|| {
-                    format!(
-                        "n{} g{} takes {} of {}",
-                        node + 1,
-                        group.number,
-                        envelope.message.name(),
-                        envelope.from.id
-                    )
-                });
                 group.oracles.shared_delivered(node, envelope);
                 if let Message::RecallAnswer(_) = envelope.message
                     && let Some((_, row)) = self.disks[node].medium.find(envelope.to)
@@ -161,7 +153,11 @@ impl Judge {
 
     pub(crate) fn event(&mut self, env: &mut Env, node: usize, number: usize, event: &Event) {
         let (group, disk) = (&mut self.groups[number], &mut self.disks[node]);
-        env.tell(format_args!("n{} g{number} {}", node + 1, Words(event)));
+        if env.is_tracing()
+            && let Some((about, detail)) = words(event)
+        {
+            env.record(number, node, || What::Note { about, detail });
+        }
         let Some(seat) = &mut group.seats[node] else { return };
         let is_hit = seat.hit.is_some() || seat.is_suspect;
         if let Event::Damaged(what) = event {
@@ -209,8 +205,11 @@ impl Judge {
 
     /// A node has no further action.
     pub(crate) fn polled(&mut self, env: &mut Env, node: usize) {
-        if self.seats_at(node).any(|seat| seat.phase != Phase::Running && !seat.tickets.is_empty()) {
-            env.breach("tickets", node, format_args!("has ended a replica, and not its requests"));
+        let has_orphans = |seat: &SeatRecord| seat.phase != Phase::Running && !seat.tickets.is_empty();
+        if let Some(group) =
+            self.groups.iter().position(|it| it.seats[node].as_ref().is_some_and(has_orphans))
+        {
+            env.breach("tickets", group, node, format_args!("has ended a replica, and not its requests"));
         }
     }
 }
@@ -303,8 +302,7 @@ impl GroupRecord {
     }
 
     fn sent(&mut self, env: &mut Env, node: usize, envelope: &Envelope) {
-        let Envelope { to, message, .. } = envelope;
-        env.detail(|| format!("n{} g{} to {}: {message:?}", node + 1, self.number, to.id));
+        let message = &envelope.message;
         let Some(seat) = self.seats[node].as_mut().filter(|seat| seat.member == envelope.from) else {
             return self.demand(env, false, "removed", node, || format!("sends as {}", envelope.from));
         };
@@ -319,26 +317,33 @@ impl GroupRecord {
         {
             env.breach(
                 "set-back",
+                self.number,
                 node,
-                format_args!("knows of a rollback, and g{} does not abstain", self.number),
+                format_args!("knows of a rollback, and does not abstain"),
             );
         }
         self.note_going_on(env, node, message);
         if let Message::SnapshotChunk(chunk) = message {
-            self.ask(env, |oracles| oracles.claims_commit(node, chunk.snapshot.last.index));
+            self.ask(env, node, |oracles| oracles.claims_commit(node, chunk.snapshot.last.index));
         }
-        self.ask(env, |oracles| oracles.sent(node, envelope));
+        self.ask(env, node, |oracles| oracles.sent(node, envelope));
     }
 
     /// A state machine has applied a command with this hash, or its state was replaced.
     pub(crate) fn stepped(&mut self, env: &mut Env, node: usize, index: Index, command: Option<u64>) {
+        if let Some(hash) = command {
+            env.record(self.number, node, || What::Applied {
+                index: index.0,
+                command: format!("{hash:016x}"),
+            });
+        }
         if let Some(first) = command.and_then(|hash| Some(*self.once.get_mut(&hash)?.get_or_insert(index))) {
             self.demand(env, first == index, "exactly-once", node, || {
                 format!("applies the command of {first} at {index}")
             });
         }
         match (command, &mut self.seats[node]) {
-            (Some(command), _) => self.ask(env, |oracles| oracles.applied(node, index, command)),
+            (Some(command), _) => self.ask(env, node, |oracles| oracles.applied(node, index, command)),
             (None, seat) => {
                 seat.iter_mut().for_each(|seat| seat.opened_at = index);
                 self.oracles.has_state(node, index);
@@ -361,12 +366,13 @@ impl GroupRecord {
     pub(crate) fn ask(
         &mut self,
         env: &mut Env,
+        node: impl Into<Option<usize>>,
         rule: impl FnOnce(&mut Oracles) -> Result<(), oracle::Failure>,
     ) {
         if !self.is_void
             && let Err(failure) = rule(&mut self.oracles)
         {
-            self.fail(env, failure.into());
+            self.fail(env, Breach { node: node.into(), ..failure.into() });
         }
     }
 
@@ -379,7 +385,10 @@ impl GroupRecord {
         what: impl FnOnce() -> String,
     ) {
         if !holds {
-            self.fail(env, Failure::new(FailureKind::Invariant, rule, format!("n{} {}", node + 1, what())));
+            self.fail(
+                env,
+                Breach::new(FailureKind::Invariant, rule, format!("n{} {}", node + 1, what())).at(node),
+            );
         }
     }
 }
@@ -392,20 +401,14 @@ pub(crate) fn id_of(node: usize) -> NodeId {
     NodeId(node as u64 + 1)
 }
 
-struct Words<'a>(&'a Event);
-
-impl std::fmt::Display for Words<'_> {
-    #[allow(clippy::wildcard_enum_match_arm, reason = "the others read well as they are")]
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.0 {
-            Event::Started(member) => write!(f, "starts as {member}"),
-            Event::RoleChanged(change) => {
-                write!(f, "is {:?} in {}", change.role, change.term)?;
-                change.leader.map_or(Ok(()), |leader| write!(f, ", led by {}", leader.id))
-            }
-            Event::Missing(member) => write!(f, "hears that {member} is missing"),
-            Event::Stopped(why) => write!(f, "stops: {why}"),
-            other => write!(f, "{other:?}"),
-        }
-    }
+/// An event as a note in the trace. Starts and roles have records of their own.
+#[allow(clippy::wildcard_enum_match_arm, reason = "the others read well as they are")]
+fn words(event: &Event) -> Option<(&'static str, String)> {
+    Some(match event {
+        Event::Started(_) | Event::RoleChanged(_) => return None,
+        Event::Missing(member) => ("replica missing", member.id.to_string()),
+        Event::Damaged(what) => ("damage found", what.clone()),
+        Event::Stopped(why) => ("replica stopped", why.to_string()),
+        other => ("replica reports", format!("{other:?}")),
+    })
 }

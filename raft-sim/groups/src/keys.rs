@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use raft_check::kv::{Answer, KvHistory, KvModel, Operation};
@@ -12,10 +12,12 @@ use raft_core::replica::store::{DiskMachine, Mark, OnDisk, StoreError, Stored};
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::{Index, Member};
 use raft_sim_oracles::failure::{Failure, FailureKind};
+use raft_sim_world::choices::Draw;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::hosted::Hosted;
+use crate::plan::Plan;
 use crate::service::{Ended, Request, Service, Wish};
 
 /// Snapshots have up to so many bytes, and so several sectors and chunks.
@@ -25,15 +27,19 @@ const BALLAST_BYTES_MAX: u64 = 3_000;
 pub(crate) struct Keys {
     seed: u64,
     histories: BTreeMap<usize, KvHistory>,
-    open: BTreeMap<u64, OperationId>,
+    clients: u32,
+    /// By request: its operation, its client, and whether it writes.
+    open: BTreeMap<u64, (OperationId, u32, Wish)>,
+    /// The groups and clients of the open requests.
+    busy: BTreeSet<(usize, u32)>,
     stores: BTreeMap<Member, Rc<RefCell<(Register, Stored)>>>,
     /// By group and last command.
     chains: BTreeMap<(usize, Index), u64>,
 }
 
 impl Keys {
-    pub(crate) fn new(seed: u64) -> Keys {
-        Keys { seed, ..Keys::default() }
+    pub(crate) fn new(plan: &Plan) -> Keys {
+        Keys { seed: plan.seed, clients: plan.clients, ..Keys::default() }
     }
 }
 
@@ -51,7 +57,8 @@ impl Service for Keys {
         self.stores.remove(&member);
     }
 
-    fn ask(&mut self, _: u64, group: usize, id: u64, wish: Wish) -> Option<Request> {
+    fn ask(&mut self, _: &mut Draw<'_>, group: usize, id: u64, wish: Wish) -> Option<Request> {
+        let client = (0..self.clients).find(|client| self.busy.insert((group, *client)))?;
         let (operation, request) = match wish {
             Wish::Write => {
                 (Operation::put("x", id.to_string()), Request::Command(postcard::to_allocvec(&id).ok()?))
@@ -59,15 +66,28 @@ impl Service for Keys {
             Wish::Read => (Operation::get("x"), Request::Query(Rc::new(()))),
         };
         let invoked = self.histories.entry(group).or_default().invoke_next(ProcessId(id), operation);
-        self.open.insert(id, invoked.expect("each request has a process"));
+        self.open.insert(id, (invoked.expect("each request has a process"), client, wish));
         Some(request)
     }
 
+    fn words(&self, _: usize, id: u64, how: Option<&Ended>) -> (u32, String) {
+        let (_, client, wish) = self.open[&id];
+        let answer =
+            if let Some(Ended::Answer(answer)) = how { answer.downcast_ref::<Option<u64>>() } else { None };
+        let answer = answer.map(|value| format!(" -> {value:?}")).unwrap_or_default();
+        (client, if wish == Wish::Write { format!("put {id}") } else { format!("get{answer}") })
+    }
+
+    fn history(&self, group: usize) -> Option<String> {
+        self.histories.get(&group).map(|history| raft_check::export(history, &KvModel::new()))
+    }
+
     fn end(&mut self, _: u64, group: usize, id: u64, how: Ended) {
-        let (history, operation) = (
+        let (history, (operation, client, _)) = (
             self.histories.entry(group).or_default(),
             self.open.remove(&id).expect("each request ends once"),
         );
+        self.busy.remove(&(group, client));
         let noted = match how {
             Ended::Response(_) => history.ok_next(operation, Answer::done()),
             Ended::Answer(answer) => {

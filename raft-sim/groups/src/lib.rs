@@ -1,7 +1,7 @@
 //! A deterministic world for nodes of many groups. `docs/groups-testing.md` has its faults and its rules.
 //!
 //! ```text
-//! script.rs    the stages of a run, and its loop
+//! plan.rs -> script.rs -> report.rs          what a seed means; the stages of a run; its result and its trace
 //!    |- load.rs, operator.rs, faults.rs     act on the cluster
 //!    `- cluster.rs                          a host for each `Groups`, with disks and links; tells the judge what happens
 //!          |- hosted.rs, service.rs         any state machine, and its clients
@@ -14,51 +14,19 @@ mod faults;
 mod hosted;
 mod judge;
 mod keys;
+mod known;
 mod load;
 mod medium;
 mod operator;
 mod plan;
 mod progress;
+mod report;
 mod script;
 mod service;
 
-pub use env::Report;
 pub use hosted::Hosted;
-pub use plan::{Plan, Wishes};
-pub use script::run;
+pub use known::KNOWN_DEFECTS;
+pub use plan::Plan;
+pub use report::Report;
+pub use script::run_recorded;
 pub use service::{Ended, Request, Service, Wish};
-
-/// Runs a seed with the built-in store of keys. The story has all messages and disk operations of the `detailed` microseconds.
-#[must_use]
-pub fn run_seed(seed: u64, detailed: Option<std::ops::Range<u64>>) -> Report {
-    run(&Plan::built_in(seed), &mut keys::Keys::new(seed), detailed)
-}
-
-/// The names of the rules that this world adds to the oracles.
-pub const RULES: &[&str] = &[
-    "availability",
-    "busy-loop",
-    "catching-up",
-    "copies",
-    "core",
-    "disk-operation",
-    "drain",
-    "exactly-once",
-    "intact-datagram",
-    "log-length",
-    "memory",
-    "moves",
-    "needless-waking",
-    "only-the-hit",
-    "quiet",
-    "recovery-refused",
-    "removed",
-    "repair",
-    "set-back",
-    "spread",
-    "stopped",
-    "store-calls",
-    "succession",
-    "tickets",
-    "violation",
-];

@@ -4,7 +4,9 @@ mod sessions;
 
 use std::collections::BTreeMap;
 
-use raft_sim_oracles::failure::{Failure, FailureKind};
+use raft_sim_oracles::failure::{Breach, FailureKind};
+use raft_sim_world::choices::{Choices, Draw};
+use raft_sim_world::trace::{OperationEnd, What};
 
 use self::sessions::{OPENING, Sessions};
 use crate::cluster::Cluster;
@@ -19,11 +21,24 @@ const AVAILABILITY_TIMEOUTS: u64 = 20;
 pub(crate) struct Load {
     /// By group.
     demands: Vec<Option<Demand>>,
-    /// By request: its group, its kind, and its time.
-    open: BTreeMap<u64, (usize, Wish, u64)>,
+    /// By the number of the request.
+    open: BTreeMap<u64, Open>,
     requests: u64,
+    /// By group: how many operations its clients have begun.
+    operations: BTreeMap<usize, u64>,
+    /// The clients send their closing operations, which are not among the listed requests of a plan.
+    pub(crate) is_closing: bool,
     sessions: Sessions,
     pub(crate) is_flood_due: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Open {
+    group: usize,
+    wish: Wish,
+    asked: u64,
+    /// Its place in the history of its group.
+    operation: u64,
 }
 
 /// An operation that is tried at the healthy members until it is done.
@@ -51,7 +66,7 @@ impl Load {
                 continue;
             }
             let (any, is_at_leader, count) =
-                (dice.place(cluster.plan.nodes), dice.one_in(2), 1 + dice.below(most));
+                (dice.place(cluster.plan.nodes()), dice.one_in(2), 1 + dice.below(most));
             let node = cluster.leader(group).filter(|_| is_at_leader).unwrap_or(any);
             self.demand(cluster, group, Wish::Write);
             for _ in 0..count {
@@ -95,7 +110,7 @@ impl Load {
                     demand.wish
                 );
                 cluster.judge.groups[group]
-                    .fail(&mut cluster.env, Failure::new(FailureKind::Liveness, "availability", what));
+                    .fail(&mut cluster.env, Breach::new(FailureKind::Liveness, "availability", what));
             } else if demand.again <= now {
                 let members = cluster.judge.groups[group].members().into_iter().map(node_of);
                 let fit: Vec<usize> =
@@ -120,10 +135,32 @@ impl Load {
         wish: Wish,
         padding: u64,
     ) -> bool {
+        let (id, now, operation) =
+            (cluster.judge.groups[group].id, cluster.env.now, *self.operations.entry(group).or_default());
+        let route = match cluster.plan.requests.as_ref().filter(|_| !self.is_closing) {
+            Some(listed) => listed.get(operation as usize).copied().zip(cluster.leader(group)),
+            None => Some((cluster.env.dice.split().0, node)),
+        };
+        let Some((seed, node)) = route else { return false };
         self.requests += 1;
-        let (number, id, now) = (self.requests, cluster.judge.groups[group].id, cluster.env.now);
-        let Some(mut request) = cluster.service.ask(now, group, number, wish) else { return false };
-        cluster.env.detail(|| format!("n{} g{group} gets request {number}: {wish:?}", node + 1));
+        let (number, mut choices) = (self.requests, Choices::seeded(seed));
+        let stream = choices.stream("clients", 0, 0);
+        cluster.env.running = (Some(group), None);
+        let draw = &mut Draw::new(&mut choices, stream).at(now);
+        let Some(mut request) = cluster.service.ask(draw, group, number, wish) else { return false };
+        self.operations.insert(group, operation + 1);
+        self.open.insert(number, Open { group, wish, asked: now, operation });
+        cluster.env.report.requests.extend((!self.is_closing).then_some((number, (group, seed))));
+        if cluster.env.is_tracing() {
+            let (client, asks) = cluster.service.words(group, number, None);
+            cluster.env.record(group, None, || What::Called {
+                client,
+                operation,
+                key: None,
+                asks: asks.clone(),
+            });
+            cluster.env.record(group, node, || What::Requested { client, asks });
+        }
         let is_query = matches!(request, Request::Query(_));
         let mut in_session = None;
         if let Request::Command(bytes) = &mut request {
@@ -138,10 +175,10 @@ impl Load {
         });
         let (Some(Ok(ticket)), record) = (ticket, &mut cluster.judge.groups[group]) else {
             self.sessions.end(cluster, group, number, Ended::Refused);
-            cluster.service.end(now, group, number, Ended::Refused);
+            self.end(cluster, number, Ended::Refused);
             return true;
         };
-        self.open.insert(number, (group, wish, now));
+
         record.ticket_given(&mut cluster.env, node, ticket, number);
         if is_query {
             record.oracles.read_asked(node, ticket);
@@ -153,23 +190,34 @@ impl Load {
         for (number, how) in
             std::mem::take(&mut cluster.replies).into_iter().filter(|(number, _)| *number != OPENING)
         {
-            let (group, wish, asked) = self.open[&number];
-            let Some(how) = self.sessions.end(cluster, group, number, how) else { continue };
-            self.open.remove(&number);
-            cluster.env.count(match how {
-                Ended::Response(_) | Ended::Answer(_) => "requests: done",
-                Ended::Refused => "requests: refused",
-                Ended::Unknown => "requests: unknown",
-            });
-            let meets = |demand: &mut Demand| {
-                demand.wish == wish
-                    && demand.began <= asked
-                    && matches!(how, Ended::Response(_) | Ended::Answer(_))
-            };
-            if self.demands.get_mut(group).and_then(|demand| demand.take_if(meets)).is_some() {
-                cluster.env.count("judged: a demand is met");
+            if let Some(how) = self.sessions.end(cluster, self.open[&number].group, number, how) {
+                self.end(cluster, number, how);
             }
-            cluster.service.end(cluster.env.now, group, number, how);
         }
+    }
+
+    fn end(&mut self, cluster: &mut Cluster<'_>, number: u64, how: Ended) {
+        let Open { group, wish, asked, operation } =
+            self.open.remove(&number).expect("each request ends once");
+        let (outcome, count) = match how {
+            Ended::Response(_) | Ended::Answer(_) => (OperationEnd::Ok, "requests: done"),
+            Ended::Refused => (OperationEnd::Failed, "requests: refused"),
+            Ended::Unknown => (OperationEnd::Unknown, "requests: unknown"),
+        };
+        cluster.env.count(count);
+        if outcome == OperationEnd::Failed {
+            cluster.env.report.requests.remove(&number);
+        }
+        let meets =
+            |demand: &mut Demand| demand.wish == wish && demand.began <= asked && outcome == OperationEnd::Ok;
+        if self.demands.get_mut(group).and_then(|demand| demand.take_if(meets)).is_some() {
+            cluster.env.count("judged: a demand is met");
+        }
+        cluster.env.running = (Some(group), None);
+        if cluster.env.is_tracing() {
+            let (client, answer) = cluster.service.words(group, number, Some(&how));
+            cluster.env.record(group, None, || What::Ended { client, operation, outcome, answer });
+        }
+        cluster.service.end(cluster.env.now, group, number, how);
     }
 }

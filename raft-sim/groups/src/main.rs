@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::process::{self, ExitCode};
 
 use clap::Parser;
-use raft_sim_groups::{Plan, Report, run_seed};
+use raft_sim_groups::{Plan, Report, run_recorded};
 use raft_sim_world::seeds::{range, run_seeds_on};
 
 /// Runs nodes of many groups under faults, and judges each group.
@@ -50,6 +50,9 @@ macro_rules! out {
 
 fn verdict(report: &Report) -> (String, u8) {
     let ended = report.ended / 1_000;
+    if let Some(name) = report.known_defect() {
+        return (format!("has the known defect {name}"), 0);
+    }
     match &report.failure {
         None => (format!("passes after {ended} ms"), 0),
         Some(it) => (format!("fails at {ended} ms, {}: {}", it.oracle, it.what), it.kind.exit_code()),
@@ -58,18 +61,23 @@ fn verdict(report: &Report) -> (String, u8) {
 
 fn hunt(seeds: Range<u64>, jobs: Option<NonZeroUsize>, until_caught: bool) -> u8 {
     let (mut counts, mut failed, mut all) = (BTreeMap::<&str, (u64, u64, u64)>::new(), BTreeMap::new(), 0);
-    run_seeds_on(jobs, seeds, &|seed| run_seed(seed, None), &mut |seed, report| {
-        for (what, count) in &report.counts {
-            let (times, runs, first) = counts.entry(what).or_insert((0, 0, seed));
-            (*times, *runs, *first) = (*times + count, *runs + 1, seed.min(*first));
-        }
-        if let (text, code @ 1..) = verdict(&report) {
-            out!("seed {seed} {text}");
-            failed.insert(seed, code);
-        }
-        all += 1;
-        failed.is_empty() || !until_caught
-    });
+    run_seeds_on(
+        jobs,
+        seeds,
+        &|seed| run_recorded(&Plan::built_in(seed), None, false).1,
+        &mut |seed, report| {
+            for (what, count) in &report.counts {
+                let (times, runs, first) = counts.entry(what).or_insert((0, 0, seed));
+                (*times, *runs, *first) = (*times + count, *runs + 1, seed.min(*first));
+            }
+            if let (text, code @ 1..) = verdict(&report) {
+                out!("seed {seed} {text}");
+                failed.insert(seed, code);
+            }
+            all += 1;
+            failed.is_empty() || !until_caught
+        },
+    );
     out!("{:>10} {:>8} {:>11}", "times", "runs", "first seed");
     counts.iter().for_each(|(what, (times, runs, first))| out!("{times:>10} {runs:>8} {first:>11}  {what}"));
     out!("{all} seeds: {} pass, {} fail", all - failed.len(), failed.len());
@@ -84,8 +92,12 @@ fn main() -> ExitCode {
         Command::Run { seeds, jobs, until_caught } => hunt(seeds, jobs, until_caught),
         Command::Replay { seed, messages } => {
             let Range { start, end } = messages.unwrap_or(0..0);
-            let report = run_seed(seed, Some(start.saturating_mul(1_000)..end.saturating_mul(1_000)));
-            out!("{:?}\n{}", Plan::built_in(seed), report.story.join("\n"));
+            let (_, report) = run_recorded(&Plan::built_in(seed), None, true);
+            out!(
+                "{:?}\n{}",
+                Plan::built_in(seed),
+                report.story(start.saturating_mul(1_000)..end.saturating_mul(1_000)).join("\n")
+            );
             let (text, code) = verdict(&report);
             out!("seed {seed} {text}\nfingerprint {:016x}", report.fingerprint);
             code

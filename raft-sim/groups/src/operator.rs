@@ -25,11 +25,11 @@ impl Operator {
     pub(crate) fn meddle(&mut self, cluster: &mut Cluster<'_>) {
         for _ in self.wanted.iter().filter(|nodes| !nodes.is_empty()).count()..cluster.plan.groups {
             let dice = &mut cluster.env.dice;
-            let (node, size) = (dice.place(cluster.plan.nodes), dice.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 3, 5]));
+            let (node, size) = (dice.place(cluster.plan.nodes()), dice.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 3, 5]));
             self.found(cluster, node, size);
         }
-        let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes);
-        if self.wanted.is_empty() || !dice.one_in(5) {
+        let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes());
+        if !cluster.plan.has_operator || self.wanted.is_empty() || !dice.one_in(5) {
             return;
         }
         let (group, node, other, choice) =
@@ -68,17 +68,17 @@ impl Operator {
             ),
         };
         if is_done {
-            note(cluster, group, node, what);
+            cluster.env.note(group, node, what);
         }
     }
 
     /// Founds a group that is to have so many replicas.
     pub(crate) fn found(&mut self, cluster: &mut Cluster<'_>, node: usize, size: usize) {
-        let (nodes, group) = (cluster.plan.nodes, self.wanted.len());
+        let (nodes, group) = (cluster.plan.nodes(), self.wanted.len());
         if let Some(Ok(id)) = cluster.call(node, |groups, now| groups.found(now, group as u64)) {
             self.wanted.push((node..node + size).map(|node| node % nodes).collect());
             created(cluster, node, id);
-            note(cluster, group, node, "operator: founds a group");
+            cluster.env.note(group, node, "operator: founds a group");
         }
     }
 
@@ -106,7 +106,7 @@ impl Operator {
         let is_done =
             cluster.judge.groups[group].has_majority(&|other| other != node) && remove(cluster, group, node);
         if is_done {
-            note(cluster, group, node, "judged: a replacement beside lasting faults");
+            cluster.env.note(group, node, "judged: a replacement beside lasting faults");
         }
         is_done
     }
@@ -117,7 +117,7 @@ impl Operator {
             if record.is_void || record.seats.iter().all(Option::is_none) {
                 self.wanted[group].clear();
             }
-            (0..cluster.plan.nodes).for_each(|node| self.mend(cluster, group, node));
+            (0..cluster.plan.nodes()).for_each(|node| self.mend(cluster, group, node));
             if !self.is_placed(cluster, group) {
                 self.place(cluster, group);
             }
@@ -145,8 +145,7 @@ impl Operator {
                 .flat_map(|it| it.voters.iter())
                 .find(|it| record.seat_of(*it).is_some_and(|seat| seat.is_wrong));
             if let Some(wrong) = wrong.map(node_of) {
-                note(
-                    cluster,
+                cluster.env.note(
                     group,
                     wrong,
                     "exempt: an only voter with a wrong state, which the operator restarts",
@@ -162,7 +161,7 @@ impl Operator {
         let (id, members, has_majority) = (record.id, record.members(), record.has_majority(&|_| true));
         let instead_of = members.iter().map(|member| node_of(*member)).find(|node| !wanted.contains(node));
         let mut target = Target::default();
-        for node in 0..cluster.plan.nodes {
+        for node in 0..cluster.plan.nodes() {
             let record = &cluster.judge.groups[group];
             let start =
                 (cluster.machines[node].starts, record.seats[node].as_ref().map_or(0, |seat| seat.entered));
@@ -170,7 +169,7 @@ impl Operator {
                 (None, true) if has_majority => {
                     if cluster.call(node, |groups, now| groups.join(now, id, group as u64)) == Some(Ok(())) {
                         created(cluster, node, id);
-                        note(cluster, group, node, "operator: joins a group");
+                        cluster.env.note(group, node, "operator: joins a group");
                     }
                 }
                 (Some(member), true)
@@ -183,7 +182,7 @@ impl Operator {
                         == Some(Ok(()))
                     {
                         self.asked.insert(member, start);
-                        note(cluster, group, node, "operator: lets a replica enter");
+                        cluster.env.note(group, node, "operator: lets a replica enter");
                     }
                 }
                 (Some(member), false) if wanted.is_empty() || !members.contains(&member) => {
@@ -197,14 +196,9 @@ impl Operator {
             .filter(|_| !target.voters.iter().eq(members) && target.voters.len() == wanted.len())
             && let Some(Ok(_)) = cluster.call(leader, |groups, now| groups.change_membership(now, id, target))
         {
-            note(cluster, group, leader, "operator: changes the members");
+            cluster.env.note(group, leader, "operator: changes the members");
         }
     }
-}
-
-fn note(cluster: &mut Cluster<'_>, group: usize, node: usize, what: &'static str) {
-    cluster.env.count(what);
-    cluster.env.tell(format_args!("n{} g{group} {what}", node + 1));
 }
 
 fn created(cluster: &mut Cluster<'_>, node: usize, id: GroupId) {
@@ -216,7 +210,7 @@ fn restart(cluster: &mut Cluster<'_>, group: usize, node: usize) {
     let id = cluster.judge.groups[group].id;
     if cluster.call(node, |groups, now| groups.restart(now, id)) == Some(Ok(())) {
         cluster.judge.groups[group].seats[node].iter_mut().for_each(|seat| seat.phase = Phase::Waiting);
-        note(cluster, group, node, "operator: restarts a replica");
+        cluster.env.note(group, node, "operator: restarts a replica");
     }
 }
 
@@ -229,7 +223,7 @@ fn remove(cluster: &mut Cluster<'_>, group: usize, node: usize) -> bool {
             == Some(Ok(()));
     if is_done {
         cluster.judge.groups[group].seats[node].iter_mut().for_each(|seat| seat.phase = Phase::Removing);
-        note(cluster, group, node, "operator: removes a replica");
+        cluster.env.note(group, node, "operator: removes a replica");
     }
     is_done
 }

@@ -1,105 +1,194 @@
-//! What a seed means: the size of the world, and the options of its nodes.
+//! Everything that a run starts from, and how a seed draws it.
 
-use raft_core::Span;
-use raft_groups::Options;
+mod file;
+mod settings;
+mod smaller;
+
 use raft_sim_world::dice::Dice;
+use raft_sim_world::swarm::{Mode, Wishes};
+use serde::{Deserialize, Serialize};
 
-use crate::cluster::Rate;
+pub(crate) use self::settings::Settings;
 
 /// The election timeout, in microseconds. All bounds of time are multiples of it.
 pub(crate) const TIMEOUT: u64 = 300_000;
 /// The longest padding of a command.
 pub(crate) const PADDING_BYTES_MAX: u64 = 900;
+/// The clients of each group, unless the user gives a number; and those of the built-in service, which should never all be busy.
+const CLIENTS: u32 = 48;
+const CLIENTS_MAX: u32 = 1_000;
+/// A storm of the usual length counts as this many events, which is the average of a `Check` with one group.
+const USUAL_EVENTS: u64 = 27_000;
+/// A shorter storm would end before the first groups have leaders.
+const STORM_MIN: u64 = 2 * TIMEOUT;
+/// A clock that keeps true time has this rate, in parts per million.
+pub(crate) const TRUE_RATE: u64 = 1_000_000;
 
-/// What a seed does not decide.
-#[derive(Clone, Debug, Default)]
-pub struct Wishes {
-    /// The number of nodes.
-    pub nodes: Option<u8>,
-    /// The length of the longest command.
-    pub command_bytes: u64,
-    /// The length of a state at the end of a run.
-    pub state_bytes: u64,
-}
-
-/// All that a run starts from.
-#[derive(Clone, Debug)]
+/// Everything that a run starts from. Times are in microseconds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Plan {
-    pub(crate) nodes: usize,
+    version: u64,
+    /// It decides all that the other fields leave open, such as when and where a fault strikes.
+    pub(crate) seed: u64,
     pub(crate) groups: usize,
-    pub(crate) options: Options,
+    /// The clients of each group.
+    pub(crate) clients: u32,
+    /// One for each node: the rate of its clock, in parts per million of true time.
+    pub(crate) clock_rates: Vec<u64>,
+    /// The length of the first stage, in which faults strike at random.
+    pub(crate) storm: u64,
+    /// The kinds of fault in the storm. A kind that is listed twice strikes twice as often.
+    pub(crate) faults: Vec<Kind>,
+    /// One round in this many has a fault.
+    pub(crate) pace: u64,
+    /// The stages after the storm. They run in the order of [`Stage`].
+    pub(crate) stages: Vec<Stage>,
+    /// Whether the operator moves, restarts and deletes groups. Otherwise it only creates and repairs them.
+    pub(crate) has_operator: bool,
+    pub(crate) has_sessions: bool,
+    /// In a shrunk plan: the seeds of the only requests of each group, which are sent to its leader in this order.
+    pub(crate) requests: Option<Vec<u64>>,
     /// The longest times of a healthy datagram and of a healthy sync.
     pub(crate) delay: u64,
     pub(crate) sync: u64,
     /// Of all healthy links. It is enough for the heartbeats of all groups, and not for a flood.
     pub(crate) rate: Option<Rate>,
-    /// So many further groups overload the links at the end.
-    pub(crate) crowd: usize,
-    pub(crate) has_sessions: bool,
-    /// For how long faults strike.
-    pub(crate) storm: u64,
-    pub(crate) dice: Dice,
+    pub(crate) settings: Settings,
+}
+
+/// What one direction of a link carries. A datagram that finds more than `queue_bytes` ahead of it is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Rate {
+    pub(crate) bytes_per_second: u64,
+    pub(crate) queue_bytes: u64,
+}
+
+/// A kind of fault. `docs/groups-testing.md` describes each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Kind {
+    Crash,
+    Interruption,
+    Blackout,
+    Machine,
+    FullDisk,
+    Threads,
+    Links,
+    State,
+    RefusedRead,
+    DamageAtRest,
+    Damage,
+    Rollback,
+}
+
+/// Each kind is on in one run of this many.
+const KINDS: [(Kind, u64); 15] = [
+    (Kind::Crash, 2),
+    (Kind::Interruption, 1),
+    (Kind::Interruption, 2),
+    (Kind::Blackout, 6),
+    (Kind::Machine, 2),
+    (Kind::FullDisk, 3),
+    (Kind::Threads, 2),
+    (Kind::Links, 2),
+    (Kind::Links, 2),
+    (Kind::State, 2),
+    (Kind::RefusedRead, 4),
+    (Kind::DamageAtRest, 2),
+    (Kind::DamageAtRest, 4),
+    (Kind::Damage, 3),
+    (Kind::Rollback, 5),
+];
+
+/// A stage that may follow the storm. `docs/groups-testing.md` describes each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Stage {
+    Lasting,
+    Rest,
+    Outage,
+    PowerLoss,
+    Overload,
+    StartOnFullDisk,
+    SnapshotOnFullDisk,
+    WritesOnFullDisk,
 }
 
 impl Plan {
-    /// The plan of a seed.
+    /// The plan of a seed for a user's state machine. The two sizes are those of its longest command, and of its state at the end of a run.
     #[must_use]
-    pub fn new(seed: u64, wishes: &Wishes) -> Plan {
-        Plan::draw(seed, wishes, false)
-    }
-
-    /// The same for the built-in service. Only that has sessions and overloads.
-    #[must_use]
-    pub fn built_in(seed: u64) -> Plan {
-        Plan::draw(seed, &Wishes::default(), true)
-    }
-
-    fn draw(seed: u64, wishes: &Wishes, is_built_in: bool) -> Plan {
-        let mut dice = Dice(seed).split();
-        let mut options = Options::default();
-        let raft = &mut options.replica.raft;
-        let command = (1 << 10) + 4 * wishes.command_bytes;
-        raft.election_timeout = Span(TIMEOUT);
-        raft.heartbeat_interval = Span(TIMEOUT / dice.pick(&[3, 3, 3, 4, 6]));
-        (raft.read_timeout, raft.proposal_timeout) = (Span(4 * TIMEOUT), Span(6 * TIMEOUT));
-        raft.command_bytes_max = command;
-        raft.append_bytes_max = dice.pick(&[256, command, 2 * command]);
-        raft.chunk_bytes_max = dice.pick(&[512, 1_024, 2_048]).max(wishes.state_bytes / 16).min(1 << 20);
-        raft.cache_bytes_max = dice.pick(&[0, 1 << 10, 16 << 10]);
-        raft.trailing_entries = dice.pick(&[0, 2, 16]);
-        raft.pinned_bytes_max = dice.pick(&[4 * command, 16 << 20]);
-        raft.lease_drift_ppm = dice.one_in(4).then_some(1_000);
-        options.memory_bytes_max = raft.chunk_bytes_max.max(2 * command) * dice.pick(&[8, 16, 64, 4_096]);
-        options.replica.snapshot_after_bytes = dice.pick(&[512, 2 << 10, 8 << 10, 1 << 20]);
-        options.replica.digest_every = dice.pick(&[8, 32]);
-        options.segment_bytes = dice.pick(&[8 << 10, 8 << 10, 16 << 10, 32 << 10]);
-        options.batch_bytes_max = dice.pick(&[1 << 10, 4 << 10, 64 << 10]);
-        options.log_bytes_max = dice.pick(&[8 << 10, 64 << 10, 1 << 30]);
-        options.copies_max = dice.pick(&[1, 1, 2]);
-        options.wakes_max = dice.pick(&[2, 4, 256]);
-        options.datagram_bytes_max = dice.pick(&[400, 1_200, 1_200, 9_000]);
-        options.balances_leaders = !dice.one_in(3);
+    pub fn new(seed: u64, wishes: &Wishes, command_bytes: u64, state_bytes: u64) -> Plan {
+        let dice = &mut Dice(seed).split();
+        let mut settings = Settings::draw(dice, command_bytes, state_bytes);
+        let nodes = wishes.voters.unwrap_or(dice.pick(&[3, 3, 4, 4, 5]));
         let groups = if dice.one_in(32) { 24 + dice.place(25) } else { 3 + dice.place(10) };
-        let crowd = if dice.one_in(32) && is_built_in { 150 + dice.place(100) } else { 0 };
-        if crowd > 0 {
-            // Short datagrams let a link be narrow, and yet quick for one group. Few turns would hide whether they adapt.
-            (options.datagram_bytes_max, options.wakes_max) = (400, Options::default().wakes_max);
-        }
-        let datagram = options.datagram_bytes_max as u64;
-        let least = (4_000 * groups as u64).max(50 * datagram.max(command)).max(10 * wishes.state_bytes);
+        let (has_faults, has_all) =
+            (wishes.mode != Some(Mode::Control), wishes.mode == Some(Mode::Everything));
+        let mut is_on = |runs| has_faults && (dice.one_in(runs) || has_all);
+        let faults = KINDS.into_iter().filter(|(_, runs)| is_on(*runs)).map(|(kind, _)| kind).collect();
+        let (has_rate, has_drift) = (is_on(4), is_on(3));
+        let drift = if has_drift { dice.pick(&[100, 10_000, 100_000]) } else { 0 };
+        let clock_rates = (0..nodes).map(|_| TRUE_RATE - drift + dice.below(2 * drift + 1)).collect();
+        // The fastest clock may be this much faster than the slowest one.
+        let spread = (2 * drift * TRUE_RATE).div_ceil(TRUE_RATE - drift).max(1_000);
+        settings.lease_drift_ppm = dice.one_in(4).then_some(spread as u32);
+        let datagram = settings.datagram_bytes_max as u64;
+        let least =
+            (4_000 * groups as u64).max(50 * datagram.max(settings.command_bytes_max)).max(10 * state_bytes);
         let rate =
             Rate { bytes_per_second: least * dice.pick(&[1, 4]), queue_bytes: datagram * dice.pick(&[1, 4]) };
+        let storm = ((10 + dice.below(20)) * TIMEOUT).saturating_mul(wishes.events.unwrap_or(USUAL_EVENTS));
+        let stages = [Stage::Lasting, Stage::Rest, Stage::Outage, Stage::PowerLoss];
         Plan {
-            nodes: usize::from(wishes.nodes.unwrap_or(dice.pick(&[3, 3, 4, 4, 5]))),
+            version: file::VERSION,
+            seed,
             groups,
-            rate: dice.one_in(4).then_some(rate),
-            crowd,
-            options,
+            clients: wishes.clients.unwrap_or(CLIENTS),
+            clock_rates,
+            storm: (storm / USUAL_EVENTS).max(STORM_MIN),
+            faults,
+            pace: dice.pick(&[4, 8, 16]),
+            stages: stages.into_iter().filter(|stage| has_faults || *stage == Stage::Rest).collect(),
+            has_operator: has_faults,
+            has_sessions: false,
+            requests: None,
             delay: dice.pick(&[200, 2_000, 10_000]),
             sync: dice.pick(&[200, 2_000, 8_000]),
-            storm: (10 + dice.below(20)) * TIMEOUT,
-            has_sessions: dice.one_in(3) && is_built_in,
-            dice,
+            rate: has_rate.then_some(rate),
+            settings,
         }
+    }
+
+    /// The plan of a seed for the built-in service. Only that has sessions, and the stages that test nothing but raft-groups itself.
+    #[must_use]
+    pub fn built_in(seed: u64) -> Plan {
+        let mut plan = Plan::new(seed, &Wishes { clients: Some(CLIENTS_MAX), ..Wishes::default() }, 0, 0);
+        let dice = &mut Dice(!seed).split();
+        plan.has_sessions = dice.one_in(3);
+        if dice.one_in(32) {
+            plan.stages.push(Stage::Overload);
+            plan.settings.fit_to_overload();
+        }
+        let on_full_disk = [Stage::StartOnFullDisk, Stage::SnapshotOnFullDisk, Stage::WritesOnFullDisk];
+        plan.stages.extend(dice.one_in(8).then(|| dice.pick(&on_full_disk)));
+        plan
+    }
+
+    /// The seed from which it was drawn.
+    #[must_use]
+    pub fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    /// The number of clients of each group.
+    #[must_use]
+    pub fn clients(&self) -> u32 {
+        self.clients
+    }
+
+    pub(crate) fn nodes(&self) -> usize {
+        self.clock_rates.len()
     }
 }

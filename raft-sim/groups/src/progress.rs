@@ -72,7 +72,7 @@ pub(crate) fn at_rest(cluster: &Cluster<'_>) -> Result<(), Lack> {
             }
         }
     }
-    let mut sound = (0..cluster.plan.nodes).filter(|node| cluster.machines[*node].troubles.is_empty());
+    let mut sound = (0..cluster.plan.nodes()).filter(|node| cluster.machines[*node].troubles.is_empty());
     sound.try_for_each(|node| {
         need(is_long_ago(cluster.judge.disks[node].wrote), "quiet", None, Some(node), "still writes")
     })
@@ -102,7 +102,7 @@ pub(crate) fn spread(cluster: &Cluster<'_>, drained: Option<usize>) -> Result<()
             .map(node_of)
             .filter(|node| Some(*node) != drained)
         {
-            let is_even = !cluster.plan.options.balances_leaders || count(leader) <= count(other) + 1;
+            let is_even = !cluster.plan.settings.balances_leaders || count(leader) <= count(other) + 1;
             need(Some(leader) != drained, "drain", Some(group), Some(leader), "still leads")?;
             need(is_even, "spread", Some(group), Some(leader), "leads two groups more than another voter")?;
         }

@@ -1,18 +1,22 @@
 //! The stages of a run.
 
-use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use raft_core::{Index, Term};
-use raft_sim_oracles::failure::{Failure, FailureKind, panic_message};
+use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
+use raft_sim_world::dice::Dice;
+use raft_sim_world::run::RunReport;
+use raft_sim_world::trace::{Trace, What};
 
-use crate::cluster::{Cluster, Mishap, Rate, Trouble};
-use crate::env::{Env, Report};
+use crate::cluster::{Cluster, Mishap, Trouble};
+use crate::env::Env;
 use crate::faults::{self, Faults};
+use crate::keys::Keys;
 use crate::load::Load;
 use crate::operator::Operator;
-use crate::plan::{Plan, TIMEOUT};
+use crate::plan::{PADDING_BYTES_MAX, Plan, Rate, Stage, TIMEOUT};
 use crate::progress::{self, Lack};
+use crate::report::Report;
 use crate::service::{Service, Wish};
 
 /// Clients, operator and faults act about so often.
@@ -21,22 +25,33 @@ const ROUND: u64 = TIMEOUT / 6;
 const REST_TIMEOUTS: u64 = 120;
 const SUCCESSION_TIMEOUTS: u64 = 16;
 const TURN_TIMEOUTS: u64 = 3;
+/// A disk stays full for about ten election timeouts. That is long enough for a restart, and for writes to fill the longest segment.
+const FULL_DISK_ROUNDS: u64 = 60;
 
-/// Runs a plan. The story has all messages and disk operations of the `detailed` microseconds; without them there is no story.
-pub fn run(plan: &Plan, service: &mut dyn Service, detailed: Option<Range<u64>>) -> Report {
-    let env = Env { now: 0, dice: plan.dice, report: Report::default(), detailed };
+/// Runs a plan with a service, or with the built-in keys. The [`RunReport`] is about the failing group, or about the first group if no
+/// group has failed; with `trace`, it has that group's records and history.
+pub fn run_recorded(plan: &Plan, service: Option<&mut dyn Service>, trace: bool) -> (RunReport, Report) {
+    let mut keys = Keys::new(plan);
+    let service: &mut dyn Service = if let Some(service) = service { service } else { &mut keys };
+    let report = Report { trace: Trace::new(trace), ..Report::default() };
+    let env = Env { now: 0, dice: Dice(plan.seed).split().split(), report, running: (None, None) };
     let mut run = Run {
         cluster: Cluster::new(plan, env, service),
         load: Load::default(),
         operator: Operator::default(),
     };
     if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run.all_stages())) {
-        run.cluster.env.fail(Failure::new(FailureKind::Panic, "panic", panic_message(panic.as_ref())));
+        let ((group, node), what) = (run.cluster.env.running, panic_message(panic.as_ref()));
+        run.cluster.env.fail(group, Breach { node, ..Breach::new(FailureKind::Panic, "panic", what) });
     }
-    if run.cluster.env.detailed.is_some() {
-        run.tell_end();
+    let mut report = Report { ended: run.cluster.env.now, ..run.cluster.env.report };
+    if let Some(failure) = report.failure.take() {
+        let (group, cause) = service.explain(report.group, failure);
+        report.blame(group, cause);
     }
-    Report { ended: run.cluster.env.now, ..run.cluster.env.report }
+    let shown = report.group.unwrap_or(0);
+    let history = trace.then(|| service.history(shown)).flatten();
+    (RunReport { history, ..report.of_group(plan, shown) }, report)
 }
 
 /// The boot, the term, and the ends of the log and of the snapshot, of each replica of a group.
@@ -51,14 +66,53 @@ struct Run<'a> {
 
 impl Run<'_> {
     fn all_stages(&mut self) -> Option<()> {
+        let plan = self.cluster.plan;
+        let has = |stage| plan.stages.contains(&stage);
         self.storm()?;
-        self.lasting()?;
-        self.stage("all is healed, and the load ends");
+        if has(Stage::Lasting) {
+            self.lasting()?;
+        }
+        self.stage("all faults are healed, and the load ends");
+        faults::heal(&mut self.cluster);
         self.heal(u64::MAX)?;
+        // A process that has found its disk full ends only with its next poll.
+        self.cluster.machines.iter_mut().for_each(|machine| machine.disk.lacked_space = None);
         self.cluster.is_resting = true;
         self.operator.forget_restarts();
-        self.drain(None)?;
-        let victim = self.cluster.env.dice.place(self.cluster.plan.nodes);
+        if has(Stage::Rest) || has(Stage::Outage) {
+            self.drain(None)?;
+        }
+        if has(Stage::Outage) {
+            self.lose_a_node()?;
+        }
+        if has(Stage::PowerLoss) {
+            self.stage("all nodes lose their power");
+            (0..plan.nodes()).for_each(|node| self.cluster.crash(node, Mishap::PowerLoss));
+            faults::uncover(&mut self.cluster);
+        }
+        self.close()?;
+        if has(Stage::Overload) {
+            self.overload()?;
+        }
+        self.verdicts()?;
+        let on_full_disk = [Stage::StartOnFullDisk, Stage::SnapshotOnFullDisk, Stage::WritesOnFullDisk];
+        on_full_disk.into_iter().filter(|stage| has(*stage)).try_for_each(|stage| self.fill_disk(stage))
+    }
+
+    fn verdicts(&mut self) -> Option<()> {
+        let Cluster { env, judge, service, .. } = &mut self.cluster;
+        // A verdict is no part of the last event.
+        env.report.events += 1;
+        judge.groups.iter_mut().enumerate().try_for_each(|(number, group)| {
+            env.running = (Some(number), None);
+            group.ask(env, None, |oracles| oracles.survey());
+            service.verdict(number).unwrap_or_else(|failure| group.fail(env, failure.into()));
+            env.report.failure.is_none().then_some(())
+        })
+    }
+
+    fn lose_a_node(&mut self) -> Option<()> {
+        let victim = self.cluster.env.dice.place(self.cluster.plan.nodes());
         let (all, deaf) =
             (Trouble::Cut { to: u8::MAX, from: u8::MAX }, Trouble::Cut { to: 0, from: u8::MAX });
         match self.cluster.env.dice.pick(&[
@@ -68,19 +122,9 @@ impl Run<'_> {
             Some(all),
             Some(deaf),
         ]) {
-            Some(trouble) => self.outage(victim, trouble)?,
-            None => self.drain(Some(victim))?,
+            Some(trouble) => self.outage(victim, trouble),
+            None => self.drain(Some(victim)),
         }
-        self.close()?;
-        if self.cluster.plan.crowd > 0 {
-            self.overload()?;
-        }
-        let Cluster { env, judge, service, .. } = &mut self.cluster;
-        for (number, group) in judge.groups.iter_mut().enumerate() {
-            group.ask(env, |oracles| oracles.survey());
-            service.verdict(number).unwrap_or_else(|failure| group.fail(env, failure));
-        }
-        Some(())
     }
 
     fn storm(&mut self) -> Option<()> {
@@ -133,9 +177,9 @@ impl Run<'_> {
 
     /// Drains one node or none, and waits for rest.
     fn drain(&mut self, drained: Option<usize>) -> Option<()> {
-        (0..self.cluster.plan.nodes)
+        (0..self.cluster.plan.nodes())
             .for_each(|node| _ = self.cluster.call(node, |groups, _| groups.drain(Some(node) == drained)));
-        drained.into_iter().for_each(|node| self.cluster.env.note(node, "judged: a drain"));
+        drained.into_iter().for_each(|node| self.cluster.env.note(None, node, "judged: a drain"));
         self.load.forget_demands();
         self.wait(REST_TIMEOUTS, &|run| {
             progress::led(&run.cluster)?;
@@ -145,8 +189,8 @@ impl Run<'_> {
         })?;
         progress::viable(&self.cluster).into_iter().for_each(|group| self.cluster.note_rest(group));
         let Cluster { plan, env, judge, machines, .. } = &mut self.cluster;
-        (0..plan.nodes)
-            .for_each(|node| judge.check_files(env, node, &machines[node].disk.files, &plan.options));
+        (0..plan.nodes())
+            .for_each(|node| judge.check_files(env, node, &machines[node].disk.files, &plan.settings));
         Some(())
     }
 
@@ -158,7 +202,7 @@ impl Run<'_> {
         let mut before: Vec<_> = groups.iter().map(|group| (*group, self.standing(*group))).collect();
         let led: Vec<usize> =
             groups.iter().copied().filter(|group| self.cluster.leader(*group) == Some(victim)).collect();
-        faults::afflict(&mut self.cluster, victim, trouble, u64::MAX);
+        self.cluster.afflict(victim, trouble, u64::MAX);
         // Only a write shows that a disk hangs.
         if trouble == Trouble::HungDisk {
             self.operator.found(&mut self.cluster, victim, 0);
@@ -171,7 +215,7 @@ impl Run<'_> {
             }
             self.round()?;
         }
-        let turns = (groups.len() / self.cluster.plan.options.wakes_max) as u64;
+        let turns = (groups.len() / self.cluster.plan.settings.wakes_max) as u64;
         self.wait(SUCCESSION_TIMEOUTS + TURN_TIMEOUTS * turns, &|run| progress::led(&run.cluster))?;
         let served = progress::viable(&self.cluster);
         led.iter()
@@ -189,7 +233,7 @@ impl Run<'_> {
                 .cluster
                 .leader(group)
                 .and_then(|node| self.cluster.judge.groups[group].seats[node].as_ref());
-            self.cluster.plan.options.balances_leaders && leader.is_some_and(|seat| seat.spoke > failed)
+            self.cluster.plan.settings.balances_leaders && leader.is_some_and(|seat| seat.spoke > failed)
         };
         before.retain(|(group, _)| {
             !led.contains(group) && !served.iter().step_by(3).any(|it| it == group) && !has_balanced(*group)
@@ -219,7 +263,7 @@ impl Run<'_> {
     }
 
     fn standing(&self, group: usize) -> Standing {
-        let rafts = (0..self.cluster.plan.nodes)
+        let rafts = (0..self.cluster.plan.nodes())
             .filter_map(|node| self.cluster.replica(node, group))
             .map(|replica| replica.raft());
         rafts
@@ -228,11 +272,10 @@ impl Run<'_> {
     }
 
     fn close(&mut self) -> Option<()> {
-        self.stage("all nodes lose their power, and each group is read");
-        (0..self.cluster.plan.nodes).for_each(|node| self.cluster.crash(node, Mishap::PowerLoss));
-        faults::uncover(&mut self.cluster);
+        self.stage("each group is read, and its clients send their closing operations");
         self.wait(REST_TIMEOUTS, &|run| progress::running(&run.cluster))?;
         self.serve(Wish::Read, Run::round)?;
+        self.closing_operations()?;
         let Cluster { env, judge, .. } = &mut self.cluster;
         for group in &judge.groups {
             if group.has_majority(&|_| true) {
@@ -244,10 +287,57 @@ impl Run<'_> {
         Some(())
     }
 
+    /// The service repeats each closing operation until it is answered. The rule `availability` bounds the wait for the next answer.
+    fn closing_operations(&mut self) -> Option<()> {
+        let mut groups = progress::viable(&self.cluster);
+        groups.iter().for_each(|group| self.cluster.service.begin_closing(*group));
+        self.load.is_closing = true;
+        loop {
+            groups
+                .retain(|group| self.cluster.has_majority(*group) && !self.cluster.service.is_closed(*group));
+            if groups.is_empty() {
+                return Some(());
+            }
+            for group in &groups {
+                self.load.demand(&self.cluster, *group, Wish::Read);
+                if let Some(leader) = self.cluster.leader(*group) {
+                    _ = (0..self.cluster.plan.clients)
+                        .all(|_| self.load.ask(&mut self.cluster, *group, leader, Wish::Read, 0));
+                }
+            }
+            self.round()?;
+        }
+    }
+
+    /// The disk of a leader's node has no free byte. The rule `full-disk` fails if that ends the node's process.
+    fn fill_disk(&mut self, stage: Stage) -> Option<()> {
+        self.stage("the disk of a node is full");
+        let groups = progress::viable(&self.cluster);
+        let Some(node) = groups.iter().find_map(|group| self.cluster.leader(*group)) else { return Some(()) };
+        self.cluster.env.count("judged: a full disk");
+        self.cluster.afflict(node, Trouble::FullDisk(self.cluster.machines[node].disk.used()), u64::MAX);
+        if stage == Stage::StartOnFullDisk {
+            self.cluster.crash(node, Mishap::Kill);
+        }
+        for _ in 0..FULL_DISK_ROUNDS {
+            for group in &groups {
+                let id = self.cluster.judge.groups[*group].id;
+                if stage == Stage::SnapshotOnFullDisk {
+                    self.cluster.call(node, |groups, now| _ = groups.take_snapshot(now, id));
+                } else if stage == Stage::WritesOnFullDisk {
+                    self.load.ask(&mut self.cluster, *group, node, Wish::Write, PADDING_BYTES_MAX);
+                }
+            }
+            self.round()?;
+        }
+        self.heal(u64::MAX)?;
+        self.verdicts()
+    }
+
     /// More groups wake than the links have heartbeats for. The requests end, and the links stay as they are.
     fn overload(&mut self) -> Option<()> {
         self.stage("a crowd of groups is founded");
-        let Plan { nodes, crowd, .. } = *self.cluster.plan;
+        let (nodes, crowd) = (self.cluster.plan.nodes(), 150 + self.cluster.env.dice.place(100));
         self.cluster.rate = None;
         (0..crowd).for_each(|_| self.operator.found(&mut self.cluster, 0, 3));
         self.drain(None)?;
@@ -285,14 +375,11 @@ impl Run<'_> {
             let Cluster { env, judge, .. } = &mut self.cluster;
             if env.now > began + timeouts * TIMEOUT {
                 let who = node.map_or("it".into(), |node| format!("n{}", node + 1));
-                let failure = Failure::new(
-                    FailureKind::Liveness,
-                    rule,
-                    format!("{who} {what} after {timeouts} election timeouts"),
-                );
+                let what = format!("{who} {what} after {timeouts} election timeouts");
+                let failure = Breach { node, ..Breach::new(FailureKind::Liveness, rule, what) };
                 match group.filter(|group| !judge.groups[*group].is_void) {
                     Some(group) => judge.groups[group].fail(env, failure),
-                    None => env.fail(failure),
+                    None => env.fail(group, failure),
                 }
                 began = env.now;
             }
@@ -331,28 +418,6 @@ impl Run<'_> {
     }
 
     fn stage(&mut self, what: &str) {
-        self.cluster.env.tell(format_args!("--- {what}"));
-    }
-
-    fn tell_end(&mut self) {
-        self.stage("the end");
-        let Cluster { env, judge, machines, .. } = &mut self.cluster;
-        for (number, group) in judge.groups.iter().enumerate() {
-            for replica in machines.iter().filter_map(|it| it.process.as_ref()?.groups.replica(group.id).ok())
-            {
-                let (raft, applied, held) = (replica.raft(), replica.applied(), replica.held_bytes());
-                let raft_core::Standing { member, role, term, last, commit, abstaining, .. } =
-                    raft.standing();
-                let members: Vec<String> =
-                    raft.configuration().members().map(|member| member.to_string()).collect();
-                let marks = [
-                    (raft.is_quiet(), ", quiet"),
-                    (abstaining, ", abstains"),
-                    (raft.configuration().is_joint(), ", joint"),
-                ];
-                let marks: String = marks.into_iter().filter_map(|(is, word)| is.then_some(word)).collect();
-                env.tell(format_args!("{member} g{number} {role:?} in {term}{marks}; last {last}, commit {commit}, applied {applied}; {held} bytes; members {}", members.join(" ")));
-            }
-        }
+        self.cluster.env.record(None, None, || What::Note { about: "stage", detail: what.into() });
     }
 }

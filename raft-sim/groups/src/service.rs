@@ -4,7 +4,8 @@ use std::any::Any;
 use std::rc::Rc;
 
 use raft_core::Member;
-use raft_sim_oracles::failure::Failure;
+use raft_sim_oracles::failure::{Breach, Failure};
+use raft_sim_world::choices::Draw;
 
 use crate::hosted::Hosted;
 
@@ -43,8 +44,10 @@ pub trait Service {
     fn open(&mut self, group: usize, member: Member) -> Hosted;
     /// Removes the store of a replica, if there is one.
     fn remove(&mut self, member: Member);
-    /// Begins an operation, unless all clients are busy.
-    fn ask(&mut self, now: u64, group: usize, id: u64, wish: Wish) -> Option<Request>;
+    /// Begins an operation, unless all clients are busy. Each request has its own `draw`, so it stays the same when shrinking drops others.
+    fn ask(&mut self, draw: &mut Draw<'_>, group: usize, id: u64, wish: Wish) -> Option<Request>;
+    /// For the trace: the client of an open operation, and the operation in words. The words include the answer, if `how` has one.
+    fn words(&self, group: usize, id: u64, how: Option<&Ended>) -> (u32, String);
     /// Ends it.
     fn end(&mut self, now: u64, group: usize, id: u64, how: Ended);
     /// A state machine has done some work.
@@ -57,4 +60,18 @@ pub trait Service {
     /// # Errors
     /// It is wrong.
     fn verdict(&mut self, group: usize) -> Result<(), Failure>;
+    /// The history of a group in the format that `raft-sim check` reads, if it has that form.
+    fn history(&self, _group: usize) -> Option<String> {
+        None
+    }
+    /// The faults are over and the group has a majority, so its clients may now send their closing operations.
+    fn begin_closing(&mut self, _group: usize) {}
+    /// Whether all closing operations of the group have been answered.
+    fn is_closed(&self, _group: usize) -> bool {
+        true
+    }
+    /// Returns the cause behind a failure, and its group. A bug in the state machine often shows first as a breach of some other rule.
+    fn explain(&mut self, group: Option<usize>, failure: Breach) -> (Option<usize>, Breach) {
+        (group, failure)
+    }
 }

@@ -2,6 +2,7 @@
 //! before.
 
 mod evidence;
+mod groups;
 mod nodes;
 mod page;
 mod rules;
@@ -50,7 +51,9 @@ impl<'a> Story<'a> {
             operations = contradiction(report.history.as_deref().unwrap_or_default());
             facts = ends_of(trace, &operations);
         }
-        Some(Story { trace, failure, rule: rule_of(&failure.oracle), facts, operations })
+        let rule =
+            trace.group.and_then(|_| groups::rule_of(&failure.oracle)).or_else(|| rule_of(&failure.oracle));
+        Some(Story { trace, failure, rule, facts, operations })
     }
 
     /// A rule, with the file that checks it in this run.

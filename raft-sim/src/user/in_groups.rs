@@ -9,8 +9,8 @@ use std::rc::Rc;
 use std::sync::{Mutex, PoisonError};
 
 use raft_core::Member;
-use raft_sim_groups::{Ended, Hosted, Plan, Report, Request, Service, Wish, Wishes};
-use raft_sim_oracles::failure::Failure;
+use raft_sim_groups::{Ended, Hosted, Plan, Report, Request, Service, Wish};
+use raft_sim_oracles::failure::{Breach, Failure};
 use raft_sim_world::choices::{Choices, Draw, Stream};
 use raft_sim_world::machine::Machine;
 use raft_sim_world::seeds::run_seeds;
@@ -71,7 +71,7 @@ impl<S: Machine + Send + 'static, C: Clients<S>> Check<S, C> {
         };
         let (command_bytes, state_bytes) =
             quietly(|| catch_unwind(AssertUnwindSafe(rehearse))).unwrap_or_default();
-        let wishes = Wishes { nodes: self.wishes.voters, command_bytes, state_bytes };
+        let wishes = self.wishes.clone();
         let (seeds, off, check) = (self.seeds.clone(), self.rules.off.clone(), Mutex::new(self));
         let run = move |seed, has_story: bool| {
             // The lock is not held while the run may panic.
@@ -80,12 +80,8 @@ impl<S: Machine + Send + 'static, C: Clients<S>> Check<S, C> {
             let (stream, (groups, open, disks, events)) =
                 (choices.stream("clients", 0, 0), Default::default());
             let mut run = Run { check, choices, stream, groups, open, disks, events };
-            quietly(|| {
-                let mut report =
-                    raft_sim_groups::run(&Plan::new(seed, &wishes), &mut run, has_story.then_some(0..0));
-                report.failure = report.failure.map(|failure| run.explain(failure));
-                report
-            })
+            let plan = Plan::new(seed, &wishes, command_bytes, state_bytes);
+            quietly(|| raft_sim_groups::run_recorded(&plan, Some(&mut run), has_story).1)
         };
         InGroups { run: Box::new(run), seeds, off }
     }
@@ -132,10 +128,10 @@ impl InGroups<'_> {
             failed.extend(report.failure.map(|failure| (seed, failure)));
             failed.is_empty()
         });
-        let Some((seed, Failure { oracle: rule, what, .. })) = failed.pop_first() else {
+        let Some((seed, Breach { oracle: rule, what, .. })) = failed.pop_first() else {
             return Ok((done, ended));
         };
-        Err(GroupsFailure { seed, rule, what, story: (self.run)(seed, true).story })
+        Err(GroupsFailure { seed, rule, what, story: (self.run)(seed, true).story(0..0) })
     }
 }
 
@@ -187,15 +183,6 @@ impl<S: Machine, C: Clients<S>> Run<S, C> {
         self.events += 1;
         At { time, sequence: self.events }
     }
-
-    /// The log of any group may show what is wrong with the state machine itself.
-    fn explain(&self, failure: Failure) -> Failure {
-        self.groups
-            .values()
-            .map(|group| group.kit.explain(failure.clone()))
-            .find(|cause| *cause != failure)
-            .unwrap_or(failure)
-    }
 }
 
 impl<S: Machine + 'static, C: Clients<S>> Service for Run<S, C> {
@@ -210,11 +197,25 @@ impl<S: Machine + 'static, C: Clients<S>> Service for Run<S, C> {
         self.disks.remove(&member);
     }
 
-    fn ask(&mut self, now: u64, group: usize, id: u64, _: Wish) -> Option<Request> {
+    /// The log of any group may show what is wrong with the state machine itself. That of the failing group is asked first.
+    fn explain(&mut self, group: Option<usize>, failure: Breach) -> (Option<usize>, Breach) {
+        let seen = failure.clone().into_failure();
+        let groups = group.and_then(|it| self.groups.get_key_value(&it)).into_iter().chain(&self.groups);
+        let mut causes = groups.map(|(number, it)| (Some(*number), it.kit.explain(seen.clone())));
+        let Some((other, cause)) = causes.find(|(_, cause)| *cause != seen) else { return (group, failure) };
+        (other, Breach { node: failure.node.filter(|_| other == group), ..cause.into() })
+    }
+
+    fn words(&self, _: usize, id: u64, _: Option<&Ended>) -> (u32, String) {
+        (self.open[&id].0, format!("request {id}"))
+    }
+
+    fn ask(&mut self, draw: &mut Draw<'_>, group: usize, id: u64, _: Wish) -> Option<Request> {
+        let now = draw.now().as_micros() as u64;
         let (at, group) = (self.at(now), self.groups.entry(group).or_insert_with(|| Group::new(&self.check)));
-        let mut draw = Draw::new(&mut self.choices, self.stream).at(now);
+
         let client = *group.idle.iter().nth(draw.below(group.idle.len().max(1) as u64) as usize)?;
-        let ask = group.kit.ask(&mut draw, client);
+        let ask = group.kit.ask(draw, client);
         group.idle.remove(&client);
         self.open.insert(id, (client, group.kit.invoked(id, &ask, at)));
         Some(match ask {

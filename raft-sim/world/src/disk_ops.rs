@@ -178,16 +178,19 @@ pub(crate) fn interrupt(env: &mut Env, node: usize, op: &DiskOp) {
 
 /// Records that an operation ended.
 pub(crate) fn record(env: &mut Env, node: usize, op: &DiskOp, failed: bool) {
-    env.record(Some(node), || {
-        let (action, file, bytes) = match op {
-            DiskOp::Create { file, bytes } => (DiskAction::Create, file.clone(), *bytes),
-            DiskOp::Write { file, bytes, .. } => (DiskAction::Write, file.clone(), bytes.len() as u64),
-            DiskOp::Sync { file } => (DiskAction::Sync, file.clone(), 0),
-            DiskOp::Remove { file } => (DiskAction::Remove, file.clone(), 0),
-            DiskOp::SyncDirectory => (DiskAction::SyncDirectory, String::new(), 0),
-        };
-        What::Disk { action, file, bytes, failed }
-    });
+    env.record(Some(node), || recorded(op, failed));
+}
+
+/// The record of an operation that ended.
+pub fn recorded(op: &DiskOp, failed: bool) -> What {
+    let (action, file, bytes) = match op {
+        DiskOp::Create { file, bytes } => (DiskAction::Create, file.clone(), *bytes),
+        DiskOp::Write { file, bytes, .. } => (DiskAction::Write, file.clone(), bytes.len() as u64),
+        DiskOp::Sync { file } => (DiskAction::Sync, file.clone(), 0),
+        DiskOp::Remove { file } => (DiskAction::Remove, file.clone(), 0),
+        DiskOp::SyncDirectory => (DiskAction::SyncDirectory, String::new(), 0),
+    };
+    What::Disk { action, file, bytes, failed }
 }
 
 /// Whether an operation makes something durable.

@@ -23,6 +23,9 @@ struct Header {
     /// The first so many nodes are the voters at the beginning.
     voters: u8,
     clients: u32,
+    /// In a multi-Raft run: the group that the records are about.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<usize>,
     /// Events of the simulator, and microseconds of virtual time, of all lives.
     events: u64,
     time: u64,
@@ -45,6 +48,7 @@ pub fn header(report: &RunReport) -> String {
         nodes,
         voters,
         clients: walk.map_or(setup.load.clients, |_| 0),
+        group: report.trace.group,
         events: report.events,
         time: report.virtual_time,
         lives: walk.map_or(setup.lives.max(1), |_| 1),

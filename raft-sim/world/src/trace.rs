@@ -29,6 +29,10 @@ pub use what::{Arrival, DiskAction, Kind, Loss, OperationEnd, Role, What};
 
 use watcher::Watcher;
 
+/// What a [`What::Note`] is about when one replica of a multi-Raft node ends, while the process goes on.
+#[doc(hidden)]
+pub const REPLICA_ENDS: &str = "replica ends";
+
 /// One thing that happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
@@ -54,6 +58,12 @@ pub struct Trace {
     /// By number of the message: the place of its [`What::Sent`] in `records`.
     sent: Vec<usize>,
     watchers: Vec<Watcher>,
+    /// The run has many groups, and the records are those of this group and of the nodes.
+    #[doc(hidden)]
+    pub group: Option<usize>,
+    /// If that group has failed: the seeds of its requests, from which shrinking starts.
+    #[doc(hidden)]
+    pub requests: Option<Vec<u64>>,
     /// The run is that of a subject, and not of our replicas.
     #[doc(hidden)]
     pub is_of_subject: bool,
@@ -95,7 +105,8 @@ impl Trace {
     }
 
     /// The number of the next message.
-    pub(crate) fn next_message(&self) -> u32 {
+    #[doc(hidden)]
+    pub fn next_message(&self) -> u32 {
         self.sent.len() as u32
     }
 

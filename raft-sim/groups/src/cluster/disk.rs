@@ -19,6 +19,8 @@ pub(crate) struct Disk {
     /// An operation of this process has failed, and so do all later ones.
     pub(super) has_failed: bool,
     has_removed_segment: bool,
+    /// The last work of this process that has found the disk full.
+    pub(crate) lacked_space: Option<Work>,
 }
 
 /// A mishap that strikes after so many operations of one kind of work.
@@ -46,15 +48,34 @@ pub(crate) enum Mishap {
 }
 
 impl Disk {
+    /// The bytes of all files.
+    pub(crate) fn used(&self) -> u64 {
+        self.files.names().filter_map(|file| self.files.read(file)).map(|bytes| bytes.len() as u64).sum()
+    }
+
+    /// The bytes that an operation adds.
+    fn growth(&self, op: &DiskOp) -> u64 {
+        match op {
+            DiskOp::Create { bytes, .. } => *bytes,
+            DiskOp::Write { file, offset, bytes } if self.files.is_end(file, *offset) => bytes.len() as u64,
+            DiskOp::Write { .. } | DiskOp::Sync { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => 0,
+        }
+    }
+
     pub(super) fn perform(
         &mut self,
         env: &mut Env,
         node: usize,
         work: Work,
         op: &DiskOp,
+        capacity: Option<u64>,
     ) -> Result<(), Mishap> {
-        env.detail(|| format!("n{} {}", node + 1, describe(op)));
         if self.has_failed {
+            return Err(Mishap::Error);
+        }
+        if capacity.is_some_and(|capacity| self.growth(op) > capacity.saturating_sub(self.used())) {
+            env.count("fault: an operation finds the disk full");
+            self.lacked_space = Some(work);
             return Err(Mishap::Error);
         }
         let follows_removal =
@@ -73,7 +94,7 @@ impl Disk {
         }
         self.has_failed = perform(&mut self.files, op).is_err() && !matches!(op, DiskOp::Remove { .. });
         if self.has_failed && !self.has_lost_file {
-            env.breach("disk-operation", node, format_args!("can't {}", describe(op)));
+            env.breach("disk-operation", None, node, format_args!("can't {}", describe(op)));
         }
         if self.has_failed { Err(Mishap::Error) } else { Ok(()) }
     }
@@ -82,6 +103,7 @@ impl Disk {
     fn interrupt(&mut self, env: &mut Env, node: usize, fuse: Fuse, op: &DiskOp) {
         self.has_failed = true;
         env.note(
+            None,
             node,
             match fuse.work {
                 Work::Batch => "fault: a batch is interrupted",
@@ -98,7 +120,7 @@ impl Disk {
                 env.dice.below((bytes.len() / SECTOR) as u64 + 1),
             );
         } else if let (DiskOp::Sync { file }, Mishap::Error) = (op, fuse.mishap) {
-            env.note(node, "fault: a sync fails");
+            env.note(None, node, "fault: a sync fails");
             _ = self.files.fail_sync(file, &mut || env.dice.one_in(2));
         } else if env.dice.one_in(3) {
             _ = perform(&mut self.files, op);

@@ -7,6 +7,7 @@ use std::rc::{Rc, Weak};
 use raft_core::journal::{Directory, DiskOp, ReadFailed};
 use raft_core::replica::store::StoreError;
 use raft_groups::{Host, Job, JobKind, Seat};
+use raft_sim_oracles::failure::Breach;
 
 use super::{Cluster, Event, Mishap, Trouble, Work};
 use crate::hosted::{Hosted, Planned, VISIT, Visit};
@@ -38,6 +39,7 @@ impl Cluster<'_> {
             rests_after: group.filter(|_| self.is_resting).map(|group| self.judge.groups[group].time),
             ..Visit::default()
         });
+        self.env.running = (group, Some(node));
         let mut hand = Hand {
             is_hurried: self.env.dice.one_in(8),
             cluster: self,
@@ -52,11 +54,11 @@ impl Cluster<'_> {
             if !panic.is::<Planned>() {
                 resume_unwind(panic);
             }
-            self.env.note(node, "fault: a state machine panics");
-            job.fail("the state machine has panicked");
+            self.env.note(group, node, "fault: the simulator makes a state machine fail");
+            job.fail("the simulator has injected a failure");
         }
         if has_refused {
-            self.env.note(node, "fault: a read is refused");
+            self.env.note(group, node, "fault: a read is refused");
             self.machines[node].disk.refuses_read = false;
         }
         // A group whose state machine is stuck has lost its turn, so that others get one.
@@ -72,6 +74,7 @@ impl Cluster<'_> {
     }
 
     fn visited(&mut self, node: usize, number: usize, visit: Visit, may_stop: bool) {
+        self.record_changes(node, number);
         let (group, env) = (&mut self.judge.groups[number], &mut self.env);
         if !self.is_resting {
             group.time = group.time.max(visit.time);
@@ -95,7 +98,7 @@ impl Cluster<'_> {
         if let (Some(state), Some(process), true) = (visit.state, &mut self.machines[node].process, is_kept) {
             process.states.insert(number, Rc::downgrade(&state));
             if let Err(failure) = self.service.worked(number, node, state.borrow_mut().as_any()) {
-                group.fail(env, failure);
+                group.fail(env, Breach::from(failure).at(node));
             }
         }
     }
@@ -106,8 +109,9 @@ impl Hand<'_, '_> {
         if VISIT.with_borrow(|visit| visit.state.is_some()) {
             self.cluster.env.breach(
                 "store-calls",
+                seat.tag as usize,
                 self.node,
-                format_args!("opens or removes the store of g{} while it is open", seat.tag),
+                format_args!("opens or removes its store while that is open"),
             );
         }
     }
@@ -131,8 +135,7 @@ impl Directory for Hand<'_, '_> {
 
 impl Host<Hosted> for Hand<'_, '_> {
     fn perform(&mut self, op: &DiskOp) -> Result<(), String> {
-        let done =
-            self.cluster.machines[self.node].disk.perform(&mut self.cluster.env, self.node, Work::Job, op);
+        let done = self.cluster.machines[self.node].perform(&mut self.cluster.env, self.node, Work::Job, op);
         self.mishap = self.mishap.or(done.err());
         done.map_err(|_| "the disk has failed".into())
     }

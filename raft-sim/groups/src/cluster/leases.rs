@@ -1,6 +1,6 @@
 //! The rule for leases. Nodes start with leases on or off, as they do during a rolling restart.
 
-use raft_core::{Instant, Member};
+use raft_core::Member;
 use raft_sim_oracles::oracle::is_quorum;
 use raft_sim_world::lease::would_vote;
 
@@ -11,7 +11,7 @@ impl Cluster<'_> {
     /// While a leader has a lease, a majority must refuse to vote, even if its node suddenly counts as absent.
     pub(super) fn check_lease(&mut self, leader: usize, group: usize) {
         let view = |node: usize| {
-            let now = Instant(self.env.now + self.machines[node].process.as_ref()?.offset);
+            let now = self.machines[node].process.as_ref()?.clock.at(self.env.now);
             Some((self.replica(node, group)?.raft(), now))
         };
         let Some((raft, _)) = view(leader).filter(|(raft, now)| raft.has_lease(*now)) else { return };

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 
 use raft_core::journal::DiskOp;
-use raft_core::{Incarnation, Instant, Member};
+use raft_core::{Incarnation, Member};
 use raft_groups::{Groups, OpenError, Recovery};
 use raft_sim_world::disk::{SECTOR, VirtualDisk};
 use raft_sim_world::disk_ops::is_sync;
+use raft_sim_world::trace::What;
 
-use super::{Cluster, Event, Mishap, Process, Trouble, Work};
+use super::{Clock, Cluster, Event, Mishap, Process, Trouble, Work};
 use crate::judge::id_of;
-use crate::plan::TIMEOUT;
+use crate::plan::{TIMEOUT, TRUE_RATE};
 use crate::service::Ended;
 
 impl Cluster<'_> {
@@ -18,7 +19,7 @@ impl Cluster<'_> {
         let machine = &mut self.machines[node];
         (machine.disk.has_failed, machine.disk.has_lost_file) = (false, false);
         let owner = Member { id: id_of(node), incarnation: Incarnation(machine.disk.number) };
-        let mut options = self.plan.options.clone();
+        let mut options = self.plan.settings.options();
         // As while a rolling restart turns leases on or off.
         options.replica.raft.lease_drift_ppm.take_if(|_| self.env.dice.one_in(2));
         match Recovery::start(options, owner, &machine.disk.files) {
@@ -27,12 +28,14 @@ impl Cluster<'_> {
                 self.begin_on_disk(node, ops);
             }
             Err(OpenError::TableLost { .. }) if self.judge.disks[node].hit_tables == [true; 2] => {
-                self.env.note(node, "fault: both tables are lost, and the disk is replaced");
+                self.env.note(None, node, "fault: both tables are lost, and the disk is replaced");
                 (machine.disk.files, machine.disk.number) = (VirtualDisk::default(), machine.disk.number + 1);
                 self.judge.replaced(&mut self.env, node, None);
                 self.schedule(node, TIMEOUT, Event::Start);
             }
-            Err(error) => self.env.breach("recovery-refused", node, format_args!("does not start: {error}")),
+            Err(error) => {
+                self.env.breach("recovery-refused", None, node, format_args!("does not start: {error}"))
+            }
         }
     }
 
@@ -56,7 +59,7 @@ impl Cluster<'_> {
         let machine = &mut self.machines[node];
         let work = if machine.recovery.is_some() { Work::Recovery } else { Work::Batch };
         while let Some(op) = machine.ops.pop_front() {
-            match machine.disk.perform(&mut self.env, node, work, &op) {
+            match machine.perform(&mut self.env, node, work, &op) {
                 Ok(()) if is_sync(&op) && !machine.ops.is_empty() => {
                     return self.schedule(node, self.sync_time(node), Event::Disk);
                 }
@@ -69,28 +72,35 @@ impl Cluster<'_> {
         }
         let Some(recovery) = machine.recovery.take() else {
             self.judge.batch_done(&mut self.env, node, &machine.disk.files, machine.has_table);
-            return self.call(node, Groups::handle_batch_done).unwrap_or(());
+            self.call(node, Groups::handle_batch_done);
+            return (0..self.judge.groups.len()).for_each(|group| self.record_changes(node, group));
         };
-        self.env.note(node, "seen: a node has recovered");
+        self.env.count("seen: a node has recovered");
+        self.env.record(None, node, || What::Note {
+            about: "has recovered its shared log",
+            detail: String::new(),
+        });
         self.judge.recovered(&mut self.env, node, &machine.disk.files);
-        let (due, offset) = (self.env.now, self.env.dice.octaves(40));
-        let groups = recovery.finish(Instant(due + offset), self.env.dice.roll());
-        machine.process = Some(Process { groups, offset, due, states: BTreeMap::new() });
+        let (due, clock) =
+            (self.env.now, Clock { offset: self.env.dice.octaves(40), rate: self.plan.clock_rates[node] });
+        if clock.rate != TRUE_RATE {
+            self.env.count("fault: a process has a clock that drifts");
+        }
+        let groups = recovery.finish(clock.at(due), self.env.dice.roll());
+        machine.process = Some(Process { groups, clock, due, states: BTreeMap::new() });
         machine.starts += 1;
-        let nodes: Vec<_> = (0..self.plan.nodes).map(id_of).collect();
+        let nodes: Vec<_> = (0..self.plan.nodes()).map(id_of).collect();
         self.call(node, |groups, now| groups.set_peers(now, &nodes));
     }
 
     /// Ends the process, if there is one. The next one starts soon.
     pub(crate) fn crash(&mut self, node: usize, mishap: Mishap) {
-        self.env.note(
-            node,
-            match mishap {
-                Mishap::Kill => "fault: a process is killed",
-                Mishap::PowerLoss => "fault: the power fails",
-                Mishap::Error => "fault: a process ends with a failed disk",
-            },
-        );
+        self.check_full_disk(node, mishap);
+        match mishap {
+            Mishap::Kill => self.env.count("fault: a process is killed"),
+            Mishap::PowerLoss => self.env.count("fault: the power fails"),
+            Mishap::Error => self.env.note(None, node, "fault: a process ends with a failed disk"),
+        }
         let machine = &mut self.machines[node];
         (machine.process, machine.recovery, machine.ops, machine.parked) = Default::default();
         self.queue.retain(|_, (at, event)| *at != node || matches!(event, Event::Datagram(..)));
@@ -101,9 +111,25 @@ impl Cluster<'_> {
         }
         if mishap == Mishap::PowerLoss {
             self.lose_power(node);
+        } else {
+            self.env.record(None, node, || What::Killed);
         }
         let within = self.env.dice.pick(&[TIMEOUT / 30, TIMEOUT, 3 * TIMEOUT]);
         self.schedule(node, within, Event::Start);
+    }
+
+    /// Once the other faults are over, a node must survive a full disk: it may refuse work, but it must start and keep running.
+    fn check_full_disk(&mut self, node: usize, mishap: Mishap) {
+        let what = match self.machines[node].disk.lacked_space.take() {
+            Some(_) if !self.is_resting || mishap != Mishap::Error => return,
+            Some(Work::Recovery) => "has no space for its recovery, and so can't start",
+            Some(Work::Job) => "has no space for a snapshot, and stops with all its groups",
+            Some(Work::Batch | Work::Collection) => {
+                "has no space for a batch of its log, and stops with all its groups"
+            }
+            None => return,
+        };
+        self.env.breach("full-disk", None, node, format_args!("{what}"));
     }
 
     fn lose_power(&mut self, node: usize) {
@@ -114,11 +140,12 @@ impl Cluster<'_> {
             dirty.filter(|(file, _)| env.dice.one_in(3) && files.tear(file, env.dice.place(SECTOR / 4)));
         let odds = env.dice.pick(&[1, 2, 8]);
         let loss = files.power_loss(&mut || !env.dice.one_in(odds));
+        env.record(None, node, || What::PowerLost { sectors: loss.sectors, names: loss.names });
         if loss.sectors + loss.names > 0 {
-            env.note(node, "fault: unsynced sectors or names are lost");
+            env.count("fault: unsynced sectors or names are lost");
         }
         if let Some((file, written)) = torn {
-            env.note(node, "fault: a sector is torn");
+            env.note(None, node, "fault: a sector is torn");
             self.judge.damaged(env, node, &file, &written, files.read(&file), false);
         }
     }

@@ -3,13 +3,6 @@
 use super::{Cluster, Event, Trouble};
 use crate::plan::TIMEOUT;
 
-/// What one direction of a link carries. A datagram that finds more than `queue_bytes` ahead of it is lost.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Rate {
-    pub(crate) bytes_per_second: u64,
-    pub(crate) queue_bytes: u64,
-}
-
 impl Cluster<'_> {
     pub(super) fn send(&mut self, from: usize, to: usize, bytes: &[u8]) {
         self.env.hash(bytes);
@@ -40,7 +33,7 @@ impl Cluster<'_> {
 
     /// When all that is in the queues to and from a node has left them.
     pub(super) fn drained_at(&self, node: usize) -> u64 {
-        let nodes = self.plan.nodes;
+        let nodes = self.plan.nodes();
         let links = (0..nodes).flat_map(|other| [node * nodes + other, other * nodes + node]);
         links.map(|link| self.busy_until[link]).fold(0, u64::max)
     }
@@ -54,7 +47,7 @@ impl Cluster<'_> {
             return Some(self.env.now);
         };
         let takes = |bytes: u64| bytes * 1_000_000 / rate.bytes_per_second;
-        let busy_until = &mut self.busy_until[from * self.plan.nodes + to];
+        let busy_until = &mut self.busy_until[from * self.plan.nodes() + to];
         if *busy_until > now + takes(rate.queue_bytes) {
             return None;
         }

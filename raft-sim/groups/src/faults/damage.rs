@@ -1,6 +1,7 @@
 //! Changes bytes that were durable.
 
 use raft_sim_world::disk::SECTOR;
+use raft_sim_world::trace::What;
 
 use crate::cluster::Cluster;
 
@@ -94,7 +95,7 @@ fn change(
         } else {
             "fault: damage at rest"
         });
-        env.tell(format_args!("n{} {what}: {file}, sectors {sectors:?}", node + 1));
+        env.record(None, node, || What::Note { about: what, detail: format!("{file}, sectors {sectors:?}") });
         cluster.judge.damaged(env, node, file, &before, files.read(file), true);
     }
 }

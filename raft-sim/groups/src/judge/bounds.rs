@@ -1,13 +1,13 @@
 //! The bounds of a node as a whole: memory, copies and files.
 
-use raft_groups::{Groups, Options};
+use raft_groups::Groups;
 use raft_sim_world::disk::VirtualDisk;
 
 use super::Judge;
 use crate::env::Env;
 use crate::hosted::Hosted;
 use crate::medium::number_in;
-use crate::plan::TIMEOUT;
+use crate::plan::{Settings, TIMEOUT};
 
 /// The log has at most twice its live bytes, and so many segments more.
 const SPARE_SEGMENTS: u64 = 6;
@@ -21,7 +21,7 @@ impl Judge {
         env: &mut Env,
         node: usize,
         groups: &Groups<Hosted>,
-        options: &Options,
+        options: &Settings,
     ) {
         let (mut bytes, mut copies, mut stuck) = (0, [0; 3], 0);
         for group in &mut self.groups {
@@ -34,7 +34,7 @@ impl Judge {
             copies[1] += usize::from(takes && raft.is_receiving_snapshot());
             copies[2] += usize::from(sends && raft.is_sending_snapshot());
             if raft.is_leader() && raft.configuration().members().nth(1).is_none() {
-                group.ask(env, |oracles| oracles.claims_commit(node, raft.standing().commit));
+                group.ask(env, node, |oracles| oracles.claims_commit(node, raft.standing().commit));
             }
         }
         let own = OWN_ENTRIES_BYTES * self.seats_at(node).count() as u64;
@@ -43,6 +43,7 @@ impl Judge {
         } else if bytes > options.memory_bytes_max {
             env.breach(
                 "memory",
+                None,
                 node,
                 format_args!("holds {bytes} bytes, and may hold {}", options.memory_bytes_max),
             );
@@ -56,13 +57,13 @@ impl Judge {
         }
         for (copies, does) in copies.into_iter().zip(["writes", "receives", "sends"]) {
             if copies > options.copies_max {
-                env.breach("copies", node, format_args!("{does} {copies} snapshots at a time"));
+                env.breach("copies", None, node, format_args!("{does} {copies} snapshots at a time"));
             }
         }
     }
 
     /// What holds once a node has come to rest.
-    pub(crate) fn check_files(&self, env: &mut Env, node: usize, disk: &VirtualDisk, options: &Options) {
+    pub(crate) fn check_files(&self, env: &mut Env, node: usize, disk: &VirtualDisk, options: &Settings) {
         let medium = &self.disks[node].medium;
         // A damaged segment stays while it may have what a sole voter has lost.
         let is_kept = |file: &str| {
@@ -79,6 +80,7 @@ impl Judge {
         if bytes > 2 * live + SPARE_SEGMENTS * options.segment_bytes {
             env.breach(
                 "log-length",
+                None,
                 node,
                 format_args!(
                     "has {bytes} bytes in segments of {}, and {live} are live",
@@ -88,7 +90,7 @@ impl Judge {
         }
         let is_gone = |slot| medium.rows.get(&slot).is_none_or(|row| row.is_removed);
         if let Some(file) = disk.names().find(|file| number_in(file, "group-").is_some_and(is_gone)) {
-            env.breach("removed", node, format_args!("still has {file}"));
+            env.breach("removed", None, node, format_args!("still has {file}"));
         }
     }
 }

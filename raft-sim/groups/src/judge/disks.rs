@@ -7,6 +7,7 @@ use raft_core::journal::View;
 use raft_core::journal::read::{snapshot, snapshot_name};
 use raft_core::shared::SharedStart;
 use raft_sim_world::disk::{SECTOR, VirtualDisk};
+use raft_sim_world::trace::{DiskAction, What};
 
 use super::excuses::{SILENT_LOSS, UNNOTICED_ROLLBACK};
 use super::{Judge, Phase};
@@ -58,11 +59,13 @@ impl Judge {
         let Some(seat) = group.seats[node].as_mut().filter(|seat| seat.member == row.identity.member) else {
             return;
         };
+        let (action, file) = (DiskAction::Sync, "the shared log");
+        env.record(row.group, node, || What::Disk { action, file: file.into(), bytes: 0, failed: false });
         if seat.phase == Phase::Running {
             if seat.abstains && !row.state.abstaining {
                 env.count("seen: a replica is repaired");
             }
-            group.ask(env, |oracles| medium.show(slot, |medium| oracles.shared_synced(node, medium)));
+            group.ask(env, node, |oracles| medium.show(slot, |medium| oracles.shared_synced(node, medium)));
         }
         self.check_abstention(env, node, slot);
     }
@@ -102,7 +105,7 @@ impl Judge {
     pub(crate) fn recovered(&mut self, env: &mut Env, node: usize, disk: &VirtualDisk) {
         let (record, medium) = (&self.disks[node], Medium::read(disk));
         if record.hit_tables == [true; 2] && (record.has_blank_table || medium.rows.is_empty()) {
-            env.note(node, "fault: both tables may have lost their end without a trace");
+            env.note(None, node, "fault: both tables may have lost their end without a trace");
             self.replaced(env, node, Some(DiskRecord { medium: medium.clone(), ..DiskRecord::default() }));
         }
         self.find_silent_losses(node, &medium);
@@ -116,11 +119,7 @@ impl Judge {
             .values()
             .find(|row| !row.is_removed && record.gone.contains(&row.identity.member))
         {
-            env.breach(
-                "removed",
-                node,
-                format_args!("has its replica of g{} again, which was removed", row.group),
-            );
+            env.breach("removed", row.group, node, format_args!("has its replica again, which was removed"));
         }
         let mut kept = Vec::new();
         for group in &mut self.groups {
@@ -133,8 +132,9 @@ impl Judge {
             {
                 env.breach(
                     "removed",
+                    group.number,
                     node,
-                    format_args!("has no row of g{}: unasked, or before its store is gone", group.number),
+                    format_args!("has lost its row: unasked, or before its store is gone"),
                 );
             } else if row.is_none() {
                 group.seats[node] = None;
@@ -166,14 +166,15 @@ impl Judge {
         let (Some(seat), Some((slot, row))) = (seat, disk.medium.find(start.identity.member)) else {
             return env.breach(
                 "removed",
+                group.number,
                 node,
-                format_args!("starts a replica of g{} without a durable row", group.number),
+                format_args!("starts a replica without a durable row"),
             );
         };
         let (is_hit, opened_at) = (seat.hit.is_some(), seat.opened_at);
         (seat.phase, seat.is_durable) = (Phase::Running, true);
         seat.hit.take_if(|hit| *hit < disk.recovered);
-        group.ask(env, |oracles| {
+        group.ask(env, node, |oracles| {
             disk.medium.show(slot, |medium| oracles.shared_started(node, start, medium, is_hit))
         });
         group.oracles.has_state(node, opened_at);
@@ -213,8 +214,7 @@ impl Judge {
             let Some(seat) = &mut group.seats[node] else { continue };
             let slot = disk.medium.find(seat.member).map_or(0, |(slot, _)| slot);
             if harm.hits_all || harm.hit.contains(&slot) || harm.traceless.contains(&slot) {
-                env.tell(format_args!("n{} g{} is hit", node + 1, group.number));
-                env.count("judged: a replica that damage has hit");
+                env.note(group.number, node, "judged: a replica that damage has hit");
                 seat.hit = Some(env.now);
             } else {
                 env.count("judged: a replica that damage has missed");

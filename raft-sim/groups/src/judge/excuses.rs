@@ -2,9 +2,10 @@
 
 use raft_core::message::{Envelope, Message};
 use raft_core::{Index, Nonce, Raft};
-use raft_sim_oracles::failure::{Failure, FailureKind};
+use raft_sim_oracles::failure::{Breach, FailureKind};
+use raft_sim_world::trace::What;
 
-use super::GroupRecord;
+use super::{GroupRecord, SeatRecord};
 use crate::env::Env;
 use crate::medium::Row;
 
@@ -68,7 +69,7 @@ impl GroupRecord {
 
     /// All members have the same log, and nothing is under way. So no lost promise can do further harm, but it may have done some.
     pub(crate) fn rested(&mut self, env: &mut Env, node: usize, leader: &Raft) {
-        self.ask(env, |oracles| oracles.survey());
+        self.ask(env, None, |oracles| oracles.survey());
         let mut ids = (1..=self.oracles.committed().0).filter_map(|index| leader.id_at(Index(index)));
         let has_all = ids.all(|id| self.oracles.committed_term(id.index) == Some(id.term));
         self.demand(env, has_all, "committed-never-lost", node, || {
@@ -78,18 +79,24 @@ impl GroupRecord {
         self.seats.iter_mut().flatten().for_each(|seat| seat.unaware = None);
     }
 
-    pub(crate) fn fail(&mut self, env: &mut Env, failure: Failure) {
-        let what = format!("g{}: {}", self.number, failure.what);
+    pub(crate) fn fail(&mut self, env: &mut Env, mut failure: Breach) {
+        // The random incarnation of a node's present replica says nothing to a reader.
+        for SeatRecord { member, .. } in self.seats.iter().flatten() {
+            failure.what = failure.what.replace(&member.to_string(), &member.id.to_string());
+        }
         // These rules remember what was committed before the rest.
         let is_of_history = failure.kind == FailureKind::Linearizability || failure.oracle == "stale-read";
         let may_follow = (!self.has_rested || is_of_history) && !NEVER_EXCUSED.contains(&&*failure.oracle);
         match self.exemption.filter(|_| may_follow) {
             _ if self.is_void => {}
-            None => env.fail(Failure { what, ..failure }),
+            None => env.fail(Some(self.number), failure),
             Some(exemption) => {
                 self.is_void = true;
                 env.count(exemption);
-                env.tell(format_args!("{exemption}: {what}"));
+                env.record(self.number, failure.node, || What::Note {
+                    about: exemption,
+                    detail: failure.what,
+                });
             }
         }
     }

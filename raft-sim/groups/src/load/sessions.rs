@@ -63,7 +63,7 @@ impl Sessions {
         let (id, dice) = (cluster.judge.groups[group].id, &mut cluster.env.dice);
         let is_unanswered =
             matches!(how, Ended::Unknown) || (matches!(how, Ended::Response(_)) && dice.one_in(4));
-        let node = dice.place(cluster.plan.nodes);
+        let node = dice.place(cluster.plan.nodes());
         if is_unanswered
             && repeats < REPEATS_MAX
             && let Some(Ok(ticket)) =

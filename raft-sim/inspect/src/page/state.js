@@ -12,10 +12,13 @@ const newNode = () => ({
 
 const copyOf = (nodes) => nodes.map((node) => ({ ...node, runs: node.runs.slice() }));
 
+/** In a multi-Raft run, a replica can end while its process goes on. It is drawn like a killed one. */
+const effectOf = (record) => (record.about === 'replica ends' ? 'killed' : record.what);
+
 function change(nodes, record) {
   const node = nodes[record.node - 1];
   if (!node) return;
-  switch (record.what) {
+  switch (effectOf(record)) {
     case 'role':
       Object.assign(node, { up: true, role: record.role, leader: record.leader ?? null });
       if (record.term !== node.term) Object.assign(node, { term: record.term, vote: null });
@@ -83,7 +86,7 @@ const bands = Array.from({ length: nodeCount }, () => []);
   const nodes = Array.from({ length: nodeCount }, newNode);
   const shown = ['role', 'killed', 'power_lost', 'started', 'recovered', 'abstains', 'paused'];
   records.forEach((record, place) => {
-    if (!record.node || !shown.includes(record.what)) return;
+    if (!record.node || !shown.includes(effectOf(record))) return;
     change(nodes, record);
     const node = nodes[record.node - 1];
     const kind = node.up ? (node.abstains ? 'abstains' : node.role) : node.starting ? 'starting' : 'down';

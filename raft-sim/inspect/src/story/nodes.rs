@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use raft_sim_world::trace::{Role, Trace, What};
+use raft_sim_world::trace::{REPLICA_ENDS, Role, Trace, What};
 
 /// A node, as far as its records tell.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,7 +56,9 @@ impl NodeState {
             What::Committed { through } => self.commit = *through,
             What::Snapshot { through, term, .. } => self.last = self.last.max((*through, *term)),
             What::Abstains { on } => self.abstains = *on,
-            What::Killed | What::PowerLost { .. } => self.is_up = false,
+            What::Killed | What::PowerLost { .. } | What::Note { about: REPLICA_ENDS, .. } => {
+                self.is_up = false
+            }
             What::Recovered { term, .. } => {
                 *self = NodeState { is_up: true, term: *term, ..NodeState::default() };
             }

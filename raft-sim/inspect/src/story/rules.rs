@@ -22,6 +22,7 @@ impl Rule {
         let folder = match self.file.split(['/', '.']).next() {
             Some("check" | "user") => "",
             Some("oracle") => "oracles/",
+            Some("groups") => return self.file.replacen("groups/", "raft-sim/groups/src/", 1),
             Some(_) | None => "world/",
         };
         format!("raft-sim/{folder}src/{}", self.file)
@@ -29,15 +30,15 @@ impl Rule {
 }
 
 /// The source of the rules that are not from a paper.
-const OWN: &str = "a rule of this project";
+pub(super) const OWN: &str = "a rule of this project";
 
 /// The rule of an oracle.
 #[must_use]
 pub fn rule_of(oracle: &str) -> Option<&'static Rule> {
-    RULES.iter().find(|rule| rule.oracle == oracle)
+    RULES.iter().find(|rule| rule.oracle == oracle).or_else(|| super::groups::rule_of(oracle))
 }
 
-const fn rule(
+pub(super) const fn rule(
     oracle: &'static str,
     broken: &'static str,
     sentence: &'static str,
@@ -338,7 +339,7 @@ mod tests {
     #[test]
     fn the_files_of_the_rules_check_them() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        for rule in RULES {
+        for rule in RULES.iter().chain(crate::story::groups::RULES) {
             let text = std::fs::read_to_string(root.join(rule.path()));
             let text = text.unwrap_or_else(|error| panic!("{}: {error}", rule.file));
             assert!(text.contains(rule.oracle), "{} says nothing of {}", rule.file, rule.oracle);

@@ -1,0 +1,89 @@
+//! The options of the nodes that differ from plan to plan.
+
+use raft_core::Span;
+use raft_groups::Options;
+use raft_sim_world::dice::Dice;
+use serde::{Deserialize, Serialize};
+
+use super::TIMEOUT;
+
+/// Each field has the name of its field in [`Options`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Settings {
+    heartbeat_interval: u64,
+    pub(super) command_bytes_max: u64,
+    append_bytes_max: u64,
+    chunk_bytes_max: u64,
+    cache_bytes_max: u64,
+    trailing_entries: u64,
+    pinned_bytes_max: u64,
+    pub(crate) lease_drift_ppm: Option<u32>,
+    snapshot_after_bytes: u64,
+    digest_every: u64,
+    pub(crate) memory_bytes_max: u64,
+    pub(crate) segment_bytes: u64,
+    batch_bytes_max: u64,
+    log_bytes_max: u64,
+    pub(crate) copies_max: usize,
+    pub(crate) wakes_max: usize,
+    pub(super) datagram_bytes_max: usize,
+    pub(crate) balances_leaders: bool,
+}
+
+impl Settings {
+    pub(super) fn draw(dice: &mut Dice, command_bytes: u64, state_bytes: u64) -> Settings {
+        let command = (1 << 10) + 4 * command_bytes;
+        let chunk = dice.pick(&[512, 1_024, 2_048]).max(state_bytes / 16).min(1 << 20);
+        Settings {
+            heartbeat_interval: TIMEOUT / dice.pick(&[3, 3, 3, 4, 6]),
+            command_bytes_max: command,
+            append_bytes_max: dice.pick(&[256, command, 2 * command]),
+            chunk_bytes_max: chunk,
+            cache_bytes_max: dice.pick(&[0, 1 << 10, 16 << 10]),
+            trailing_entries: dice.pick(&[0, 2, 16]),
+            pinned_bytes_max: dice.pick(&[4 * command, 16 << 20]),
+            lease_drift_ppm: None,
+            snapshot_after_bytes: dice.pick(&[512, 2 << 10, 8 << 10, 1 << 20]),
+            digest_every: dice.pick(&[8, 32]),
+            memory_bytes_max: chunk.max(2 * command) * dice.pick(&[8, 16, 64, 4_096]),
+            segment_bytes: dice.pick(&[8 << 10, 8 << 10, 16 << 10, 32 << 10]),
+            batch_bytes_max: dice.pick(&[1 << 10, 4 << 10, 64 << 10]),
+            log_bytes_max: dice.pick(&[8 << 10, 64 << 10, 1 << 30]),
+            copies_max: dice.pick(&[1, 1, 2]),
+            wakes_max: dice.pick(&[2, 4, 256]),
+            datagram_bytes_max: dice.pick(&[400, 1_200, 1_200, 9_000]),
+            balances_leaders: !dice.one_in(3),
+        }
+    }
+
+    /// Short datagrams let a link be narrow, and yet quick for one group. A low `wakes_max` would hide whether waking adapts to the link.
+    pub(super) fn fit_to_overload(&mut self) {
+        (self.datagram_bytes_max, self.wakes_max) = (400, Options::default().wakes_max);
+    }
+
+    pub(crate) fn options(&self) -> Options {
+        let mut options = Options::default();
+        let raft = &mut options.replica.raft;
+        (raft.election_timeout, raft.heartbeat_interval) = (Span(TIMEOUT), Span(self.heartbeat_interval));
+        (raft.read_timeout, raft.proposal_timeout) = (Span(4 * TIMEOUT), Span(6 * TIMEOUT));
+        raft.command_bytes_max = self.command_bytes_max;
+        raft.append_bytes_max = self.append_bytes_max;
+        raft.chunk_bytes_max = self.chunk_bytes_max;
+        raft.cache_bytes_max = self.cache_bytes_max;
+        raft.trailing_entries = self.trailing_entries;
+        raft.pinned_bytes_max = self.pinned_bytes_max;
+        raft.lease_drift_ppm = self.lease_drift_ppm;
+        options.replica.snapshot_after_bytes = self.snapshot_after_bytes;
+        options.replica.digest_every = self.digest_every;
+        options.memory_bytes_max = self.memory_bytes_max;
+        options.segment_bytes = self.segment_bytes;
+        options.batch_bytes_max = self.batch_bytes_max;
+        options.log_bytes_max = self.log_bytes_max;
+        options.copies_max = self.copies_max;
+        options.wakes_max = self.wakes_max;
+        options.datagram_bytes_max = self.datagram_bytes_max;
+        options.balances_leaders = self.balances_leaders;
+        options
+    }
+}

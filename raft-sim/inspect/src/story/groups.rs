@@ -1,0 +1,32 @@
+//! The rules of multi-Raft runs in words. Some share a name with a rule for one group, and are checked elsewhere or mean something else.
+
+use super::rules::{OWN, Rule, rule};
+
+pub(super) fn rule_of(oracle: &str) -> Option<&'static Rule> {
+    RULES.iter().find(|rule| rule.oracle == oracle)
+}
+
+#[rustfmt::skip]
+pub(super) const RULES: &[Rule] = &[
+    rule("only-the-hit", "Damage reported without cause", "A replica abstains or reports damage only if damage has hit its own data.", OWN, "groups/judge.rs"),
+    rule("stopped", "Replica stopped without cause", "A replica stops only after a fault of its disk or its state machine.", OWN, "groups/judge.rs"),
+    rule("set-back", "Rollback ignored", "A replica abstains once it or its node knows that the disk was rolled back.", OWN, "groups/judge.rs"),
+    rule("removed", "Removal is not final", "A removed replica never returns, and leaves no file or store.", OWN, "groups/judge.rs"),
+    rule("exactly-once", "Command applied twice", "A command in a session is applied at one index.", OWN, "groups/judge.rs"),
+    rule("tickets", "Request did not end once", "Each request ends exactly once, also when its replica ends.", OWN, "groups/judge.rs"),
+    rule("store-calls", "Open store opened or removed", "A store is closed before it is opened again or removed.", OWN, "groups/cluster/jobs.rs"),
+    rule("core", "Internal invariant violated", "`Groups::check_invariants` holds between any two calls.", OWN, "groups/cluster.rs"),
+    rule("memory", "Memory limit exceeded", "All replicas of a node together stay within `memory_bytes_max`.", OWN, "groups/judge/bounds.rs"),
+    rule("copies", "Too many snapshots at once", "A node writes, sends and receives at most `copies_max` snapshots at a time.", OWN, "groups/judge/bounds.rs"),
+    rule("log-length", "Shared log too long", "At rest, the log has at most twice its live bytes and six more segments.", OWN, "groups/judge/bounds.rs"),
+    rule("full-disk", "Full disk stopped a node", "A node with a full disk may refuse work, but it starts and keeps running.", OWN, "groups/cluster/lifecycle.rs"),
+    rule("availability", "Group unavailable", "A group with a healthy majority completes a request within 20 election timeouts.", OWN, "groups/load.rs"),
+    rule("succession", "No new leader", "A group with a healthy majority gets a leader without any request.", OWN, "groups/progress.rs"),
+    rule("repair", "Replica not repaired", "After the faults, each replica of a group with a majority runs and votes again.", OWN, "groups/progress.rs"),
+    rule("catching-up", "Replica stays behind", "Without load, each healthy replica applies all committed entries.", OWN, "groups/progress.rs"),
+    rule("moves", "Move did not finish", "A group with a healthy majority gets the members that the operator wants.", OWN, "groups/progress.rs"),
+    rule("spread", "Leaders not balanced", "At rest, no leadership transfer would spread the leaders more evenly.", OWN, "groups/progress.rs"),
+    rule("drain", "Drained node still leads", "A drained node hands over each group that has another voter.", OWN, "groups/progress.rs"),
+    rule("quiet", "Idle group is not quiescent", "An idle group sends nothing, and an idle node writes nothing.", OWN, "groups/progress.rs"),
+    rule("needless-waking", "Group woken without need", "A node that returns wakes no group in which it has missed nothing.", OWN, "groups/script.rs"),
+];
