@@ -108,7 +108,7 @@ impl Report {
                     *message = *numbers.entry(*message).or_insert(next);
                 }
                 What::Received { message, .. } => *message = numbers[message],
-                What::Fault { until, .. } => *until = self.ended.min(*until),
+
                 // Most operations on the shared log are for other groups. A group has a record of each sync that concerns it.
                 What::Disk { failed: false, .. } if owner.is_none() && self.group.is_some() => continue,
                 _ => {}

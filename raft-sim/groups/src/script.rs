@@ -44,6 +44,7 @@ pub fn run_recorded(plan: &Plan, service: Option<&mut dyn Service>, trace: bool)
         let ((group, node), what) = (run.cluster.env.running, panic_message(panic.as_ref()));
         run.cluster.env.fail(group, Breach { node, ..Breach::new(FailureKind::Panic, "panic", what) });
     }
+    (0..plan.nodes()).for_each(|node| run.cluster.record_end(node, None));
     let mut report = Report { ended: run.cluster.env.now, ..run.cluster.env.report };
     if let Some(failure) = report.failure.take() {
         let (group, cause) = service.explain(report.group, failure);

@@ -3,8 +3,12 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use raft_sim_groups::run_seed;
+use raft_sim_groups::{Plan, Report, run_recorded};
 use raft_sim_world::seeds::run_seeds;
+
+fn run_seed(seed: u64) -> Report {
+    run_recorded(&Plan::built_in(seed), None, false).1
+}
 
 fn groups(arguments: &[&str]) -> (Option<i32>, String) {
     let output =
@@ -16,7 +20,7 @@ fn groups(arguments: &[&str]) -> (Option<i32>, String) {
 fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
     let is_full = std::env::var_os("RAFT_TESTS").is_some_and(|form| form == "full");
     let (mut met, mut failed, mut exempt, mut serving) = (BTreeSet::new(), Vec::new(), 0, 0);
-    run_seeds(0..if is_full { 250 } else { 24 }, &|seed| run_seed(seed, None), &mut |seed, report| {
+    run_seeds(0..if is_full { 250 } else { 24 }, &|seed| run_seed(seed), &mut |seed, report| {
         exempt += report
             .counts
             .iter()
@@ -24,14 +28,17 @@ fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
             .map(|(_, count)| count)
             .sum::<u64>();
         serving += report.counts.get("judged: a group that serves at the end").unwrap_or(&0);
+        let is_known = report.known_defect().is_some();
         met.extend(report.counts.into_keys());
-        failed.extend(report.failure.map(|failure| (seed, failure)));
+        failed.extend(report.failure.filter(|_| !is_known).map(|failure| (seed, failure)));
         true
     });
     assert_eq!(failed, []);
     assert!(4 * exempt < serving, "{exempt} groups are exempt, and {serving} serve");
     for what in [
         "fault: a sync fails",
+        "fault: an operation finds the disk full",
+        "fault: a process has a clock that drifts",
         "fault: a recovery is interrupted",
         "fault: a state machine is stuck",
         "fault: damage at rest",
@@ -56,8 +63,8 @@ fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
 fn a_replay_in_another_process_tells_the_same_run() {
     let (code, story) = groups(&["replay", "0", "--messages", "0..2000"]);
     assert_eq!(code, Some(0));
-    assert!(story.contains("operator: founds a group") && story.contains("sync log-"));
-    assert!(story.ends_with(&format!("fingerprint {:016x}\n", run_seed(0, None).fingerprint)));
+    assert!(story.contains("operator: founds a group") && story.contains("syncs log-"));
+    assert!(story.ends_with(&format!("fingerprint {:016x}\n", run_seed(0).fingerprint)));
 }
 
 #[test]

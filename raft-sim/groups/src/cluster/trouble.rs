@@ -97,7 +97,7 @@ impl Cluster<'_> {
                     let until = self.drained_at(node);
                     self.machines[node].troubles.push((Trouble::Backlog, until));
                 }
-                self.record_end(node, planned);
+                self.record_end(node, Some(planned));
                 std::mem::take(&mut self.machines[node].parked)
                     .into_iter()
                     .for_each(|event| self.schedule(node, 0, event));
@@ -105,11 +105,12 @@ impl Cluster<'_> {
         }
     }
 
-    /// A stage may end a fault before its planned time. Its record then gets the true time.
-    fn record_end(&mut self, node: usize, planned: u64) {
+    /// A fault may end before its `planned` time, or together with all others when the run ends. Its record then gets the true time.
+    pub(crate) fn record_end(&mut self, node: usize, planned: Option<u64>) {
         for record in &mut self.env.report.trace.records {
             if let What::Fault { nodes, until, .. } = &mut record.what
-                && (*until, &**nodes) == (planned, &[node as u8 + 1])
+                && *nodes == [node as u8 + 1]
+                && planned.map_or(*until > self.env.now, |planned| planned == *until)
             {
                 *until = self.env.now;
             }

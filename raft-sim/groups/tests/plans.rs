@@ -1,0 +1,268 @@
+//! Plans as files, the known defects, the trace of a failing group, and shrinking.
+
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft_core::replica::StateMachine;
+use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
+use raft_core::{Index, Member};
+use raft_sim_groups::{Ended, Hosted, KNOWN_DEFECTS, Plan, Report, Request, Service, Wish, run_recorded};
+use raft_sim_oracles::failure::{Failure, FailureKind};
+use raft_sim_world::choices::Draw;
+use raft_sim_world::run::RunReport;
+use raft_sim_world::swarm::{Mode, Wishes};
+use raft_sim_world::trace::What;
+use serde_json::{Value, json};
+
+fn known(name: &str) -> String {
+    std::fs::read_to_string(format!("{}/plans/known/{name}.json", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
+/// The plan with other values for some keys. A key is a JSON pointer.
+fn edited(plan: &Plan, changes: &[(&str, Value)]) -> Result<Plan, String> {
+    let mut file: Value = serde_json::from_str(&plan.to_json()).unwrap();
+    changes.iter().for_each(|(key, value)| *file.pointer_mut(key).unwrap() = value.clone());
+    Plan::from_json(&file.to_string())
+}
+
+fn run(plan: &Plan) -> Report {
+    run_recorded(plan, None, false).1
+}
+
+/// A plan without faults, with a storm of a quarter of the usual length.
+fn calm(seed: u64) -> Plan {
+    Plan::new(seed, &Wishes { mode: Some(Mode::Control), events: Some(7_000), ..Wishes::default() }, 0, 0)
+}
+
+#[test]
+fn each_known_defect_has_a_plan_that_fails_only_with_a_full_disk() {
+    for (name, _) in KNOWN_DEFECTS {
+        let plan = Plan::from_json(&known(name)).unwrap();
+        let report = run(&plan);
+        assert_eq!(report.known_defect(), Some(*name), "if it is fixed, remove it: {:?}", report.failure);
+        assert_eq!(run(&edited(&plan, &[("/stages", json!([]))]).unwrap()).failure, None);
+    }
+}
+
+#[test]
+fn a_plan_comes_back_from_its_file_however_that_was_saved() {
+    for plan in (0..200).map(Plan::built_in) {
+        let saved_on_windows = format!("\u{feff}{}", plan.to_json().replace('\n', "\r\n"));
+        assert_eq!(Plan::from_json(&saved_on_windows), Ok(plan));
+    }
+}
+
+#[test]
+fn a_wrong_file_is_refused_with_its_key() {
+    for (key, value, words) in [
+        ("/version", json!(2), "`version`"),
+        ("/groups", json!(0), "`groups`"),
+        ("/pace", json!(0), "`pace`"),
+        ("/clock_rates", json!([]), "number of nodes"),
+        ("/clock_rates/0", json!(0), "each of `clock_rates`"),
+        ("/rate", json!({"bytes_per_second": 0, "queue_bytes": 1}), "`rate.bytes_per_second`"),
+        ("/faults", json!(["flood"]), "unknown variant `flood`"),
+        ("/settings/segment_bytes", json!(100), "segment_bytes"),
+    ] {
+        let error = edited(&Plan::built_in(0), &[(key, value)]).unwrap_err();
+        assert!(error.contains(words), "{error}");
+    }
+    assert!(Plan::from_json("{\n\"sede\": 1}").unwrap_err().contains("line 2"));
+}
+
+#[test]
+fn the_settings_of_a_user_apply() {
+    let report = run(&calm(1));
+    assert_eq!((&report.failure, report.counts.keys().find(|name| name.starts_with("fault"))), (&None, None));
+    assert!(report.counts["requests: done"] > 10);
+
+    let file = |wishes| serde_json::from_str::<Value>(&Plan::new(1, &wishes, 0, 0).to_json()).unwrap();
+    let (mode, events) = (Some(Mode::Everything), Some(54_000));
+    let wished = file(Wishes { voters: Some(7), clients: Some(2), mode, events, ..Wishes::default() });
+    let length = |key: &str| wished[key].as_array().unwrap().len();
+    assert_eq!((length("clock_rates"), length("faults"), &wished["clients"]), (7, 15, &json!(2)));
+    let usual = file(Wishes { voters: Some(7), mode, ..Wishes::default() });
+    assert_eq!(wished["storm"], 2 * usual["storm"].as_u64().unwrap());
+}
+
+#[test]
+fn a_lease_is_wrong_if_the_clocks_drift_more_than_the_nodes_are_told() {
+    let rule = |seed, drift_ppm: u32| {
+        let changes = [
+            ("/clock_rates", json!([700_000, 1_300_000, 1_300_000])),
+            ("/faults", json!(["links"])),
+            ("/pace", json!(4)),
+            ("/storm", json!(6_000_000)),
+            ("/settings/lease_drift_ppm", json!(drift_ppm)),
+        ];
+        run(&edited(&calm(seed), &changes).unwrap()).failure.map(|failure| failure.oracle)
+    };
+    let seed = (0..40).find(|seed| rule(*seed, 0).is_some_and(|rule| rule == "lease"));
+    assert_eq!(rule(seed.expect("the rule notices the drift"), 860_000), None);
+}
+
+/// It keeps the last digit that it was given. With a flaw, it panics if a 7 follows a 3.
+#[derive(Clone, Copy, serde::Serialize, serde::Deserialize)]
+struct Digit {
+    last: u64,
+    has_flaw: bool,
+}
+
+impl StateMachine for Digit {
+    type Command = u64;
+    type Response = ();
+    type Query = ();
+    type Answer = ();
+    type Image = Digit;
+
+    fn apply(&mut self, _: Index, digit: u64) {
+        if self.has_flaw && (self.last, digit) == (3, 7) {
+            std::panic::resume_unwind(Box::new("7 follows 3"));
+        }
+        self.last = digit;
+    }
+
+    fn query(&self, (): ()) {}
+
+    fn freeze(&self) -> Digit {
+        *self
+    }
+
+    fn write(image: &Digit, out: &mut dyn Sink) {
+        write_value(image, out);
+    }
+
+    fn restore(input: &mut dyn Source) -> Result<Digit, SourceError> {
+        read_value(input)
+    }
+}
+
+#[derive(Default)]
+struct Digits {
+    has_flaw: bool,
+    /// The verdict of this group fails.
+    wrong_group: Option<usize>,
+    /// Each group has so many closing operations. With `is_closing_refused`, they are too long for any replica.
+    closing_operations: u64,
+    is_closing_refused: bool,
+    /// By group: the closing operations that are still to be answered.
+    closing: BTreeMap<usize, u64>,
+    open: BTreeMap<u64, u64>,
+}
+
+impl Service for Digits {
+    fn open(&mut self, _: usize, _: Member) -> Hosted {
+        Hosted::new(Digit { last: 0, has_flaw: self.has_flaw })
+    }
+
+    fn remove(&mut self, _: Member) {}
+
+    fn ask(&mut self, draw: &mut Draw<'_>, group: usize, id: u64, _: Wish) -> Option<Request> {
+        let digit = 3 + 2 * draw.below(3);
+        let length = if self.is_closing_refused && self.closing.contains_key(&group) { 5_000 } else { 1 };
+        self.open.insert(id, digit);
+        Some(Request::Command(vec![digit as u8; length]))
+    }
+
+    fn words(&self, _: usize, id: u64, _: Option<&Ended>) -> (u32, String) {
+        (0, self.open[&id].to_string())
+    }
+
+    fn end(&mut self, _: u64, group: usize, id: u64, how: Ended) {
+        self.open.remove(&id);
+        if let (Some(left), Ended::Response(_)) = (self.closing.get_mut(&group), how) {
+            *left = left.saturating_sub(1);
+        }
+    }
+
+    fn worked(&mut self, _: usize, _: usize, _: &mut dyn Any) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    fn verdict(&mut self, group: usize) -> Result<(), Failure> {
+        let failure = Failure::new(FailureKind::Invariant, "clients", "a token is given twice".into());
+        if self.wrong_group == Some(group) { Err(failure) } else { Ok(()) }
+    }
+
+    fn begin_closing(&mut self, group: usize) {
+        self.closing.insert(group, self.closing_operations);
+    }
+
+    fn is_closed(&self, group: usize) -> bool {
+        self.closing[&group] == 0
+    }
+}
+
+fn with_flaw(plan: &Plan, trace: bool) -> (RunReport, Report) {
+    run_recorded(plan, Some(&mut Digits { has_flaw: true, ..Digits::default() }), trace)
+}
+
+fn called(report: &RunReport) -> Vec<&str> {
+    let records = report.trace.records.iter();
+    records
+        .filter_map(|it| if let What::Called { asks, .. } = &it.what { Some(&**asks) } else { None })
+        .collect()
+}
+
+#[test]
+fn a_panic_of_a_state_machine_names_its_group_and_node_and_shrinks_to_its_operations() {
+    let mut plan = Plan::new(0, &Wishes::default(), 0, 0);
+    let (mut report, Report { group, .. }) = with_flaw(&plan, false);
+    let place = format!("g{} on n{}", group.unwrap(), report.culprit().unwrap().node);
+    assert_eq!(report.failure.as_ref().unwrap().what, format!("{place}: 7 follows 3"));
+
+    let failing =
+        |plan| Some((with_flaw(&plan, false).0, plan)).filter(|(report, _)| report.failure.is_some());
+    while let Some(smaller) = plan.smaller(&report).into_iter().find_map(failing) {
+        (report, plan) = smaller;
+    }
+    let (small, _) = with_flaw(&Plan::from_json(&plan.to_json()).unwrap(), true);
+    assert_eq!((called(&small), small.setup.voters), (vec!["3", "7"], 1));
+    assert_eq!(small.fingerprint, report.fingerprint);
+}
+
+#[test]
+fn the_trace_of_a_failure_has_only_its_group_and_does_not_change_the_run() {
+    let plan = Plan::new(2, &Wishes::default(), 0, 0);
+    let run =
+        |trace| run_recorded(&plan, Some(&mut Digits { wrong_group: Some(2), ..Digits::default() }), trace);
+    let ((traced, report), (plain, _)) = (run(true), run(false));
+    assert_eq!((traced.fingerprint, &traced.failure), (plain.fingerprint, &plain.failure));
+    assert_eq!(traced.failure.as_ref().unwrap().what, "g2: a token is given twice");
+    let story = report.story(0..0);
+    let groups =
+        story.iter().filter_map(|line| line.split_whitespace().nth(2).filter(|word| word.starts_with('g')));
+    assert_eq!(BTreeSet::from_iter(groups), BTreeSet::from(["g2"]));
+
+    let (trace, mut received) = (&traced.trace, 0);
+    for record in &trace.records {
+        if let What::Received { message, from, .. } = record.what {
+            let (sent, _) = trace.sent(message).unwrap();
+            assert!(
+                sent.node == Some(from)
+                    && matches!(sent.what, What::Sent { to, .. } if record.node == Some(to))
+            );
+            received += 1;
+        }
+    }
+    let has = |is_it: fn(&What) -> bool| trace.records.iter().any(|record| is_it(&record.what));
+    assert!(
+        received > 0
+            && has(|it| matches!(it, What::Applied { .. }))
+            && has(|it| matches!(it, What::PowerLost { .. }))
+    );
+    assert!(matches!(trace.records.last().unwrap().what, What::Failed { .. }));
+    let all_groups = report.story(0..u64::MAX).iter().filter(|line| line.contains(" asks: ")).count();
+    assert!(called(&traced).len() < all_groups);
+}
+
+#[test]
+fn closing_operations_are_sent_until_they_are_answered() {
+    let mut digits = Digits { closing_operations: 100, ..Digits::default() };
+    assert_eq!(run_recorded(&calm(1), Some(&mut digits), false).1.failure, None);
+    assert!(digits.closing.len() >= 3 && digits.closing.values().all(|left| *left == 0));
+
+    let mut digits = Digits { closing_operations: 100, is_closing_refused: true, ..Digits::default() };
+    let failure = run_recorded(&calm(1), Some(&mut digits), false).1.failure.unwrap();
+    assert_eq!((&*failure.oracle, &failure.what[..4]), ("availability", "g0: "));
+}
