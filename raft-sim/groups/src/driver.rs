@@ -20,12 +20,17 @@ impl WorldPlan for Plan {
     }
 
     fn candidates(&self, failed: &RunReport) -> Vec<Plan> {
-        failed.failure.iter().flat_map(|failure| self.smaller(failure, failed.trace.world.group)).collect()
+        self.smaller(failed)
     }
 }
 
 /// Runs a plan, and returns all results as one report. With a trace, the story has every detail of the `detailed` microseconds.
-pub fn report(plan: &Plan, service: Option<&mut dyn Service>, trace: bool, detailed: Range<u64>) -> RunReport {
+pub fn report(
+    plan: &Plan,
+    service: Option<&mut dyn Service>,
+    trace: bool,
+    detailed: Range<u64>,
+) -> RunReport {
     let (report, own) = run_recorded(plan, service, trace);
     report.in_world(WorldReport {
         kind: Plan::KIND,

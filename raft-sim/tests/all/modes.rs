@@ -114,7 +114,11 @@ fn check(bug: Bug) -> Check<Plain<Locks>, Holders> {
 #[test]
 fn locks_work_in_each_mode() {
     let check = |mode: &str| {
-        let check = check(if env::var("LOCKS_BUG").is_ok_and(|it| it == mode) { Bug::CountsRefusals } else { Bug::None });
+        let check = check(if env::var("LOCKS_BUG").is_ok_and(|it| it == mode) {
+            Bug::CountsRefusals
+        } else {
+            Bug::None
+        });
         match &*env::var("LOCKS_SETTING").unwrap_or_default() {
             "calm" => check.faults(Faults::None),
             "calm and long" => check.faults(Faults::None).events(12_000),
@@ -149,13 +153,20 @@ fn users_test(variables: &str) -> (bool, String) {
 /// The rest of the line that begins so.
 #[track_caller]
 fn line<'a>(said: &'a str, begin: &str) -> &'a str {
-    said.lines().find_map(|line| line.strip_prefix(begin)).unwrap_or_else(|| panic!("no `{begin}` in {said}")).trim()
+    said.lines()
+        .find_map(|line| line.strip_prefix(begin))
+        .unwrap_or_else(|| panic!("no `{begin}` in {said}"))
+        .trim()
 }
 
 /// Each number that stands before this word.
 fn numbers(text: &str, word: &str) -> Vec<u64> {
     let words: Vec<&str> = text.split_whitespace().collect();
-    words.windows(2).filter(|pair| pair[1].starts_with(word)).filter_map(|pair| pair[0].parse().ok()).collect()
+    words
+        .windows(2)
+        .filter(|pair| pair[1].starts_with(word))
+        .filter_map(|pair| pair[0].parse().ok())
+        .collect()
 }
 
 #[test]
@@ -177,12 +188,16 @@ fn a_bug_is_reported_in_one_form_and_its_command_replays_it() {
 
         let again = line(&said, "again:");
         let (has_passed, replayed) = shell(&format!("LOCKS_BUG={mode} {again}"));
-        assert!(!has_passed && replayed.contains(failure) && line(&replayed, "where:") == place, "{replayed}");
+        assert!(
+            !has_passed && replayed.contains(failure) && line(&replayed, "where:") == place,
+            "{replayed}"
+        );
         let (has_passed, fixed) = shell(again);
         assert!(has_passed && fixed.matches("1 seeds passed").count() == 1, "{fixed}");
 
         let (file, other) = (page.with_extension("json"), number % 3 + 1);
-        let (has_passed, said) = users_test(&format!("RAFT_SIM_REPLAY='{}' RAFT_SIM_CHECK={other}", file.display()));
+        let (has_passed, said) =
+            users_test(&format!("RAFT_SIM_REPLAY='{}' RAFT_SIM_CHECK={other}", file.display()));
         assert!(!has_passed && said.contains(".json is from a simulation of "), "{said}");
     }
 }
@@ -215,10 +230,16 @@ fn faults_and_events_apply_in_each_mode() {
 
 #[test]
 fn the_rule_of_the_clients_is_checked_in_each_mode_and_its_failure_is_replayed() {
-    let [wrong, right] = [Bug::ReusesTokens, Bug::None].map(|bug| check(bug).shrink_for(Duration::from_secs(1)));
+    let [wrong, right] =
+        [Bug::ReusesTokens, Bug::None].map(|bug| check(bug).shrink_for(Duration::from_secs(1)));
     let found = wrong.first_failure().expect("a token comes again");
-    assert!(found.failure.as_ref().is_some_and(|it| it.oracle == "clients" && it.what.contains("given twice")));
-    assert_eq!((wrong.replay(&found.plan()).failure, right.replay(&found.plan()).failure), (found.failure, None));
+    assert!(
+        found.failure.as_ref().is_some_and(|it| it.oracle == "clients" && it.what.contains("given twice"))
+    );
+    assert_eq!(
+        (wrong.replay(&found.plan()).failure, right.replay(&found.plan()).failure),
+        (found.failure, None)
+    );
 
     let found = wrong.clone().lasting().first_failure().expect("a token comes again");
     assert!(found.rule == "clients" && found.what.contains("given twice"), "{found}");
@@ -227,15 +248,23 @@ fn the_rule_of_the_clients_is_checked_in_each_mode_and_its_failure_is_replayed()
 
     let found = wrong.clone().in_groups().first_failure().expect("a token comes again");
     assert!(found.rule == "clients" && found.what.contains(&format!("g{}", found.group.unwrap())), "{found}");
-    let replay = |check: &Check<_, _>| check.clone().in_groups().replay(&found.plan).unwrap().map(|it| it.what);
+    let replay =
+        |check: &Check<_, _>| check.clone().in_groups().replay(&found.plan).unwrap().map(|it| it.what);
     assert_eq!((replay(&wrong), replay(&right)), (Some(found.what.clone()), None));
 }
 
 #[test]
 fn a_run_without_a_healthy_majority_passes_and_says_so() {
-    let plan = check(Bug::CountsRefusals).shrink_for(Duration::ZERO).nodes(1).lasting().first_failure().unwrap().plan;
+    let plan = check(Bug::CountsRefusals)
+        .shrink_for(Duration::ZERO)
+        .nodes(1)
+        .lasting()
+        .first_failure()
+        .unwrap()
+        .plan;
     let mut plan: serde_json::Value = serde_json::from_str(&plan).unwrap();
-    plan["faults"] = serde_json::json!([{ "at_ms": 500, "for_ms": null, "target": "leader", "what": "kill" }]);
+    plan["faults"] =
+        serde_json::json!([{ "at_ms": 500, "for_ms": null, "target": "leader", "what": "kill" }]);
     let file = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("modes-no-majority.json");
     fs::write(&file, format!("\u{feff}{plan:#}").replace('\n', "\r\n")).unwrap();
     let (has_passed, said) = users_test(&format!("RAFT_SIM_REPLAY='{}' RAFT_SIM_CHECK=2", file.display()));

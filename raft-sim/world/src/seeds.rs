@@ -82,3 +82,24 @@ pub fn range(text: &str) -> Result<Range<u64>, String> {
     ends.filter(|range| !range.is_empty())
         .ok_or_else(|| "give a range like 0..100, whose end is above its start".into())
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+
+    use super::*;
+
+    #[test]
+    fn results_come_in_order_and_end_with_the_lowest_last_one() {
+        // Seed 5 ends only after seed 7 has begun, so seed 6 has ended before it.
+        let (meeting, mut taken) = (Barrier::new(2), Vec::new());
+        let run = |seed| {
+            if seed == 5 || seed == 7 {
+                meeting.wait();
+            }
+            seed
+        };
+        sweep(2, 5..u64::MAX, &run, &|seed| *seed >= 7, &mut |seed| taken.push(seed));
+        assert_eq!(taken, [5, 6, 7]);
+    }
+}
