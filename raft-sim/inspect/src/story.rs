@@ -3,6 +3,7 @@
 
 mod evidence;
 mod groups;
+mod lasting;
 mod nodes;
 mod page;
 mod rules;

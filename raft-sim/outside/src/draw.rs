@@ -152,7 +152,7 @@ fn strike_twice(draw: &mut Draw<'_>, plan: &mut Plan) {
     let (at_ms, follower) =
         (draw.between(4_000, QUIET_MS + BUSY_MS / 2), Target::Follower(draw.below(4) as u8));
     let (any, other) = (trouble(draw), trouble(draw));
-    let first = pick(draw, &[any, any, Trouble::Cut(Links::Followers)]);
+    let first = pick(draw, &[any, any, Trouble::Cut(Links::Followers), Trouble::StoreHung]);
     let second = pick(draw, &[other, other, Trouble::DiskFull(100 * MB), Trouble::StoreHung]);
     plan.faults.retain(|fault| fault.for_ms.is_some());
     plan.faults.push(Fault { at_ms, for_ms: None, target: follower, what: first });
@@ -160,16 +160,27 @@ fn strike_twice(draw: &mut Draw<'_>, plan: &mut Plan) {
     plan.faults.push(Fault { at_ms, for_ms: None, target: Target::Leader, what: second });
 }
 
-/// Requests are seconds apart, so no later one helps a request that is stuck. A few come just before each fault of the leader.
+/// Requests are seconds apart, so no later one helps a request that is stuck. Some come just before each fault of the leader: long
+/// commands that keep its line busy, and short ones at all voters that wait behind them.
 fn make_idle(draw: &mut Draw<'_>, plan: &mut Plan) {
     (plan.load.idle_ms, plan.has_readers) = (Some(draw.log_uniform(2_000, 30_000)), false);
-    let requests = Requests { per_second: 1_000, reads_percent: 10, bytes: plan.load.steady.bytes };
-    let before = |fault: &Fault| {
-        let at_ms = fault.at_ms.saturating_sub(draw.below(5));
-        Surge { at_ms, for_ms: 4, requests, target: None, is_once: false }
-    };
-    plan.load.surges =
-        plan.faults.iter().filter(|fault| fault.target == Target::Leader).map(before).collect();
+    let (at_ms, what) =
+        (QUIET_MS + draw.below(BUSY_MS), pick(draw, &[Trouble::Kill, Trouble::Cut(Links::All)]));
+    plan.faults.push(Fault {
+        at_ms,
+        for_ms: Some(draw.log_uniform(500, 10_000)),
+        target: Target::Leader,
+        what,
+    });
+    let (long, lead_ms) =
+        ((plan.network.bytes_per_second / 50).min(900_000), 4 + plan.network.latency_us / 1_000);
+    plan.load.surges.clear();
+    for fault in plan.faults.iter().filter(|fault| fault.target == Target::Leader) {
+        plan.load.surges.extend([(long, Some(Target::Leader)), (20, None)].map(|(bytes, target)| {
+            let requests = Requests { per_second: 1_000, reads_percent: 10, bytes };
+            Surge { at_ms: fault.at_ms.saturating_sub(lead_ms), for_ms: 4, requests, target, is_once: false }
+        }));
+    }
 }
 
 /// One passing fault of each kind, one after the other.

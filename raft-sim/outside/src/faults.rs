@@ -148,7 +148,7 @@ impl World<'_> {
         (rig.machines[machine].condition, rig.lines.delays) = (own, delays);
         let condition = &mut env.machines[machine].condition;
         condition.paused_until = condition.paused_until.max(own.paused_until.unwrap_or(0));
-        (condition.stalled_until, condition.sync_error) = (own.disk_hung_until.unwrap_or(0), own.fails_syncs);
+        condition.stalled_until = own.disk_hung_until.unwrap_or(0);
         (condition.full_until, condition.room) = own.disk_bytes.map_or((0, 0), |bytes| (u64::MAX, bytes));
         self.note_health();
     }

@@ -33,8 +33,7 @@ fn without_newcomers(plan: &mut Plan) {
 }
 
 fn without_faults_of_single_links(plan: &mut Plan) {
-    let is_single =
-        |links| matches!(links, Links::With(_) | Links::To(_) | Links::Followers | Links::Graph(_));
+    let is_single = |links| matches!(links, Links::With(_) | Links::To(_) | Links::Graph(_));
     plan.faults
         .retain(|fault| !matches!(fault.what, Trouble::Cut(it) | Trouble::Delay(it, _) if is_single(it)));
 }

@@ -150,6 +150,7 @@ impl driven::Rig for Rig {
 
     fn disk_time(&mut self, env: &mut Env, node: usize, op: Option<&DiskOp>, others: usize) -> u64 {
         let (hardware, machine) = (&self.plan.hardware, &mut self.machines[node]);
+        env.machines[node].condition.sync_error = machine.condition.fails_syncs;
         // The start of the whole node takes no time.
         if !machine.is_running && !self.plan.is_bare {
             return 0;

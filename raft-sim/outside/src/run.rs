@@ -1,7 +1,6 @@
 //! Sets up the environment of a plan, runs it, and reports the result.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use raft_sim_oracles::failure::Breach;
 use raft_sim_world::choices::Choices;
@@ -9,7 +8,6 @@ use raft_sim_world::run::{FailureReport, RunReport};
 use raft_sim_world::subject::Capabilities;
 use raft_sim_world::subject::driven::{Clock, Driven, Start};
 use raft_sim_world::swarm::{self, CrashSetup, NetworkSetup, Setup};
-use raft_sim_world::trace::Kind;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::keys::Keys;
@@ -29,10 +27,6 @@ const OLD_MAX: u64 = 30 * SECOND;
 pub struct Report {
     /// The first rule that was broken.
     pub failure: Option<Breach>,
-    /// The time at which the run ended, in microseconds.
-    pub ended: u64,
-    /// Equal runs have equal ones.
-    pub fingerprint: u64,
     /// How often each thing has happened.
     pub counts: BTreeMap<&'static str, u64>,
     /// Faults, tasks, leaders and copies, each with its time.
@@ -50,21 +44,6 @@ impl Report {
 /// Runs any plan with one subject.
 pub type Runner<'s> = dyn Fn(&Plan) -> Report + Sync + 's;
 
-/// Runs a plan, with clients that put and get keys. The story has the messages of the time `shown`, in microseconds.
-pub fn run(plan: &Plan, start: &Start<'_>, shown: Range<u64>) -> Report {
-    run_with(plan, start, &mut Keys::default(), shown)
-}
-
-/// The same with other operations.
-pub fn run_with(
-    plan: &Plan,
-    start: &Start<'_>,
-    operations: &mut dyn Operations,
-    shown: Range<u64>,
-) -> Report {
-    run_plan(plan, start, operations, !shown.is_empty(), &shown).1
-}
-
 /// Runs a plan, and also reports it as any other run of the simulator. Without `operations`, clients put and get keys.
 pub fn run_recorded(
     plan: &Plan,
@@ -73,16 +52,7 @@ pub fn run_recorded(
     trace: bool,
 ) -> (RunReport, Report) {
     let mut keys = Keys::default();
-    run_plan(plan, start, operations.map_or(&mut keys, |given| given), trace, &(0..0))
-}
-
-fn run_plan(
-    plan: &Plan,
-    start: &Start<'_>,
-    operations: &mut dyn Operations,
-    trace: bool,
-    shown: &Range<u64>,
-) -> (RunReport, Report) {
+    let operations = operations.map_or(&mut keys as &mut dyn Operations, |given| given);
     let (plan, mut setup, capabilities) = (&plan.in_real_bytes(), setup_of(plan), Capabilities::default());
     // A process may refuse to start on a full disk.
     let start: &Start<'_> = &|io| match start(io) {
@@ -103,10 +73,6 @@ fn run_plan(
     let mut trace = std::mem::take(&mut env.trace);
     (trace.culprit, trace.is_of_subject) = (breach.as_ref().and_then(Breach::culprit), true);
 
-    let messages =
-        trace.records.iter().filter(|it| shown.contains(&it.time) && it.what.kind() == Kind::Messages);
-    rig.story.extend(messages.map(|record| (record.time, trace.sentence(record))));
-    rig.story.sort_by_key(|(time, _)| *time);
     let story = rig.story.iter().map(|(time, what)| format!("{:>10}  {what}", seconds(*time))).collect();
     let mut counts = std::mem::take(&mut rig.counts);
     counts.extend(
@@ -126,7 +92,7 @@ fn run_plan(
         history: trace.is_on().then(|| world.clients.operations.history()).flatten(),
         ..RunReport::of_steps((0, 0), trace, None)
     };
-    (run, Report { failure: breach, ended: env.now, fingerprint: env.fingerprint.0, counts, story })
+    (run, Report { failure: breach, counts, story })
 }
 
 /// The environment of a plan. It has no clients, faults or crashes of its own, and a machine for each newcomer.

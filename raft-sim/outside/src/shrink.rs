@@ -5,7 +5,6 @@ use raft_sim_world::run::FailureReport;
 
 use crate::SECOND;
 use crate::plan::{Network, Plan, Requests, Signs};
-use crate::run::Runner;
 
 /// A plan that fails to make progress runs so many seconds past its failure, so that it still shows whether a fix works.
 const AFTER_OUTAGE: u64 = 20;
@@ -51,17 +50,13 @@ impl Plan {
     #[doc(hidden)]
     #[must_use]
     pub fn smaller(&self, failure: &FailureReport) -> Vec<Plan> {
-        self.candidates(failure.kind, failure.time)
-    }
-
-    fn candidates(&self, kind: FailureKind, failed_at: u64) -> Vec<Plan> {
-        let (is_outage, mut all) = (kind == FailureKind::Liveness, Vec::new());
+        let (is_outage, mut all) = (failure.kind == FailureKind::Liveness, Vec::new());
         let mut add = |change: &dyn Fn(&mut Plan)| {
             let mut other = self.clone();
             change(&mut other);
             all.extend(Some(other).filter(|other| other != self));
         };
-        let end = failed_at / SECOND + if is_outage { AFTER_OUTAGE } else { 1 };
+        let end = failure.time / SECOND + if is_outage { AFTER_OUTAGE } else { 1 };
         add(&|plan| plan.seconds = plan.seconds.min(end));
         (0..self.load.surges.len()).rev().for_each(|at| add(&|plan| _ = plan.load.surges.remove(at)));
         (0..self.faults.len()).rev().for_each(|at| add(&|plan| _ = plan.faults.remove(at)));
@@ -90,19 +85,4 @@ impl Plan {
         let surges = self.load.surges.iter().map(|it| it.requests.per_second * it.for_ms / 1_000);
         (self.load.steady.per_second * self.seconds + self.load.past + surges.sum::<u64>()) * 5 / 4 + 8
     }
-}
-
-/// The simplest plan that still breaks the same rule; none if this one breaks none.
-#[must_use]
-pub fn shrink(plan: &Plan, run: &Runner<'_>) -> Option<Plan> {
-    let first = run(plan);
-    let (failure, mut best, mut ended) = (first.failure?, plan.clone(), first.ended);
-    let fails_alike = |other: Plan| {
-        let report = run(&other);
-        report.failure.is_some_and(|it| it.oracle == failure.oracle).then_some((other, report.ended))
-    };
-    while let Some(smaller) = best.candidates(failure.kind, ended).into_iter().find_map(fails_alike) {
-        (best, ended) = smaller;
-    }
-    Some(best)
 }

@@ -24,6 +24,7 @@ use raft_node::{
     Action, Amendment, Bound, Call, ClientId, Contact, Node, Peer, Readings, Record, Space, Unamended,
     Unanswered, patience,
 };
+use raft_sim_world::subject::driven::UNTRACED;
 use raft_sim_world::subject::{DiskFailed, Fact, Io, Reply, Request, Subject};
 use raft_sim_world::trace::{Facts, Role, What};
 
@@ -74,7 +75,8 @@ struct WholeNode<'s> {
     applier: AnyApplier,
     /// The peers whose links were up after the last round.
     links_up: usize,
-    /// The messages that the links have got in this round. A link may pack, split or hold them, so they only name its datagrams.
+    /// The messages that the links have got in this round. They name the datagrams of the round in the trace, one each; that is
+    /// exact unless a link packs, splits or holds its messages.
     handed: Vec<(Member, Facts)>,
     peers: Peers,
     jobs: Jobs,
@@ -213,8 +215,8 @@ impl<'s> WholeNode<'s> {
         while let Some((to, payload)) = self.node.poll_transmit(now) {
             if is_known(io, payload) {
                 let first = self.handed.iter().position(|(member, _)| *member == to);
-                let about = first
-                    .map_or(Facts { name: "Datagram", ..Facts::default() }, |at| self.handed.remove(at).1);
+                let about =
+                    first.map_or(Facts { name: UNTRACED, ..Facts::default() }, |at| self.handed.remove(at).1);
                 send(io, &self.peers, to, payload, about);
             }
         }

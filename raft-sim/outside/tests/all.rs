@@ -5,10 +5,16 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use raft_sim_outside::plan::{Fault, Requests, Signs, Surge, Target, Task, Trouble, Work};
-use raft_sim_outside::{KNOWN_DEFECTS, Plan, Report, known_defect, run, shrink, whole_node};
+use raft_sim_inspect::story::Story;
+use raft_sim_oracles::failure::Breach;
+use raft_sim_outside::plan::{Fault, Links, Requests, Signs, Surge, Target, Task, Trouble, Work};
+use raft_sim_outside::{
+    KNOWN_DEFECTS, Operations, Plan, Report, Start, Wish, known_defect, run_recorded, whole_node,
+};
+use raft_sim_world::choices::Draw;
 use raft_sim_world::seeds::run_seeds;
 use raft_sim_world::subject::{DiskFailed, Io, Reply, Request, Subject};
+use raft_sim_world::trace::{Kind, What};
 
 const SECOND: u64 = 1_000_000;
 
@@ -26,8 +32,24 @@ fn plain() -> Plan {
     Plan { faults: Vec::new(), ..read("mended/leader-with-a-hung-store.json".as_ref()) }
 }
 
+fn run(plan: &Plan, start: &Start<'_>) -> Report {
+    run_recorded(plan, start, None, false).1
+}
+
+/// The plan that greedy shrinking ends with.
+fn shrink(plan: &Plan, start: &Start<'_>) -> Plan {
+    let failure_of = |plan: &Plan| run_recorded(plan, start, None, false).0.failure;
+    let (mut best, mut failure) = (plan.clone(), failure_of(plan).expect("it fails"));
+    let rule = failure.oracle.clone();
+    let fails_alike = |other: Plan| failure_of(&other).filter(|it| it.oracle == rule).map(|it| (other, it));
+    while let Some(smaller) = best.smaller(&failure).into_iter().find_map(fails_alike) {
+        (best, failure) = smaller;
+    }
+    best
+}
+
 fn run_node(plan: &Plan) -> Report {
-    run(plan, &whole_node::start, 0..0)
+    run(plan, &whole_node::start)
 }
 
 fn failure(report: &Report) -> String {
@@ -77,7 +99,8 @@ fn long_the_first_seeds_pass_or_have_a_known_defect() {
 #[test]
 fn a_plan_is_one_run_and_survives_its_file() {
     assert!((0..500).map(Plan::of_seed).all(|plan| Plan::from_json(&plan.to_json()) == Ok(plan)));
-    let [one, again, other] = [1, 1, 2].map(|seed| run_node(&Plan { seed, ..plain() }).fingerprint);
+    let [one, again, other] = [1, 1, 2]
+        .map(|seed| run_recorded(&Plan { seed, ..plain() }, &whole_node::start, None, false).0.fingerprint);
     assert!(one == again && one != other);
 }
 
@@ -167,6 +190,7 @@ fn each_fault_of_a_machine_strikes() {
         Trouble::DiskSlow(slow),
         Trouble::DiskNarrow(100),
         Trouble::DiskHung,
+        Trouble::SyncsFail,
         Trouble::StoreSlow(slow),
         Trouble::StoreHung,
     ] {
@@ -213,7 +237,7 @@ fn a_leader_hands_over_to_a_voter_that_reaches_more_and_all_serve() {
 #[test]
 fn a_removal_that_leaves_no_worse_a_majority_is_done() {
     let fault = |at_ms, target, what| Fault { at_ms, for_ms: None, target, what };
-    let cut = vec![fault(2_000, Target::Leader, Trouble::Cut(raft_sim_outside::plan::Links::With(0)))];
+    let cut = vec![fault(2_000, Target::Leader, Trouble::Cut(Links::With(0)))];
     let slow = vec![
         fault(2_000, Target::Follower(0), Trouble::DiskSlow(400)),
         fault(2_000, Target::Follower(1), Trouble::Kill),
@@ -335,7 +359,7 @@ fn each_clause_of_the_rule_fires() {
         }),
     ];
     for (told, plan, flaw) in cases {
-        let found = failure(&run(&plan, &flawed(flaw, |_, _| None), 0..0));
+        let found = failure(&run(&plan, &flawed(flaw, |_, _| None)));
         assert!(found.contains(told), "expected {told:?}, found {found:?}");
     }
 }
@@ -355,7 +379,7 @@ fn a_change_that_ends_the_service_breaks_the_rule() {
     );
     let mut plan = Plan { voters: 1, tasks: vec![task(14, Work::Replace(Target::Leader))], ..plain() };
     plan.load.steady.per_second = 20;
-    let found = failure(&run(&plan, &start, 0..0));
+    let found = failure(&run(&plan, &start));
     assert!(found.contains("a change has ended the service"), "{found}");
 }
 
@@ -364,9 +388,9 @@ fn a_failure_is_shrunk_and_is_no_known_defect() {
     let start = flawed(refuses_at_one_member, |_, _| None);
     let mut plan = Plan { seconds: 100, voters: 5, tasks: vec![task(5, Work::HandOver(None))], ..plain() };
     plan.network.latency_us = 5_000;
-    let run = |plan: &Plan| run(plan, &start, 0..0);
+    let run = |plan: &Plan| run(plan, &start);
     assert_eq!(known_defect(&plan, &run(&plan), &run), None);
-    let small = shrink(&plan, &run).expect("it fails");
+    let small = shrink(&plan, &start);
     assert_eq!(Plan { seconds: plain().seconds, ..small }, plain());
 }
 
@@ -383,7 +407,7 @@ fn a_call_that_has_ended_changes_nothing_later() {
     let tasks = vec![task(14, Work::Remove(Target::Follower(0))), task(14, Work::Add)];
     for seed in 0..4 {
         let plan = Plan { seed, voters: 5, faults: faults.clone(), tasks: tasks.clone(), ..plain() };
-        let report = run(&plan, &flawed(|_, request| Some(request), hold), 0..0);
+        let report = run(&plan, &flawed(|_, request| Some(request), hold));
         assert_eq!((failure(&report).as_str(), count(&report, "calls done")), ("", 2), "{:#?}", report.story);
     }
 }
@@ -439,7 +463,7 @@ fn the_rules_of_readers_and_of_the_succession_fire_only_with_a_flaw() {
         let faults = vec![Fault { at_ms: 4_000, for_ms: None, target: Target::Leader, what }];
         Plan { seconds: 10, faults, signs, has_readers: true, ..plain() }
     };
-    let cut = plan(Trouble::Cut(raft_sim_outside::plan::Links::All), Signs::Forged);
+    let cut = plan(Trouble::Cut(Links::All), Signs::Forged);
     let cases: [(&str, Plan, Flaw); 8] = [
         ("still runs", Plan { voters: 1, ..plan(Trouble::Stop, Signs::None) }, |_, request| {
             Some(request).filter(|it| *it != Request::Stop)
@@ -473,7 +497,7 @@ fn the_rules_of_readers_and_of_the_succession_fire_only_with_a_flaw() {
     ];
     for (words, plan, flaw) in cases {
         assert_eq!(failure(&run_node(&plan)), "");
-        let found = failure(&run(&plan, &flawed(flaw, |_, _| None), 0..0));
+        let found = failure(&run(&plan, &flawed(flaw, |_, _| None)));
         assert!(found.contains(words), "{words}: {found}");
     }
 }
@@ -518,7 +542,7 @@ fn readers_must_be_served_and_make_up_for_no_other_client() {
         }),
     ];
     for (words, plan, flaw) in cases {
-        let found = failure(&run(plan, &flawed(flaw, |_, _| None), 0..0));
+        let found = failure(&run(plan, &flawed(flaw, |_, _| None)));
         assert!(found.contains(words), "{words}: {found}");
     }
 }
@@ -533,12 +557,12 @@ fn page(io: &mut Io<'_>, id: u64, index: Result<u64, Option<u64>>) -> Option<Req
 fn an_election_beside_forged_signs_is_blamed_and_a_handover_is_not() {
     let plan = Plan { seconds: 8, signs: Signs::Forged, ..plain() };
     let deaf = flawed(|_, request| Some(request), |now, _| (now / SECOND == 4).then_some(u64::MAX));
-    assert!(failure(&run(&plan, &deaf, 0..0)).contains("forged signs"));
+    assert!(failure(&run(&plan, &deaf)).contains("forged signs"));
     let restless = flawed(
         |io, request| Some(if time(io) / SECOND == 4 { Request::HandOver } else { request }),
         |_, _| None,
     );
-    let report = run(&plan, &restless, 0..0);
+    let report = run(&plan, &restless);
     assert!(report.failure.is_none() && count(&report, "leaders") > 1, "{:#?}", report.story);
 }
 
@@ -575,7 +599,235 @@ fn a_learner_is_a_member_once_it_is_added_and_votes_only_after_the_second_call()
         }),
     ];
     for (words, flaw) in flaws {
-        let found = failure(&run(&plan, &flawed(flaw, |_, _| None), 0..0));
+        let found = failure(&run(&plan, &flawed(flaw, |_, _| None)));
         assert!(found.contains(words), "{words}: {found}");
     }
+}
+
+#[test]
+fn each_plan_of_an_open_defect_fails() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans/known");
+    for file in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+        assert!(failure(&run_node(&read(&file))).starts_with("availability"), "{}", file.display());
+    }
+}
+
+fn lasting(at_ms: u64, target: Target, what: Trouble) -> Fault {
+    Fault { at_ms, for_ms: None, target, what }
+}
+
+#[test]
+fn only_a_fast_clock_shows_a_time_after_the_end_of_the_run() {
+    let start =
+        flawed(|io, request| if time(io) > 10_200_000 { io.exit() } else { Some(request) }, |_, _| None);
+    let found = |clock_ppm| failure(&run(&Plan { seconds: 10, clock_ppm, ..plain() }, &start));
+    assert_eq!(found(vec![0, -100_000]), "");
+    assert!(found(vec![0, 100_000]).contains("n2 ends itself"));
+}
+
+/// The seed draws leases. The node is told the true bound, and readers give their ages by its clock.
+#[test]
+fn reads_stay_fresh_beside_clocks_that_drift() {
+    let faults = vec![lasting(6_000, Target::Leader, Trouble::Cut(Links::All))];
+    let plan = Plan { seconds: 12, has_default_settings: false, has_readers: true, faults, ..plain() };
+    let mut with_leases = 0;
+    for seed in 0..6 {
+        let report = run_node(&Plan { seed, clock_ppm: vec![-100_000, 100_000, -100_000], ..plan.clone() });
+        assert_eq!(failure(&report), "", "seed {seed}");
+        with_leases +=
+            report.story.iter().filter(|line| line.contains("lease_drift_ppm = Some(222223)")).count();
+    }
+    assert!(with_leases > 0);
+}
+
+#[test]
+fn datagrams_arrive_again_unless_they_are_in_a_stream() {
+    let again = |duplicate_ppm, old_ppm, is_stream| {
+        let mut plan = Plan { seconds: 15, ..plain() };
+        (plan.network.duplicate_ppm, plan.network.old_ppm, plan.network.is_stream) =
+            (duplicate_ppm, old_ppm, is_stream);
+        let report = run_node(&plan);
+        assert_eq!(failure(&report), "");
+        count(&report, "duplicates delivered to a live node")
+    };
+    assert!(again(50_000, 0, false) > 20 && again(0, 50_000, false) > 5);
+    assert_eq!([again(0, 0, false), again(50_000, 50_000, true)], [0, 0]);
+}
+
+/// Takes a failed disk operation for a good one.
+struct Careless(Box<dyn Subject>);
+
+impl Subject for Careless {
+    fn handle_datagram(&mut self, io: &mut Io<'_>, bytes: &[u8]) {
+        self.0.handle_datagram(io, bytes);
+    }
+
+    fn handle_timer(&mut self, io: &mut Io<'_>) {
+        self.0.handle_timer(io);
+    }
+
+    fn handle_request(&mut self, io: &mut Io<'_>, request: Request) {
+        self.0.handle_request(io, request);
+    }
+
+    fn handle_disk(&mut self, io: &mut Io<'_>, job: u64, _: Result<(), DiskFailed>) {
+        self.0.handle_disk(io, job, Ok(()));
+    }
+}
+
+#[test]
+fn a_node_that_ignores_a_failed_sync_loses_writes_and_ours_does_not() {
+    let passing = |at_ms, what| Fault { at_ms, for_ms: Some(3_000), target: Target::Leader, what };
+    let faults = vec![passing(2_000, Trouble::SyncsFail), passing(9_000, Trouble::PowerLoss)];
+    let plan = Plan { voters: 1, seconds: 30, faults, ..plain() };
+    let report = run_node(&plan);
+    assert_eq!(failure(&report), "");
+    assert!(
+        count(&report, "processes that ended themselves") > 0 && report.judged() > 0,
+        "{:#?}",
+        report.story
+    );
+    assert_ne!(failure(&run(&plan, &|io| Ok(Box::new(Careless(whole_node::start(io)?))))), "");
+}
+
+#[test]
+fn mixed_settings_differ_between_machines_and_change_in_a_rolling_restart() {
+    let tasks = vec![task(2, Work::RestartAll(500))];
+    let plan = Plan { has_default_settings: false, has_mixed_settings: true, seconds: 35, tasks, ..plain() };
+    let report = run_node(&plan);
+    let settings: Vec<_> =
+        report.story.iter().filter_map(|line| Some(line.split_once("election timeout")?.1)).collect();
+    assert_eq!((failure(&report).as_str(), settings.len()), ("", 6), "{:#?}", report.story);
+    assert!(settings[0] != settings[1] && settings[..3] != settings[3..], "{settings:#?}");
+}
+
+#[test]
+fn an_idle_cluster_gets_few_requests_and_must_do_them() {
+    let mut plan = Plan { seconds: 60, ..plain() };
+    plan.load.idle_ms = Some(4_000);
+    assert!((5..30).contains(&run_node(&plan).judged()));
+    let deaf = flawed(|_, _| None, |_, _| None);
+    assert!(failure(&run(&plan, &deaf)).starts_with("availability"));
+}
+
+#[test]
+fn seeds_draw_each_hardship_and_a_plan_without_its_key_has_none() {
+    let has: [fn(&Plan) -> bool; 7] = [
+        |plan| plan.clock_ppm.iter().any(|ppm| *ppm != 0),
+        |plan| plan.network.duplicate_ppm > 0,
+        |plan| plan.network.old_ppm > 0,
+        |plan| plan.faults.iter().any(|fault| fault.what == Trouble::SyncsFail),
+        |plan| plan.has_mixed_settings && plan.tasks.iter().any(|it| matches!(it.what, Work::RestartAll(_))),
+        |plan| plan.load.idle_ms.is_some(),
+        |plan| plan.faults.iter().any(|fault| fault.what == Trouble::Cut(Links::Followers)),
+    ];
+    for (place, has) in has.iter().enumerate() {
+        assert!((0..300).map(Plan::of_seed).filter(has).count() >= 3 && !has(&plain()), "{place}");
+    }
+}
+
+#[test]
+fn a_plan_file_may_have_a_byte_order_mark_and_no_impossible_values() {
+    let text = plain().to_json();
+    assert_eq!(Plan::from_json(&format!("\u{feff}{}", text.replace('\n', "\r\n"))), Ok(plain()));
+    for (from, to, told) in [
+        ("\"clock_ppm\": []", "\"clock_ppm\": [5, -2147483648]", "clock_ppm is 2147483648"),
+        ("\"has_mixed_settings\": false", "\"has_mixed_settings\": true", "set one to false"),
+        ("\"old_ppm\":0", "\"old_ppm\":999999", "old_ppm is 999999"),
+        ("\"past\"", "\"idle_ms\":0,\"past\"", "idle_ms is 0"),
+    ] {
+        let error = Plan::from_json(&text.replace(from, to)).unwrap_err();
+        assert!(error.contains(told), "{error}");
+    }
+}
+
+#[test]
+fn a_second_fault_in_the_same_moment_excuses_a_slow_succession() {
+    let faults = vec![
+        lasting(4_000, Target::Leader, Trouble::Stop),
+        lasting(4_000, Target::Follower(0), Trouble::Cut(Links::All)),
+    ];
+    assert_eq!(failure(&run_node(&Plan { seconds: 6, faults, ..plain() })), "");
+}
+
+#[allow(clippy::wildcard_enum_match_arm, reason = "the flaw is of one kind of request")]
+fn reads_nothing_at_one_member(io: &mut Io<'_>, request: Request) -> Option<Request> {
+    match request {
+        Request::Query { id, .. } if io.id() == 1 => reply(io, id, Reply::Done(vec![0, 0])),
+        other => Some(other),
+    }
+}
+
+#[test]
+fn a_wrong_answer_shrinks_to_the_two_operations_that_its_story_shows() {
+    let start = flawed(reads_nothing_at_one_member, |_, _| None);
+    let small = shrink(&Plan { seconds: 20, ..plain() }, &start);
+    let (report, _) = run_recorded(&small, &start, None, true);
+    assert_eq!(report.operations(), (2, 0, 0), "{}", small.to_json());
+    let story = Story::of(&report).expect("it fails, and is traced");
+    assert_eq!((story.operations.len(), story.facts.len()), (2, 2), "{story}");
+}
+
+#[test]
+fn a_trace_has_each_kind_of_record_and_does_not_change_the_run() {
+    let (start, faults) =
+        (flawed(refuses_at_one_member, |_, _| None), vec![lasting(1_000, Target::Newest, Trouble::Pause)]);
+    let plan = Plan { faults, ..plain() };
+    let [quiet, traced] = [false, true].map(|trace| run_recorded(&plan, &start, None, trace).0);
+    assert_eq!((quiet.fingerprint, &quiet.failure), (traced.fingerprint, &traced.failure));
+    assert_eq!(quiet.culprit().map(|culprit| culprit.node), Some(2));
+    let kinds: BTreeSet<Kind> = traced.trace.records.iter().map(|record| record.what.kind()).collect();
+    assert!(kinds.len() == 5 && quiet.trace.records.is_empty() && traced.history.is_some());
+    assert!(traced.trace.records.iter().any(|record| matches!(record.what, What::Committed { .. })));
+    let story = Story::of(&traced).expect("it fails").to_string();
+    assert!(story.contains("raft-sim/outside/src/availability.rs"), "{story}");
+}
+
+/// Clients that ask for nothing but one closing read, which they repeat until it is answered.
+#[derive(Default)]
+struct ReadsAtTheEnd {
+    may_ask: bool,
+    is_closed: bool,
+}
+
+impl Operations for ReadsAtTheEnd {
+    fn ask(&mut self, _: u64, _: u64, _: Wish, _: &mut Draw<'_>) -> Option<(bool, Vec<u8>)> {
+        std::mem::take(&mut self.may_ask).then(|| (false, vec![0, 0]))
+    }
+
+    fn end(&mut self, _: u64, _: u64, reply: &Reply) -> Result<(), String> {
+        self.is_closed = matches!(reply, Reply::Done(_));
+        self.may_ask = !self.is_closed;
+        Ok(())
+    }
+
+    fn verdict(&mut self, failure: Option<Breach>) -> Option<Breach> {
+        failure
+    }
+
+    fn begin_closing(&mut self) {
+        self.may_ask = true;
+    }
+
+    fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+}
+
+#[test]
+fn all_faults_end_for_the_closing_operations() {
+    for what in [Trouble::Kill, Trouble::Pause, Trouble::DiskHung, Trouble::StoreHung, Trouble::SyncsFail] {
+        let plan =
+            Plan { voters: 1, seconds: 5, faults: vec![lasting(1_000, Target::Leader, what)], ..plain() };
+        let mut clients = ReadsAtTheEnd::default();
+        let (_, report) = run_recorded(&plan, &whole_node::start, Some(&mut clients), false);
+        assert_eq!(
+            (failure(&report).as_str(), report.judged(), clients.is_closed),
+            ("", 0, true),
+            "{what:?}"
+        );
+    }
+    let (plan, deaf) = (Plan { seconds: 1, ..plain() }, flawed(|_, _| None, |_, _| None));
+    let (_, report) = run_recorded(&plan, &deaf, Some(&mut ReadsAtTheEnd::default()), false);
+    assert!(failure(&report).contains("a closing operation has no answer"), "{}", failure(&report));
 }

@@ -22,7 +22,7 @@ impl Rule {
         let folder = match self.file.split(['/', '.']).next() {
             Some("check" | "user") => "",
             Some("oracle") => "oracles/",
-            Some("groups") => return self.file.replacen("groups/", "raft-sim/groups/src/", 1),
+            Some("groups" | "outside") => return format!("raft-sim/{}", self.file.replacen('/', "/src/", 1)),
             Some(_) | None => "world/",
         };
         format!("raft-sim/{folder}src/{}", self.file)
@@ -35,7 +35,7 @@ pub(super) const OWN: &str = "a rule of this project";
 /// The rule of an oracle.
 #[must_use]
 pub fn rule_of(oracle: &str) -> Option<&'static Rule> {
-    RULES.iter().find(|rule| rule.oracle == oracle).or_else(|| super::groups::rule_of(oracle))
+    RULES.iter().chain(super::lasting::RULES).chain(super::groups::RULES).find(|rule| rule.oracle == oracle)
 }
 
 pub(super) const fn rule(
@@ -339,7 +339,7 @@ mod tests {
     #[test]
     fn the_files_of_the_rules_check_them() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        for rule in RULES.iter().chain(crate::story::groups::RULES) {
+        for rule in RULES.iter().chain(crate::story::lasting::RULES).chain(crate::story::groups::RULES) {
             let text = std::fs::read_to_string(root.join(rule.path()));
             let text = text.unwrap_or_else(|error| panic!("{}: {error}", rule.file));
             assert!(text.contains(rule.oracle), "{} says nothing of {}", rule.file, rule.oracle);
@@ -362,10 +362,6 @@ mod tests {
             expected.extend(line.into_iter().flat_map(|line| line.split(", ")).map(str::to_owned));
         }
         assert!(expected.len() > 30, "{expected:?}");
-        // The world of lasting faults tells its own story.
-        for rule in ["availability", "feed", "freshness", "learner", "succession"] {
-            expected.remove(rule);
-        }
         for oracle in expected {
             assert!(rule_of(&oracle).is_some(), "{oracle} has no rule in words");
         }

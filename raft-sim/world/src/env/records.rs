@@ -42,7 +42,7 @@ impl Env {
 
     /// Records that a datagram completed a message.
     pub(crate) fn record_received(&mut self, node: usize, packet: u32) {
-        if !self.trace.is_on() {
+        if !self.trace.is_on() || self.network.packet(packet).message == NO_MESSAGE {
             return;
         }
         let packet = self.network.packet(packet);

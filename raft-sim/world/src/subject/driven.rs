@@ -18,6 +18,9 @@ use crate::trace::Trace;
 use crate::workload::kv::KvWorkload;
 use crate::world::World;
 
+/// A datagram with this name is left out of the trace. A copy of a large state has hundreds of thousands.
+pub const UNTRACED: &str = "(untraced)";
+
 /// Starts the process of a machine from its disk.
 pub type Start<'s> = dyn Fn(&mut Io<'_>) -> Result<Box<dyn Subject + 's>, Box<dyn Error>> + 's;
 

@@ -10,7 +10,7 @@ use super::machine::{End, Port, end};
 use super::{Capabilities, DiskOp, Fact, Reply, records};
 use crate::counts::Tally;
 use crate::disk::VirtualDisk;
-use crate::env::network::Outgoing;
+use crate::env::network::{NO_MESSAGE, Outgoing};
 use crate::env::{Crash, Env, number};
 use crate::rules::raft::{Rules, View};
 use crate::trace::{Facts, What};
@@ -132,8 +132,11 @@ impl Io<'_> {
         self.act_or_crash();
         let (from, kind) = (self.node, self.capabilities.kind_of(about.name));
         let Some(to) = (0..self.env.machines.len()).find(|node| *node as u64 + 1 == to) else { return };
-        let (message, generation) = (self.env.trace.next_message(), self.env.machines[from].generation);
-        self.env.record(Some(from), || What::Sent { message, to: number(to), facts: about });
+        let (mut message, generation) = (NO_MESSAGE, self.env.machines[from].generation);
+        if about.name != driven::UNTRACED {
+            message = self.env.trace.next_message();
+            self.env.record(Some(from), || What::Sent { message, to: number(to), facts: about });
+        }
         let out = Outgoing { from, to, kind, generation, round: 0, message, bytes };
         let lost = match self.rig.as_mut().map(|rig| rig.departure(self.env, from, to, bytes.len())) {
             None => self.env.send(&out),
