@@ -440,7 +440,7 @@ fn the_program_prints_a_shrunk_plan_that_fails_alike_and_has_a_page() {
 fn the_program_tells_a_failure_and_refuses_wrong_input() {
     for (arguments, code, told) in [
         (&["replay", "plans/known/no-link.json"][..], 5, "must serve: n1 n2 n3"),
-        (&["replay", "plans/mended/leader-with-a-hung-store.json", "--messages", "0..900"], 0, "PreVote"),
+        (&["replay", "plans/mended/leader-with-a-hung-store.json", "--messages", "0..900"], 0, "a heartbeat (term 1"),
         (&["replay", "Cargo.toml"], 2, "line 1"),
         (&["replay", "gone.json"], 2, "give a seed, or the file"),
         (&["run", "--seeds", "3..3"], 2, "holds no seed"),
@@ -619,8 +619,8 @@ fn lasting(at_ms: u64, target: Target, what: Trouble) -> Fault {
 #[test]
 fn only_a_fast_clock_shows_a_time_after_the_end_of_the_run() {
     let start =
-        flawed(|io, request| if time(io) > 10_200_000 { io.exit() } else { Some(request) }, |_, _| None);
-    let found = |clock_ppm| failure(&run(&Plan { seconds: 10, clock_ppm, ..plain() }, &start));
+        flawed(|io, request| if time(io) > 30_200_000 { io.exit() } else { Some(request) }, |_, _| None);
+    let found = |clock_ppm| failure(&run(&Plan { seconds: 30, clock_ppm, ..plain() }, &start));
     assert_eq!(found(vec![0, -100_000]), "");
     assert!(found(vec![0, 100_000]).contains("n2 ends itself"));
 }
