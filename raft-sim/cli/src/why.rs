@@ -14,6 +14,7 @@ use raft_sim_inspect::why::{Jump, NoAnswer, Why, memories_of_plan, why_plan};
 use raft_sim_inspect::world::World;
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::run::RunReport;
+use raft_sim_world::seeds::cores;
 use raft_sim_world::trace::plain;
 
 use super::output::{Output, check_distinct, quoted};
@@ -62,10 +63,9 @@ pub(crate) fn main(world: &dyn World, arguments: &WhyArguments) -> Result<u8, St
     let html = arguments.html.as_deref().map(Output::at).transpose()?;
     let began = WallClock::now();
     let is_over = || began.elapsed() >= arguments.time;
-    let jobs = std::thread::available_parallelism().map_or(1, |jobs| jobs.get() as u64);
     let bar = ProgressBar::new_spinner().with_message("trying random continuations");
     bar.enable_steady_tick(Duration::from_millis(200));
-    let found = why_plan(&start, arguments.futures, jobs, &is_over);
+    let found = why_plan(&start, arguments.futures, cores() as u64, &is_over);
     bar.finish_and_clear();
     let found = match found {
         Ok(found) => found,

@@ -65,7 +65,9 @@ impl Report {
     /// Sets the failure, and puts its group and its node in front of its text.
     pub(crate) fn blame(&mut self, group: Option<usize>, failure: Breach) {
         let node = failure.node.map(|node| format!("n{}", node + 1));
-        let node = node.filter(|node| !failure.what.starts_with(node)).map(|node| format!("on {node}"));
+        let node = node
+            .filter(|node| !failure.what.split(' ').any(|word| word.trim_end_matches(':') == node))
+            .map(|node| format!("on {node}"));
         let place: Vec<String> = group.map(|group| format!("g{group}")).into_iter().chain(node).collect();
         let what =
             if place.is_empty() { failure.what } else { format!("{}: {}", place.join(" "), failure.what) };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use raft_sim_groups::{Plan, Report, run_recorded};
-use raft_sim_world::seeds::run_seeds;
+use raft_sim_world::seeds::{cores, sweep};
 
 fn run_seed(seed: u64) -> Report {
     run_recorded(&Plan::built_in(seed), None, false).1
@@ -20,7 +20,8 @@ fn groups(arguments: &[&str]) -> (Option<i32>, String) {
 fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
     let is_full = std::env::var_os("RAFT_TESTS").is_some_and(|form| form == "full");
     let (mut met, mut failed, mut exempt, mut serving) = (BTreeSet::new(), Vec::new(), 0, 0);
-    run_seeds(0..if is_full { 250 } else { 24 }, &|seed| run_seed(seed), &mut |seed, report| {
+    let seeds = 0..if is_full { 250 } else { 24 };
+    sweep(cores(), seeds, &|seed| (seed, run_seed(seed)), &|_| false, &mut |(seed, report)| {
         exempt += report
             .counts
             .iter()
@@ -31,7 +32,6 @@ fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
         let is_known = report.known_defect().is_some();
         met.extend(report.counts.into_keys());
         failed.extend(report.failure.filter(|_| !is_known).map(|failure| (seed, failure)));
-        true
     });
     assert_eq!(failed, []);
     assert!(4 * exempt < serving, "{exempt} groups are exempt, and {serving} serve");

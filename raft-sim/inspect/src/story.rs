@@ -152,6 +152,14 @@ impl Story<'_> {
         let Story { failure, rule, facts, operations, .. } = self;
         let (title, rule) = rule.map_or(("The run failed", None), |rule| (rule.broken, Some(rule)));
         let rule = rule.map(|rule| self.as_checked(rule));
-        StoryOfPage::new(title, plain(&failure.what), rule.as_ref(), facts.clone(), operations.clone())
+        // An invariant of the user has no entry among the rules, so only its name says what it is about.
+        let name = if rule.is_none() { format!("{}: ", failure.oracle) } else { String::new() };
+        StoryOfPage::new(
+            title,
+            name + &plain(&failure.what),
+            rule.as_ref(),
+            facts.clone(),
+            operations.clone(),
+        )
     }
 }

@@ -12,7 +12,7 @@ use raft_sim_outside::{
     KNOWN_DEFECTS, Operations, Plan, Report, Start, Wish, known_defect, run_recorded, whole_node,
 };
 use raft_sim_world::choices::Draw;
-use raft_sim_world::seeds::run_seeds;
+use raft_sim_world::seeds::{cores, sweep};
 use raft_sim_world::subject::{DiskFailed, Io, Reply, Request, Subject};
 use raft_sim_world::trace::{Kind, What};
 
@@ -65,14 +65,15 @@ fn what_failed_once_does_not_fail_again() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans/mended");
     let files: Vec<_> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert!(files.len() >= 13);
-    run_seeds(0..files.len() as u64, &|at| run_node(&read(&files[at as usize])), &mut |at, report| {
-        let file = &files[at as usize];
+    let run = |at: u64| (&files[at as usize], run_node(&read(&files[at as usize])));
+    let mut reports = Vec::new();
+    sweep(cores(), 0..files.len() as u64, &run, &|_| false, &mut |report| reports.push(report));
+    for (file, report) in reports {
         assert_eq!(failure(&report), "", "{}", file.display());
         let judged = ["each must be done", "under overload"]
             .map(|how| count(&report, &format!("requests judged: {how}")));
         assert!(judged[0] + judged[1] > 50, "{}", file.display());
-        true
-    });
+    }
 }
 
 #[test]

@@ -27,7 +27,7 @@ use super::{Check, Clients};
 /// The clients that take turns while the lengths of commands and states are measured, unless the user gives a number.
 const CLIENTS: u32 = 48;
 /// The caveat of a run in which a group could not answer its closing operations.
-const UNCLOSED: &str = "a group lost its majority for good, so `Clients::closing` and `Clients::check` were skipped for that group";
+const UNCLOSED: &str = "a group was deleted or lost its majority for good, so `Clients::closing` and `Clients::check` were skipped for that group";
 
 /// Runs a state machine in many groups that share nodes, logs and links. [`Check::in_groups`] makes one. `docs/groups-testing.md` has the
 /// world and its rules.

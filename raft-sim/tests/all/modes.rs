@@ -181,7 +181,10 @@ fn a_bug_is_reported_in_one_form_and_its_command_replays_it() {
         let [before, now] = ["before:", "now:"].map(|size| numbers(line(&said, size), "event")[0]);
         assert!(now < before && numbers(line(&said, "now:"), "operation")[0] <= 8, "{said}");
         let (failure, place) = (line(&said, &format!("[invariant] {RULE}:")), line(&said, "where:"));
-        assert!(failure.contains("applied Lock(") && place.contains("node n"), "{said}");
+        assert!(
+            failure.contains("applied Lock(") && !failure.contains("on n") && place.contains("node n"),
+            "{said}"
+        );
         assert_eq!(place.starts_with("group g"), mode == "groups", "{said}");
         let page = Path::new(line(&said, "page:"));
         assert!(fs::read_to_string(page).unwrap().contains("</html>"));

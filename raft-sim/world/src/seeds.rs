@@ -1,45 +1,8 @@
 //! Runs seeds on all processors.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroUsize;
 use std::ops::Range;
-use std::sync::{Mutex, mpsc};
-
-/// Gives the result of each seed to `take`, as they end. Once that returns false, no further seed is begun.
-pub fn run_seeds<T: Send>(
-    seeds: Range<u64>,
-    run: &(dyn Fn(u64) -> T + Sync),
-    take: &mut dyn FnMut(u64, T) -> bool,
-) {
-    run_seeds_on(None, seeds, run, take);
-}
-
-/// The same on so many threads.
-#[allow(clippy::disallowed_methods, reason = "each run has one thread")]
-pub fn run_seeds_on<T: Send>(
-    jobs: Option<NonZeroUsize>,
-    seeds: Range<u64>,
-    run: &(dyn Fn(u64) -> T + Sync),
-    take: &mut dyn FnMut(u64, T) -> bool,
-) {
-    let (left, (sender, results)) = (Mutex::new(seeds), mpsc::channel());
-    std::thread::scope(|scope| {
-        for _ in 0..jobs.or(std::thread::available_parallelism().ok()).map_or(1, usize::from) {
-            let (left, sender) = (&left, sender.clone());
-            scope.spawn(move || {
-                while let Some(seed) = left.lock().ok().and_then(|mut left| left.next()) {
-                    _ = sender.send((seed, run(seed)));
-                }
-            });
-        }
-        drop(sender);
-        for (seed, result) in results {
-            if !take(seed, result) {
-                left.lock().iter_mut().for_each(|left| **left = 0..0);
-            }
-        }
-    });
-}
+use std::sync::Mutex;
 
 /// The number of threads that run seeds unless the user gives one.
 pub fn cores() -> usize {
@@ -57,6 +20,7 @@ pub fn sweep<T: Send>(
     is_last: &(dyn Fn(&T) -> bool + Sync),
     take: &mut (dyn FnMut(T) + Send),
 ) {
+    let threads = seeds.end.saturating_sub(seeds.start).min(jobs as u64);
     // The seeds that have not begun, the seeds that are not passed on yet, and the results that wait for a lower seed.
     let shared = Mutex::new((seeds.clone(), seeds, BTreeMap::new(), take));
     let work = || {
@@ -73,14 +37,7 @@ pub fn sweep<T: Send>(
             }
         }
     };
-    std::thread::scope(|scope| (0..jobs).for_each(|_| drop(scope.spawn(work))));
-}
-
-/// A range as a command line has it.
-pub fn range(text: &str) -> Result<Range<u64>, String> {
-    let ends = text.split_once("..").and_then(|(start, end)| Some(start.parse().ok()?..end.parse().ok()?));
-    ends.filter(|range| !range.is_empty())
-        .ok_or_else(|| "give a range like 0..100, whose end is above its start".into())
+    std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
 }
 
 #[cfg(test)]

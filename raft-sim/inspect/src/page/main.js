@@ -184,7 +184,7 @@ function tellVerdict() {
   const number = (count) => count.toLocaleString('en');
   const facts = [
     header.seed !== undefined && `seed ${header.seed}`, header.group !== undefined && `group g${header.group}`,
-    nodeCount && `${nodeCount} nodes`, clientCount && `${clientCount} ${clientCount === 1 ? 'client' : 'clients'}`,
+    nodeCount && `${nodeCount} ${nodeCount === 1 ? 'node' : 'nodes'}`, clientCount && `${clientCount} ${clientCount === 1 ? 'client' : 'clients'}`,
     header.events && `${number(header.events)} events`, header.time && `${seconds(header.time, 1)} of virtual time`,
     header.lives > 1 && `the last of ${header.lives} lives`, ...(header.deployment ?? []),
   ];

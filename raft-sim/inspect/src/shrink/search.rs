@@ -4,12 +4,12 @@
 //! cost only falls, the search ends. A candidate is cut off at the event from which it would cost more.
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::Plan;
 use raft_sim_world::choices::{Choices, Draw};
 use raft_sim_world::run::{RunOptions, RunReport};
+use raft_sim_world::seeds::{cores, sweep};
 use raft_sim_world::swarm::{Deployment, Setup};
 
 use super::{DECISIONS_MAX, Run, Wanted, decisions, setups, wanted};
@@ -57,8 +57,7 @@ impl<'a> Search<'a> {
         on_smaller: &'a mut dyn FnMut(&RunReport),
     ) -> Option<Search<'a>> {
         let (wanted, seed, events_max) = (wanted_of(&best)?, best.setup.seed, best.events);
-        let cores = raft_sim_world::seeds::cores();
-        Some(Search { run, wanted, is_over, on_smaller, cores, best, seeds: 0, events_max, seed })
+        Some(Search { run, wanted, is_over, on_smaller, cores: cores(), best, seeds: 0, events_max, seed })
     }
 
     /// The setup of the best run.
@@ -201,13 +200,10 @@ impl<'a> Search<'a> {
     }
 
     /// The first candidate in their order that is smaller, whichever run ended first.
-    #[allow(clippy::disallowed_methods, reason = "each run is one thread, and these are several runs")]
     fn first_smaller(&self, candidates: &[Plan], events_max: u64) -> Option<RunReport> {
         let (run, wanted, cost_now) = (self.run, &self.wanted, cost(&self.best));
-        let next = AtomicUsize::new(0);
-        let work = || loop {
-            let place = next.fetch_add(1, Ordering::Relaxed);
-            let plan = candidates.get(place)?;
+        let attempt = |place: u64| {
+            let plan = &candidates[place as usize];
             let lists_decisions = plan.setup.decisions.is_some();
             let mut report = run(
                 plan,
@@ -215,15 +211,10 @@ impl<'a> Search<'a> {
             );
             // Decisions that the run did not ask for are gone.
             report.setup.decisions = report.decisions.take();
-            if wanted_of(&report).as_ref() == Some(wanted) && cost(&report) < cost_now {
-                next.store(candidates.len(), Ordering::Relaxed);
-                return Some((place, report));
-            }
+            (wanted_of(&report).as_ref() == Some(wanted) && cost(&report) < cost_now).then_some(report)
         };
-        std::thread::scope(|scope| {
-            let others: Vec<_> = (1..self.cores.min(candidates.len())).map(|_| scope.spawn(work)).collect();
-            let found = work().into_iter().chain(others.into_iter().filter_map(|other| other.join().ok()?));
-            found.min_by_key(|(place, _)| *place).map(|(_, report)| report)
-        })
+        let mut found = None;
+        sweep(self.cores, 0..candidates.len() as u64, &attempt, &Option::is_some, &mut |it| found = it);
+        found
     }
 }

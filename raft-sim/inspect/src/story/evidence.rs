@@ -134,6 +134,8 @@ impl Search<'_> {
                 self.before(true, |what| matches!(what, What::Received { .. })),
             ),
             "abstaining" => ("its damage", self.before(true, |what| matches!(what, What::Abstains { .. }))),
+            // Nothing in Raft forbids what an invariant of the user forbids.
+            _ if super::rule_of(oracle).is_none() => ("before", None),
             _ => {
                 let is_change = |what: &What| {
                     matches!(what, What::Role { .. } | What::Committed { .. } | What::Recovered { .. })
