@@ -3,6 +3,7 @@
 //! The first byte chooses the size of datagrams. Then each step has four bytes: what happens, at which node, and a number.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use raft_core::journal::{Files, JournalConfig, OnDamage, Recovery, initialise, perform};
@@ -103,8 +104,12 @@ fn links(config: &WireConfig, side: usize, boot: Boot) -> Links {
 
 /// A message that carries its number.
 fn message(kind: u8, number: u64, bytes: usize) -> Message {
+    // All commands are slices of one pattern, because an instrumented loop over their bytes would cost more than the link does.
+    static PATTERN: LazyLock<Bytes> =
+        LazyLock::new(|| (0..256 + MESSAGE_BYTES_MAX).map(|at| (at * 31 + at / 251) as u8).collect());
     let (term, round, index) = (Term(1), Round(number), Index(number));
-    let command: Bytes = (0..bytes as u64).map(|at| (at * 31 + at / 251 + number) as u8).collect();
+    let start = usize::from(number as u8);
+    let command = PATTERN.slice(start..start + bytes);
     match kind % 4 {
         0 => Message::Heartbeat(Heartbeat { term, round, commit: index }),
         1 => Message::ReadIndex(ReadIndex { term, round }),

@@ -121,12 +121,16 @@ impl World<'_> {
 
     /// The groups of the bits in `who` write. The process may end after so many operations.
     fn batch(&mut self, [who, what, size]: [u8; 3], ends_after: Option<u8>) {
-        let before = self.models.clone();
+        // Only a crash needs the earlier states, and to copy them takes longer than the batch.
+        let before = if ends_after.is_some() || self.is_thorough { Some(self.models.clone()) } else { None };
         // What is durable after the table, which is written first.
-        let mut between = before.clone();
+        let mut between = before.clone().unwrap_or_default();
+        let slots = Vec::from_iter(self.models.keys().copied());
         for place in (0..GROUPS).filter(|place| who >> place & 1 == 1) {
             let what = what.wrapping_add(place as u8 * 37);
-            let Some((slot, model)) = before.iter().nth(place as usize) else {
+            let Some((slot, mut model)) =
+                slots.get(place as usize).and_then(|slot| self.models.remove_entry(slot))
+            else {
                 let slot = self.log.create(
                     Identity { cluster: ClusterId(place), epoch: Epoch(0), member: OWNER },
                     0,
@@ -137,38 +141,37 @@ impl World<'_> {
                 continue;
             };
             if what == 255 {
-                self.log.remove(*slot);
-                self.log.forget(*slot);
-                self.models.remove(slot);
-                between.remove(slot);
+                self.log.remove(slot);
+                self.log.forget(slot);
+                between.remove(&slot);
                 continue;
             }
             // The first group is light and takes no snapshot.
             let write = if place == 0 {
-                self.write(*slot, model, what | 8, size / 32)
+                self.write(slot, &model, what | 8, size / 32)
             } else {
-                self.write(*slot, model, what, size)
+                self.write(slot, &model, what, size)
             };
-            if self.log.stage(*slot, &write, 1) {
-                self.log.stage_head(*slot, &Knowledge { has_other_voters: true, ..Knowledge::default() });
+            if self.log.stage(slot, &write, 1) {
+                self.log.stage_head(slot, &Knowledge { has_other_voters: true, ..Knowledge::default() });
             }
-            self.models.entry(*slot).or_default().apply(&write);
-            between.entry(*slot).or_default().apply(&Write {
-                truncate_from: None,
-                append: Vec::new().into(),
-                ..write
-            });
+            model.apply(&write);
+            self.models.insert(slot, model);
+            if let Some(model) = between.get_mut(&slot) {
+                model.apply(&Write { truncate_from: None, append: Vec::new().into(), ..write });
+            }
         }
         let Some(batch) = self.log.poll_batch() else { return };
-        let allowed = [before, between, self.models.clone()];
-        self.crash_everywhere(&batch.ops, &allowed, size);
-        if let Some(done) = ends_after {
-            crash(&mut self.disk, &batch.ops, usize::from(done) % (batch.ops.len() + 1), what);
-            self.start(&allowed, size);
-        } else {
-            perform(&mut self.disk, &batch.ops);
-            self.log.handle_batch_done();
+        if let Some(before) = before {
+            let allowed = [before, between, self.models.clone()];
+            self.crash_everywhere(&batch.ops, &allowed, size);
+            if let Some(done) = ends_after {
+                crash(&mut self.disk, &batch.ops, usize::from(done) % (batch.ops.len() + 1), what);
+                return self.start(&allowed, size);
+            }
         }
+        perform(&mut self.disk, &batch.ops);
+        self.log.handle_batch_done();
     }
 
     fn write(&mut self, slot: Slot, model: &Model, what: u8, size: u8) -> Write {
