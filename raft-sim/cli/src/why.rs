@@ -11,9 +11,10 @@ use clap::Args;
 use indicatif::ProgressBar;
 use raft_sim_inspect::page;
 use raft_sim_inspect::why::{Jump, NoAnswer, Why, memories_of_plan, why_plan};
+use raft_sim_inspect::world::World;
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::Plan;
 use raft_sim_world::run::RunReport;
+use raft_sim_world::seeds::cores;
 use raft_sim_world::trace::plain;
 
 use super::output::{Output, check_distinct, quoted};
@@ -52,11 +53,8 @@ pub(crate) fn lost_at(line: &str) -> Option<u64> {
     line.strip_prefix(LOST)?.split('.').next()?.parse().ok()
 }
 
-pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
-    let start = match arguments.what.parse() {
-        Ok(seed) => Plan::of_seed(seed),
-        Err(_) => setup::read(Path::new(&arguments.what))?,
-    };
+pub(crate) fn main(world: &dyn World, arguments: &WhyArguments) -> Result<u8, String> {
+    let start = setup::read(Path::new(&arguments.what))?;
     if let Some(events) = arguments.memories.clone() {
         memories_of_plan(&start, events).for_each(|(event, hash)| out!("{event} {hash:016x}"));
         return Ok(EXIT_OK);
@@ -65,10 +63,9 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
     let html = arguments.html.as_deref().map(Output::at).transpose()?;
     let began = WallClock::now();
     let is_over = || began.elapsed() >= arguments.time;
-    let jobs = std::thread::available_parallelism().map_or(1, |jobs| jobs.get() as u64);
     let bar = ProgressBar::new_spinner().with_message("trying random continuations");
     bar.enable_steady_tick(Duration::from_millis(200));
-    let found = why_plan(&start, arguments.futures, jobs, &is_over);
+    let found = why_plan(&start, arguments.futures, cores() as u64, &is_over);
     bar.finish_and_clear();
     let found = match found {
         Ok(found) => found,
@@ -82,7 +79,7 @@ pub(crate) fn main(arguments: &WhyArguments) -> Result<u8, String> {
         }
     };
     out!("[{}] {}: {}\n", found.failure.kind.name(), found.failure.oracle, plain(&found.failure.what));
-    let report = replay::run(&arguments.what, false)?;
+    let report = replay::run(world, &arguments.what, false)?;
     if report.trace.walk.is_some() {
         let shrink = format!("{} shrink {}", hint::program(), quoted(&arguments.what));
         return Err(format!(

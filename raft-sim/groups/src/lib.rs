@@ -9,6 +9,7 @@
 //! ```
 
 mod cluster;
+mod driver;
 mod env;
 mod faults;
 mod hosted;
@@ -24,6 +25,7 @@ mod report;
 mod script;
 mod service;
 
+pub use driver::report;
 pub use hosted::Hosted;
 pub use known::KNOWN_DEFECTS;
 pub use plan::Plan;

@@ -3,7 +3,7 @@
 //! A failure is put down to a defect if the same plan passes without any one of the circumstances that the defect needs.
 
 use crate::plan::{Links, Plan, Trouble, Work};
-use crate::world::{Report, Runner};
+use crate::run::{Report, Runner};
 
 /// A defect that `docs/limits.md` lists.
 #[derive(Clone, Copy, Debug)]

@@ -1,48 +1,62 @@
 //! Runs seeds on all processors.
 
-use std::num::NonZeroUsize;
+use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Mutex, mpsc};
+use std::sync::Mutex;
 
-/// Gives the result of each seed to `take`, as they end. Once that returns false, no further seed is begun.
-pub fn run_seeds<T: Send>(
-    seeds: Range<u64>,
-    run: &(dyn Fn(u64) -> T + Sync),
-    take: &mut dyn FnMut(u64, T) -> bool,
-) {
-    run_seeds_on(None, seeds, run, take);
+/// The number of threads that run seeds unless the user gives one.
+pub fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// The same on so many threads.
+/// Runs seeds on `jobs` threads, and passes the results to `take` in the order of the seeds, whichever run ended first.
+///
+/// The sweep ends with the lowest seed whose result `is_last`. Higher seeds that are already running finish, and their results are dropped.
 #[allow(clippy::disallowed_methods, reason = "each run has one thread")]
-pub fn run_seeds_on<T: Send>(
-    jobs: Option<NonZeroUsize>,
+pub fn sweep<T: Send>(
+    jobs: usize,
     seeds: Range<u64>,
     run: &(dyn Fn(u64) -> T + Sync),
-    take: &mut dyn FnMut(u64, T) -> bool,
+    is_last: &(dyn Fn(&T) -> bool + Sync),
+    take: &mut (dyn FnMut(T) + Send),
 ) {
-    let (left, (sender, results)) = (Mutex::new(seeds), mpsc::channel());
-    std::thread::scope(|scope| {
-        for _ in 0..jobs.or(std::thread::available_parallelism().ok()).map_or(1, usize::from) {
-            let (left, sender) = (&left, sender.clone());
-            scope.spawn(move || {
-                while let Some(seed) = left.lock().ok().and_then(|mut left| left.next()) {
-                    _ = sender.send((seed, run(seed)));
-                }
-            });
-        }
-        drop(sender);
-        for (seed, result) in results {
-            if !take(seed, result) {
-                left.lock().iter_mut().for_each(|left| **left = 0..0);
+    let threads = seeds.end.saturating_sub(seeds.start).min(jobs as u64);
+    // The seeds that have not begun, the seeds that are not passed on yet, and the results that wait for a lower seed.
+    let shared = Mutex::new((seeds.clone(), seeds, BTreeMap::new(), take));
+    let work = || {
+        while let Some(seed) = shared.lock().ok().and_then(|mut shared| shared.0.next()) {
+            let result = run(seed);
+            let Ok(mut shared) = shared.lock() else { return };
+            let (left, due, early, take) = &mut *shared;
+            if is_last(&result) {
+                (left.end, due.end) = (0, due.end.min(seed + 1));
+            }
+            early.insert(seed, result);
+            while let Some(result) = early.remove(&due.start).filter(|_| due.next().is_some()) {
+                take(result);
             }
         }
-    });
+    };
+    std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
 }
 
-/// A range as a command line has it.
-pub fn range(text: &str) -> Result<Range<u64>, String> {
-    let ends = text.split_once("..").and_then(|(start, end)| Some(start.parse().ok()?..end.parse().ok()?));
-    ends.filter(|range| !range.is_empty())
-        .ok_or_else(|| "give a range like 0..100, whose end is above its start".into())
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+
+    use super::*;
+
+    #[test]
+    fn results_come_in_order_and_end_with_the_lowest_last_one() {
+        // Seed 5 ends only after seed 7 has begun, so seed 6 has ended before it.
+        let (meeting, mut taken) = (Barrier::new(2), Vec::new());
+        let run = |seed| {
+            if seed == 5 || seed == 7 {
+                meeting.wait();
+            }
+            seed
+        };
+        sweep(2, 5..u64::MAX, &run, &|seed| *seed >= 7, &mut |seed| taken.push(seed));
+        assert_eq!(taken, [5, 6, 7]);
+    }
 }
