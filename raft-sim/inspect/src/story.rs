@@ -51,6 +51,9 @@ impl<'a> Story<'a> {
         if failure.kind == FailureKind::Linearizability {
             operations = contradiction(report.history.as_deref().unwrap_or_default());
             facts = ends_of(trace, &operations);
+        } else if trace.group.is_some() && trace.world.group.is_none() {
+            // A multi-Raft node has failed as a whole, so the records of the group that is shown are no evidence.
+            facts = vec![Fact { place: trace.records.len() - 1, label: "the node breaks the rule" }];
         }
         let rule =
             trace.group.and_then(|_| groups::rule_of(&failure.oracle)).or_else(|| rule_of(&failure.oracle));
