@@ -438,10 +438,11 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
         self.driver.first_failure(&*self.world(self.driver.wishes.clone()))
     }
 
+    /// Only drawing a plan measures the sizes. A new process that repeats a run must not have called the state machine before.
     fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
-        let (scale, copy) = (self.scale(), self.clone().copier());
+        let (sample, copy) = (self.clone().copier(), self.clone().copier());
         world::new(
-            move |seed| plan_of(seed, &wishes, scale),
+            move |seed| plan_of(seed, &wishes, sample().scale()),
             move |plan, options| copy().run_plan(plan, options),
         )
     }

@@ -76,7 +76,8 @@ impl Plan {
             (plan.faults, plan.tasks, plan.load.surges, plan.clock_ppm) = Default::default();
         }
         if let Some(events) = wishes.events {
-            plan.stretch((events.saturating_mul(USUAL_LENGTH.0) / USUAL_LENGTH.1).clamp(1, 3_600));
+            // A shorter run could not show an outage, which has to last ten seconds.
+            plan.stretch((events.saturating_mul(USUAL_LENGTH.0) / USUAL_LENGTH.1).clamp(30, 3_600));
         }
         if is_faultless || !has(Hardship::SlowNetworks) {
             plan.network = Network { is_stream: plan.network.is_stream, ..Network::FAST };

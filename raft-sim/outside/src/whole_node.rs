@@ -208,8 +208,13 @@ impl<'s> WholeNode<'s> {
         let changes =
             if env.trace.is_on() { env.trace.changes(at, self.node.replica().raft()) } else { Vec::new() };
         // A follower's acknowledgements say how far its log is durable.
-let follows = changes.is_empty() || self.node.replica().raft().status().role != RoleName::Leader;
-let is_told = |what: &What| matches!((what, follows), (What::Role { .. } | What::Voted { .. }, _) | (What::Durable { .. }, true));
+        let follows = changes.is_empty() || self.node.replica().raft().status().role != RoleName::Leader;
+        let is_told = |what: &What| {
+            matches!(
+                (what, follows),
+                (What::Role { .. } | What::Voted { .. }, _) | (What::Durable { .. }, true)
+            )
+        };
         changes.into_iter().filter(|what| !is_told(what)).for_each(|what| env.record(Some(at), || what));
     }
 

@@ -441,7 +441,11 @@ fn the_program_prints_a_shrunk_plan_that_fails_alike_and_has_a_page() {
 fn the_program_tells_a_failure_and_refuses_wrong_input() {
     for (arguments, code, told) in [
         (&["replay", "plans/known/no-link.json"][..], 5, "must serve: n1 n2 n3"),
-        (&["replay", "plans/mended/leader-with-a-hung-store.json", "--messages", "0..900"], 0, "a heartbeat (term 1"),
+        (
+            &["replay", "plans/mended/leader-with-a-hung-store.json", "--messages", "0..900"],
+            0,
+            "a heartbeat (term 1",
+        ),
         (&["replay", "Cargo.toml"], 2, "line 1"),
         (&["replay", "gone.json"], 2, "give a seed, or the file"),
         (&["run", "--seeds", "3..3"], 2, "holds no seed"),

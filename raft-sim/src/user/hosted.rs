@@ -40,7 +40,7 @@ where
         C: 'c,
     {
         let (driver, has_store) = (self.driver.clone(), self.driver.wishes.has_store);
-        let (state, copy) = ((self.sizes(1).1, has_store), self.copier());
+        let (sample, copy) = (self.clone().copier(), self.copier());
         let run = move |plan: &Plan, options: RunOptions| {
             let plan = Plan { is_bare: false, byte_weight: 1, ..plan.clone() };
             let mut report = report(&plan, options.trace, &|plan, trace| copy().run_lasting(plan, trace));
@@ -49,7 +49,9 @@ where
         };
         Lasting {
             driver,
-            plan: Box::new(move |seed, wishes, without| Plan::for_machine(seed, state, wishes, without)),
+            plan: Box::new(move |seed, wishes, without| {
+                Plan::for_machine(seed, (sample().sizes(1).1, has_store), wishes, without)
+            }),
             run: Box::new(run),
             without: Vec::new(),
         }

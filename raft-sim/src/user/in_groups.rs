@@ -33,8 +33,8 @@ const UNCLOSED: &str = "a group was deleted or lost its majority for good, so `C
 /// world and its rules.
 pub struct InGroups<'c> {
     driver: Driver,
-    /// The lengths of the longest command and of the final state.
-    sizes: (u64, u64),
+    /// Measures the lengths of the longest command and of the final state.
+    sizes: Box<dyn Fn() -> (u64, u64) + Sync + 'c>,
     run: Box<Runner<'c, Plan>>,
 }
 
@@ -68,10 +68,13 @@ impl<S: Machine + Send + 'static, C: Clients<S>> Check<S, C> {
     where
         C: 'c,
     {
-        let (driver, sizes) =
-            (self.driver.clone(), self.sizes(self.driver.wishes.clients.unwrap_or(CLIENTS)));
-        let copy = self.copier();
-        InGroups { driver, sizes, run: Box::new(move |plan, options| copy().run_in_groups(plan, &options)) }
+        let (driver, clients) = (self.driver.clone(), self.driver.wishes.clients.unwrap_or(CLIENTS));
+        let (sample, copy) = (self.clone().copier(), self.copier());
+        InGroups {
+            driver,
+            sizes: Box::new(move || sample().sizes(clients)),
+            run: Box::new(move |plan, options| copy().run_in_groups(plan, &options)),
+        }
     }
 
     fn run_in_groups(self, plan: &Plan, options: &RunOptions) -> RunReport {
@@ -111,7 +114,11 @@ impl InGroups<'_> {
     }
 
     fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
-        world::new(move |seed| Plan::new(seed, &wishes, self.sizes.0, self.sizes.1), &*self.run)
+        let draw = move |seed| {
+            let (command_bytes, state_bytes) = (self.sizes)();
+            Plan::new(seed, &wishes, command_bytes, state_bytes)
+        };
+        world::new(draw, &*self.run)
     }
 }
 

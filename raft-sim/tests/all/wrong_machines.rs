@@ -217,6 +217,24 @@ fn a_state_that_leaks_although_replicas_agree() {
     assert!(message.contains("repeatable-run: state leaks between runs"), "{message}");
 }
 
+/// Each mode has a test of its own, because the new process that repeats a run skips the earlier checks of its test.
+fn assert_leak_is_found(run: fn(Check<sum::Sum, raft_sim::Drawn<sum::Asker>>)) {
+    let check = sum::check(Flaw::KeepsTheFirstInAStatic, add_or_ask).seeds(0..1).events(2_000);
+    let panic = catch_unwind(AssertUnwindSafe(|| run(check))).expect_err("it leaks");
+    let message = *panic.downcast::<String>().expect("a message");
+    assert!(message.contains("repeatable-run: state leaks between runs"), "{message}");
+}
+
+#[test]
+fn a_state_that_leaks_under_faults_that_last() {
+    assert_leak_is_found(|check| check.lasting().run());
+}
+
+#[test]
+fn a_state_that_leaks_in_groups() {
+    assert_leak_is_found(|check| check.in_groups().run());
+}
+
 #[test]
 fn clients_that_ask_something_else_each_time() {
     let random = |_: &mut Draw<'_>, _| Ask::Command(sum::random());

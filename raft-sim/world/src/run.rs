@@ -1,7 +1,6 @@
 //! One run from one seed.
 
 mod walks;
-mod worlds;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -29,7 +28,7 @@ use crate::workload::kv::KvWorkload;
 use crate::world::{Hosts, World};
 
 #[doc(hidden)]
-pub use worlds::{WorldKind, WorldReport};
+pub use crate::trace::worlds::{WorldKind, WorldReport};
 
 /// Options of a run.
 #[derive(Clone, Debug, Default)]
@@ -335,6 +334,25 @@ impl RunReport {
     #[must_use]
     pub fn plan(&self) -> Plan {
         Plan { setup: self.setup.clone(), deployment: self.trace.deployment.clone() }
+    }
+
+    /// Makes this the report of another world than that of replicas.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_world(mut self, world: WorldReport) -> RunReport {
+        self.configuration_hash = xxh3_64(world.plan.as_bytes());
+        self.trace.world = world;
+        self
+    }
+
+    /// The text of a file that repeats this run.
+    #[doc(hidden)]
+    #[inline]
+    pub fn plan_text(&self) -> String {
+        match self.trace.world.kind {
+            WorldKind::Replica => self.plan().to_text(),
+            WorldKind::Lasting | WorldKind::Groups => self.trace.world.plan.clone(),
+        }
     }
 
     /// The node at which the run failed, and what it did. None if nothing failed, or a rule about the whole cluster.

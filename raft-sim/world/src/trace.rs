@@ -10,6 +10,7 @@ mod shiviz;
 mod watcher;
 mod what;
 mod words;
+pub(crate) mod worlds;
 
 use raft_core::Raft;
 use raft_sim_oracles::failure::Culprit;
@@ -78,7 +79,7 @@ pub struct Trace {
     pub walk: Option<crate::steps::Walk>,
     /// The world of the run, and what only that world reports.
     #[doc(hidden)]
-    pub world: crate::run::WorldReport,
+    pub world: worlds::WorldReport,
 }
 
 impl Trace {

@@ -3,9 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_64;
-
-use super::RunReport;
 
 /// What a run simulates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,24 +54,4 @@ pub struct WorldReport {
     pub known_defect: Option<&'static str>,
     /// What the run could not apply or check. Each is a clause that can follow "in 3 runs".
     pub caveats: Vec<&'static str>,
-}
-
-#[doc(hidden)]
-impl RunReport {
-    /// Makes this the report of another world than that of replicas.
-    #[must_use]
-    pub fn in_world(mut self, world: WorldReport) -> RunReport {
-        self.configuration_hash = xxh3_64(world.plan.as_bytes());
-        self.trace.world = world;
-        self
-    }
-
-    /// The text of a file that repeats this run.
-    #[inline]
-    pub fn plan_text(&self) -> String {
-        match self.trace.world.kind {
-            WorldKind::Replica => self.plan().to_text(),
-            WorldKind::Lasting | WorldKind::Groups => self.trace.world.plan.clone(),
-        }
-    }
 }
