@@ -150,13 +150,13 @@ impl World<'_> {
             .into_iter()
             .reduce(|all, one| all & one)
             .unwrap_or(0);
-        for at in 0..machines.len() {
+        for (at, machine) in machines.iter().enumerate() {
             if health.present >> at & 1 == 0 {
                 health.machines[at].had.get_or_insert(health.written);
             }
             if is_changed && health.machines[at].had.is_some() {
                 health.machines[at].ready_at =
-                    now.max(machines[at].slowed_until) + health.allowance(at, self.plan);
+                    now.max(machine.slowed_until) + health.allowance(at, self.plan);
             }
         }
         health.changed = if is_changed { now } else { health.changed };
