@@ -416,11 +416,12 @@ fn a_call_that_has_ended_changes_nothing_later() {
 /// Runs `cargo outside`. Returns its exit code, its standard output and its error output.
 fn outside(arguments: &[&str]) -> (Option<i32>, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_raft-sim-outside"));
-    let output = command.current_dir(env!("CARGO_MANIFEST_DIR")).args(arguments).output().unwrap();
+    let output =
+        command.current_dir(env!("CARGO_MANIFEST_DIR")).args(arguments).output().expect("the program runs");
     (
         output.status.code(),
-        String::from_utf8(output.stdout).unwrap(),
-        String::from_utf8(output.stderr).unwrap(),
+        String::from_utf8(output.stdout).expect("it prints text"),
+        String::from_utf8(output.stderr).expect("it prints text"),
     )
 }
 
