@@ -1,6 +1,7 @@
 //! A disk in memory, and what it holds by the words of the writes.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 
 use raft_core::journal::{DiskOp, Files, Journal, SECTOR_BYTES};
 use raft_core::snapshot::SnapshotMeta;
@@ -24,8 +25,9 @@ pub struct Model {
 }
 
 /// Each entry that was appended, with the one before it. Old segments may still have it. It makes no two disks differ.
+/// Models are copied often and this list only grows, so the copies share its items.
 #[derive(Clone, Default)]
-struct Written(Vec<(LogId, Entry)>);
+struct Written(Vec<Rc<(LogId, Entry)>>);
 
 impl PartialEq for Written {
     fn eq(&self, _: &Written) -> bool {
@@ -49,7 +51,7 @@ impl Model {
             self.log.retain(|entry| entry.index < from);
         }
         for entry in write.append.iter() {
-            self.written.0.push((self.last(), entry.clone()));
+            self.written.0.push(Rc::new((self.last(), entry.clone())));
             self.log.push(entry.clone());
         }
         if let Some(snapshot) = &write.install {
@@ -87,7 +89,7 @@ impl Model {
     pub fn is_pieced_from<'m>(&self, others: &(impl Iterator<Item = &'m Model> + Clone)) -> bool {
         let covered = self.snapshot.as_ref().map_or(LogId::default(), |snapshot| snapshot.last);
         let places = [covered].into_iter().chain(self.log.iter().map(Entry::id));
-        let was_written = |link| others.clone().any(|other| other.written.0.contains(&link));
+        let was_written = |link| others.clone().any(|other| other.written.0.iter().any(|it| **it == link));
         covered == self.base && places.zip(self.log.iter().cloned()).all(was_written)
     }
 
