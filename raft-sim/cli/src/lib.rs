@@ -107,6 +107,7 @@ enum Shared {
     after_help = "Exit codes: 0 ok, or only known defects; 1 two runs differ; 2 wrong usage or input; 3 invariant; \
     4 linearizability; 5 availability or progress; 6 a run is not reproducible; 7 panic; 8 a planted bug was missed; 9 undecided."
 )]
+#[allow(clippy::large_enum_variant, reason = "a program has one command")]
 enum OtherCommand {
     #[command(flatten)]
     Shared(Shared),
