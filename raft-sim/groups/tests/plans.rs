@@ -15,13 +15,16 @@ use raft_sim_world::trace::What;
 use serde_json::{Value, json};
 
 fn known(name: &str) -> String {
-    std::fs::read_to_string(format!("{}/plans/known/{name}.json", env!("CARGO_MANIFEST_DIR"))).unwrap()
+    std::fs::read_to_string(format!("{}/plans/known/{name}.json", env!("CARGO_MANIFEST_DIR")))
+        .expect("each known defect has a plan")
 }
 
 /// The plan with other values for some keys. A key is a JSON pointer.
 fn edited(plan: &Plan, changes: &[(&str, Value)]) -> Result<Plan, String> {
-    let mut file: Value = serde_json::from_str(&plan.to_json()).unwrap();
-    changes.iter().for_each(|(key, value)| *file.pointer_mut(key).unwrap() = value.clone());
+    let mut file: Value = serde_json::from_str(&plan.to_json()).expect("a plan is JSON");
+    changes
+        .iter()
+        .for_each(|(key, value)| *file.pointer_mut(key).expect("a plan has this key") = value.clone());
     Plan::from_json(&file.to_string())
 }
 
