@@ -64,8 +64,15 @@ pub(crate) struct BugsArguments {
 }
 
 pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
-    let folder = if arguments.groups { "raft-sim/groups/bugs" } else { "raft-sim/bugs" };
-    let mut bugs = read_catalogue(&source_root()?.join(folder), &arguments.names)?;
+    let mut bugs = read_catalogue(&source_root()?.join("raft-sim/bugs"), &arguments.names)?;
+    let is_elsewhere = |bug: &Bug| bug.name.starts_with('M') != arguments.groups;
+    if let Some(bug) = bugs.iter().find(|bug| is_elsewhere(bug) && !arguments.names.is_empty()) {
+        return Err(format!(
+            "{}: the names of multi-Raft bugs begin with M, and only they take --groups",
+            bug.name
+        ));
+    }
+    bugs.retain(|bug| !is_elsewhere(bug));
     if arguments.list {
         for bug in &bugs {
             out!("{}  {}  [{}]", bug.name, bug.title, bug.expected.join(", "));
@@ -150,6 +157,11 @@ fn hunt_all(
     out!("{:<6} {:<72} {:<22} {:>6} {:>8}  verdict", "bug", "mistake", "caught by", "seeds", "seconds");
     let control = build.control();
     let mut all_good = check_control(&control)?;
+    if bugs.iter().any(|bug| bug.expected == ["speed"])
+        && let Some(slower) = control.first_slower()?
+    {
+        return Err(format!("`speed` fails without a bug, so fix that first: {slower}"));
+    }
     let mut smalls = Vec::new();
     // The control has seen only the first range.
     let mut clean: Vec<u64> = (RANGES[0]..RANGES[0] + SEEDS_MEDIAN_MAX).filter(|_| all_good).collect();
@@ -162,6 +174,12 @@ fn hunt_all(
     plant_all(build, bugs, |bug, planted| {
         let is_explored = arguments.explore && explore(bug, planted)?;
         all_good &= is_explored == arguments.explore;
+        if bug.expected == ["speed"] {
+            let slower = planted.first_slower()?;
+            all_good &= slower.is_some();
+            out!("{:<6} {:<72} {}", bug.name, bug.title, slower.as_deref().unwrap_or("NOT CAUGHT"));
+            return Ok(());
+        }
         let known = witnesses.as_ref().map_or(&[][..], |witnesses| witnesses.of(&bug.name));
         if let Some(by) = catch_again(planted, known)?
             && passes(known[0])?

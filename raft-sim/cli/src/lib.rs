@@ -26,6 +26,7 @@ mod run;
 mod setup;
 mod shard;
 mod shrink;
+mod speed;
 mod spread;
 mod summary;
 mod why;
@@ -75,6 +76,8 @@ enum Command {
     Explore(explore::ExploreArguments),
     /// Checks a recorded client history for linearizability.
     Check(check::CheckArguments),
+    /// Runs fixed plans, and compares their speed in virtual time with recorded results.
+    Speed(speed::SpeedArguments),
     /// Plants known bugs one by one and measures how soon each is caught.
     Bugs(bugs::BugsArguments),
     /// Mutation testing: measures how many of the changes that cargo-mutants makes to the core are caught.
@@ -168,6 +171,7 @@ impl Command {
             Command::Why(arguments) => why::main(world, &arguments),
             Command::Explore(arguments) => explore::main(&arguments),
             Command::Check(arguments) => check::main(&arguments),
+            Command::Speed(arguments) => speed::main(&arguments),
             Command::Bugs(arguments) => bugs::main(&arguments),
             Command::Mutants(arguments) => mutants::main(&arguments),
             Command::Coverage(arguments) => coverage::main(&arguments),

@@ -35,7 +35,7 @@ pub(crate) struct MutantsArguments {
     /// Every N-th mutant, from number I on: 0/25 is a sample of 4 %
     #[arg(long, value_name = "I/N", default_value = "0/1")]
     shard: Shard,
-    /// Judge the patches in this folder instead, as in raft-sim/bugs/sample-1. A text is the name of one of them
+    /// Judge the patches in this folder instead. A text is the name of one of them
     #[arg(long, value_name = "FOLDER", conflicts_with = "shard")]
     patches: Option<PathBuf>,
     /// The hunt for each mutant; coverage below its minimum counts as a catch

@@ -4,7 +4,7 @@
 
 use crate::report::Report;
 
-/// The name of each defect, and the words by which its failure is recognised. `plans/known/` has a plan of each name.
+/// The name of each defect, and the words by which its failure is recognised. `raft-sim/bugs/defects/groups/` has a plan of each name.
 pub const KNOWN_DEFECTS: &[(&str, &str)] = &[
     ("full-disk-start", "has no space for its recovery"),
     ("full-disk-snapshot", "has no space for a snapshot"),

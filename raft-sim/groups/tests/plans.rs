@@ -15,7 +15,7 @@ use raft_sim_world::trace::What;
 use serde_json::{Value, json};
 
 fn known(name: &str) -> String {
-    std::fs::read_to_string(format!("{}/plans/known/{name}.json", env!("CARGO_MANIFEST_DIR")))
+    std::fs::read_to_string(format!("{}/../bugs/defects/groups/{name}.json", env!("CARGO_MANIFEST_DIR")))
         .expect("each known defect has a plan")
 }
 

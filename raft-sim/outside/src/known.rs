@@ -8,7 +8,7 @@ use crate::run::{Report, Runner};
 /// A defect that `docs/limits.md` lists.
 #[derive(Clone, Copy, Debug)]
 pub struct KnownDefect {
-    /// Its name there. `plans/known/` has a plan of this name that shows it.
+    /// Its name there. `raft-sim/bugs/defects/outside/` has a plan of this name that shows it.
     pub name: &'static str,
     /// Each takes one of its circumstances out of a plan.
     needs: &'static [fn(&mut Plan)],

@@ -62,7 +62,7 @@ fn count(report: &Report, what: &str) -> u64 {
 
 #[test]
 fn what_failed_once_does_not_fail_again() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans/mended");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../bugs/regressions/outside");
     let files: Vec<_> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert!(files.len() >= 13);
     let run = |at: u64| (&files[at as usize], run_node(&read(&files[at as usize])));
@@ -429,7 +429,7 @@ fn outside(arguments: &[&str]) -> (Option<i32>, String, String) {
 fn the_program_prints_a_shrunk_plan_that_fails_alike_and_has_a_page() {
     let [plan, page] =
         ["json", "html"].map(|it| format!("{}/outside-shrunk.{it}", env!("CARGO_TARGET_TMPDIR")));
-    let (code, small, said) = outside(&["shrink", "plans/known/no-link.json", "--for", "2s"]);
+    let (code, small, said) = outside(&["shrink", "../bugs/defects/outside/no-link.json", "--for", "2s"]);
     assert!(code == Some(0) && said.contains("now: ") && said.contains("[liveness] availability"), "{said}");
     std::fs::write(&plan, small).unwrap();
     let (code, said, _) = outside(&["replay", &plan, "--html", &page]);
@@ -441,16 +441,16 @@ fn the_program_prints_a_shrunk_plan_that_fails_alike_and_has_a_page() {
 #[test]
 fn the_program_tells_a_failure_and_refuses_wrong_input() {
     for (arguments, code, told) in [
-        (&["replay", "plans/known/no-link.json"][..], 5, "must serve: n1 n2 n3"),
+        (&["replay", "../bugs/defects/outside/no-link.json"][..], 5, "must serve: n1 n2 n3"),
         (
-            &["replay", "plans/mended/leader-with-a-hung-store.json", "--messages", "0..900"],
+            &["replay", "../bugs/regressions/outside/leader-with-a-hung-store.json", "--messages", "0..900"],
             0,
             "a heartbeat (term 1",
         ),
         (&["replay", "Cargo.toml"], 2, "line 1"),
         (&["replay", "gone.json"], 2, "give a seed, or the file"),
         (&["run", "--seeds", "3..3"], 2, "holds no seed"),
-        (&["shrink", "plans/mended/leader-with-a-hung-store.json"], 2, "nothing to shrink"),
+        (&["shrink", "../bugs/regressions/outside/leader-with-a-hung-store.json"], 2, "nothing to shrink"),
         (&["replay", "0", "--messages", "9..9"], 2, "give a range"),
         (&["plan", "7"], 0, "\"seed\": 7"),
     ] {
@@ -612,7 +612,7 @@ fn a_learner_is_a_member_once_it_is_added_and_votes_only_after_the_second_call()
 
 #[test]
 fn each_plan_of_an_open_defect_fails() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans/known");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../bugs/defects/outside");
     for file in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
         assert!(failure(&run_node(&read(&file))).starts_with("availability"), "{}", file.display());
     }

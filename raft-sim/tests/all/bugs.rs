@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 114] = [
+const ORACLES: [&str; 115] = [
     "drain",
     "exactly-once",
     "moves",
@@ -123,6 +123,7 @@ const ORACLES: [&str; 114] = [
     "slow-answer",
     "slow-start",
     "snapshot-allocated",
+    "speed",
     "stalled-disk",
     "standstill",
     "step-down",
@@ -166,8 +167,7 @@ struct Patch {
 }
 
 fn catalogue() -> Vec<Patch> {
-    let paths =
-        ["raft-sim/bugs", "raft-sim/groups/bugs"].map(|folder| files(&root().join(folder), "patch")).concat();
+    let paths = files(&root().join("raft-sim/bugs"), "patch");
     assert!(paths.len() >= 20, "the catalogue has lost patches: {}", paths.len());
     let read = |path: &PathBuf| {
         let text = fs::read_to_string(path).expect("the patch can be read");

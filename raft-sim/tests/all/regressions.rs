@@ -1,4 +1,4 @@
-//! Runs that failed once, with a mistake that is fixed or was planted: see `regressions/README.md`. And those that still fail.
+//! Runs that failed once, with a mistake that is fixed or was planted: see `bugs/README.md`. And those that still fail.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,14 +24,14 @@ fn run_all(folder: &str) -> Vec<(PathBuf, Option<String>)> {
 
 #[test]
 fn what_failed_once_does_not_fail_again() {
-    for (path, failure) in run_all("regressions") {
+    for (path, failure) in run_all("bugs/regressions") {
         assert_eq!(failure, None, "{}", path.display());
     }
 }
 
 #[test]
 fn the_plan_of_a_known_defect_still_shows_it() {
-    for (path, failure) in run_all("defects") {
+    for (path, failure) in run_all("bugs/defects") {
         assert!(failure.is_some(), "{} passes: replace it, or take it out of docs/limits.md", path.display());
     }
 }

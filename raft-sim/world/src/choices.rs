@@ -215,12 +215,6 @@ impl Choices {
         (answer as usize).checked_sub(1).filter(|case| ppms[*case] > 0)
     }
 
-    /// With this chance a number above 0, and otherwise 0. It is one decision, so the seed of something rare can be taken away with it.
-    pub(crate) fn rare_seed(&mut self, stream: Stream, ppm: u32) -> u64 {
-        let answer = |draw: u64| (draw + 1 + u64::from(ppm)).saturating_sub(PPM);
-        self.decide(stream, Answers { default: 0, highest: PPM }, PPM, answer)
-    }
-
     /// One of `low..=high`, each power of two as likely as any other. `low` must not be 0.
     pub fn log_uniform(&mut self, stream: Stream, low: u64, high: u64) -> u64 {
         assert!(low > 0 && low <= high, "a range of positive numbers");

@@ -7,7 +7,6 @@ pub(crate) mod drill;
 pub(crate) mod node;
 pub(crate) mod phase;
 pub(crate) mod physics;
-pub(crate) mod rehearsal;
 pub(crate) mod roll;
 pub(crate) mod versions;
 pub(crate) mod view;

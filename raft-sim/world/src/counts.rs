@@ -65,13 +65,6 @@ impl Counts {
         self.0[FIRST_EXEMPTION + exemption as usize] = 1;
     }
 
-    /// The run needs the exemptions that another one has needed.
-    pub(crate) fn exempt_like(&mut self, other: &Counts) {
-        for (own, other) in self.0.iter_mut().zip(other.0).skip(FIRST_EXEMPTION) {
-            *own = other.max(*own);
-        }
-    }
-
     /// Whether the run needed an exemption, in any of its lives.
     #[doc(hidden)]
     #[must_use]

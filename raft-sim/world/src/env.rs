@@ -46,9 +46,6 @@ pub struct Env {
     pub(crate) present: Event,
     pub(crate) queue: Queue,
     pub(crate) period: Period,
-    /// The trial under way, and one that begins after the present event.
-    pub(crate) trial: Option<Trial>,
-    pub(crate) next_trial: Option<Trial>,
     pub(crate) storm: Option<Storm>,
     /// When a fault last struck a node. For a fault with a duration, when it ends.
     pub(crate) struck: u64,
@@ -86,15 +83,6 @@ pub(crate) enum Period {
     Healed,
 }
 
-/// A turn of the run from which the [world](crate::world) goes back.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trial {
-    /// The faults end, and the nodes converge.
-    Ending,
-    /// This machine loses power, and its node starts again.
-    PowerLoss(usize),
-}
-
 impl Env {
     /// An environment before its first event. Its disks are empty.
     pub(crate) fn new(setup: Spec, mut choices: Choices, trace: Trace) -> Env {
@@ -112,8 +100,6 @@ impl Env {
             present: Event::Reads,
             queue: Queue::default(),
             period: Period::Chaos,
-            trial: None,
-            next_trial: None,
             storm: None,
             struck: 0,
             fault_stream: choices.stream("fault", 0, 0),

@@ -96,7 +96,6 @@ pub(crate) struct Observations {
     /// The ballast of snapshots, if it is the longer one.
     filler: Bytes,
     applied: Vec<Applied>,
-    advanced: Vec<Now>,
     /// The entries that have moved the time since the last command.
     idle_entries: u64,
     /// The run waits for the cluster to come to rest.
@@ -143,14 +142,8 @@ impl Observations {
         std::mem::take(&mut self.applied)
     }
 
-    /// The entries that have moved the time since the last call.
-    pub(crate) fn take_advanced(&mut self) -> Vec<Now> {
-        std::mem::take(&mut self.advanced)
-    }
-
     fn advance(&mut self, now: Now) {
         self.head.timer.iter_mut().for_each(|timer| timer.advance(now.time));
-        self.advanced.push(now);
         self.idle_entries += 1;
     }
 

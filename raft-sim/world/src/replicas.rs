@@ -124,10 +124,6 @@ impl<'s> Processes<'s> for Replicas<'s> {
 }
 
 impl<'s> Hosts<'s> for Replicas<'s> {
-    fn fork(&self) -> Option<Self> {
-        Some(self.clone())
-    }
-
     fn begin(&mut self, env: &mut Env, clients: &mut Clients<'s>) {
         self.host(env, clients).cue(Cue::Deployed).expect("no process runs yet, so no rule can be broken");
     }
@@ -184,7 +180,7 @@ impl<'s> Hosts<'s> for Replicas<'s> {
     fn has_settled(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<bool, Breach> {
         let mut host = self.state.host(env, clients, &mut self.faults, &mut self.observers);
         let has_settled = closing::advance_closing(&mut host, &mut self.stages)?;
-        if has_settled && host.env.trial.is_none() {
+        if has_settled {
             host.tell(Fact::Finished)?;
         }
         Ok(has_settled)

@@ -10,8 +10,6 @@ mod changes;
 mod environment;
 mod faults;
 mod further;
-mod jam;
-mod losses;
 mod membership;
 pub(crate) mod pairs;
 pub(crate) mod plan;
@@ -30,7 +28,6 @@ use crate::schedule::{self, Deception, Fault, FaultKind};
 pub use crate::compat::plan::Deployment;
 use environment::Origin;
 pub(crate) use further::{Further, FurtherFault};
-pub(crate) use losses::Compared;
 use plan::Plan;
 #[doc(hidden)]
 pub use scale::scale_of;
@@ -93,9 +90,10 @@ pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Sp
     let mode = wishes.mode.unwrap_or(mode);
     let voters = [3, 3, 3, 5, 5, 5, 1, 2, 4, 6, 7, 3][d.below(12) as usize];
     let voters = wishes.voters.or(many_voters).unwrap_or(aims.nodes(voters).0);
-    // The simulator's own runs have storms, whose events cost more and show more.
-    let (odds, least, most) = if wishes.is_users { (24, 18_000, 36_000) } else { (48, 15_000, 32_000) };
-    let events = if one_in(&mut d, odds) { d.between(80_000, 250_000) } else { d.between(least, most) };
+    // The simulator's own runs have storms and are followed by walks, which find more in the same time than a longer run would.
+    let (odds, usual, long) = if wishes.is_users { (24, 18_000, 80_000) } else { (48, 7_500, 40_000) };
+    let events =
+        if one_in(&mut d, odds) { d.between(long, long / 8 * 25) } else { d.between(usual, 2 * usual) };
     let events = wishes.events.unwrap_or(events);
     let drawn = settings::draw(&mut d);
     let settings = if origin == Origin::Defaults { Settings::default() } else { drawn };
@@ -138,17 +136,12 @@ pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Sp
     draw_noise(&mut setup, choices);
     draw_speed(&mut setup, choices);
     draw_neighbours(&mut setup, choices);
-    draw_youth(&mut setup, choices);
+    draw_youth(&mut setup, choices, wishes);
     draw_outage(&mut setup, choices);
     draw_evenness(&mut setup, choices);
     membership::draw(&mut setup, choices, aims);
     draw_priorities(&mut setup, choices);
     setup.faults = faults::draw(&setup, choices, aims.thinning().into());
-    // These runs measure how fast clients are served, and have sizes of their own.
-    if (wishes.voters, wishes.clients, wishes.events) == (None, None, None) && origin != Origin::Defaults {
-        losses::draw(&mut setup, choices, aims);
-        jam::draw(&mut setup, choices, aims);
-    }
     draw_leases(&mut setup, choices);
     draw_quiescence(&mut setup, choices);
     versions::draw(&mut setup, choices, aims);
@@ -156,6 +149,7 @@ pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Sp
         let stream = choices.stream("lost", 0, 0);
         let mut d = Draw::new(choices, stream);
         (setup.loses_leader, setup.loses_quorum) = (d.below(2) == 1, d.below(8) == 7);
+        setup.bad_link = wishes.is_users || d.below(2) == 1;
     }
     setup.load.clients = wishes.clients.unwrap_or(setup.load.clients);
     environment::draw(&mut setup, choices, origin, wishes, aims);
@@ -428,14 +422,14 @@ const YOUTH: u64 = 12;
 
 /// One run in twelve has many short lives. The first entries, the first snapshot and the first restart occur once a life, and so
 /// do the bugs that need them. Here all of them come early and often.
-fn draw_youth(setup: &mut Spec, choices: &mut Choices) {
+fn draw_youth(setup: &mut Spec, choices: &mut Choices, wishes: &Wishes) {
     let stream = choices.stream("youth", 0, 0);
     let mut d = Draw::new(choices, stream);
     if !one_in(&mut d, 12) {
         return;
     }
     // Each life has its own healing, which takes more events than its chaos.
-    setup.horizon /= 2;
+    setup.horizon /= if wishes.is_users { 2 } else { 6 };
     setup.lives = (setup.horizon / (setup.settings.election_timeout * YOUTH)) as u32;
     setup.events = u64::from(setup.lives) * d.between(300, 1_000);
     if setup.settings.snapshot_after_bytes < u64::MAX {

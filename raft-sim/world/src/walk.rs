@@ -20,6 +20,7 @@ mod inputs;
 mod ledger;
 mod log;
 mod moves;
+mod oracles;
 mod pair;
 mod read_back;
 mod recordings;

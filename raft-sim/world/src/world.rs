@@ -3,11 +3,6 @@
 //! ```text
 //!   chaos: anything may happen  ->  outage: no node reaches another one  ->  healed: a quorum must make progress
 //! ```
-//!
-//! A later fault often cures what an earlier one has broken, and a crash ends a rare state that has more to show. Where a fault asks for it,
-//! the world therefore makes a *trial*: it heals at once and waits until the nodes have converged, or it takes the power of a machine and waits
-//! until its node runs. Then it goes back, and the chaos goes on. Only the count of the events, the decisions, the fingerprint and the
-//! exemptions do not go back, so a failure in a trial is one of the run like any other.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -17,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::clients::{Clients, Request, Servers};
 use crate::counts::Tally;
 use crate::env::network::Arrival;
-use crate::env::{Crash, Env, Event, Period, Trial};
+use crate::env::{Crash, Env, Event, Period};
 use crate::erased::AnyWorkload;
 use crate::faults::{self, Processes};
 use crate::marks::Marks;
@@ -34,9 +29,6 @@ const LOOK_EVERY: u64 = 16;
 /// A sleep of more election timeouts passes in steps, with a look at each.
 const LONG_SLEEP_TIMEOUTS: u64 = 2;
 
-/// The trial of a power loss ends after so many events, even if other faults keep the node from running.
-const START_EVENTS_MAX: u64 = 200;
-
 /// The whole state of a run. A clone continues exactly as the original does.
 #[derive(Clone, Debug)]
 pub(crate) struct World<'s, H> {
@@ -48,18 +40,11 @@ pub(crate) struct World<'s, H> {
     steps_at_now: u64,
     /// Extra events in the chaos.
     overtime: u64,
-    /// During a trial: the world from before it.
-    resumes: Option<Box<World<'s, H>>>,
 }
 
 /// What runs on the machines: our replicas, or the processes of any [`Subject`](crate::subject::Subject). The hosts show what their
 /// processes do to the rules, so each method may end with a breach.
 pub(crate) trait Hosts<'s>: Servers + Processes<'s> + Sized {
-    /// A copy that goes on exactly as these hosts would. Without one, there are no trials.
-    fn fork(&self) -> Option<Self> {
-        None
-    }
-
     /// Before the first event.
     fn begin(&mut self, _: &mut Env, _: &mut Clients<'s>) {}
 
@@ -145,7 +130,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             env.plan(env.setup.faults[fault].at, Event::FaultBegins { fault: fault as u32 });
         }
         hosts.begin(&mut env, &mut clients);
-        World { env, clients, hosts, steps: 0, steps_at_now: 0, overtime: 0, resumes: None }
+        World { env, clients, hosts, steps: 0, steps_at_now: 0, overtime: 0 }
     }
 
     /// Goes on until so many events are handled, or to the end of the run. After a breach only the records of the world may be read: a
@@ -173,8 +158,6 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
     /// Goes on by one step. Returns false after the last one.
     fn advance(&mut self) -> Result<bool, Breach> {
         match self.take_step() {
-            Ok(false) if self.resumes.is_some() => self.go_back(),
-            Err(breach) if self.resumes.is_some() && self.excuses(&breach) => self.go_back(),
             // What the clients saw until then is judged all the same.
             Err(breach) if self.excuses(&breach) => match self.clients.check_history(&mut self.env) {
                 Err(breach) if !self.excuses(&breach) => Err(breach),
@@ -182,55 +165,6 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             },
             step => step,
         }
-    }
-
-    /// Keeps the way back, and begins a trial.
-    #[cold]
-    fn begin_trial(&mut self, trial: Trial) -> Result<(), Breach> {
-        let Some(hosts) = self.hosts.fork() else { return Ok(()) };
-        let (env, clients) = (self.env.clone(), self.clients.clone());
-        self.resumes = Some(Box::new(World { env, clients, hosts, resumes: None, ..*self }));
-        let World { env, clients, hosts, .. } = self;
-        let is_near = env.network.is_near;
-        env.end_storm();
-        (env.trial, env.network.is_near) = (Some(trial), is_near);
-        match trial {
-            Trial::Ending => {
-                env.trace(None, "trial", || "the faults end here".to_owned());
-                hosts.heal(env, clients)
-            }
-            Trial::PowerLoss(node) => {
-                env.trace(Some(node), "trial", || "the power fails here".to_owned());
-                hosts.crash(env, clients, node, Crash::PowerLoss { down: Some(1) })
-            }
-        }
-    }
-
-    /// A trial has broken no rule, or only one that an exemption covers.
-    #[cold]
-    fn go_back(&mut self) -> Result<bool, Breach> {
-        let Some(before) = self.resumes.take() else { return Ok(false) };
-        let World { env: mut ended, hosts, .. } = std::mem::replace(self, *before);
-        hosts.findings(&mut ended);
-        let Env { events, choices, fingerprint, counts, trial, .. } = ended;
-        let known = self.env.counts.exemptions();
-        self.env.counts.exempt_like(&counts);
-        let (trials, their_events) = match trial {
-            Some(Trial::PowerLoss(_)) => (Tally::TrialStarts, Tally::TrialStartEvents),
-            Some(Trial::Ending) | None => (Tally::Endings, Tally::EndingEvents),
-        };
-        self.env.counts.tally(trials);
-        self.env.counts.tally_many(their_events, events - self.env.events);
-        // The chaos keeps its share of the events.
-        self.env.setup.events += events - self.env.events;
-        (self.env.events, self.env.choices, self.env.fingerprint) = (events, choices, fingerprint);
-        self.env.trace(None, "trial", || {
-            let new = counts.exemptions().into_iter().filter(|name| !known.contains(name));
-            new.fold("it is over, and the run goes on from before it".to_owned(), |all, name| {
-                all + "; it needed " + name
-            })
-        });
-        Ok(true)
     }
 
     fn excuses(&mut self, breach: &Breach) -> bool {
@@ -249,9 +183,6 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             if (self.steps.is_multiple_of(LOOK_EVERY) || self.sleeps_long())
                 && self.hosts.has_settled(&mut self.env, &mut self.clients)?
             {
-                if self.resumes.is_some() {
-                    return self.env.violation.take().map_or(Ok(false), Err);
-                }
                 return self.clients.check_history(&mut self.env).map(|()| false);
             }
             if self.steps > STEPS_MAX {
@@ -265,23 +196,12 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             }
             return Ok(true);
         }
-        if let (Some(Trial::PowerLoss(node)), Some(before)) = (self.env.trial, &self.resumes) {
-            let goes_on = !self.hosts.listens(node) && self.env.events < before.env.events + START_EVENTS_MAX;
-            return if goes_on && self.step()? {
-                Ok(true)
-            } else {
-                self.env.violation.take().map_or(Ok(false), Err)
-            };
-        }
         if !self.env.is_closing() {
             let Env { setup, events, now, .. } = &self.env;
             if *events < setup.events + self.overtime && *now < setup.horizon && self.step()? {
                 self.steps += 1;
                 if self.steps.is_multiple_of(4 * LOOK_EVERY) {
                     self.hosts.look(&mut self.env, &mut self.clients)?;
-                }
-                if let Some(trial) = self.env.next_trial.take() {
-                    self.begin_trial(trial)?;
                 }
                 return Ok(true);
             }

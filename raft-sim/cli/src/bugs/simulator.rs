@@ -76,6 +76,15 @@ impl Planted<'_> {
         Ok(output.map_err(|error| format!("can't run the simulator: {error}"))?.status.success())
     }
 
+    /// The first complaint of `speed` about the fixed plans.
+    pub(super) fn first_slower(&self) -> Result<Option<String>, String> {
+        let output = self.simulator().arg("speed").output();
+        let output = output.map_err(|error| format!("can't run the simulator: {error}"))?;
+        check_ended(&output)?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        Ok(text.lines().find_map(|line| line.strip_prefix("FAILED ")).map(str::to_owned))
+    }
+
     /// Asks the planted simulator at which event a run was lost.
     pub(super) fn lost_at(&self, file: &Path, time: Duration) -> Result<Option<u64>, String> {
         let output =

@@ -20,12 +20,6 @@ pub(super) fn facts(trace: &Trace, kind: FailureKind, oracle: &str) -> Vec<Fact>
     let Some(end) = trace.records.len().checked_sub(1).filter(|_| kind != FailureKind::Undecided) else {
         return Vec::new();
     };
-    // What the original has done says nothing about its copy.
-    let is_rehearsed = |record: &&Record| matches!(record.what, What::Note { about: "rehearsal", .. });
-    if let steps @ 1.. = trace.records[..end].iter().rev().take_while(is_rehearsed).count() {
-        let first = Fact { place: end - steps, label: "a copy of the process goes on alone" };
-        return vec![first, Fact { place: end - 1, label: "its last step" }];
-    }
     let is_act = |record: &Record| record.node.is_some() && !matches!(record.what, What::Note { .. });
     let event = trace.records[end].event;
     let last_act = trace.records[..end].iter().rposition(is_act);

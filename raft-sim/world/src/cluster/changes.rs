@@ -10,9 +10,6 @@ pub(crate) struct UnderWay {
     pub(crate) id: ChangeId,
     /// The voters to which it leads.
     pub(crate) to: Configuration,
-    pub(crate) is_forced: bool,
-    /// A later leader had committed entries before it began.
-    pub(crate) is_at_old_leader: bool,
 }
 
 /// All changes that have not ended.
@@ -25,11 +22,6 @@ impl OpenChanges {
     /// The configurations to which changes under way lead.
     pub(crate) fn wanted(&self) -> impl Iterator<Item = &Configuration> {
         self.under_way.iter().map(|change| &change.to)
-    }
-
-    /// Whether this leader has a change that is forced.
-    pub(crate) fn forces(&self, leader: usize) -> bool {
-        self.under_way.iter().any(|change| change.leader == leader && change.is_forced)
     }
 
     /// Whether a change is under way.

@@ -152,11 +152,6 @@ impl Scene<'_> {
         parts.join("; ")
     }
 
-    /// Whether nothing is left to happen but that a voter with a higher priority takes over.
-    pub(crate) fn is_preferring(&self) -> bool {
-        matches!(self.cluster.phase, Phase::Closing { stage: Stage::Preferring { .. }, .. })
-    }
-
     /// Whether all of these nodes are quiet.
     pub(crate) fn is_asleep(&self, nodes: u16) -> bool {
         nodes_of(nodes).all(|node| self.cluster.nodes[node].running().is_some_and(|running| running.is_quiet))

@@ -64,14 +64,6 @@ impl Scene<'_> {
             + further_tries * 4 * settings.retransmit_after.max(self.env.round_trip())
     }
 
-    /// On a new or idle link, so many bytes take a further round trip for each doubling of the first window. That has ten packets (RFC 6928),
-    /// and the manual lets the links of a node share sixteen. Pacing spreads the last window over half of one more.
-    pub(crate) fn slow_start(&self, bytes: u64) -> u64 {
-        let first = (19_200 / (self.cluster.nodes.len() as u64 - 1).max(1)).min(12_000);
-        let doublings = if self.env.setup.linked == 0 { 0 } else { (1 + bytes / first).ilog2() };
-        u64::from(2 * doublings + doublings.min(1)) * self.env.round_trip() / 2
-    }
-
     /// The longest election timeout that a member may have.
     pub(crate) fn longest_timeout(&self) -> u64 {
         self.env.setup.settings.election_timeout << u32::from(self.env.setup.varied != 0)

@@ -150,7 +150,6 @@ impl Deployment {
         add("damage before repair", &|it| it.damages_again = false);
         add("further changes of the members", &|it| it.is_managed = false);
         add("aimed faults", &|it| (it.aimed_ppm, it.aims_from, it.makes_trials) = (0, 0, false));
-        add("trials", &|it| it.makes_trials = false);
         add("walks", &|it| it.has_walks = false);
         add("one walk alone", &|it| it.walk = None);
         add("late polls", &|it| it.polls_late = false);

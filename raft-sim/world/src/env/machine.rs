@@ -166,14 +166,12 @@ pub struct Clock {
     /// The part of its own rate at which the clock runs, in parts per million. It is less than the whole only while a fault slows
     /// the clock down.
     share: u32,
-    /// By how much it has jumped ahead, in all.
-    pub(crate) jumped: u64,
 }
 
 impl Clock {
     /// A clock that shows `offset` at first, and runs `ppm` parts per million faster than true time.
     pub fn new(offset: u64, ppm: i32) -> Clock {
-        Clock { offset: offset as i64, ppm, share: PPM as u32, jumped: 0 }
+        Clock { offset: offset as i64, ppm, share: PPM as u32 }
     }
 
     fn rate(self) -> u128 {
@@ -205,7 +203,6 @@ impl Clock {
 
     pub(crate) fn jump(&mut self, by: u64) {
         self.offset += by as i64;
-        self.jumped += by;
     }
 
     /// From now on the clock runs at this part of its own rate, in parts per million.

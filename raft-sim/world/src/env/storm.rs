@@ -29,7 +29,7 @@ pub(crate) struct Storm {
     pub(crate) is_cramped: bool,
     /// The shortest and the longest time of a lag or a fault.
     pub(crate) spans: (u64, u64),
-    /// The events of the run at its beginning, without those of trials.
+    /// The events of the run at its beginning.
     pub(crate) since: u64,
 }
 
@@ -49,11 +49,6 @@ impl Event {
 }
 
 impl Env {
-    /// The events so far, without those of trials.
-    pub(crate) fn own_events(&self) -> u64 {
-        self.events - self.counts.tallied(Tally::EndingEvents) - self.counts.tallied(Tally::TrialStartEvents)
-    }
-
     /// The time that something takes now, if it usually takes so long.
     pub(crate) fn quickened(&self, span: u64) -> u64 {
         self.storm.map_or(span, |storm| span.div_ceil(storm.pace))
@@ -108,7 +103,7 @@ impl Env {
         }
         (self.network.is_near, self.network.pace) = (false, 1);
         self.network.mend(FLAP);
-        let since = self.storm.take().map_or(self.own_events(), |storm| storm.since);
-        self.counts.tally_many(Tally::StormEvents, self.own_events() - since);
+        let since = self.storm.take().map_or(self.events, |storm| storm.since);
+        self.counts.tally_many(Tally::StormEvents, self.events - since);
     }
 }

@@ -12,7 +12,7 @@ use raft_core::journal::{
 use raft_core::message::{Envelope, StateDigest};
 use raft_core::replica::recording::{FormatError, Head, Recorder};
 use raft_core::replica::sessions::Sessions;
-use raft_core::replica::store::{Misfit, StoreError};
+use raft_core::replica::store::Misfit;
 use raft_core::replica::{
     Applier, BootstrapError, DetachError, DiskUse, LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction,
     ReplicaConfig, RestoreJob, Scrubber, SessionId, SessionRequest, SnapshotJob, StateMachine, StopReason,
@@ -20,7 +20,7 @@ use raft_core::replica::{
 };
 use raft_core::{
     Advice, ChangeId, ChangeOutcome, Config, ConfigError, FeatureLevel, Index, Instant, LogId, Member,
-    NodeId, Raft, Refused, Restored, RoleChange, Span, Status, Target, Violation,
+    NodeId, Raft, Refused, Restored, RoleChange, Status, Target, Violation,
 };
 use raft_sim_oracles::recording::Replay;
 
@@ -142,7 +142,6 @@ any_replica! {
         fn status(&self) -> Status;
         fn applied(&self) -> Index;
         fn next_tick(&self) -> Option<Instant>;
-        fn apply_wait(&self) -> Span;
         fn misfit(&self) -> Option<&Misfit>;
         fn stopped(&self) -> Option<&StopReason>;
         fn advice(&self) -> Option<Advice>;
@@ -161,8 +160,6 @@ any_replica! {
         fn handle_receive_done(&mut self, now: Instant);
         fn handle_no_room(&mut self, now: Instant, performed: usize);
         fn handle_disk_failed(&mut self, now: Instant);
-        fn handle_applier_failed(&mut self, now: Instant, error: StoreError);
-        fn handle_snapshot_failed(&mut self, now: Instant, what: &str);
         fn handle_disk_low(&mut self, is_low: bool);
         fn handle_loaded(&mut self, now: Instant, outcome: LoadOutcome);
         fn handle_snapshot_written(&mut self, now: Instant, written: &WrittenSnapshot);
@@ -218,7 +215,6 @@ pub(crate) trait AnyReplica: Untyped + Debug {
     fn sessions(&self) -> &Sessions;
     /// The index of the state itself. Its replica learns of it when the work is over.
     fn state_index(&self) -> Index;
-    fn is_detached(&self) -> bool;
     fn is_on_disk(&self) -> bool;
     fn is_timed(&self) -> bool;
     /// How long after its time the state wants to be woken, in microseconds.
@@ -442,10 +438,6 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
     fn wakes_in(&self) -> Option<u64> {
         let state = self.inner.state();
         Some(state.wake_at()?.as_micros().saturating_sub(state.time()?.as_micros()))
-    }
-
-    fn is_detached(&self) -> bool {
-        self.inner.applier.is_some()
     }
 
     fn is_on_disk(&self) -> bool {

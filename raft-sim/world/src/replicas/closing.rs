@@ -2,7 +2,7 @@
 //!
 //! The phase has three stages, and the first two have a bound each:
 //! 1. clients send no new requests: there is a leader, and the logs of the core are equal, committed and applied. This stage
-//!    finds errors that a later write would repair. An [ending](crate::world) has only this stage;
+//!    finds errors that a later write would repair;
 //! 2. clients go on: every request is answered, new writes commit, every key can be read, the logs are equal again;
 //! 3. clients send no new requests: leader and term stay, and the whole core follows this leader. They stay even if one voter does
 //!    not hear the leader for a while (see `bad_link.rs`). In runs with transfers, the leader then hands over (see `succession.rs`).
@@ -106,9 +106,6 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
             }
             if !scrub::are_disks_whole(host.scene(), members, deadline)? {
                 return Ok(false);
-            }
-            if host.env.trial.is_some() {
-                return Ok(true);
             }
             capacity::size_disks(host, None);
             // Each client may end its operation, open a session, write, and close the session.
@@ -261,5 +258,5 @@ fn ask_again(host: &mut Host<'_, '_>, core: u16, since: u64) {
 /// The leader of the core, if the whole core follows it, and neither the core nor its operator has anything left to do.
 fn settled_leadership(host: &Host<'_, '_>, core: u16) -> Option<Leadership> {
     let is_growing = host.faults.operator.wants(REGROWTH);
-    if is_growing { None } else { liveness::converged(host.scene(), &host.rules().office, core) }
+    if is_growing { None } else { liveness::converged(host.scene(), core) }
 }

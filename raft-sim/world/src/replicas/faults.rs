@@ -29,7 +29,6 @@ mod overwrites;
 pub(super) mod racing;
 pub(super) mod read_errors;
 mod recordings;
-mod rehearsals;
 mod restore_drills;
 pub(super) mod rot;
 pub(super) mod set_back;
@@ -56,7 +55,6 @@ use racing::Racing;
 use raft_core::journal::DiskOp;
 use raft_core::message::Message;
 use raft_sim_oracles::failure::Breach;
-use rehearsals::Rehearsals;
 use set_back::SetBacks;
 use slow_clock::SlowClock;
 use storms::Storms;
@@ -73,7 +71,6 @@ pub(super) type Host<'a, 's> = host::Host<'a, 's, Faults<'s>>;
 pub(super) struct Faults<'s> {
     aims: Aims,
     storms: Storms,
-    rehearsals: Rehearsals,
     overwrites: Overwrites,
     pub(super) capacity: Capacity,
     pub(super) divergence: Divergences,
@@ -97,7 +94,6 @@ impl<'s> Faults<'s> {
             foreign: Foreign::new(choices),
             aims: Aims::new(setup, choices),
             storms: Storms::default(),
-            rehearsals: Rehearsals::new(choices),
             overwrites: Overwrites::default(),
             capacity: Capacity::default(),
             divergence: Divergences::default(),
@@ -117,7 +113,6 @@ impl<'s> Hooks<'s> for Faults<'s> {
     #[inline(always)]
     fn cue(host: &mut Host<'_, 's>, cue: Cue<'_>) -> Result<(), Breach> {
         aims::handle(host, cue);
-        rehearsals::handle(host, cue)?;
         storms::handle(host, cue)?;
         damage_drills::handle(host, cue)?;
         further::handle(host, cue)?;

@@ -96,9 +96,8 @@ impl Observers {
     /// The run is over.
     pub(super) fn findings(self, env: &mut Env, phase: &Phase) -> Findings {
         let (transfers, counts) = (self.watch.transfers, &mut env.counts);
-        let Figures { counts: of_rules, exemptions, measures, longest_still } = self.rules.into_figures();
+        let Figures { counts: of_rules, measures, longest_still } = self.rules.into_figures();
         counts.add_all(&of_rules);
-        exemptions.into_iter().for_each(|exemption| counts.exempt(exemption));
         counts.tally_many(Tally::TransfersOfTen, transfers.begun);
         counts.tally_many(Tally::TransfersInterrupted, transfers.interrupted);
         counts.tally_many(Tally::TransfersFinished, transfers.finished);

@@ -5,12 +5,11 @@ use std::fmt::{Debug, Display};
 use raft_core::journal::{DamagedFile, DiskOp, RecoveryReport};
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::recording::FormatError;
-use raft_core::replica::{DetachError, Now, StopReason, Ticket};
+use raft_core::replica::{DetachError, StopReason, Ticket};
 use raft_core::wire::WireError;
 use raft_core::{
-    Boot, ChangeId, ChangeOutcome, Config, Configuration, Epoch, FeatureLevel, Index, Instant, Loaded, LogId,
-    Member, NodeId, Nonce, Refused, RestoreError, Restored, RoleChange, Span, Standing, Target, Term,
-    Violation,
+    Boot, ChangeOutcome, Config, Configuration, Epoch, FeatureLevel, Index, Loaded, LogId, Member, NodeId,
+    Nonce, Refused, RestoreError, Restored, RoleChange, Standing, Target, Term, Violation,
 };
 use raft_sim_oracles::failure::Act;
 use raft_sim_oracles::recording::Replay;
@@ -19,9 +18,7 @@ use super::reads::Reads;
 use crate::acts;
 use crate::clients::{Asker, OutcomeOf};
 use crate::cluster::drill::Finding;
-use crate::cluster::rehearsal::Rehearsal;
 use crate::counts::Tally;
-use crate::erased::Action;
 use crate::exemptions::Exemption;
 use crate::machine::Applied;
 use crate::store::Mishap;
@@ -94,10 +91,6 @@ facts! {
         Crashes { node },
         /// It has ended, perhaps before it could run.
         Crashed { node },
-        /// A copy of it has taken a step.
-        Rehearsed { node, copy: &'a Rehearsal<'a> },
-        /// That copy is thrown away.
-        RehearsalEnded { node, copy: &'a Rehearsal<'a> },
         /// A file of its flight recording was replayed.
         Replayed { node, tape: Tape, replay: &'a Result<Replay, FormatError> },
         /// A process has stopped by itself. Further facts say what explains that.
@@ -130,8 +123,6 @@ facts! {
         Unusual { node },
         /// A tick was due, and all actions are performed.
         Ticked { node },
-        /// A tick that was not due has led to an action.
-        ActedEarly { node, due: Option<Instant>, action: &'a Action<'a> },
         /// A process has fallen quiet.
         FellQuiet { node },
         /// A quiet process has woken by itself.
@@ -177,13 +168,13 @@ facts! {
 
         // Requests.
         /// A process has accepted the request of a client.
-        Asked { node, ticket: Ticket, timeout: Span, is_query: bool },
+        Asked { node, ticket: Ticket, is_query: bool },
         /// It has accepted a query of a steady load.
         OfferedQuery { node, ticket: Ticket },
         /// It has accepted commands of a steady load, or of a burst.
-        OfferedCommands { node, tickets: &'a [Ticket], first: u64 },
+        OfferedCommands { node, count: u64 },
         /// It has accepted requests that free room on its disk.
-        AskedForRoom { node, tickets: &'a [Ticket] },
+        AskedForRoom { node },
         /// It has answered a read under a lease that the clocks had outlived. The client gets no answer.
         OutlivedLease { node },
         /// A process ends a request, which is still among its open ones.
@@ -200,10 +191,6 @@ facts! {
         StateChanged { node },
         /// A state machine has applied a command.
         Applied { node, applied: &'a Applied },
-        /// An entry has moved the time of a state machine.
-        Advanced { node, now: Now },
-        /// A snapshot is about to be read into the state.
-        Restores { node },
         /// A snapshot has replaced the state, which had applied the entries through `before`. `was_lost`: it was damaged.
         Restored { node, before: Index, was_lost: bool },
         /// The state of a node is wrong from now on.
@@ -230,8 +217,6 @@ facts! {
         Ordered { node, order: Order<'a>, refusal: Option<&'a Refused> },
         /// A leader has accepted a transfer.
         HandsOver { node },
-        /// The transfer that a leader has just accepted is its last one.
-        StepsDown { node },
         /// A host has told its process that the leader is gone.
         ToldLeaderGone { node },
         /// The latest configuration of a log is another one. The host still knows the old one.
@@ -243,7 +228,7 @@ facts! {
         /// A leader has appended a joint configuration.
         Joint { node },
         /// A leader ends a change, which is still among those under way.
-        ChangeEnded { node, id: ChangeId, outcome: ChangeOutcome },
+        ChangeEnded { node, outcome: ChangeOutcome },
         /// A leader has accepted to change the feature level of its configuration.
         LevelAccepted { node, present: &'a Configuration, to: FeatureLevel },
         /// The next process of a node has this version.
@@ -256,8 +241,6 @@ facts! {
         // Disks.
         /// A process hands a batch to its disk.
         BatchBegun { node, ops: &'a [DiskOp], is_of_log: bool },
-        /// The batch of a process is synced.
-        BatchEnded { node, is_of_log: bool },
         /// An operation of any job has ended.
         Performed { node, op: &'a DiskOp, job: &'a [DiskOp], has_failed: bool },
         /// That was a sync of the directory in a batch or a recovery.
@@ -324,8 +307,6 @@ facts! {
         Founds { node, restored: &'a Restored },
         /// The cluster was founded anew after the healing.
         FoundedAtLast { node, epoch: Epoch },
-        /// A node is outside of the healed core from now on.
-        Outside { node },
         /// A process could not read the snapshot that ends at `last` into its state.
         RestoreFailed { node, last: LogId },
         /// A recovery has refused a disk. `has_failed`: one of its reads has failed.
@@ -488,7 +469,6 @@ impl Fact<'_> {
             Fact::Sent { envelope, .. } => acts::sent(envelope),
             Fact::SentAfterRollback { message, .. } => acts::of_message("sent", message),
             Fact::Applied { applied, .. } => Act::new("applied").index(applied.index.0),
-            Fact::Advanced { now, .. } => Act::new("applied").index(now.index.0),
             Fact::RoleAnnounced { change, .. } | Fact::RoleChanged { change, .. } => {
                 Act::new("role").term(change.term.0)
             }

@@ -1,7 +1,6 @@
 //! What rules add to the report of a run.
 
 use crate::counts::{Counts, Tally};
-use crate::exemptions::Exemption;
 use crate::marks::{Mark, Situation, Watch};
 use crate::measures::{Measure, Measures};
 
@@ -9,7 +8,6 @@ use crate::measures::{Measure, Measures};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Figures {
     pub(crate) counts: Counts,
-    pub(crate) exemptions: Vec<Exemption>,
     pub(crate) measures: Measures,
     /// The longest time for which a healthy node made no progress, in hundredths of the bound.
     pub(crate) longest_still: u64,
@@ -32,10 +30,6 @@ impl<'a> Notes<'a> {
 
     pub(super) fn tally_many(&mut self, tally: Tally, count: u64) {
         self.figures.counts.tally_many(tally, count);
-    }
-
-    pub(super) fn exempt(&mut self, exemption: Exemption) {
-        self.figures.exemptions.push(exemption);
     }
 
     pub(super) fn measure(&mut self, measure: Measure, hundredths: u64) {

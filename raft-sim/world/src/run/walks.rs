@@ -6,12 +6,17 @@ use crate::steps::Walk;
 use crate::trace::{Fingerprint, What};
 
 /// A run has a walk for so many events of its chaos, and so many at most.
-const EVENTS_EACH: u64 = 800;
-const WALKS_MAX: u64 = 40;
+const EVENTS_EACH: u64 = 560;
+const WALKS_MAX: u64 = 24;
+
+/// The number of walks after a run with so many events.
+pub(super) fn count(events: u64) -> u64 {
+    (events / EVENTS_EACH).min(WALKS_MAX)
+}
 
 /// The walks of its seed, up to the first one that fails.
 pub(super) fn run_all(report: &mut RunReport) {
-    for number in 0..(report.setup.events / EVENTS_EACH).min(WALKS_MAX) {
+    for number in 0..count(report.setup.events) {
         let walk = Walk::of(report.setup.seed, number);
         let (log, None) = walk.run(false) else { return run_one(&walk, report) };
         let figures = log.figures;

@@ -3,11 +3,10 @@
 use super::{Mode, Spec, Wishes};
 use crate::choices::{Choices, Draw};
 
-/// Three seeds of four aim faults, and most of those make trials.
+/// Three seeds of four aim faults.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Aims {
     ppm: u32,
-    makes_trials: bool,
 }
 
 impl Aims {
@@ -17,7 +16,7 @@ impl Aims {
         if wishes.is_users || d.below(4) == 0 {
             return Aims::default();
         }
-        Aims { ppm: d.log_uniform(32_000, 250_000) as u32, makes_trials: d.below(8) > 0 }
+        Aims { ppm: d.log_uniform(32_000, 250_000) as u32 }
     }
 
     pub(super) fn has_storms(self) -> bool {
@@ -27,11 +26,6 @@ impl Aims {
     /// A feature that one seed in so many has is about twice as frequent beside storms, which make the most of it.
     pub(super) fn odds(self, usual: u64) -> u64 {
         if self.ppm > 0 { usual.div_ceil(2) } else { usual }
-    }
-
-    /// A run that measures a rate has no use for storms. So it is three times as frequent among the seeds without them.
-    pub(super) fn odds_of_calm(self, usual: u64) -> u64 {
-        if self.ppm > 0 { usual } else { usual / 3 }
     }
 
     /// The other faults are so many times as far apart. With both kinds in full, the clients would get little done.
@@ -56,8 +50,6 @@ impl Aims {
             setup.crash.disk_ppm /= self.thinning();
             setup.crash.recovery_ppm /= self.thinning().div_ceil(2);
             setup.aimed_ppm = self.ppm;
-            // A short life has an ending of its own.
-            setup.makes_trials = self.makes_trials && setup.lives == 1;
         }
         if setup.aimed_ppm == 0 {
             setup.aims_from = 0;

@@ -51,7 +51,7 @@ pub(super) fn many_voters(choices: &mut Choices, origin: Origin, wishes: &Wishes
 pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wishes: &Wishes, aims: Aims) {
     let stream = choices.stream("environment", 5, 0);
     let d = &mut Draw::new(choices, stream);
-    if one_in(d, 4) && !wishes.is_users && !matches!(setup.mode, Mode::Losses | Mode::Jam) {
+    if one_in(d, 4) && !wishes.is_users {
         setup.loss_percent = d.log_uniform(1, LOSS_PERCENT_MAX.into()) as u8;
     }
     setup.shares_sessions = one_in(d, 3) && !wishes.is_users;
@@ -59,14 +59,6 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
     setup.has_racing_snapshots = aims.has_storms() && one_in(d, 4);
     let stream = choices.stream("links", 0, 0);
     setup.linked = draw_hosts(setup, &mut Draw::new(choices, stream));
-    if matches!(setup.mode, Mode::Losses | Mode::Jam) {
-        // Most of what these runs judge is done for peers without a link.
-        setup.linked *= choices.below(stream, 2) as u16;
-        // Clients that wait for answers leave pauses, in which a follower without a reorder buffer recovers by itself.
-        let is_unbuffered = setup.mode == Mode::Losses && setup.settings.reorder_bytes_max == 0;
-        setup.steady = if is_unbuffered { setup.network.latency / 2 } else { 0 };
-        return;
-    }
     let stream = choices.stream("environment", 1, 0);
     let d = &mut Draw::new(choices, stream);
     let options = (setup.settings.quiescence, setup.settings.lease_drift_ppm, setup.excuses_stale_reads);
@@ -262,6 +254,10 @@ fn draw_sizes(setup: &mut Spec, d: &mut Draw<'_>) {
         4 => (setup.catch_up_bytes, setup.catches_up_by_log) = (1 << 10, true),
         _ => {}
     }
+    // The stage costs more than the rest of a run, and no rule of speed judges it.
+    if !one_in(d, 4) {
+        (setup.catch_up_bytes, setup.catches_up_by_log) = (0, false);
+    }
     if setup.catch_up_bytes > 0 && setup.mode != Mode::Control && one_in(d, 8) {
         // A link that carries much less than a window.
         (setup.network.bytes_per_second, setup.network.queue_bytes) = (2_500_000, 64 << 10);
@@ -320,7 +316,7 @@ fn draw_machines(setup: &mut Spec, d: &mut Draw<'_>, origin: Origin, wishes: &Wi
     let timeout = setup.settings.election_timeout;
     setup.steady_reads = if one_in(d, 8) { d.log_uniform(timeout / 8, timeout) } else { 0 };
     // A steady load uses up events, and the clients whose history is judged need their share. Storms silence it.
-    if wishes.events.is_none() && !has_storms && setup.lives == 1 && setup.events < 50_000 {
+    if wishes.events.is_none() && !has_storms && setup.lives == 1 && setup.events < 25_000 {
         setup.events *= if setup.steady_reads > 0 { 3 } else { 1 + u64::from(setup.steady > 0) };
     }
     let diverges = setup.faults.iter().any(|fault| matches!(fault.what, FaultKind::Diverge(..)));

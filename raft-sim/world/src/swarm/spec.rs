@@ -25,7 +25,7 @@ pub(crate) struct Spec {
     pub(crate) lives: u32,
     pub(crate) events: u64,
     pub(crate) horizon: u64,
-    /// At some rare facts, the run tries how it would end, or what a power loss would do.
+    /// Has no effect. Plans of release 0.1.2 have this key, and must still be read.
     pub(crate) makes_trials: bool,
     /// The random walks of its seed follow the run.
     pub(crate) has_walks: bool,

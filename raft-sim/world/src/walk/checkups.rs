@@ -2,10 +2,11 @@
 //! feature, and that must have its whole effect. Messages and disks take no time here, so nothing may wait for a timer.
 
 use raft_core::journal::Directory;
+use raft_core::message::{Append, Envelope, Message};
 use raft_core::replica::Scrubber;
 use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
-use raft_core::{Advice, FeatureLevel, Instant, Refused, Span, Target};
+use raft_core::{Advice, Boot, FeatureLevel, Identity, Instant, LogId, Refused, Round, Span, Target};
 use raft_sim_oracles::oracle::is_quorum;
 
 use super::damage::rot;
@@ -37,7 +38,10 @@ impl Cluster<'_> {
         self.log.figures.checkups += 1;
         self.check_scrub(node)?;
         self.check_requests(leader, node)?;
-        match self.dice.below(4) {
+        match self.dice.below(5) {
+            4 if node != leader => {
+                self.check_contradiction(leader, node).and_then(|()| self.check_reserve(leader, node))
+            }
             0 if node != leader => self.check_removal(leader, node),
             1 | 2 if node != leader && self.rules.members().is_voter(self.nodes[node].member) => {
                 self.check_handover(leader, node)
@@ -94,6 +98,38 @@ impl Cluster<'_> {
         )
     }
 
+    /// A copy of a follower hears from a leader that has another entry than its last committed one. It must stop for good.
+    fn check_contradiction(&mut self, leader: usize, node: usize) -> Verdict {
+        let (now, from, from_boot) =
+            (self.reading(node), self.nodes[leader].member, self.at(leader).raft().boot());
+        let mut copy = self.at(node).raft().clone();
+        let (Identity { cluster, epoch, member: to }, term) = (copy.identity(), copy.term().next());
+        let previous = LogId { term, index: copy.standing().commit };
+        let append =
+            Append { term, round: Round(1), previous, entries: Vec::new().into(), commit: previous.index };
+        let message = Message::Append(append);
+        _ = copy
+            .handle_message(now, Envelope { cluster, epoch, from, from_boot, to, to_boot: Boot(0), message });
+        demand(copy.stopped().is_some(), "fail-stop", node, "goes on beside another history")
+    }
+
+    /// A leader with nothing left but the reserve of its disk takes no forwarded command. Only a store has commands that free room.
+    fn check_reserve(&mut self, leader: usize, node: usize) -> Verdict {
+        let (commands, elections) = (self.rules.requests.commands(), self.rules.elections());
+        self.at(leader).handle_disk_low(true);
+        self.rules.requests.told_low(leader, true);
+        self.carry_out(leader)?;
+        self.ask(Move::Commands, node)?;
+        self.flow(u64::MAX)?;
+        let may_take = self.settings.store.is_some() || self.rules.elections() > elections;
+        demand(
+            self.rules.requests.commands() == commands || may_take,
+            "disk-reserve",
+            leader,
+            "takes a command without room",
+        )
+    }
+
     /// A voter takes over in the next term, unless its disk is low.
     fn check_handover(&mut self, leader: usize, node: usize) -> Verdict {
         let is_low = self.rules.members().feature_level == FeatureLevel::LATEST && self.dice.one_in(3);
@@ -137,7 +173,7 @@ impl Cluster<'_> {
         let Ok(id) = self.at(leader).change_membership(now, target.clone()) else {
             return demand(false, "membership-change", leader, "refuses to remove a follower");
         };
-        self.rules.change_began(leader, id, Goal::Members(target), term);
+        self.rules.change_began(leader, id, Goal::Members(target), term, self.log.now);
         self.carry_out(leader)?;
         demand(
             !self.rules.members().names(member),

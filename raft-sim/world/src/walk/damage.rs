@@ -78,6 +78,7 @@ impl Cluster<'_> {
             let member = Member { id, incarnation: Incarnation(incarnation.0 + 1) };
             self.nodes[node] = Node::new(member, &Configuration::default(), &self.settings);
             self.rules.wiped(node);
+            self.oracles.tell(|oracles| oracles.replaced(node, member));
         }
         Ok(())
     }
@@ -117,6 +118,7 @@ impl Cluster<'_> {
 
     fn lose(&mut self, node: usize, loss: Loss) {
         self.rules.lost(node, loss);
+        self.oracles.0 = None;
         self.log.figures.losses += 1;
     }
 }

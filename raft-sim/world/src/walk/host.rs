@@ -7,15 +7,21 @@ use raft_core::replica::erased::{AnyApplier, AnyImage, AnyMachine, Erased};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::store::OnDisk;
 use raft_core::replica::{ActionOf, DetachError, Plain, ReplicaAction, Scrubber, SnapshotJob, Work};
-use raft_core::{ClusterId, Configuration, Epoch, Identity, Incarnation, Instant, Member, NodeId, Standing};
+use raft_core::{
+    ClusterId, Configuration, Epoch, FeatureLevel, Identity, Incarnation, Instant, Member, NodeId, Raft,
+    Standing,
+};
+use raft_sim_oracles::oracle::Oracles;
 
 use super::audits::Audit;
 use super::inputs::{Input, Inputs};
 use super::ledger::{Ledger, Store};
 use super::log::Log;
+use super::oracles::Watch;
 use super::reflexes::Reflexes;
 use super::rules::{Rules, Verdict, broken};
-use super::settings::Settings;
+use super::settings::{Settings, draw_level};
+use crate::cluster::versions::level_of;
 use crate::dice::Dice;
 use crate::disk::{Loss, VirtualDisk};
 use crate::disk_ops::{Unreadable, perform};
@@ -33,6 +39,7 @@ pub(super) struct Cluster<'l> {
     pub(super) nodes: Vec<Node>,
     pub(super) inputs: Inputs,
     pub(super) rules: Rules,
+    pub(super) oracles: Watch,
     pub(super) dice: Dice,
     pub(super) reflexes: Reflexes,
     /// [`AT_ONCE_MAX`], and what floods explain.
@@ -56,6 +63,8 @@ pub(super) struct Process {
     pub(super) replica: Recorder<Erased>,
     pub(super) applier: AnyApplier,
     pub(super) scrubber: Scrubber,
+    /// The latest feature level that its program knows.
+    pub(super) version: FeatureLevel,
     /// Such an input is on its way.
     pub(super) awaits_tick: bool,
     pub(super) awaits_poll: bool,
@@ -84,6 +93,11 @@ pub(super) fn place_of(member: Member) -> usize {
     member.id.0 as usize - 1
 }
 
+/// The sum of the indexes through which a leader takes its followers' logs for equal to its own.
+fn matched_sum(raft: &Raft) -> u64 {
+    raft.status().progress.iter().map(|peer| peer.matched.0).sum()
+}
+
 impl Cluster<'_> {
     pub(super) fn new(mut dice: Dice, log: &mut Log) -> Cluster<'_> {
         let (settings, mut inputs) = (Settings::draw(&mut dice), Inputs::new());
@@ -97,7 +111,9 @@ impl Cluster<'_> {
             nodes.push(Node::new(member(node), if node < founders { &founding } else { &none }, &settings));
             inputs.add(node, Input::Start, &mut dice);
         }
+        let members: Vec<Member> = nodes.iter().map(|node| node.member).collect();
         Cluster {
+            oracles: Watch(settings.has_oracles.then(|| Box::new(Oracles::new(&founding, &members)))),
             rules: Rules::new(founding, &settings),
             settings,
             nodes,
@@ -159,17 +175,26 @@ impl Cluster<'_> {
         };
         let replica = &mut process.replica;
         match input {
+            // Its version can't decode that.
+            Input::Message(envelope) if level_of(&envelope.message) > process.version => {}
             Input::Message(envelope) => {
+                self.oracles.tell(|oracles| oracles.delivered(node, &envelope));
+                let matched =
+                    (envelope.message.term() < replica.raft().term()).then(|| matched_sum(replica.raft()));
                 let vote = replica.raft().standing().vote.map(|vote| (replica.raft().term(), vote));
                 match replica.handle_message(now, envelope.clone()) {
                     Ok(()) => self.rules.handled(node, &envelope, vote, replica.raft(), self.log.now)?,
                     Err(violation) => self.rules.violated(node, &violation)?,
                 }
+                if matched.is_some_and(|before| before < matched_sum(replica.raft())) {
+                    return broken("void-message", node, format_args!("counts an answer of an earlier term"));
+                }
             }
             Input::Tick => {
                 process.awaits_tick = false;
+                let before = replica.raft().standing().role;
                 replica.tick(now);
-                self.rules.ticked(node, self.log.now);
+                self.rules.ticked(node, before, replica.raft(), self.log.now)?;
             }
             Input::Start | Input::Poll => return self.poll(node),
             Input::Batch(ops) => {
@@ -229,6 +254,7 @@ impl Cluster<'_> {
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         self.log.look(node, process.replica.raft());
         self.rules.moved(node, process.replica.raft())?;
+        self.oracles.compare(node, process.replica.raft())?;
         let is_late = std::mem::replace(&mut process.awaits_poll, true)
             || self.inputs.pass(node, Input::Poll, &mut self.dice).is_none();
         if is_late { Ok(()) } else { self.poll(node) }
@@ -247,9 +273,11 @@ impl Cluster<'_> {
                 continue;
             }
             process.awaits_poll = false;
+            self.oracles.compare(node, process.replica.raft())?;
             if let Some(reason) = process.replica.stopped().cloned() {
                 let is_failing = Store::of(&mut process.applier).is_some_and(|store| store.is_failing());
-                let verdict = self.rules.stopped(node, &reason, &process.replica, is_failing);
+                let verdict =
+                    self.rules.stopped(node, &reason, &process.replica, is_failing, process.version);
                 self.log.note(node, &|| format!("stops: {reason}"));
                 return verdict.and_then(|()| self.crash(node));
             }
@@ -269,6 +297,8 @@ impl Cluster<'_> {
         let input = match action {
             ReplicaAction::Send(envelope) => {
                 self.log.sent(node, &envelope);
+                self.oracles.tell(|oracles| oracles.handled(node, process.replica.raft()));
+                self.oracles.ask(node, |oracles| oracles.sent(node, &envelope))?;
                 let is_promise = self.rules.sent(node, &envelope, process.replica.raft())?;
                 let ends_repair = self.rules.ends_repair(node, &envelope);
                 // A crash hardly ever comes right after a promise.
@@ -288,6 +318,7 @@ impl Cluster<'_> {
             ReplicaAction::Receive(job) => Input::Receive(job.ops),
             ReplicaAction::Load(job) => Input::Load(Box::new(job)),
             ReplicaAction::TakeSnapshot(job) => {
+                self.oracles.ask(node, |oracles| oracles.froze_as(node, job.last(), None))?;
                 self.write(node, &job);
                 return Ok(());
             }
@@ -299,7 +330,7 @@ impl Cluster<'_> {
             }
             ReplicaAction::ChangeEnded(id, outcome) => {
                 self.log.note(node, &|| format!("ends its change: {outcome}"));
-                return self.rules.change_ended(node, id, outcome);
+                return self.rules.change_ended(process.replica.raft().identity().member, id, outcome);
             }
             ReplicaAction::RoleChanged(change) => {
                 self.rules.announced(node, &change);
@@ -362,8 +393,9 @@ impl Cluster<'_> {
 
     pub(super) fn perform(&mut self, node: usize, ops: &[DiskOp]) -> Verdict {
         for op in ops {
-            if let Err(error) = perform(&mut self.nodes[node].disk, op) {
-                self.rules.cannot_perform(node, op, error)?;
+            match perform(&mut self.nodes[node].disk, op) {
+                Ok(()) => self.oracles.performed(node, op, &self.nodes[node].disk)?,
+                Err(error) => self.rules.cannot_perform(node, op, error)?,
             }
         }
         Ok(())
@@ -381,10 +413,18 @@ impl Cluster<'_> {
         }
         self.perform(node, recovery.ops())?;
         self.try_false_start(node, &recovery)?;
+        let report = recovery.report().clone();
         let (journal, restored) = recovery.finish();
+        self.oracles
+            .ask(node, |oracles| oracles.recovered(node, &restored, &report, &self.nodes[node].disk))?;
         self.rules.check_knowledge(node, &restored)?;
         let (mut config, now) = (self.settings.replica.clone(), self.reading(node));
         config.raft.priority = self.settings.priorities[node];
+        // Each start may be an upgrade or a downgrade.
+        if self.rules.level < FeatureLevel::LATEST && self.dice.one_in(2) {
+            config.raft.feature_level = draw_level(&mut self.dice).max(self.rules.level);
+        }
+        let version = config.raft.feature_level;
         if self.settings.varies_sessions {
             config.session_bytes_max = self.dice.octaves(10);
             config.sessions_max = config.sessions_max.min(self.dice.octaves(3) as usize);
@@ -421,6 +461,7 @@ impl Cluster<'_> {
             replica,
             applier,
             scrubber,
+            version,
             awaits_tick,
             awaits_poll,
             has_restored,
@@ -454,6 +495,7 @@ impl Cluster<'_> {
         let loss = d.one_in(2).then(|| one.disk.power_loss(&mut || d.one_in(2)));
         self.inputs.add(node, Input::Start, d);
         self.rules.crashed(node);
+        self.oracles.tell(|oracles| oracles.crashed(node));
         // It may have been the only one that has heard a promise.
         self.nodes
             .iter_mut()

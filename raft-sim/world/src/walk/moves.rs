@@ -160,7 +160,11 @@ impl Cluster<'_> {
                 process.has_put_off = false;
                 replica.take_snapshot();
             }
-            Move::Transfer if d.one_in(4) => result = replica.step_down(now),
+            Move::Transfer if d.one_in(4) => {
+                result = replica
+                    .step_down(now)
+                    .map(|()| self.rules.leaves(node, replica.raft().term(), self.log.now))
+            }
             Move::Transfer => {
                 result = replica.transfer_leadership(now, (other != members[node]).then_some(other.id))
             }
@@ -175,21 +179,29 @@ impl Cluster<'_> {
                 }
                 let id = replica.change_membership(now, target.clone());
                 result = id.map(|id| {
-                    self.rules.change_began(node, id, Goal::Members(target), replica.raft().term())
+                    self.rules.change_began(
+                        node,
+                        id,
+                        Goal::Members(target),
+                        replica.raft().term(),
+                        self.log.now,
+                    )
                 });
             }
             Move::Level if !self.settings.varies_sessions => {
                 let level = draw_level(d);
                 let id = replica.change_feature_level(now, level);
-                result =
-                    id.map(|id| self.rules.change_began(node, id, Goal::Level(level), replica.raft().term()));
+                result = id.map(|id| {
+                    self.rules.change_began(node, id, Goal::Level(level), replica.raft().term(), self.log.now)
+                });
             }
             Move::Cancel => {
-                result = self.rules.change_of(node).map_or(Ok(()), |id| replica.cancel_change(now, id))
+                let answer = self.rules.change_of(node).map_or(Ok(()), |id| replica.cancel_change(now, id));
+                result = answer.map(|()| self.rules.change_cancelled(node));
             }
             Move::Limits => {
-                let config =
-                    Config { priority: self.settings.priorities[node], ..self.settings.replica.raft.clone() };
+                let (priority, feature_level) = (self.settings.priorities[node], process.version);
+                let config = Config { priority, feature_level, ..self.settings.replica.raft.clone() };
                 let config = if self.inputs.is_calm() { config } else { with_limits(config, d) };
                 replica.reconfigure(now, config).expect("these settings are valid");
             }

@@ -1,6 +1,7 @@
 //! The rules of a walk: what nodes commit and promise, and why they may stop. They have the names of the rules of a run, and keep
 //! much less, since an input must cost little.
 
+mod changes;
 mod disks;
 mod losses;
 mod requests;
@@ -9,15 +10,17 @@ mod times;
 
 use std::fmt::Arguments;
 
-use raft_core::message::{Envelope, Message, RequestVote};
+use raft_core::message::{Envelope, Message, MessageClass, RequestVote};
 use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
 use raft_core::{
-    Boot, ChangeId, ChangeOutcome, Configuration, FeatureLevel, Index, Instant, Knowledge, LogId, Member,
-    MemberSet, Raft, RoleChange, Standing, Target, Term, Violation,
+    Boot, Configuration, FeatureLevel, Index, Instant, Knowledge, LogId, Member, MemberSet, Raft, RoleChange,
+    Standing, Term, Violation,
 };
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
+use self::changes::Change;
+pub(super) use self::changes::Goal;
 use self::requests::Requests;
 pub(super) use self::requests::{Asked, opened};
 
@@ -56,11 +59,6 @@ pub(super) enum Loss {
     Rot,
     Store,
     Rollback,
-}
-
-pub(super) enum Goal {
-    Members(Target),
-    Level(FeatureLevel),
 }
 
 /// The latest that a node has promised.
@@ -118,8 +116,15 @@ struct Record {
 struct OfProcess {
     commit: Index,
     announced: Option<RoleChange>,
-    /// Each with its term, and the number of the configurations that were committed before it.
-    changes: Vec<(ChangeId, Goal, Term, usize)>,
+    changes: Vec<Change>,
+    /// When it last had a message, a tick or an order. Its core knows no later time.
+    called: u64,
+    /// By node: the boot and the time of its last answer to this process as a leader.
+    answers: [Option<(Boot, u64)>; MACHINES_MAX],
+    /// Its boot, as long as it has abstained since its start.
+    abstains_in: Option<Boot>,
+    /// It has agreed to step down in this term, or was removed in it, and must not lead at a tick after this time.
+    leaves_by: Option<(Term, u64)>,
     has_failed: bool,
     /// When it last had a tick.
     ticked: u64,
@@ -129,7 +134,7 @@ struct OfProcess {
     halves: [u8; 2],
     /// Its clock has gone back at some time.
     has_bad_clock: bool,
-    /// Since then it leads, and its disk has entries to write and has finished nothing.
+    /// Since then its disk has entries to write and has finished nothing.
     stalls_since: Option<u64>,
     last: LogId,
     /// Its log has lost entries to a leader, and so many of its next batches are followed by a drill.
@@ -159,6 +164,8 @@ pub(super) struct Rules {
     /// Those that leaders have appended, and that may still be committed.
     proposed: Vec<(LogId, Configuration)>,
     polls: u64,
+    /// The highest feature level that any log has had. No node starts with a version that lacks it.
+    pub(super) level: FeatureLevel,
     /// The messages among members that a cluster at rest does not need.
     pub(super) chatter: u64,
     /// The questions of rollback checks.
@@ -180,6 +187,7 @@ impl Rules {
             configurations,
             proposed,
             polls,
+            level: settings.level,
             chatter: 0,
             recalls: 0,
 
@@ -208,7 +216,8 @@ impl Rules {
         if raft.is_quiet() {
             self.records[node].process.heard.fill(u64::MAX);
         }
-        let Standing { commit, last, .. } = raft.standing();
+        let Standing { commit, last, abstaining, .. } = raft.standing();
+        self.records[node].process.abstains_in.take_if(|_| !abstaining);
         let before = std::mem::replace(&mut self.records[node].process.last, last);
         if before != last && raft.id_at(before.index) != Some(before) && !self.is_committed(before) {
             self.records[node].process.drills = DRILLS;
@@ -253,7 +262,11 @@ impl Rules {
         self.records[node].copied_at = None;
         for (index, configuration) in raft.configurations().iter().filter(|(index, _)| *index > last.index) {
             let id = raft.id_at(*index).unwrap_or_default();
+            self.level = self.level.max(configuration.feature_level);
             if id > last && self.proposed.iter().all(|(known, _)| *known != id) {
+                if id.term == term {
+                    self.check_appended(node, raft, configuration)?;
+                }
                 self.proposed.push((id, configuration.clone()));
             }
         }
@@ -372,6 +385,12 @@ impl Rules {
     ) -> Verdict {
         self.note_heard(node, envelope, raft, now);
         let (Record { process, patience, .. }, from) = (&mut self.records[node], envelope.from);
+        process.called = now;
+        process.changes.iter_mut().for_each(|change| change.has_heard = true);
+        if envelope.message.class() == MessageClass::ReplicationAnswer {
+            let known = process.answers[place_of(from)].map(|(boot, _)| boot);
+            process.answers[place_of(from)] = Some((known.unwrap_or_default().max(envelope.from_boot), now));
+        }
         match &envelope.message {
             message if message.term() != raft.term() || raft.stopped().is_some() => {}
             Message::AppendAcknowledgement(_)
@@ -436,43 +455,6 @@ impl Rules {
             Ok(())
         } else {
             broken("violation", node, format_args!("reports: {violation}"))
-        }
-    }
-
-    pub(super) fn change_began(&mut self, node: usize, id: ChangeId, goal: Goal, term: Term) {
-        self.records[node].process.changes.push((id, goal, term, self.configurations.len()));
-    }
-
-    pub(super) fn change_of(&self, node: usize) -> Option<ChangeId> {
-        self.records[node].process.changes.last().map(|(id, ..)| *id)
-    }
-
-    pub(super) fn change_ended(&mut self, node: usize, id: ChangeId, outcome: ChangeOutcome) -> Verdict {
-        let changes = &mut self.records[node].process.changes;
-        let Some(place) = changes.iter().position(|(open, ..)| *open == id) else {
-            return broken("change-ended", node, format_args!("ends a change that is not under way"));
-        };
-        let (_, goal, term, before) = changes.remove(place);
-        let is_reached = self.configurations[before - 1..].iter().any(|(_, it)| match &goal {
-            Goal::Members(target) => {
-                !it.is_joint() && (&it.voters, &it.learners) == (&target.voters, &target.learners)
-            }
-            Goal::Level(level) => it.feature_level == *level,
-        });
-        // A leader that was replaced may not know the configurations of its successor.
-        let is_undone = self
-            .configurations
-            .last()
-            .is_some_and(|(last, it)| last.term > term || *it == self.configurations[before - 1].1);
-        let is_true = match outcome {
-            ChangeOutcome::Done => is_reached,
-            ChangeOutcome::Cancelled | ChangeOutcome::TimedOut => is_undone || !changes.is_empty(),
-            ChangeOutcome::LeaderChanged => true,
-        };
-        if is_true {
-            Ok(())
-        } else {
-            broken("change-ended", node, format_args!("wrongly says of a change: {outcome}"))
         }
     }
 }

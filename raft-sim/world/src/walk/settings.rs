@@ -39,6 +39,7 @@ pub(super) struct Settings {
     /// The empty state, and a new store if it is on disk.
     pub(super) ledger: Ledger,
     pub(super) store: Option<Store>,
+    pub(super) has_oracles: bool,
 }
 
 impl Settings {
@@ -81,6 +82,7 @@ impl Settings {
             store: d.one_in(2).then(|| Store::new(ledger.clone(), estimate)),
             ledger,
             recorded: d.place(3 * machines),
+            has_oracles: d.one_in(4),
         }
     }
 }

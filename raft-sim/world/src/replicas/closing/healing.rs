@@ -26,9 +26,7 @@ const BACK_MAX: u64 = 1 << 40;
 pub(in crate::replicas) fn heal(host: &mut Host<'_, '_>) -> Result<(), Breach> {
     host.tell(Fact::ChaosEnded)?;
     let late_voter = late_news::late_voter(host);
-    // Most endings heal all nodes and leave nothing behind. They are short, so many can be tried, and no node that is stuck is left out.
-    let is_plain = host.env.trial.is_some() && host.env.choices.below(host.env.fault_stream, 8) < 7;
-    let core = if is_plain { host.env.all() } else { draw_core(host, late_voter) };
+    let core = draw_core(host, late_voter);
     host.env.record_healing(core);
     let stage = Stage::Resting { deadline: host.scene().bound() };
     host.enter(Phase::Closing { core, stage, since: host.env.now, converged: None });
@@ -40,14 +38,13 @@ pub(in crate::replicas) fn heal(host: &mut Host<'_, '_>) -> Result<(), Breach> {
     host.env.end_waits(core);
     for node in 0..host.cluster().nodes.len() {
         if core >> node & 1 == 1 {
-            heal_node(host, node, is_plain)?;
+            heal_node(host, node)?;
         } else {
             abandon(host, node, core);
         }
     }
     match late_voter {
         Some(node) => late_news::need_late_voter(host, core, node),
-        None if is_plain => Ok(()),
         None => rot_follower(host, core),
     }
 }
@@ -135,12 +132,10 @@ fn draw_core_of_changes(host: &mut Host<'_, '_>, late_voter: Option<usize>) -> u
     core
 }
 
-fn heal_node(host: &mut Host<'_, '_>, node: usize, is_plain: bool) -> Result<(), Breach> {
+fn heal_node(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     host.env.machines[node].condition = Condition::default();
     host.tell_room(node);
-    if !is_plain {
-        leave_behind(host, node);
-    }
+    leave_behind(host, node);
     if host.env.machines[node].clock.recover(host.env.now) {
         host.excuse_office(node);
     }
@@ -174,7 +169,6 @@ fn leave_behind(host: &mut Host<'_, '_>, node: usize) {
 
 /// A node outside of the core keeps its faults, or gets worse ones.
 fn abandon(host: &mut Host<'_, '_>, node: usize, core: u16) {
-    host.note(Fact::Outside { node });
     let others: Vec<usize> = nodes_of(core).collect();
     let stream = host.env.fault_stream;
     let (deaf, mute) = match host.env.choices.below(stream, 4) {

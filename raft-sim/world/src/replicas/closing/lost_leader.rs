@@ -6,7 +6,6 @@ use crate::cluster::phase::Leadership;
 use crate::counts::Tally;
 use crate::env::Crash;
 use crate::replicas::faults::Host;
-use crate::rules::fact::Fact;
 use crate::schedule::nodes_of;
 
 /// The leader is lost for ever and nobody says so, and with it all that the others can do without: each vote of theirs is needed, and a
@@ -36,7 +35,6 @@ pub(super) fn lose_leader(
         }
     }
     host.env.counts.tally(if is_quiet { Tally::QuietLeadersLost } else { Tally::LeadersLost });
-    host.note(Fact::Outside { node: leadership.leader });
     let is_cut_off = host.env.choices.below(host.env.fault_stream, 2) == 1;
     host.env.counts.tally_many(Tally::LeadersCutOff, is_cut_off.into());
     for node in nodes_of(lost) {

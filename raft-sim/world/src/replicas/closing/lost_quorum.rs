@@ -132,7 +132,6 @@ fn draw_survivor(host: &mut Host<'_, '_>, members: u16) -> Option<usize> {
 fn found_anew(host: &mut Host<'_, '_>, members: u16, left: usize) -> Result<(), Breach> {
     let lost = members & !(1 << left);
     for node in nodes_of(members) {
-        host.note(Fact::Outside { node });
         host.env.machines[node].condition.abandoned = node != left;
         host.crash(node, Crash::Kill { down: None })?;
     }

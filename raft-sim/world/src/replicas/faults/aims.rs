@@ -1,4 +1,4 @@
-//! The seed aims at facts: at one of them a [storm](super::storms) begins or strikes, messages are held back or lost, or an ending is tried.
+//! The seed aims at facts: at one of them a [storm](super::storms) begins or strikes, messages are held back or lost, or a copy of a disk is damaged.
 //!
 //! A clock finds the long states of a node, and hardly ever a window of a few events. So facts are sorted into *kinds*: what has
 //! happened, to which message or file, and in which state of the node. The more often a kind has occurred in the run, the less likely it is
@@ -13,7 +13,7 @@ use crate::cluster::node::Process;
 use crate::counts::Tally;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::env::network::Catch;
-use crate::env::{ELSEWHERE, Event, Trial};
+use crate::env::{ELSEWHERE, Event};
 use crate::schedule::message_kind;
 use crate::swarm::Spec;
 
@@ -31,14 +31,8 @@ const COPIES: u64 = 8;
 const MUTES: u64 = 2;
 /// A storm begins so many times as often as it strikes, while those so far have taken less than so many tenths of the events.
 const STORMS: (u64, u64) = (32, 8);
-/// An [ending](crate::world) is tried so many times as often, while those so far have taken less than this part of the events.
-const ENDINGS: (u64, u64) = (2, 4);
-/// The same for the trial of a power loss after an operation of a disk.
-const POWER_LOSSES: (u64, u64) = (8, 12);
 /// A [damage drill](super::damage_drills) comes so many times as often, and once in so many events at most.
 const DRILLS: (u64, u64) = (4, 500);
-/// The same for a [rehearsal](super::rehearsals), after the first so many.
-const REHEARSALS: (u64, u64, u64) = (4, 100, 16);
 
 /// What is known of the facts so far.
 #[derive(Clone, Debug)]
@@ -73,8 +67,6 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
             | Fact::Defers { .. }
             | Fact::Misled { .. }
             | Fact::WentBack { .. }
-            | Fact::Rehearsed { .. }
-            | Fact::RehearsalEnded { .. }
             | Fact::Reread { .. }
             | Fact::ReadEarly { .. }
             | Fact::RestoreFailed { .. }
@@ -97,11 +89,7 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
             | Fact::Answers { .. }
             | Fact::StateChanged { .. }
     );
-    if !is_bookkeeping
-        && !host.faults.aims.seen.is_empty()
-        && !host.env.is_closing()
-        && host.env.trial.is_none()
-    {
+    if !is_bookkeeping && !host.faults.aims.seen.is_empty() && !host.env.is_closing() {
         consider(host, fact);
     }
 }
@@ -137,26 +125,18 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
     let share = u64::from(env.setup.aimed_ppm) * (env.events + USUAL_EVENTS / 4) / USUAL_EVENTS;
     let ppm = share * u64::from(stride) / u64::from(seen);
     let may_begin = env.now >= env.setup.aims_from
-        && 10 * env.counts.tallied(Tally::StormEvents) <= STORMS.1 * env.own_events();
+        && 10 * env.counts.tallied(Tally::StormEvents) <= STORMS.1 * env.events;
     let strikes = match env.storm {
         Some(storm) if storm.focus == node => ppm * FOCUS,
         Some(_) => ppm * FOCUS / u64::from(ELSEWHERE),
         None => ppm * u64::from(may_begin) * STORMS.0,
     };
     let holds = ppm * u64::from(matches!(fact, Fact::Sent { .. }));
-    let may_try = |events, (times, part)| {
-        times * u64::from(env.setup.makes_trials && part * env.counts.tallied(events) < env.own_events())
-    };
-    let ends = ppm * may_try(Tally::EndingEvents, ENDINGS);
     let is_of_disk = matches!(fact, Fact::Performed { .. });
-    let loses_power = ppm * may_try(Tally::TrialStartEvents, POWER_LOSSES) * u64::from(is_of_disk);
-    let may_drill = is_of_disk && DRILLS.1 * env.counts.tallied(Tally::DamageDrills) < env.own_events();
+    let may_drill = is_of_disk && DRILLS.1 * env.counts.tallied(Tally::DamageDrills) < env.events;
     let drills = ppm * DRILLS.0 * u64::from(may_drill);
-    let may_rehearse = env.counts.tallied(Tally::Rehearsals) < env.own_events() / REHEARSALS.1 + REHEARSALS.2;
-    let rehearses = (ppm * REHEARSALS.0 * u64::from(may_rehearse)).min(PPM / 2);
-    host.faults.rehearsals.consider(&mut env.choices, node, fact, rehearses as u32);
-    let chances = [strikes, holds, holds * COPIES, ends, loses_power, drills, ppm * MUTES];
-    let Some(case) = env.choices.rare(aims.stream, &chances.map(|ppm| ppm.min(PPM / 7) as u32)) else {
+    let chances = [strikes, holds, holds * COPIES, drills, ppm * MUTES];
+    let Some(case) = env.choices.rare(aims.stream, &chances.map(|ppm| ppm.min(PPM / 5) as u32)) else {
         return;
     };
     match case {
@@ -170,9 +150,7 @@ fn consider(host: &mut Host<'_, '_>, fact: Fact<'_>) {
         }
         1 => env.network.catch(Some(Catch::Hold)),
         2 => env.network.catch(Some(Catch::Copy)),
-        3 => env.next_trial = Some(Trial::Ending),
-        4 => env.next_trial = Some(Trial::PowerLoss(node)),
-        5 => env.plan(env.now, Event::Aimed { node: node as u8, what: storms::DRILL }),
+        3 => env.plan(env.now, Event::Aimed { node: node as u8, what: storms::DRILL }),
         _ => aims.muted = Some((node, env.events)),
     }
 }

@@ -1,7 +1,7 @@
 //! Steady and open load: commands come at a fixed rate, whether or not the earlier ones were answered. They belong to no session that
 //! exists, so they take the whole way through log, links and disks, change no state, and must end as expired.
 //!
-//! Some runs have such load during the chaos. Others have a stage after the healing that is measured against physics. A follower is
+//! Some runs have such load during the chaos. Others have a stage after the healing that is only measured. A follower is
 //! down until only a snapshot can bring it back, or until it lacks a long log, and the clients never rest.
 
 use bytes::Bytes;
@@ -53,9 +53,9 @@ impl<'s> Load<'s> {
         Event::Load { round: self.round }
     }
 
-    /// The commands that were offered so far; and how many come how often.
-    pub(crate) fn offer(&self) -> (u64, (u64, u64)) {
-        (self.offered, (self.rate.0, self.rate.2))
+    /// The commands that were offered so far.
+    pub(crate) fn offered(&self) -> u64 {
+        self.offered
     }
 
     /// No more commands come.
@@ -175,11 +175,6 @@ pub(super) fn offer_burst(host: &mut Host<'_, '_>, node: usize) -> Result<(), Br
     env.long_commands += if padding > USUAL_PADDING { count } else { 0 };
     env.counts.tally(Tally::Bursts);
     offer_commands(host, node, filler(padding), count)
-}
-
-/// A command and a query, as far as the load has learned them.
-pub(super) fn known_requests<'s>(host: &Host<'_, 's>) -> (Option<Value<'s>>, Option<Value<'s>>) {
-    (host.faults.load.command.clone(), host.faults.load.query.clone())
 }
 
 fn any_command<'s>(host: &mut Host<'_, 's>) -> Option<Value<'s>> {

@@ -182,7 +182,7 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
 pub(super) fn begin(host: &mut Host<'_, '_>, focus: usize) {
     let env = &mut *host.env;
     let stream = env.choices.stream("storm", env.counts.tallied(Tally::Storms), 0);
-    let (timeout, since) = (env.setup.settings.election_timeout, env.own_events());
+    let (timeout, since) = (env.setup.settings.election_timeout, env.events);
     let d = &mut Draw::new(&mut env.choices, stream);
     let weight = |kind| WEIGHTS.iter().find(|(of, _)| *of == kind).map_or(WEIGHT, |(_, weight)| *weight);
     let admitted = catalogue::admitted(&env.setup).map(|kind| (Strike::Of(kind), weight(kind)));

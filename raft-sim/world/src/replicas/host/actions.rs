@@ -83,8 +83,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Tells what a state machine has done since the last call. Returns the number of its commands.
     pub(super) fn report_applied(&mut self, node: usize) -> Result<u64, Breach> {
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(0) };
-        let observations = running.replica.observations_mut();
-        let (applied, advanced) = (observations.take_applied(), observations.take_advanced());
+        let applied = running.replica.observations_mut().take_applied();
         // An entry without a command may have moved the time.
         let index = running.replica.state_index();
         if !applied.is_empty()
@@ -92,7 +91,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         {
             self.tell(Fact::StateChanged { node })?;
         }
-        advanced.into_iter().try_for_each(|now| self.tell(Fact::Advanced { node, now }))?;
         applied.iter().try_for_each(|applied| self.tell_often(Fact::Applied { node, applied }))?;
         Ok(applied.len() as u64)
     }

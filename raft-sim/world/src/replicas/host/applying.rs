@@ -36,7 +36,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.env.count_event(event, generation.into());
         self.heal_store(node);
         let has_failed = if is_restore {
-            self.note(Fact::Restores { node });
             self.restore(node, None)?
         } else {
             self.run_work(node)?;

@@ -9,9 +9,6 @@ use crate::counts::Tally;
 use crate::env::network::Outgoing;
 use crate::schedule::message_kind;
 
-/// One of so many messages comes after a tick that is not due. The others must bring the time with them.
-const TICK_EARLY_EVERY: u64 = 3;
-
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Sends a message. A message of another cluster may follow it.
     pub(super) fn send(&mut self, node: usize, envelope: &Envelope) -> Result<(), Breach> {
@@ -107,10 +104,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return self.tell(Fact::Dropped { node, packet, why: Tally::UnknownMessages }).map(|()| false);
         }
         self.tell_often(Fact::Received { node, packet, envelope })?;
-        if self.env.events.is_multiple_of(TICK_EARLY_EVERY) {
-            self.tick_early(node)?;
-        }
-        self.cue(Cue::Takes { node, envelope })?;
         self.tell_often(Fact::Takes { node, envelope })?;
         // Late words of an earlier incarnation say nothing about the present one.
         if self.cluster.members[from] == envelope.from && !self.scene().is_foreign(envelope) {
@@ -121,19 +114,5 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let result = running.replica.handle_message(now, envelope.clone());
         self.tell_often(Fact::Took { node, from, envelope, result: &result, before: &before })?;
         Ok(matches!(envelope.message, Message::SnapshotChunk(_)) && self.observers.is_in_long_transfer(node))
-    }
-
-    /// A message reaches a node: until now, there was nothing to do.
-    fn tick_early(&mut self, node: usize) -> Result<(), Breach> {
-        let now = self.scene().reading(node);
-        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
-        let due = running.replica.next_tick();
-        // A clock that was set back shows less than the timers count.
-        if running.is_set_back || running.has_deferred || due.is_some_and(|due| due <= now) {
-            return Ok(());
-        }
-        running.replica.tick(now);
-        let Some(action) = running.replica.poll_action() else { return Ok(()) };
-        self.tell(Fact::ActedEarly { node, due, action: &action })
     }
 }

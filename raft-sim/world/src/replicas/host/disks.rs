@@ -76,11 +76,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     fn job_done(&mut self, node: usize) -> Result<(), Breach> {
-        let job = self.cluster.nodes[node].job.take();
-        let is_of_log = job.is_some_and(|job| is_of_log(&job.ops));
-        if self.cluster.nodes[node].running().is_some() {
-            self.note(Fact::BatchEnded { node, is_of_log });
-        }
+        self.cluster.nodes[node].job = None;
         let now = self.scene().reading(node);
         match &mut self.cluster.nodes[node].process {
             Process::Down => Ok(()),

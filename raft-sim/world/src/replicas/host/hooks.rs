@@ -24,8 +24,6 @@ pub(in crate::replicas) enum Cue<'a> {
     Started { node: usize },
     /// A process has sent a message.
     Sent { node: usize, envelope: &'a Envelope },
-    /// A process is about to handle a message.
-    Takes { node: usize, envelope: &'a Envelope },
     /// A process asks for votes, or leads.
     Stands { node: usize, leads: bool },
     /// A process that did not lead was elected.

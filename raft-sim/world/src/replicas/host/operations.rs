@@ -30,7 +30,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.note(Fact::Ordered { node: leader, order: Order::StepDown, refusal: answer.as_ref().err() });
         if answer.is_ok() {
             self.note(Fact::HandsOver { node: leader });
-            self.note(Fact::StepsDown { node: leader });
             self.excuse_office(leader);
         }
         answer.is_ok()
@@ -55,7 +54,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         order: u32,
         target: &Target,
     ) -> Result<bool, Breach> {
-        let (now, is_forced) = (self.scene().reading(leader), target.is_forced);
+        let now = self.scene().reading(leader);
         let Some(running) = self.cluster.nodes[leader].running_mut() else { return Ok(true) };
         let answer = running.replica.change_membership(now, target.clone());
         self.tell(Fact::Ordered {
@@ -64,7 +63,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             refusal: answer.as_ref().err(),
         })?;
         if let Ok(id) = answer {
-            self.begin_change(order, leader, id, &Configuration::of_voters(&target.voters), is_forced);
+            self.begin_change(order, leader, id, &Configuration::of_voters(&target.voters));
         }
         Ok(!answer.is_err_and(|why| self.scene().is_overfilled(&why)))
     }
@@ -82,7 +81,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let answer = running.replica.change_feature_level(now, to);
         self.tell(Fact::Ordered { node: leader, order: Order::Level(to), refusal: answer.as_ref().err() })?;
         if let Ok(id) = answer {
-            self.begin_change(order, leader, id, &present, false);
+            self.begin_change(order, leader, id, &present);
             self.cluster.versions.is_raised |= to > EARLIER;
             self.tell(Fact::LevelAccepted { node: leader, present: &present, to })?;
         }
@@ -108,10 +107,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// A leader accepted a change that leads to these voters.
-    fn begin_change(&mut self, fault: u32, leader: usize, id: ChangeId, to: &Configuration, is_forced: bool) {
+    fn begin_change(&mut self, fault: u32, leader: usize, id: ChangeId, to: &Configuration) {
         let to = Configuration::of_voters(&to.voters);
-        let is_at_old_leader = self.scene().is_replaced(leader);
-        self.cluster.changes.under_way.push(UnderWay { fault, leader, id, to, is_forced, is_at_old_leader });
+        self.cluster.changes.under_way.push(UnderWay { fault, leader, id, to });
     }
 
     /// A leader ended a change. Each accepted change ends once.
@@ -121,9 +119,12 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         id: ChangeId,
         outcome: ChangeOutcome,
     ) -> Result<(), Breach> {
-        self.tell(Fact::ChangeEnded { node, id, outcome })?;
-        let place =
-            self.cluster.changes.place_of(node, id).expect("a rule has just checked that it is under way");
+        self.tell(Fact::ChangeEnded { node, outcome })?;
+        let place = self
+            .cluster
+            .changes
+            .place_of(node, id)
+            .expect("a replica ends only a change that it has accepted");
         let change = self.cluster.changes.under_way.remove(place);
         self.env.struck = self.env.struck.max(self.env.now);
         self.cue(Cue::ChangeEnded { order: change.fault, outcome })

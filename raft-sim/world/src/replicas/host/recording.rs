@@ -50,8 +50,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     fn replay_recordings(&mut self, node: usize, open: usize) -> Result<(), Breach> {
-        // After a trial, the run has these files again.
-        let running = self.cluster.nodes[node].running().filter(|_| self.env.trial.is_none());
+        let running = self.cluster.nodes[node].running();
         for mut file in running.map(|running| running.replica.take_recordings(open)).unwrap_or_default() {
             let tape = F::spoil_recording(self, &mut file);
             self.tell(Fact::Replayed { node, tape, replay: &self.program.replay(&file) })?;

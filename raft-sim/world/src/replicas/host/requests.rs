@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
+use raft_core::ReadBasis;
 use raft_core::replica::{Outcome, SessionId, SessionRequest, Ticket};
-use raft_core::{ReadBasis, Span};
 use raft_sim_oracles::failure::Breach;
 
 use super::{Hooks, Host};
@@ -27,9 +27,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     ) -> Result<(), Breach> {
         let now = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
-        let (replica, settings) = (&mut running.replica, &self.env.setup.settings);
+        let replica = &mut running.replica;
         let is_query = matches!(request.body, Body::Ask(Ask::Query(_), _));
-        let timeout = Span(if is_query { settings.read_timeout } else { settings.proposal_timeout });
         let ticket = match request.body {
             Body::Open => replica.open_session(now),
             Body::Close(session) => replica.close_session(now, session),
@@ -41,7 +40,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Body::Ask(Ask::Query(query), _) => replica.query(now, &query),
         };
         running.tickets.insert(ticket, request.asker);
-        self.note(Fact::Asked { node, ticket, timeout, is_query });
+        self.note(Fact::Asked { node, ticket, is_query });
         self.drain_or_defer(node).map(drop)
     }
 
@@ -89,18 +88,16 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         command: &Padded<Value<'s>>,
         numbers: Range<u64>,
     ) -> Result<(), Breach> {
-        let (now, first) = (self.scene().reading(node), numbers.start);
+        let (now, count) = (self.scene().reading(node), numbers.end - numbers.start);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
-        let mut tickets = Vec::new();
         for sequence in numbers {
             let request = SessionRequest { session: SessionId(0), sequence, unanswered: 1 };
             let ticket = running.replica.propose(now, Some(request), command.clone());
             running.tickets.insert(ticket, (STEADY, 0));
-            tickets.push(ticket);
         }
-        self.tell(Fact::OfferedCommands { node, tickets: &tickets, first })?;
+        self.tell(Fact::OfferedCommands { node, count })?;
         if command.padding == FREES_ROOM {
-            self.tell(Fact::AskedForRoom { node, tickets: &tickets })?;
+            self.tell(Fact::AskedForRoom { node })?;
         }
         self.drain(node)
     }
@@ -136,10 +133,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let Some(running) = self.cluster.nodes[node].running_mut().filter(|_| is_awake) else {
             return Ok(());
         };
-        let tickets: Vec<Ticket> =
-            (0..count).map(|_| running.replica.close_session(now, SessionId(0))).collect();
-        tickets.iter().for_each(|ticket| _ = running.tickets.insert(*ticket, (NOBODY, 0)));
-        self.tell(Fact::AskedForRoom { node, tickets: &tickets })?;
+        for _ in 0..count {
+            running.tickets.insert(running.replica.close_session(now, SessionId(0)), (NOBODY, 0));
+        }
+        self.tell(Fact::AskedForRoom { node })?;
         self.drain(node)
     }
 

@@ -144,10 +144,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.env.count_event(event, read.into());
         let reading = self.cluster.nodes[node].running_mut().and_then(|running| running.reads.remove(&read));
         let has_failed = match reading {
-            Some((_, Reading::Restore(job))) => {
-                self.note(Fact::Restores { node });
-                self.restore(node, Some(&job))?
-            }
+            Some((_, Reading::Restore(job))) => self.restore(node, Some(&job))?,
             Some((asked_in, Reading::Load(job))) => self.load(node, &job, asked_in)?,
             None => return Ok(()),
         };

@@ -64,6 +64,10 @@ impl<'s> Audit<'_, 's> {
             Fact::Sent { envelope: Envelope { message: Message::Append(append), .. }, .. } => {
                 counts.tally_many(Tally::LongAppends, (append.entries.len() > 1).into())
             }
+            Fact::Sent { node, envelope: Envelope { message: Message::TimeoutNow(_), .. } } => {
+                let is_stalled = self.env.now < self.env.machines[node].condition.stalled_until;
+                counts.tally_many(Tally::HandoversStalled, is_stalled.into())
+            }
             Fact::Decoded { packet, is_corrupted, error, .. } => {
                 self.count_datagram(packet);
                 // Datagrams of two boots may contradict each other, and a packet may be for another link.
@@ -83,9 +87,7 @@ impl<'s> Audit<'_, 's> {
             }
             Fact::LinksReset { .. } => counts.tally(Tally::LinksReset),
             Fact::OfferedQuery { .. } => counts.tally(Tally::SteadyQueries),
-            Fact::OfferedCommands { tickets, .. } => {
-                counts.tally_many(Tally::SteadyCommands, tickets.len() as u64)
-            }
+            Fact::OfferedCommands { count, .. } => counts.tally_many(Tally::SteadyCommands, count),
             Fact::OutlivedLease { .. } => counts.tally(Tally::StaleReads),
             Fact::Applied { .. } => counts.tally(Tally::Applied),
             Fact::Restored { node, before, was_lost } => self.count_restore(node, before, was_lost),
@@ -106,11 +108,6 @@ impl<'s> Audit<'_, 's> {
             Fact::Replayed { tape, .. } => {
                 counts.tally(Tally::Recordings);
                 counts.tally_many(Tally::RecordingsSpoiled, (tape != Tape::Whole).into());
-            }
-            Fact::RehearsalEnded { copy, .. } => {
-                counts.tally(Tally::Rehearsals);
-                counts.tally_many(Tally::ForgedMessages, copy.forgeries());
-                counts.tally_many(Tally::RehearsedStops, copy.replica.stopped().is_some().into());
             }
             Fact::Misled { .. } => counts.tally(Tally::WrongSources),
             Fact::LogReplayed { .. } => counts.tally(Tally::LogsReplayed),

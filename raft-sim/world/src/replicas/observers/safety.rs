@@ -114,9 +114,6 @@ impl Audit<'_, '_> {
             let acknowledged = LogId { term: answer.term, index: answer.matched };
             self.cluster.oracles.took(self.cluster.members[to], envelope.from, acknowledged);
         }
-        if self.rules.rejoining.needs_view(self.scene(), (from, to), envelope) {
-            self.update_view(to);
-        }
     }
 
     fn check_reply(&mut self, node: usize, ticket: Ticket, outcome: &OutcomeOf<'_>) -> Result<(), Breach> {

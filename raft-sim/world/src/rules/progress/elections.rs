@@ -1,10 +1,4 @@
-//! Needless elections: where no fault strikes, the first leader leads to the end.
-//!
-//! **The bound.** A node that campaigned before the first leader's messages reached it may rightly win a later term. Its campaign
-//! began within the time that a message takes, and ends within two election timeouts, the longest time that it waits. So
-//! [`RACE_TIMEOUTS`] after the first election there is no other one. There are two exceptions: the first leader is outside of the
-//! healed core, or its disk completed nothing for an election timeout. (A sync takes up to 32 times its mean, and a batch that
-//! begins a segment has six.)
+//! Needless campaigns.
 //!
 //! Whatever strikes, no node campaigns within an election timeout, by its own clock, after a message from the leader of its term.
 //!
@@ -12,14 +6,13 @@
 //!
 //! A node that was told that it is no member does not campaign, and in the healed core each such node learns that.
 //!
-//! Two more figures have bounds over many runs only, since chance decides a single run: elections without a winner, before the
-//! first leader and after the healing, and campaigns in the healed core while most of the cluster follows a leader.
+//! Chance decides in a single run how long an election takes, how many have no winner, and how often a follower campaigns beside a
+//! leader. These figures are only measured here. A hunt bounds them over many runs, and so do the fixed plans of `raft-sim speed`.
 
 use raft_core::message::{Envelope, Message, MessageClass};
 use raft_core::{Instant, RoleChange, RoleName, Round, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
-use super::office::Offices;
 use crate::cluster::phase::{Phase, Stage};
 use crate::cluster::{ByNode, Scene};
 use crate::measures::Measure;
@@ -28,8 +21,6 @@ use crate::rules::notes::Notes;
 use crate::schedule::nodes_of;
 use crate::swarm::{Noise, Spec};
 
-/// The race of candidates for the first leadership is over within this many election timeouts.
-const RACE_TIMEOUTS: u64 = 3;
 /// A node that is no member learns that within this many election timeouts after the beginning of a campaign: its first questions are
 /// answered at once.
 const OUTSIDER_TIMEOUTS: u64 = 2;
@@ -39,13 +30,9 @@ const SPLITS_MAX: u64 = 3;
 /// A node remembers at least so many of its questions.
 const RECENT: u64 = 16;
 
-/// The elections of a cluster without faults.
+/// The elections and campaigns of a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Elections {
-    /// When the first election was won, since the cluster began or lost its leader.
-    first: Option<u64>,
-    /// The last leader gave way because its disk made no progress. If its successor can't be reached, it stays.
-    may_stay: bool,
     /// The highest term that any node has reached, and its value at the healing.
     term: Term,
     healed_in: Term,
@@ -53,8 +40,6 @@ pub(crate) struct Elections {
     needless: u64,
     /// The terms that the healed core has begun since its last election.
     unled: u64,
-    /// How often a leader had given way because its disk made no progress, as of the last fact.
-    stalls: u64,
     /// The time until the first leader is measured, and the time until the first one after the healing.
     has_measured_first: bool,
     has_measured_healing: bool,
@@ -82,32 +67,6 @@ fn term_of_leader(envelope: &Envelope) -> Option<Term> {
 }
 
 impl Elections {
-    /// The cluster lost its leader, and needs another one.
-    fn begin_anew(&mut self) {
-        (self.first, self.may_stay) = (None, false);
-    }
-
-    /// The leader gives way, if it finds a successor.
-    fn give_way(&mut self) {
-        self.may_stay |= self.first.is_some();
-        self.first = None;
-    }
-
-    /// An election was won.
-    fn note_won(&mut self, now: u64, timeout: u64) -> Result<(), String> {
-        self.first.get_or_insert(now);
-        self.note_campaign(now, timeout)
-    }
-
-    /// A node campaigns, or has won.
-    fn note_campaign(&self, now: u64, timeout: u64) -> Result<(), String> {
-        let since = now - self.first.unwrap_or(now);
-        if since <= RACE_TIMEOUTS * timeout {
-            return Ok(());
-        }
-        Err(format!("nothing is wrong, and a leader had been elected {since} us before"))
-    }
-
     /// A node reached a term.
     fn note_term(&mut self, term: Term) {
         self.term = self.term.max(term);
@@ -122,12 +81,6 @@ impl Elections {
     fn in_vain(&self) -> u64 {
         (self.term.0 - self.healed_in.0).saturating_sub(1)
     }
-
-    /// The run is over.
-    fn finish(&self) -> Result<(), String> {
-        let has_leader = self.first.is_some() || self.may_stay;
-        has_leader.then_some(()).ok_or_else(|| "nothing is wrong, and no leader was elected".to_owned())
-    }
 }
 
 impl Elections {
@@ -137,11 +90,7 @@ impl Elections {
         fact: Fact<'_>,
         scene: Scene<'_>,
         notes: &mut Notes<'_>,
-        offices: &Offices,
     ) -> Result<(), Breach> {
-        if std::mem::replace(&mut self.stalls, offices.stalls()) != offices.stalls() {
-            self.give_way();
-        }
         match fact {
             Fact::Started { node, .. } => self.nodes[node] = Candidate::default(),
             Fact::Sent { node, envelope: Envelope { message: Message::PreVote(question), .. } } => {
@@ -163,12 +112,11 @@ impl Elections {
                 self.nodes[node].heard_leader = None
             }
             Fact::RoleAnnounced { node, change } => self.check_term(scene, node, change)?,
-            Fact::Elected { node, .. } => self.check_elected(scene, notes, node)?,
+            Fact::Elected { .. } => self.note_elected(scene, notes),
             Fact::Campaigns { node } => self.check_campaign(scene, node)?,
             Fact::Healed => self.note_healing(),
-            Fact::Outside { node } => self.note_outside(scene, node),
             Fact::Looked { members, since } => self.note_leader(scene, notes, members, since),
-            Fact::Finished => self.finish_elections(scene, notes)?,
+            Fact::Finished => notes.measure(Measure::NeedlessCampaigns, self.needless * 100),
             _ => {}
         }
         Ok(())
@@ -202,6 +150,20 @@ impl Elections {
             )));
         }
         Ok(())
+    }
+
+    fn note_elected(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>) {
+        self.unled = 0;
+        if scene.is_faultless()
+            && !scene.env.is_closing()
+            && !std::mem::replace(&mut self.has_measured_first, true)
+        {
+            notes.measure(
+                Measure::FirstLeader,
+                scene.env.now * 100 / scene.env.setup.settings.election_timeout,
+            );
+            notes.measure(Measure::VainElections, self.in_vain() * 100);
+        }
     }
 
     /// A node has handled a message.
@@ -272,22 +234,6 @@ impl Elections {
         Ok(())
     }
 
-    /// A node was elected.
-    fn check_elected(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<(), Breach> {
-        self.unled = 0;
-        if !scene.is_faultless() {
-            return Ok(());
-        }
-        let timeout = scene.env.setup.settings.election_timeout;
-        if !self.has_measured_first && self.first.is_none() && !scene.env.is_closing() {
-            self.has_measured_first = true;
-            notes.measure(Measure::FirstLeader, scene.env.now * 100 / timeout);
-            notes.measure(Measure::VainElections, self.in_vain() * 100);
-        }
-        let won = self.note_won(scene.env.now, timeout + scene.env.round_trip());
-        won.map_err(|what| needless(format!("n{} was elected: {what}", node + 1)))
-    }
-
     /// A node begins to campaign. A node outside of the healed core receives no messages from a leader.
     fn check_campaign(&mut self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
         let timeout = scene.cluster.nodes[node].election_timeout;
@@ -302,18 +248,7 @@ impl Elections {
             return Err(Breach::new(FailureKind::Liveness, "outsider", what));
         }
         self.needless += u64::from(is_led(scene, node));
-        if scene.reachable() >> node & 1 == 0 || !scene.is_faultless() {
-            return Ok(());
-        }
-        let campaign = self.note_campaign(scene.env.now, timeout + scene.env.round_trip());
-        campaign.map_err(|what| needless(format!("n{} campaigns: {what}", node + 1)))
-    }
-
-    /// A node is outside of the healed core. If it leads, the core needs another leader.
-    fn note_outside(&mut self, scene: Scene<'_>, node: usize) {
-        if scene.cluster.nodes[node].running().is_some_and(|running| running.replica.raft().is_leader()) {
-            self.begin_anew();
-        }
+        Ok(())
     }
 
     /// Notes when the whole core first followed one leader after the healing.
@@ -325,12 +260,6 @@ impl Elections {
             notes.measure(measure, (scene.env.now - healed) * 100 / timeout);
             notes.measure(Measure::VainElections, self.in_vain() * 100);
         }
-    }
-
-    /// The run is over.
-    fn finish_elections(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>) -> Result<(), Breach> {
-        notes.measure(Measure::NeedlessCampaigns, self.needless * 100);
-        if scene.is_faultless() { self.finish().map_err(needless) } else { Ok(()) }
     }
 }
 
@@ -384,22 +313,6 @@ fn needless(what: String) -> Breach {
 mod tests {
     use super::*;
 
-    const TIMEOUT: u64 = 100_000;
-
-    #[test]
-    fn one_election_will_do_and_candidates_may_race_for_it() {
-        let mut elections = Elections::default();
-        assert!(elections.finish().is_err(), "nobody was elected");
-        elections.note_won(170_000, TIMEOUT).expect("the first");
-        elections.note_won(170_000 + 2 * TIMEOUT, TIMEOUT).expect("one that had campaigned already");
-        elections.finish().expect("there was a leader");
-        elections.begin_anew();
-        assert!(elections.finish().is_err(), "the first leader was taken away");
-        elections.note_won(170_000 + 50 * TIMEOUT, TIMEOUT).expect("another one");
-        elections.give_way();
-        elections.finish().expect("it may have found no successor");
-    }
-
     #[test]
     fn elections_without_a_leader_are_counted_from_the_healing_on() {
         let mut elections = Elections::default();
@@ -412,15 +325,5 @@ mod tests {
         elections.note_term(Term(6));
         elections.note_term(Term(5));
         assert_eq!(elections.in_vain(), 2);
-    }
-
-    #[test]
-    fn a_later_election_is_caught() {
-        let mut elections = Elections::default();
-        elections.note_won(170_000, TIMEOUT).expect("the first");
-        let what = elections.note_won(170_001 + RACE_TIMEOUTS * TIMEOUT, TIMEOUT);
-        assert!(what.is_err_and(|what| what.contains("300001 us before")));
-        assert!(elections.note_campaign(170_000 + RACE_TIMEOUTS * TIMEOUT, TIMEOUT).is_ok());
-        assert!(elections.note_campaign(170_001 + RACE_TIMEOUTS * TIMEOUT, TIMEOUT).is_err());
     }
 }

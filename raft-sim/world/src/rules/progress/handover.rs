@@ -51,11 +51,6 @@ impl Handovers {
         Ok(())
     }
 
-    /// The term of a leader's transfer, and until when it lasts at least by the leader's clock.
-    pub(crate) fn under_way(&self, leader: usize) -> Option<(Term, Instant)> {
-        self.nodes[leader].map(|handover| (handover.term, handover.until))
-    }
-
     /// A leader accepted a transfer.
     fn note_handover(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>, leader: usize) {
         let until = Instant(scene.reading(leader).0 + scene.cluster.nodes[leader].election_timeout);

@@ -2,7 +2,6 @@
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
-use super::office::Offices;
 use crate::clients::Clients;
 use crate::cluster::Scene;
 use crate::cluster::phase::Leadership;
@@ -25,7 +24,7 @@ pub(crate) fn still_waits(
 }
 
 /// The leader of the core, if the whole core follows it and has nothing left to do.
-pub(crate) fn converged(scene: Scene<'_>, offices: &Offices, core: u16) -> Option<Leadership> {
+pub(crate) fn converged(scene: Scene<'_>, core: u16) -> Option<Leadership> {
     if scene.cluster.changes.waits_for(core) || scene.cluster.configuration_of(core).is_joint() {
         return None;
     }
@@ -41,15 +40,19 @@ pub(crate) fn converged(scene: Scene<'_>, offices: &Offices, core: u16) -> Optio
             return None;
         }
     }
-    scene.leadership(core).filter(|leadership| knows_its_followers(scene, offices, leadership.leader, core))
+    scene.leadership(core).filter(|leadership| knows_its_followers(scene, leadership.leader, core))
 }
 
 /// Whether all nodes of the core have acknowledged the leader's whole log. If an acknowledgement was lost before the healing,
 /// the leader waits for `retransmit_after`, and a write that needs the acknowledgement waits as long.
-fn knows_its_followers(scene: Scene<'_>, offices: &Offices, leader: usize, core: u16) -> bool {
-    let office = offices.of(leader);
-    let has_all =
-        |node: usize| office.is_some_and(|office| office.acknowledged(node) >= scene.end_of(leader));
+fn knows_its_followers(scene: Scene<'_>, leader: usize, core: u16) -> bool {
+    let Some(running) = scene.cluster.nodes[leader].running() else { return false };
+    let progress = running.replica.status().progress;
+    let has_all = |node: usize| {
+        progress
+            .iter()
+            .any(|it| it.member == scene.cluster.members[node] && it.matched >= scene.end_of(leader))
+    };
     nodes_of(core & !(1 << leader)).all(has_all)
 }
 

@@ -1,40 +1,32 @@
-//! Checks for duplicate work: entries that are sent again, messages beyond what the entries need, bytes that are read again from
-//! a disk, and snapshots for followers that need none.
+//! Checks for work that is certainly needless, and measures the rest.
+//!
+//! The messages, the entries that are sent again and the bytes that full links drop are only measured, because no formula bounds them
+//! in every deployment. The fixed plans of `raft-sim speed` guard them.
 //!
 //! | what | where | the bound |
 //! |---|---|---|
-//! | entries sent again | without a fault, in runs of [`LONG_TIMEOUTS`] and more | [`REPEATS_MAX`] times the bytes sent once: no append is lost, and none is retransmitted more often before the leader gives up its window |
-//! | messages | without a fault | see [`messages_max`] |
 //! | digests of states | without a fault | one from each node to each other one, every `digest_every` entries |
-//! | bytes that a full link dropped | always, where links have a limited rate | [`REPEATS_MAX`] times the bytes that the link took, or [`JAM_DROPS_MAX`] times, with one window for each leader: a leader that loses more has fewer appends under way |
 //! | bytes read again | always | one batch for each read after the first: the end of a read can cut a batch |
 //! | snapshots | always | none for a follower that has acknowledged, to this leader in this term, all entries of the snapshot, unless it asked for one |
 //! | snapshots begun anew | always | no new snapshot replaces one that a live follower is receiving, before `pinned_bytes_max` were applied after the old one |
 
-use raft_core::message::{Envelope, Message};
+use raft_core::message::{Envelope, Message, MessageClass};
 use raft_core::{Boot, Index, Loaded, LogId, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::sorted::Map;
 
-use super::office::is_sign_of_life;
 use crate::cluster::node::Running;
 use crate::cluster::{ByNode, Scene};
 use crate::counts::Tally;
-use crate::exemptions::Exemption;
 use crate::measures::Measure;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 use crate::rules::reads::Reads;
-use crate::swarm::Mode;
 
 /// The most retransmissions of an append, before a leader treats the follower as unknown.
 const REPEATS_MAX: u64 = 3;
-/// If full queues are the only fault, they drop at most so many quarters of what they take. This core mostly drops three.
-const JAM_QUARTERS_MAX: u64 = 5;
 /// The overhead of an append in bytes: the frames of its datagrams, and its own fields.
 const FRAME: u64 = 200;
-/// Entries that are sent again are judged only in runs of at least this many election timeouts.
-const LONG_TIMEOUTS: u64 = 50;
 
 /// The messages from one node to another in a term.
 #[derive(Clone, Copy, Debug, Default)]
@@ -88,11 +80,6 @@ impl Waste {
             *link = Link { term, offices: link.offices + 1, ..Link::default() };
         }
         (link.term == term).then_some(link)
-    }
-
-    /// The bytes of entries that were sent for the first time in their term, and those that were sent again.
-    pub(crate) fn entry_bytes(&self) -> (u64, u64) {
-        (self.fresh, self.again)
     }
 
     /// A client sent a request to a node.
@@ -179,7 +166,11 @@ impl Waste {
         let is_current = envelope.message.term() == link.term && envelope.from_boot >= link.boot;
         // A follower that has asked for a state answers heartbeats whether or not it still wants the snapshot.
         let wants = matches!(envelope.message, Message::SnapshotRequest(_) | Message::SnapshotChunkAnswer(_));
-        let is_sign = if link.asked > Index(0) { wants } else { is_sign_of_life(&envelope.message) };
+        let is_sign = if link.asked > Index(0) {
+            wants
+        } else {
+            envelope.message.class() == MessageClass::ReplicationAnswer
+        };
         if is_sign && is_current {
             link.is_needed &= !time.is_silence(link.heard);
             link.heard = time.now;
@@ -332,33 +323,23 @@ impl Waste {
         }
     }
 
-    /// Checks the bytes that did not fit into links. A new leader does not know how much a link takes, and sends a window at
+    /// Measures the bytes that did not fit into links. A new leader does not know how much a link takes, and sends a window at
     /// once.
-    fn check_overflows(&self, scene: Scene<'_>, notes: &mut Notes<'_>) -> Result<(), Breach> {
+    fn measure_overflows(&self, scene: Scene<'_>, notes: &mut Notes<'_>) {
         let settings = &scene.env.setup.settings;
         let burst = settings.window_bytes_max + settings.window_appends_max * FRAME;
-        let queuefuls = scene.env.queuefuls();
         for (ends, passed, overflowed) in
             scene.env.network.overflows().filter(|(.., overflowed)| *overflowed > 0)
         {
             let offices = self.links.get(&ends).map_or(0, |link| link.offices);
-            let quarters = if scene.env.setup.mode == Mode::Jam { JAM_QUARTERS_MAX } else { 4 * REPEATS_MAX };
-            let allowed = quarters * (passed + offices.max(1) * burst) / 4;
+            let allowed = REPEATS_MAX * (passed + offices.max(1) * burst);
             notes.measure(Measure::Overflow, overflowed * 100 / allowed);
-            if overflowed > allowed && overflowed <= allowed * queuefuls {
-                notes.exempt(Exemption::LongCommand);
-            } else if overflowed > allowed {
-                let what =
-                    format!("{overflowed} bytes did not fit into a link that took {passed}; {allowed} may");
-                return Err(wasted(what));
-            }
         }
-        Ok(())
     }
 
     /// The run is over.
     fn finish_waste(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>) -> Result<(), Breach> {
-        self.check_overflows(scene, notes)?;
+        self.measure_overflows(scene, notes);
         let installed = scene.env.counts.tallied(Tally::Installs);
         if self.transfers > 0 {
             notes.measure(Measure::Transfers, self.transfers * 100 / installed.max(1));
@@ -372,21 +353,10 @@ impl Waste {
         let allowed = messages_max(scene.cluster.nodes.len() as u64, rounds, entries, requests);
         notes.measure(Measure::EntriesAgain, again * 100 / (REPEATS_MAX * fresh).max(1));
         notes.measure(Measure::Messages, messages * 100 / allowed);
-        // In a short life, one sync that takes thirty times the mean outweighs everything else.
-        let is_long = scene.env.now >= LONG_TIMEOUTS * scene.env.setup.settings.election_timeout;
-        if is_long && again > REPEATS_MAX * fresh {
-            return Err(wasted(format!("{again} bytes of entries were sent again, and {fresh} once")));
-        }
         let nodes = scene.cluster.nodes.len() as u64;
         let taken = entries.checked_div(scene.env.setup.settings.digest_every).unwrap_or(0);
         if digests > taken * nodes * (nodes - 1) {
             return Err(wasted(format!("{digests} digests were sent, and {nodes} nodes took {taken} each")));
-        }
-        if messages > allowed {
-            let what = format!(
-                "{messages} messages for {entries} entries, {requests} requests and {rounds} rounds; {allowed} will do"
-            );
-            return Err(wasted(what));
         }
         Ok(())
     }

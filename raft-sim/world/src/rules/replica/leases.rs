@@ -66,7 +66,7 @@ impl Leases {
             }
             Fact::Rests { node, .. } if self.asked_in[node].is_some() => self.check_given_up(scene, node)?,
             Fact::Rests { node, .. }
-                if scene.env.setup.makes_trials && scene.env.events.is_multiple_of(SET_BACK_EVERY) =>
+                if scene.env.setup.aimed_ppm > 0 && scene.env.events.is_multiple_of(SET_BACK_EVERY) =>
             {
                 check_set_back(scene, node)?
             }

@@ -5,7 +5,7 @@ use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::Erased;
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{DetachError, Replica, StopReason};
-use raft_core::{Configuration, Index, Member, Raft, RestoreError};
+use raft_core::{Configuration, FeatureLevel, Index, Member, Raft, RestoreError};
 
 use super::{End, Loss, OfProcess, Promises, Record, Rules, Verdict, broken, holds, needs, place_of};
 use crate::disk::DiskError;
@@ -33,6 +33,7 @@ impl Rules {
             );
         }
         record.process.lacks_target = abstains;
+        record.process.abstains_in = abstains.then(|| replica.raft().boot());
         if abstains {
             (record.sent.entry, record.heard.entry) = Default::default();
         }
@@ -82,6 +83,7 @@ impl Rules {
         reason: &StopReason,
         replica: &Replica<Erased>,
         is_store_failing: bool,
+        version: FeatureLevel,
     ) -> Verdict {
         let record = &self.records[node];
         let is_stateless = replica.is_damaged() && replica.raft().is_leader();
@@ -93,6 +95,7 @@ impl Rules {
                 record.process.has_failed || record.has_unread_rot || is_store_failing || is_stateless
             }
             StopReason::SetBack { .. } => record.was_rolled_back,
+            StopReason::OldVersion { needed } => version < *needed && *needed <= self.level,
             _ => false,
         };
         if !has_cause || reason.to_string().is_empty() {

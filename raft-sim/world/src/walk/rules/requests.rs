@@ -2,7 +2,7 @@
 
 use raft_core::replica::erased::{AnyAnswer, AnyResponse};
 use raft_core::replica::{Outcome, ReplicaConfig, SessionId, SessionRequest, Ticket, Time};
-use raft_core::{Index, Refused};
+use raft_core::{Index, Limit, Refused};
 
 use super::{Verdict, broken};
 use crate::dice::Dice;
@@ -57,6 +57,9 @@ pub(in crate::walk) struct Requests {
     /// By node whose disk is low: the attempts before that.
     low_since: [Option<usize>; MACHINES_MAX],
     served: u64,
+    tickets_max: usize,
+    /// The open requests that have come while their nodes may have had no ticket left.
+    crowded: Vec<(usize, Ticket)>,
 }
 
 impl Requests {
@@ -66,6 +69,7 @@ impl Requests {
             read_timeout: config.raft.read_timeout.0,
             proposal_timeout: config.raft.proposal_timeout.0,
             has_room_for_sessions,
+            tickets_max: config.tickets_max,
             history: vec![Balance::default()],
             ..Requests::default()
         }
@@ -107,6 +111,7 @@ impl Requests {
         }
         let timeout =
             if matches!(asked, Asked::Query(..)) { self.read_timeout } else { self.proposal_timeout };
+        self.crowded.extend((self.open[node].len() >= self.tickets_max).then_some((node, ticket)));
         self.open[node].push((ticket, asked, now + timeout));
     }
 
@@ -136,8 +141,14 @@ impl Requests {
         };
         let (_, asked, end) = self.open[node].swap_remove(place);
         self.served += u64::from(matches!(outcome, Outcome::Done(_) | Outcome::Answer(..)));
+        let was_crowded = self.crowded.extract_if(.., |it| *it == (node, ticket)).count() > 0;
         let (rule, is_right) = match (asked, outcome) {
+            (_, Outcome::Refused(Refused::Busy(Limit::Tickets))) if !was_crowded => ("refusal", false),
             (_, Outcome::Refused(Refused::TimedOut)) if now < end => ("refusal", false),
+            (
+                Asked::Command { frees_room: true, .. },
+                Outcome::Refused(Refused::Busy(Limit::DiskReserve)),
+            ) => ("disk-reserve", false),
             (Asked::Command { attempt, frees_room: false }, Outcome::Done(_))
                 if self.low_since[node].is_some_and(|since| since <= attempt) =>
             {

@@ -3,14 +3,36 @@
 use raft_core::message::{Envelope, Message, RequestVote};
 use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
-use raft_core::{Boot, Configuration, Identity, Instant, Member, Raft};
+use raft_core::{Boot, Configuration, Identity, Instant, Member, Raft, RoleName, Term};
 use raft_sim_oracles::oracle::is_quorum;
 
 use super::{ELECTION_TIMEOUT, Rules, Verdict, broken, needs, place_of};
 
 impl Rules {
-    pub(in crate::walk) fn ticked(&mut self, node: usize, now: u64) {
-        self.records[node].process.ticked = now;
+    /// A core has had a tick, before which it had this role. A node whose disk stands still leaves the campaigns to the others.
+    pub(in crate::walk) fn ticked(
+        &mut self,
+        node: usize,
+        before: RoleName,
+        raft: &Raft,
+        now: u64,
+    ) -> Verdict {
+        let process = &mut self.records[node].process;
+        (process.ticked, process.called) = (now, now);
+        let is_stalled = process.stalls_since.is_some_and(|since| since + ELECTION_TIMEOUT < now);
+        if is_stalled
+            && !process.has_bad_clock
+            && (before, raft.standing().role) == (RoleName::Follower, RoleName::PreCandidate)
+        {
+            return broken("stalled-disk", node, format_args!("campaigns, while its disk stands still"));
+        }
+        Ok(())
+    }
+
+    /// A leader must leave its office within an election timeout. A further request does not put that off.
+    pub(in crate::walk) fn leaves(&mut self, node: usize, term: Term, now: u64) {
+        let leaves_by = &mut self.records[node].process.leaves_by;
+        *leaves_by = leaves_by.filter(|(first, _)| *first == term).or(Some((term, now + ELECTION_TIMEOUT)));
     }
 
     pub(super) fn note_heard(
@@ -79,7 +101,13 @@ impl Rules {
         reading: Instant,
         now: u64,
     ) -> Verdict {
-        let (process, raft) = (&mut self.records[node].process, replica.raft());
+        let raft = replica.raft();
+        let is_removed =
+            |at: &Configuration| !at.is_voter(raft.identity().member) && at == raft.configuration();
+        if raft.is_leader() && raft.configuration_at(raft.standing().commit).is_some_and(is_removed) {
+            self.leaves(node, raft.term(), now);
+        }
+        let process = &mut self.records[node].process;
         let Configuration { voters, outgoing, .. } = raft.configuration();
         let halves = [voters, outgoing].map(|half| half.iter().fold(0, |bits, it| bits | 1 << place_of(it)));
         let awaited = if raft.is_leader() && !raft.is_quiet() { halves[0] | halves[1] } else { 0 };
@@ -94,9 +122,8 @@ impl Rules {
                 *heard = now.min(*heard);
             }
         }
-        let writes = raft.is_leader()
-            && raft.standing().durable < raft.standing().last.index
-            && !needs(raft.configuration(), node);
+        let writes =
+            raft.standing().durable < raft.standing().last.index && !needs(raft.configuration(), node);
         process.stalls_since = writes.then(|| process.stalls_since.unwrap_or(now));
         let ticked = std::mem::take(&mut process.ticked);
         // A late poll may start a timer that is due at once.
@@ -108,6 +135,14 @@ impl Rules {
         if let Some(late) = self.requests.overdue(node, ticked, has_applied_all) {
             return broken("deadline", node, format_args!("keeps request {} open after its time", late.0));
         }
+        if !raft.is_leader() {
+            return Ok(());
+        }
+        if process.leaves_by.is_some_and(|(term, end)| term == raft.term() && end < ticked) {
+            let what =
+                format_args!("leads an election timeout after its removal, or after it agreed to step down");
+            return broken("step-down", node, what);
+        }
         if process.stalls_since.is_some_and(|since| since + 4 * ELECTION_TIMEOUT < ticked) {
             return broken(
                 "stalled-disk",
@@ -117,7 +152,7 @@ impl Rules {
         }
         // A new leader also waits for as long as its votes took.
         let is_heard = |member| ticked.saturating_sub(process.heard[place_of(member)]) < 2 * ELECTION_TIMEOUT;
-        if raft.is_leader() && !is_quorum(raft.configuration(), is_heard) {
+        if !is_quorum(raft.configuration(), is_heard) {
             return broken("outstayed", node, format_args!("leads long after it has last heard a majority"));
         }
         Ok(())

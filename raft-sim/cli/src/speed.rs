@@ -1,0 +1,123 @@
+//! `speed`: runs fixed plans, and compares their speed in virtual time with recorded results.
+//!
+//! No formula predicts the speed of every deployment that a seed can draw, so a bound on fresh seeds raises false alarms. A fixed
+//! plan needs no formula: it is compared with itself. The figures do not depend on the machine.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::counts::Tally;
+use raft_sim_world::measures::Measure;
+use raft_sim_world::run::{RunOptions, RunReport, run_plan};
+use raft_sim_world::text_file;
+
+use crate::checkout::source_root;
+use crate::output::Output;
+use crate::{EXIT_OK, out, setup};
+
+/// Each plan runs with the seeds below this number, and the median of each figure counts.
+const SEEDS: u64 = 7;
+
+/// The name of a figure, how to read it, and a difference that is too small to count.
+type Figure = (&'static str, fn(&RunReport) -> u64, u64);
+
+const FIGURES: [Figure; 9] = [
+    ("operations answered", |run| run.operations().0, 20),
+    ("elections", |run| run.counts.tallied(Tally::Elections), 0),
+    ("time to converge, % of an election timeout", |run| run.converged_in, 20),
+    ("milliseconds to catch up", |run| run.counts.tallied(Tally::CatchUpTime) / 1_000, 20),
+    ("% of steady writes committed", |run| run.counts.tallied(Tally::CatchUpCommits), 0),
+    ("datagrams delivered", |run| run.counts.tallied(Tally::Delivered), 200),
+    ("datagrams dropped by full queues", |run| run.counts.tallied(Tally::DroppedQueue), 200),
+    (
+        "slowest answer, % of the expected time",
+        |run| run.measures.get(Measure::SlowestAnswer).unwrap_or(0),
+        20,
+    ),
+    (
+        "answers before losses, 50 for as many as after",
+        |run| run.measures.get(Measure::Throughput).unwrap_or(0),
+        0,
+    ),
+];
+
+/// The figures of each plan, by the name of its file.
+type Results = BTreeMap<String, BTreeMap<String, u64>>;
+
+/// Which plans to run.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct SpeedArguments {
+    /// The file of recorded results, which names the plans in its folder [default: raft-sim/bugs/speed/results.json]
+    #[arg(value_name = "FILE")]
+    results: Option<PathBuf>,
+    /// Record the present figures in that file
+    #[arg(long)]
+    write: bool,
+}
+
+pub(crate) fn main(arguments: &SpeedArguments) -> Result<u8, String> {
+    let usual = || source_root().map(|root| root.join("raft-sim/bugs/speed/results.json"));
+    let path = arguments.results.clone().map_or_else(usual, Ok)?;
+    let text = text_file::read(&path).map_err(|error| error.to_string())?;
+    let mut results: Results = serde_json::from_str(&text).map_err(|error| {
+        format!("{}: {error}; it must name plans, as in {{\"plan.json\": {{}}}}", path.display())
+    })?;
+    let mut exit = EXIT_OK;
+    for (name, recorded) in &mut results {
+        let runs = run_all(&path.with_file_name(name))?;
+        if let Some((seed, failure)) = runs.iter().find_map(|run| Some((run.seed, run.failure.as_ref()?))) {
+            out!("FAILED {name} with the seed {seed}: {}: {}", failure.oracle, failure.what);
+            return Ok(failure.kind.exit_code());
+        }
+        for (figure, read, noise) in FIGURES {
+            let mut values: Vec<u64> = runs.iter().map(read).collect();
+            values.sort_unstable();
+            let present = values[values.len() / 2];
+            let before = recorded.insert(figure.to_owned(), present).unwrap_or(0);
+            if differs(before, present, noise) && !arguments.write {
+                out!("FAILED {name}: {figure}: {present}, and {before} is recorded");
+                exit = FailureKind::Liveness.exit_code();
+            }
+        }
+    }
+    if arguments.write {
+        let text = serde_json::to_string_pretty(&results).map_err(|error| error.to_string())?;
+        Output::at(&path)?.write(&(text + "\n"))?;
+        out!("recorded {} plans in {}", results.len(), path.display());
+    } else if exit == EXIT_OK {
+        out!("{} plans are as fast as recorded", results.len());
+    } else {
+        out!("if these changes are intended, record them with --write");
+    }
+    Ok(exit)
+}
+
+fn run_all(file: &Path) -> Result<Vec<RunReport>, String> {
+    let mut plan = setup::read(file)?;
+    let run = |seed| {
+        plan.setup.seed = seed;
+        run_plan(&plan, &RunOptions::default())
+    };
+    Ok((0..SEEDS).map(run).collect())
+}
+
+/// Whether one figure is more than a quarter above the other. An improvement counts too: unless it is recorded, it can be lost unnoticed.
+fn differs(one: u64, other: u64, noise: u64) -> bool {
+    one.abs_diff(other) > one.min(other) / 4 + noise
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quarter_in_either_direction_is_tolerated() {
+        assert_eq!(
+            [239, 240, 300, 375, 376].map(|it| differs(300, it, 0)),
+            [true, false, false, false, true]
+        );
+        assert_eq!([2, 3].map(|it| differs(0, it, 2)), [false, true]);
+    }
+}
