@@ -446,12 +446,13 @@ fn bugs_lists_the_catalogue_and_plants_nothing() {
     let paths = files.map(|file| file.expect("the folder can be read").path());
     let patches: Vec<PathBuf> =
         paths.filter(|path| path.extension().is_some_and(|extension| extension == "patch")).collect();
-    assert_eq!(ended.out.lines().count(), patches.len());
+    let listed = ended.out + &raft_sim(&["bugs", "--list", "--groups"]).out;
+    assert_eq!(listed.lines().count(), patches.len());
     for path in patches {
         let name = path.file_stem().expect("a patch has a name").to_string_lossy().into_owned();
         let text = fs::read_to_string(&path).expect("the patch can be read");
         let title = text.lines().find_map(|line| line.strip_prefix("title: ")).expect("a patch has a title");
-        assert!(ended.out.contains(&format!("{name}  {title}  [")), "{name} is not in: {}", ended.out);
+        assert!(listed.contains(&format!("{name}  {title}  [")), "{name} is not in: {listed}");
     }
     let one = raft_sim(&["bugs", "--list", "B01"]);
     assert_eq!((one.code, one.out.lines().count()), (Some(0), 1));

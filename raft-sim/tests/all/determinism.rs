@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xffc2_f333_34c2_ccc7, 0x121d_2cd1_4c4e_5966),
-    (1, 0x8cc4_9c91_3558_b998, 0x5f8c_6642_eba0_03c3),
-    (2, 0x7efe_a6d4_0326_4adc, 0x362e_6015_9e65_8831),
-    (3, 0x7b38_8fea_53fc_32e3, 0x15b8_ff4a_261e_cd51),
-    (4, 0x543a_795c_9b8f_d5d0, 0xa788_d706_86ae_23f9),
-    (5, 0x3eb2_f59b_c43c_4226, 0x2fea_aee4_5704_7f3c),
-    (6, 0xcb4c_75b6_7745_992f, 0xa482_006a_2590_05cf),
-    (7, 0x9ab9_bf4f_d33c_805e, 0xf0f8_8588_2d5f_22e1),
-    (8, 0x7401_530e_9dde_0998, 0x0d46_c482_7b50_4853),
-    (9, 0x918c_1695_75da_30ab, 0x5b4b_445a_5089_aff7),
-    (1000003, 0x51c0_c1c4_4421_3574, 0x47f7_6845_25d7_77a0),
-    (u64::MAX, 0x7e68_9e12_8776_df82, 0x4610_f746_3a86_542d),
+    (0, 0x3577_c3d4_0990_3974, 0xf154_4168_d082_bbc5),
+    (1, 0x9f8c_55a8_7941_6938, 0x460d_0264_06ca_4e51),
+    (2, 0x5a9d_2ec9_96f1_4063, 0xa708_def4_e144_a5ed),
+    (3, 0x07ef_ba94_42bf_ab5e, 0xda20_e44b_f39b_32c0),
+    (4, 0x3959_21e8_14ea_3347, 0x12d4_90ef_758c_73e7),
+    (5, 0x2e65_0058_c0ae_1534, 0x049f_8a27_af79_0b50),
+    (6, 0x60e3_85c6_105b_b895, 0x0774_95c1_eba5_e8e4),
+    (7, 0x8355_37c7_db0b_2701, 0x17ab_e31c_2a78_f35d),
+    (8, 0x253b_d4f5_0d78_a810, 0x2b63_3b82_a6dd_c13a),
+    (9, 0x7d79_b616_709c_dc13, 0x4890_cde2_85db_68db),
+    (1000003, 0x60ae_b0d1_fba4_1ec1, 0x9878_1cc3_8a3b_5352),
+    (u64::MAX, 0xe9d8_87aa_1c79_7965, 0xeae5_2fb2_55f9_2dba),
 ];
 
 #[test]

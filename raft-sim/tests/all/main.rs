@@ -38,6 +38,7 @@ mod released;
 mod reports;
 mod runs;
 mod shrink;
+mod speed;
 mod stores;
 mod subjects;
 mod sum;

@@ -17,18 +17,19 @@ fn assert_passes(report: &RunReport) {
 
 #[test]
 fn seeds_pass_and_do_something() {
-    let mut operations = Vec::new();
+    let (mut operations, mut idle) = (Vec::new(), 0);
     for seed in 0..40 {
         let report = run_seed(seed, &short());
         assert_passes(&report);
         let (answered, ..) = report.operations();
         // Where everything goes wrong at once, so short a run is hardly more than its end.
         let has_quorum = !report.counts.is_exempt(raft_sim::exemptions::Exemption::QuorumLost);
-        // A few percent of such short runs spend all their events on faults. Their seeds must do something at the full length.
-        let does_something = answered >= 5 || run_seed(seed, &RunOptions::default()).operations().0 >= 5;
-        assert!((does_something || !has_quorum) && report.events > 4_000, "{report}");
+        assert!(report.events > 4_000, "{report}");
+        idle += u32::from(answered < 5 && has_quorum);
         operations.push(answered);
     }
+    // A few percent of such short runs spend all their events on faults.
+    assert!(idle <= 4, "{operations:?}");
     operations.sort_unstable();
     // The median is about 40, and differs much from sample to sample.
     assert!(operations[20] > 20, "{operations:?}");

@@ -295,19 +295,9 @@ fn some_disks_and_links_are_slow_all_the_time_and_never_in_a_control() {
 }
 
 #[test]
-fn about_a_quarter_of_the_runs_has_the_default_settings() {
+fn about_a_fifth_of_the_runs_has_the_default_settings() {
     let count = setups().iter().filter(|setup| setup.settings == Settings::default()).count();
-    assert!((200..=300).contains(&per_mille(count, setups().len())), "{count}");
-}
-
-/// What recovers from losses is compared with what was before them: nothing else may have changed.
-#[test]
-fn some_runs_have_losses_for_a_while_and_nothing_else() {
-    assert!((35..=75).contains(&per_mille(with_mode(Mode::Losses).count(), setups().len())));
-    for setup in with_mode(Mode::Losses) {
-        assert!(matches!(setup.faults.as_slice(), [fault] if matches!(fault.what, FaultKind::Losses(_))));
-        assert!(intensities(setup).iter().all(|(_, ppm)| *ppm == 0) && setup.lives == 1);
-    }
+    assert!((160..=260).contains(&per_mille(count, setups().len())), "{count}");
 }
 
 #[test]
@@ -321,17 +311,7 @@ fn some_runs_tell_no_node_from_another_and_some_leave_one_behind() {
         (network.jitter, network.asymmetry, disk.sync_latency) == (0, 1, 10) && setup.outage > 0
     };
     assert!((20..=80).contains(&share(&is_even)), "{}", share(&is_even));
-    assert!((140..=220).contains(&share(&|setup| setup.laggard)), "{}", share(&|setup| setup.laggard));
-}
-
-/// A leader that stays has full links all the time: nothing else may have changed.
-#[test]
-fn some_runs_have_links_that_take_less_than_is_sent_and_nothing_else() {
-    assert!((20..=60).contains(&per_mille(with_mode(Mode::Jam).count(), setups().len())));
-    for setup in with_mode(Mode::Jam) {
-        assert!(setup.faults.is_empty() && setup.network.queue_bytes > 0 && setup.lives == 1);
-        assert!(intensities(setup).iter().all(|(_, ppm)| *ppm == 0));
-    }
+    assert!((160..=250).contains(&share(&|setup| setup.laggard)), "{}", share(&|setup| setup.laggard));
 }
 
 #[test]
@@ -354,12 +334,12 @@ fn every_size_of_cluster_and_of_run_is_drawn() {
         (1..=7).all(|voters| sizes.get(&voters) > Some(if voters > 5 { &30 } else { &100 })),
         "{sizes:?}"
     );
-    // A short run with a steady load has up to 96,000 events.
-    let is_long = |setup: &&Setup| setup.events >= 100_000 && setup.mode != Mode::Losses;
+    // A short run with a steady load has up to 45,000 events.
+    let is_long = |setup: &&Setup| setup.events >= 50_000;
     let long = setups().iter().filter(is_long).count();
     assert!((12..=30).contains(&per_mille(long, setups().len())), "{long} long runs");
-    // Where throughput before and after losses is compared, the load is steady.
-    let others = || setups().iter().filter(|setup| setup.mode != Mode::Losses);
-    let bursts = others().filter(|setup| setup.load.burst_ppm > 0 && setup.load.burst > 1).count();
-    assert_eq!(bursts, others().count(), "clients come in bursts");
+    assert!(
+        setups().iter().all(|setup| setup.load.burst_ppm > 0 && setup.load.burst > 1),
+        "clients come in bursts"
+    );
 }

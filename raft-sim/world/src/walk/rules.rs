@@ -123,8 +123,10 @@ struct OfProcess {
     answers: [Option<(Boot, u64)>; MACHINES_MAX],
     /// Its boot, as long as it has abstained since its start.
     abstains_in: Option<Boot>,
-    /// It has agreed to step down in this term, or was removed in it, and must not lead at a tick after this time.
+    /// It has agreed to step down in this term, and must not lead at a tick after this time.
     leaves_by: Option<(Term, u64)>,
+    /// Since then it leads, although the latest configuration is committed and does not have it as a voter.
+    removed_since: Option<u64>,
     has_failed: bool,
     /// When it last had a tick.
     ticked: u64,

@@ -29,7 +29,7 @@ impl Rules {
         Ok(())
     }
 
-    /// A leader must leave its office within an election timeout. A further request does not put that off.
+    /// A leader has agreed to step down, and must do so within an election timeout. A further request does not put that off.
     pub(in crate::walk) fn leaves(&mut self, node: usize, term: Term, now: u64) {
         let leaves_by = &mut self.records[node].process.leaves_by;
         *leaves_by = leaves_by.filter(|(first, _)| *first == term).or(Some((term, now + ELECTION_TIMEOUT)));
@@ -104,10 +104,10 @@ impl Rules {
         let raft = replica.raft();
         let is_removed =
             |at: &Configuration| !at.is_voter(raft.identity().member) && at == raft.configuration();
-        if raft.is_leader() && raft.configuration_at(raft.standing().commit).is_some_and(is_removed) {
-            self.leaves(node, raft.term(), now);
-        }
+        let is_out =
+            raft.is_leader() && raft.configuration_at(raft.standing().commit).is_some_and(is_removed);
         let process = &mut self.records[node].process;
+        process.removed_since = is_out.then(|| process.removed_since.unwrap_or(now));
         let Configuration { voters, outgoing, .. } = raft.configuration();
         let halves = [voters, outgoing].map(|half| half.iter().fold(0, |bits, it| bits | 1 << place_of(it)));
         let awaited = if raft.is_leader() && !raft.is_quiet() { halves[0] | halves[1] } else { 0 };
@@ -138,7 +138,9 @@ impl Rules {
         if !raft.is_leader() {
             return Ok(());
         }
-        if process.leaves_by.is_some_and(|(term, end)| term == raft.term() && end < ticked) {
+        if process.leaves_by.is_some_and(|(term, end)| term == raft.term() && end < ticked)
+            || process.removed_since.is_some_and(|since| since + ELECTION_TIMEOUT < ticked)
+        {
             let what =
                 format_args!("leads an election timeout after its removal, or after it agreed to step down");
             return broken("step-down", node, what);
