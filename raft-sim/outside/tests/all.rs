@@ -23,13 +23,13 @@ fn short_or_full<T>(short: T, full: T) -> T {
 }
 
 fn read(file: &Path) -> Plan {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans").join(file);
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../bugs").join(file);
     Plan::from_json(&fs::read_to_string(file).expect("the plan is there")).expect("it can be read")
 }
 
 /// Three voters on a fast network, with ten requests a second, and without faults.
 fn plain() -> Plan {
-    Plan { faults: Vec::new(), ..read("mended/leader-with-a-hung-store.json".as_ref()) }
+    Plan { faults: Vec::new(), ..read("regressions/outside/leader-with-a-hung-store.json".as_ref()) }
 }
 
 fn run(plan: &Plan, start: &Start<'_>) -> Report {
@@ -81,7 +81,7 @@ fn each_known_defect_has_a_plan_that_shows_it_and_is_on_the_page_of_limits() {
     let page =
         fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/limits.md")).unwrap();
     for defect in KNOWN_DEFECTS {
-        let plan = read(format!("known/{}.json", defect.name).as_ref());
+        let plan = read(format!("defects/outside/{}.json", defect.name).as_ref());
         assert_eq!(known_defect(&plan, &run_node(&plan), &run_node), Some(defect.name));
         assert!(page.contains(&format!("`{}`", defect.name)), "{}", defect.name);
     }

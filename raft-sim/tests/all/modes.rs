@@ -226,8 +226,8 @@ fn faults_and_events_apply_in_each_mode() {
         (numbers(&said, "operations"), numbers(&said, "crashes"))
     });
     assert_eq!(calm.1, [0, 0, 0]);
-    for mode in 0..3 {
-        assert!(calm.0[mode] < long.0[mode] && all.1[mode] > 0, "{}: {calm:?} {long:?} {all:?}", MODES[mode]);
+    for (mode, name) in MODES.iter().enumerate() {
+        assert!(calm.0[mode] < long.0[mode] && all.1[mode] > 0, "{name}: {calm:?} {long:?} {all:?}");
     }
 }
 

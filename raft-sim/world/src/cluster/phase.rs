@@ -57,13 +57,6 @@ impl Leadership {
     }
 }
 
-#[cfg(test)]
-impl Leadership {
-    pub(crate) fn of(leader: usize, term: u64) -> Leadership {
-        Leadership { leader, term: Term(term) }
-    }
-}
-
 /// A bad link, or the time after it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BadLink {
