@@ -45,7 +45,7 @@ use std::time::Duration;
 use raft_core::replica::{Plain, PlainMachine, StateMachine};
 use raft_sim_inspect::story::rule_of;
 use raft_sim_inspect::why::{self, Why};
-use raft_sim_inspect::world::{self, World};
+use raft_sim_inspect::worlds::{self, World};
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::Plan;
 use raft_sim_world::choices::{Choices, Draw};
@@ -441,7 +441,7 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
     /// Only drawing a plan measures the sizes. A new process that repeats a run must not have called the state machine before.
     fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
         let (sample, copy) = (self.clone().copier(), self.clone().copier());
-        world::new(
+        worlds::new(
             move |seed| plan_of(seed, &wishes, sample().scale()),
             move |plan, options| copy().run_plan(plan, options),
         )

@@ -12,7 +12,7 @@ use indicatif::ProgressBar;
 use raft_sim_inspect::page;
 use raft_sim_inspect::shrink::Shrunk;
 use raft_sim_inspect::story::Story;
-use raft_sim_inspect::world::{World, WorldPlan as _};
+use raft_sim_inspect::worlds::{World, WorldPlan as _};
 use raft_sim_world::run::{RunReport, WorldKind};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -1,7 +1,7 @@
 //! `diff`: the first thing that two runs do differently.
 
 use clap::Args;
-use raft_sim_inspect::world::World;
+use raft_sim_inspect::worlds::World;
 use raft_sim_world::run::RunReport;
 
 use super::{EXIT_OK, out, replay};

@@ -39,7 +39,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use raft_sim_inspect::world::{self, World};
+use raft_sim_inspect::worlds::{self, World};
 use raft_sim_world::Plan;
 use raft_sim_world::run::{WorldKind, run_plan};
 
@@ -151,7 +151,7 @@ pub fn main_of(worlds: Worlds<'_>, about: &'static str) -> ExitCode {
 
 /// Our replicas with the built-in key-value store.
 fn replicas() -> Box<dyn World> {
-    world::new(Plan::of_seed, |plan, mut options| {
+    worlds::new(Plan::of_seed, |plan, mut options| {
         // `replay` names the listed decisions that a run did not take.
         options.lists_decisions |= options.trace && plan.setup().decisions.is_some();
         run_plan(plan, &options)

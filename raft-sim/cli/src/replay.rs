@@ -11,7 +11,7 @@ use clap::Args;
 use raft_check::{export_edn, read_history};
 use raft_core::replica::recording::Head;
 use raft_sim_inspect::page;
-use raft_sim_inspect::world::World;
+use raft_sim_inspect::worlds::World;
 use raft_sim_oracles::recording;
 use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
 use raft_sim_world::trace::{Kind, Record, header};

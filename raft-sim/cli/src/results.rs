@@ -6,7 +6,7 @@ use std::io::{BufWriter, Write as _};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use raft_sim_inspect::world::other_world;
+use raft_sim_inspect::worlds::other_world;
 use raft_sim_world::run::WorldKind;
 use raft_sim_world::text_file;
 use serde::{Deserialize, Serialize};

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
-use raft_sim_inspect::world::World;
+use raft_sim_inspect::worlds::World;
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
 use raft_sim_world::seeds::{cores, sweep};

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use clap::Args;
 use raft_sim_explore::explore;
-use raft_sim_inspect::world::{Source, World, load};
+use raft_sim_inspect::worlds::{Source, World, load};
 use raft_sim_world::Plan;
 use raft_sim_world::text_file;
 

@@ -10,7 +10,7 @@ use clap::Args;
 use indicatif::ProgressBar;
 use raft_sim_explore::explore::{self, Verdict};
 use raft_sim_inspect::shrink::{Shrunk, Size, place};
-use raft_sim_inspect::world::{IsOver, World};
+use raft_sim_inspect::worlds::{IsOver, World};
 use raft_sim_world::run::{RunReport, WorldKind};
 
 use super::output::{Output, check_distinct};

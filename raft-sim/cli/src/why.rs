@@ -11,7 +11,7 @@ use clap::Args;
 use indicatif::ProgressBar;
 use raft_sim_inspect::page;
 use raft_sim_inspect::why::{Jump, NoAnswer, Why, memories_of_plan, why_plan};
-use raft_sim_inspect::world::World;
+use raft_sim_inspect::worlds::World;
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::run::RunReport;
 use raft_sim_world::seeds::cores;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::path::Path;
 
-use raft_sim_inspect::world::WorldPlan;
+use raft_sim_inspect::worlds::WorldPlan;
 use raft_sim_world::run::{RunReport, WorldKind, WorldReport};
 
 use crate::{Plan, Service, run_recorded};

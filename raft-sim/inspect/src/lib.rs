@@ -9,4 +9,4 @@ pub mod shrink;
 pub mod story;
 pub mod why;
 #[doc(hidden)]
-pub mod world;
+pub mod worlds;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use raft_sim_inspect::world::WorldPlan;
+use raft_sim_inspect::worlds::WorldPlan;
 use raft_sim_world::run::{RunReport, WorldKind, WorldReport};
 
 use crate::{Plan, Report, known_defect};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use raft_sim_inspect::shrink::{failure_line, place};
 use raft_sim_inspect::why::Why;
-use raft_sim_inspect::world::{Source, World, kind_of};
+use raft_sim_inspect::worlds::{Source, World, kind_of};
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::run::{RunOptions, RunReport};
 use raft_sim_world::seeds::{cores, sweep};

@@ -10,7 +10,7 @@ use std::{env, fs};
 use raft_sim_inspect::page;
 use raft_sim_inspect::shrink::{failure_line, place};
 use raft_sim_inspect::why::Why;
-use raft_sim_inspect::world::{Source, World, with_command};
+use raft_sim_inspect::worlds::{Source, World, with_command};
 use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
 
 use super::driver::AskWhy;

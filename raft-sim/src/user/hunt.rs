@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use raft_sim_inspect::shrink::{Shrunk, shrink_with};
-use raft_sim_inspect::world::{self, World};
+use raft_sim_inspect::worlds::{self, World};
 use raft_sim_world::Plan;
 use raft_sim_world::run::{RunOptions, RunReport, run_subject};
 use raft_sim_world::subject::{Capabilities, Io, Start, Subject};
@@ -156,7 +156,7 @@ impl<'s> Hunt<'s> {
     }
 
     fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
-        world::new(
+        worlds::new(
             move |seed| self.capabilities.plan_of(seed, &wishes),
             |plan, options| self.run_plan(plan, options),
         )

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use raft_core::Member;
 use raft_sim_groups::{Ended, Hosted, Plan, Request, Service, Wish, report};
-use raft_sim_inspect::world::{self, Runner, World};
+use raft_sim_inspect::worlds::{self, Runner, World};
 use raft_sim_oracles::failure::{Breach, Failure};
 use raft_sim_world::choices::Draw;
 use raft_sim_world::dice::Dice;
@@ -118,7 +118,7 @@ impl InGroups<'_> {
             let (command_bytes, state_bytes) = (self.sizes)();
             Plan::new(seed, &wishes, command_bytes, state_bytes)
         };
-        world::new(draw, &*self.run)
+        worlds::new(draw, &*self.run)
     }
 }
 

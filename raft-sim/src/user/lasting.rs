@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use raft_sim_inspect::world::{self, Runner, World};
+use raft_sim_inspect::worlds::{self, Runner, World};
 pub use raft_sim_outside::Hardship;
 use raft_sim_outside::{Plan, report, run_recorded};
 use raft_sim_world::run::RunReport;
@@ -95,7 +95,7 @@ impl<'s> Lasting<'s> {
     }
 
     fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
-        world::new(move |seed| (self.plan)(seed, &wishes, &self.without), &*self.run)
+        worlds::new(move |seed| (self.plan)(seed, &wishes, &self.without), &*self.run)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Whether a run depends on nothing but its seed. If it does not, failures can't be repeated, and replicas in processes of their own may differ.
 
-use raft_sim_inspect::world::{Source, World};
+use raft_sim_inspect::worlds::{Source, World};
 use raft_sim_world::run::RunOptions;
 
 use super::failed::{file_of, write_plan};

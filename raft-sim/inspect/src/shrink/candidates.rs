@@ -5,7 +5,7 @@ use raft_sim_world::seeds::{cores, sweep};
 
 use super::search::wanted_of;
 use super::{Shrunk, Size};
-use crate::world::{IsOver, Runner, WorldPlan};
+use crate::worlds::{IsOver, Runner, WorldPlan};
 
 /// None if the plan does not fail.
 pub(crate) fn shrink<P: WorldPlan>(

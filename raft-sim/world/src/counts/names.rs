@@ -326,5 +326,16 @@ counts! {
         EpochsAndRollback "runs with epochs and rollback",
         EpochsAndForwarding "runs with epochs and forwarding with snapshots",
         RollbackAndForwarding "runs with rollback and forwarding with snapshots",
+        // Nothing counts these any more. Programs of release 0.1.2 may name them, or read them in the JSON.
+        Rejoined "nodes that started after the healing, and waited for entries",
+        RefusedForPace "commands refused because a state machine was behind",
+        TimesChecked "replicated times checked against the clocks",
+        Endings "endings that were tried in the chaos",
+        EndingEvents "events in such endings",
+        TrialStarts "power losses and starts that were tried in the chaos",
+        TrialStartEvents "events in such starts",
+        Rehearsals "rehearsals on a copy of a process",
+        ForgedMessages "forged messages in rehearsals",
+        RehearsedStops "rehearsals that ended in a stop",
     }
 }
